@@ -106,7 +106,7 @@ def ray_figures() -> Iterator[Figure]:
     tasks = messages / (time.perf_counter() - began)
     fleet.close()
     yield make_bench_result(
-        "actors_128_in_flight_vs_naive", actor, "messages/s", "one Ray call a hop", naive
+        "actors_128_in_flight_vs_naive", actor, "messages/s", "one Ray call per hop", naive
     )
     yield make_bench_result(
         "actors_128_in_flight_vs_local", actor, "messages/s", "local, one core", local
@@ -149,7 +149,7 @@ def run_bench(
         return
     for name, place in GROUPS.items():
         if only is None or name == only:
-            print(f"measuring {name} ...", file=sys.stderr, flush=True)
+            print(f"Running the benchmark group {name} ...", file=sys.stderr, flush=True)
             file, _, figures = place.partition(":")
             for one in getattr(import_module(f"capray.benchmarks.{file}"), figures)():
                 print_bench_result(one, as_json)
@@ -159,7 +159,7 @@ def parse_sizes(name: str, text: str | None, most: int) -> tuple[int, ...]:
     """`3,5,9` as numbers; none for no text.  Raises InputError."""
     parts = [part.strip() for part in text.split(",")] if text is not None else []
     if not all(part.isdecimal() and 1 <= int(part) <= most for part in parts):
-        raise invalid_value(name, text, f"whole numbers from 1 to {most}, with commas between them")
+        raise invalid_value(name, text, f"a comma-separated list of whole numbers from 1 to {most}")
     return tuple(map(int, parts))
 
 

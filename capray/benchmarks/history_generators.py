@@ -54,7 +54,7 @@ KINDS: dict[str, tuple[tuple[str, ...], Callable[[Any, Operation], Any]]] = {
     "queue": (("enqueue", "dequeue"), _answer),
     "lock": (("acquire", "release"), lambda held, op: None),
     "bank": (("read", "transfer", "transfer"), _balances),
-    "unique-ids": (("generate",), lambda given, op: len(given)),
+    "unique-ids": (("generate",), lambda issued, op: len(issued)),
     "versioned-register": (("read", "write", "cas"), _versioned),
 }
 

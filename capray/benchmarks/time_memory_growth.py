@@ -170,7 +170,10 @@ def draw(found: dict[str, list[Point]], path: str) -> None:
         ticks = [f"{x // 1000}k" if x >= 10_000 else str(x) for x in xs]
         time_us = [point.message_us for point in points]
         held = [memory(point) for point in points]
-        panels = ((1, time_us, "processor time a message, us"), (2, held, unit))
+        panels = (
+            (1, time_us, "CPU time per message (µs)"),
+            (2, held, unit.replace(" a ", " per ")),
+        )
         for row, ys, name in panels:
             line = go.Scatter(x=xs, y=ys, mode="lines+markers", showlegend=False)
             line.line.color = COLOURS[row - 1]
@@ -179,6 +182,6 @@ def draw(found: dict[str, list[Point]], path: str) -> None:
             at = {"row": row, "col": column}
             page.update_yaxes(title_text=name, rangemode="tozero", **at)
             page.update_xaxes(title_text=against, type="log", tickvals=xs, ticktext=ticks, **at)
-    said = "a level line above: time grows with messages and with nothing else"
-    apply_common_layout(page, "Time and memory on engine local", said, 720, legend=False)
+    said = "A flat line in the top row means that the time depends only on the number of messages."
+    apply_common_layout(page, "Time and memory on the local engine", said, 720, legend=False)
     write_figure(page, Path(path))

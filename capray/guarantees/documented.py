@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
-from capray.plain_tables import parse_named_entries, table_lines
+from capray.plain_tables import table_lines
 from capray.scenario.policy_presets import QUORUM, SENTINEL, STORES
 
 # of what is not a read: removes of elements that were read, or amounts below 0
@@ -68,92 +68,167 @@ class FaultColumn(NamedTuple):
     base: dict[str, Any]
 
 
-_SOURCES = """
-ONE_COPY: one copy, one server, each commit flushed before it is acknowledged (PostgreSQL 15 manual,
-  13 Concurrency Control, 30.1 Reliability)
-ZK_LOCAL: ZooKeeper Programmer's Guide 3.8, Consistency Guarantees: sequential consistency, single
-  system image; ZooKeeper Internals, Consistency Guarantees: reads can return stale data, so they
-  are not linearizable
-ZK_SYNC: ZooKeeper Internals 3.8, Consistency Guarantees: sync is not an ordinary quorum operation,
-  so a deposed leader that does not yet know answers it; ordered sequential consistency;
-  github.com/jepsen-io/jepsen issue 399
-ZK_STEADY: ZooKeeper Internals 3.8, Consistency Guarantees: sync, then read, sees the latest value
-  while there is one leader
-ETCD: etcd documentation 3.5, KV API guarantees: linearizability for all operations by default
-ETCD_SERIAL: etcd documentation 3.5, API, RangeRequest.serializable: served locally, may be stale
-ETCD_LEASE: etcd-io/raft, ReadOnlyLeaseBased: affected by clock drift, not safe if a clock pauses;
-  issue 166: check-quorum lets a cut-off leader lead for up to two election timeouts, while another
-  is elected after one
-ETCD_LEASE_STEADY: etcd-io/raft, ReadOnlyLeaseBased: linearizable by the leader's lease, with
-  check-quorum on, while clocks keep step
-C_ONE: Cassandra 5.0 documentation, Dynamo: tunable consistency; R + W <= RF gives eventual
-  consistency, the last write wins; hints reach who missed a write
-C_QUORUM: Cassandra 5.0 documentation, Dynamo: R + W > RF: a read sees the latest acknowledged
-  write; Read Repair: blocking gives monotonic quorum reads; both while timestamps follow real time
-C_NONE: Cassandra 5.0 documentation, Dynamo: R + W > RF sees the latest acknowledged write; Read
-  Repair: none gives up monotonic quorum reads
-C_SKEW: Cassandra 5.0 documentation, Dynamo, Data Versioning: last write wins by timestamp, correct
-  only while clocks are synchronised
-C_LOG: cassandra.yaml 5.0: commitlog_sync periodic acknowledges before the 10 s sync: what all
-  replicas hold in memory only is lost with them
-C_SERIAL: Cassandra 5.0 documentation, Dynamo and CQL, lightweight transactions: linearizable
-  consistency by Paxos (SERIAL)
-DYNAMO: DeCandia et al., SOSP 2007, sections 2.3, 4.4: eventual consistency, always writeable;
-  conflicting versions are returned, or the last write wins
-DYNAMO_MERGE: DeCandia et al., SOSP 2007, sections 2.3, 4.4: all updates reach all replicas
-  eventually; vector clocks capture causality between versions; an update seen is never silently
-  lost
-REDIS: one primary executes one command at a time (Redis documentation, replication: clients that
-  speak to the primary only)
-REDIS_ASYNC: Redis documentation, High availability with Sentinel: an eventually consistent system
-  where the merge function is last failover wins; asynchronous replication, acknowledged writes may
-  be lost in a failover and in a partition; sentinel.c 7.0, sentinelVoteLeader: a vote asks nobody
-  whether the primary is down, so that Sentinels of a healed minority may win one against a healthy
-  primary
-REDIS_MEMORY: Redis documentation, persistence: without an append-only file a restart loses what the
-  last snapshot lacks
-REDIS_AOF: Redis documentation, persistence: appendfsync always is durable; replication is
-  asynchronous all the same, so that a failover loses writes
-PG_ASYNC: PostgreSQL 15 manual, 27.2.5, 27.3: asynchronous standby: transactions not yet received
-  are lost at failover; without fencing two primaries serve
-PG_SYNC: PostgreSQL 15 manual, 27.2.8, 27.3: what was acknowledged is on the standby; an old primary
-  must be kept out (STONITH), else it goes on answering reads
-PG_NO_FAILOVER: one primary serves; the standby is not promoted while it hears it (PostgreSQL 15
-  manual, 27.3)
-PG_STANDBY: PostgreSQL 15 manual, 27.4.1: data on a standby takes time to arrive, so reads there may
-  be older than on the primary, also than a client's own writes; it replays the primary's log in
-  order
-CRDT: Shapiro et al., SSS 2011: strong eventual consistency, which promises convergence and no
-  session; the later of two concurrent writes wins
-CRDT_CAUSAL: Shapiro et al., SSS 2011: strong eventual consistency; Almeida et al., JPDC 2018,
-  section 6: delta-intervals in order keep causal consistency, as whole states do; a client stays at
-  its replica, whose state only grows
-CRDT_SUM: Shapiro et al., SSS 2011: strong eventual consistency; Almeida et al., JPDC 2018, section
-  6: delta-intervals in order keep causal consistency, as whole states do; a client stays at its
-  replica, whose state only grows; concurrent updates commute, so that none that was acknowledged is
-  lost (INRIA RR-7506, specifications 6 and 15)
-ABD: Attiya, Bar-Noy, Dolev, JACM 1995; Lynch and Shvartsman, FTCS 1997: atomic register
-ABD_REGULAR: Lamport, On interprocess communication, 1986: a regular register's reads may go
-  backwards while a write is under way; Attiya, Bar-Noy, Dolev, JACM 1995: it is the reader's second
-  round that makes the register atomic
-MONGO: MongoDB manual 8.0, Read Concern "linearizable": with write concern "majority", threads read
-  and write a single document as if one thread did, in real time
-MONGO_LOCAL: MongoDB manual 8.0, Read Concern "local": no guarantee that the data has been written
-  to a majority, and it may be rolled back; Write Concern: what "majority" has acknowledged is not
-MONGO_ALONE: MongoDB manual 8.0, Write Concern: with w: 1 data can be rolled back if the primary
-  steps down before it has replicated
-MONGO_STEADY: MongoDB manual 8.0, Read Preference: while there is one primary, it takes all reads
-  and writes
-MYSQL_SEMISYNC: MySQL 8.4 manual, 19.4.10 Semisynchronous Replication: after the timeout the source
-  reverts to asynchronous replication, and a promoted replica may lack its transactions
-MYSQL_GROUP: MySQL 8.4 manual, 20.5.3 Transaction Consistency Guarantees: a majority orders each
-  commit, but by default a read does not wait for earlier transactions
-MYSQL_BEFORE: MySQL 8.4 manual, 20.5.3.2: with BEFORE, a transaction waits for all preceding
-  transactions and reads the latest value
-ROWA: Bernstein, Hadzilacos and Goodman 1987, 8.2: write all, read one, under two-phase commit:
-  one-copy serializable, for single operations linearizable
-"""
-SOURCES = dict(parse_named_entries(_SOURCES))
+SOURCES = {
+    "ONE_COPY": (
+        "PostgreSQL 15 manual, 13 Concurrency Control and 30.1 Reliability: a single server "
+        "flushes each commit before it acknowledges the commit"
+    ),
+    "ZK_LOCAL": (
+        "ZooKeeper Programmer's Guide 3.8, Consistency Guarantees: sequential consistency and a "
+        "single system image; ZooKeeper Internals, Consistency Guarantees: reads can return "
+        "stale data, so they are not linearizable"
+    ),
+    "ZK_SYNC": (
+        "ZooKeeper Internals 3.8, Consistency Guarantees: sync is not a quorum operation, so a "
+        "deposed leader may still answer it, and the guarantee is ordered sequential "
+        "consistency; see also github.com/jepsen-io/jepsen issue 399"
+    ),
+    "ZK_STEADY": (
+        "ZooKeeper Internals 3.8, Consistency Guarantees: a read after a sync sees the latest "
+        "value while there is only one leader"
+    ),
+    "ETCD": "etcd documentation 3.5, KV API guarantees: all operations are linearizable by default",
+    "ETCD_SERIAL": (
+        "etcd documentation 3.5, API, RangeRequest.serializable: a serializable read is served "
+        "locally and may be stale"
+    ),
+    "ETCD_LEASE": (
+        "etcd-io/raft, ReadOnlyLeaseBased: lease reads are affected by clock drift and are "
+        "unsafe if a clock pauses; issue 166: with check-quorum, an isolated leader stays the "
+        "leader for up to two election timeouts, but a new leader is elected after one"
+    ),
+    "ETCD_LEASE_STEADY": (
+        "etcd-io/raft, ReadOnlyLeaseBased: the leader's lease makes reads linearizable if "
+        "check-quorum is on and the clocks do not drift"
+    ),
+    "C_ONE": (
+        "Cassandra 5.0 documentation, Dynamo, Tunable Consistency: R + W <= RF gives eventual "
+        "consistency, the last write wins, and hints deliver missed writes"
+    ),
+    "C_QUORUM": (
+        "Cassandra 5.0 documentation, Dynamo: with R + W > RF, a read sees the latest "
+        "acknowledged write; Read Repair: blocking read repair gives monotonic quorum reads; "
+        "both hold only while timestamps follow real time"
+    ),
+    "C_NONE": (
+        "Cassandra 5.0 documentation, Dynamo: with R + W > RF, a read sees the latest "
+        "acknowledged write; Read Repair: the setting none gives up monotonic quorum reads"
+    ),
+    "C_SKEW": (
+        "Cassandra 5.0 documentation, Dynamo, Data Versioning: the write with the highest "
+        "timestamp wins, which is correct only while clocks are synchronized"
+    ),
+    "C_LOG": (
+        "cassandra.yaml 5.0: with commitlog_sync periodic, a write is acknowledged before the "
+        "sync that runs every 10 s, so an unsynced write is lost if all its replicas crash"
+    ),
+    "C_SERIAL": (
+        "Cassandra 5.0 documentation, Dynamo and CQL, lightweight transactions: SERIAL uses "
+        "Paxos and is linearizable"
+    ),
+    "DYNAMO": (
+        "DeCandia et al., SOSP 2007, sections 2.3 and 4.4: Dynamo is eventually consistent and "
+        "always writeable, and it either returns conflicting versions or lets the last write win"
+    ),
+    "DYNAMO_MERGE": (
+        "DeCandia et al., SOSP 2007, sections 2.3 and 4.4: all updates eventually reach all "
+        "replicas, vector clocks capture causality between versions, and an observed update is "
+        "never silently lost"
+    ),
+    "REDIS": (
+        "Redis documentation, replication: one primary executes one command at a time, which "
+        "applies to clients that use only the primary"
+    ),
+    "REDIS_ASYNC": (
+        "Redis documentation, High availability with Sentinel: the system is eventually "
+        "consistent, the last failover wins, and asynchronous replication may lose acknowledged "
+        "writes in a failover or a partition; sentinel.c 7.0, sentinelVoteLeader: a voter does "
+        "not check whether the primary is down, so the Sentinels of a healed minority may win a "
+        "vote against a healthy primary"
+    ),
+    "REDIS_MEMORY": (
+        "Redis documentation, persistence: without an append-only file, a restart loses the "
+        "writes since the last snapshot"
+    ),
+    "REDIS_AOF": (
+        "Redis documentation, persistence: appendfsync always is durable, but replication is "
+        "still asynchronous, so a failover loses writes"
+    ),
+    "PG_ASYNC": (
+        "PostgreSQL 15 manual, 27.2.5 and 27.3: a failover loses the transactions that an "
+        "asynchronous standby has not received, and without fencing there are two primaries"
+    ),
+    "PG_SYNC": (
+        "PostgreSQL 15 manual, 27.2.8 and 27.3: every acknowledged commit is on the standby, but "
+        "an old primary keeps serving reads unless it is fenced (STONITH)"
+    ),
+    "PG_NO_FAILOVER": (
+        "PostgreSQL 15 manual, 27.3: there is only one primary, because the standby is not "
+        "promoted while it can reach the primary"
+    ),
+    "PG_STANDBY": (
+        "PostgreSQL 15 manual, 27.4.1: a standby replays the primary's log in order but with a "
+        "delay, so its reads may be stale and may miss a client's own writes"
+    ),
+    "CRDT": (
+        "Shapiro et al., SSS 2011: strong eventual consistency promises convergence but no "
+        "session guarantee, and the later of two concurrent writes wins"
+    ),
+    "CRDT_CAUSAL": (
+        "Shapiro et al., SSS 2011: strong eventual consistency; Almeida et al., JPDC 2018, "
+        "section 6: delta-intervals that are delivered in order preserve causal consistency, as "
+        "full states do; a client stays at its replica, whose state only grows"
+    ),
+    "CRDT_SUM": (
+        "Shapiro et al., SSS 2011: strong eventual consistency; Almeida et al., JPDC 2018, "
+        "section 6: delta-intervals that are delivered in order preserve causal consistency, as "
+        "full states do; a client stays at its replica, whose state only grows; concurrent "
+        "updates commute, so no acknowledged update is lost (INRIA RR-7506, specifications 6 and "
+        "15)"
+    ),
+    "ABD": (
+        "Attiya, Bar-Noy and Dolev, JACM 1995, and Lynch and Shvartsman, FTCS 1997: the register "
+        "is atomic"
+    ),
+    "ABD_REGULAR": (
+        "Lamport, On interprocess communication, 1986: a regular register's reads may go "
+        "backwards during a write; Attiya, Bar-Noy and Dolev, JACM 1995: the reader's second "
+        "round makes the register atomic"
+    ),
+    "MONGO": (
+        'MongoDB manual 8.0, Read Concern "linearizable": with write concern "majority", threads '
+        "read and write a single document as if one thread did so in real time"
+    ),
+    "MONGO_LOCAL": (
+        'MongoDB manual 8.0, Read Concern "local": a read may return data that no majority has '
+        'and that may be rolled back; Write Concern: a write acknowledged with "majority" is not '
+        "rolled back"
+    ),
+    "MONGO_ALONE": (
+        "MongoDB manual 8.0, Write Concern: with w: 1, a write can be rolled back if the primary "
+        "steps down before replicating it"
+    ),
+    "MONGO_STEADY": (
+        "MongoDB manual 8.0, Read Preference: while there is only one primary, it serves all "
+        "reads and writes"
+    ),
+    "MYSQL_SEMISYNC": (
+        "MySQL 8.4 manual, 19.4.10 Semisynchronous Replication: after the timeout the source "
+        "reverts to asynchronous replication, and a promoted replica may lack its transactions"
+    ),
+    "MYSQL_GROUP": (
+        "MySQL 8.4 manual, 20.5.3 Transaction Consistency Guarantees: a majority orders each "
+        "commit, but by default a read does not wait for earlier transactions"
+    ),
+    "MYSQL_BEFORE": (
+        "MySQL 8.4 manual, 20.5.3.2: with BEFORE, a transaction waits for all preceding "
+        "transactions and reads the latest value"
+    ),
+    "ROWA": (
+        "Bernstein, Hadzilacos and Goodman 1987, 8.2: read-one/write-all with two-phase commit "
+        "is one-copy serializable, so single operations are linearizable"
+    ),
+}
 # What each line is promised: a level (two where the first does not imply the second), `!` where
 # acknowledged writes may be lost, and the source, by its name above. What is promised under some
 # faults only begins with their names, or their groups'.

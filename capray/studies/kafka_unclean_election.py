@@ -1,17 +1,18 @@
-"""The last copy in sync is gone: does Kafka wait for it, or go on without it? What becomes of a
-hundred messages.
+"""What happens to Kafka's messages when the last in-sync replica becomes unreachable?
 
-Three brokers hold a partition. Both followers are cut off for 20 s, so that the leader alone is in
-sync. They return as it is cut off itself, for 80 s. One message a second is sent, by a client that
-reaches all who are not cut off.
+Three brokers replicate one topic partition. Both followers are isolated for 20 s, so the leader is
+the only in-sync replica (ISR). The followers then return, and the leader is isolated for 80 s. A
+producer that can reach every broker that is not isolated sends one message per second.
 
-- `unclean.leader.election.enable=false`, the default: nobody leads until the last one is back.
-  Nothing is lost.
-- `true`: a follower leads. What only the last one had is gone, though it was confirmed.
-- `min.insync.replicas=2`: nothing is confirmed that one copy alone has. So whoever was in sync
-  before may lead, and nothing is lost.
+- With `unclean.leader.election.enable=false`, the default, there is no leader until the last
+  in-sync replica returns. No acknowledged message is lost.
+- With `unclean.leader.election.enable=true`, a follower becomes the leader. Acknowledged messages
+  that only the old leader had are lost.
+- With `min.insync.replicas=2`, Kafka acknowledges no message that only one replica has. A former
+  in-sync replica can therefore become the leader, and no acknowledged message is lost.
 
-A message has no answer if none came within a second. docs/kafka.md has the settings.
+A message counts as `no answer` if it is not acknowledged within 1 s. docs/kafka.md describes the
+settings.
 
     python experiments/kafka.py --scale ci --engine local
 """
@@ -39,7 +40,7 @@ from capray.theme import LIGHT, percent
 SECOND = 1_000_000
 AT_S, ALONE_S, GONE_S = 10, 20, 80
 FATES = ("arrived", "lost", "no answer")
-TITLE = "The last copy in sync is gone. Kafka can wait for it, or lose what it alone had."
+TITLE = "When the last in-sync replica is unreachable, Kafka either waits for it or loses messages."
 
 
 class TopicConfig(NamedTuple):
@@ -59,14 +60,20 @@ GO_ON = TopicConfig(
 TWO = TopicConfig(
     "Confirm nothing that one copy alone has", {"min_insync_replicas": 2}, "min.insync.replicas=2"
 )
-# what a producer waits for, and what that is called
-LEADER, ALL = (1, "The leader confirms"), ("all", "All in sync confirm")
+# The heading that the figure shows for each topic configuration.
+_FIGURE_HEADINGS = {
+    WAIT.heading: "Wait for the last in-sync replica",
+    GO_ON.heading: "Unclean leader election",
+    TWO.heading: "Require two in-sync replicas",
+}
+# The producer's `acks` setting and its description in the figure.
+LEADER, ALL = (1, "The leader acknowledges"), ("all", "The ISR acknowledges")
 ROWS = (
     (WAIT, *LEADER),
     (WAIT, *ALL),
     (GO_ON, *LEADER),
     (GO_ON, *ALL),
-    (TWO, "all", "Two at least confirm"),
+    (TWO, "all", "Two replicas acknowledge"),
 )
 
 
@@ -133,7 +140,7 @@ def draw_outcomes_svg(
         exact = f"acks={acks}, {choice.exact}"
         if own := [row for row in rows if row["label"] == exact]:
             arrived, lost = (fmean(row[fate] for row in own) for fate in FATES[:2])
-            groups.setdefault(choice.heading, []).append(
+            groups.setdefault(_FIGURE_HEADINGS[choice.heading], []).append(
                 MessageOutcomes(name, exact, arrived, lost)
             )
     return draw_messages(TITLE, groups, wide, colours, titled)
@@ -147,17 +154,18 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
         return f"<b>{percent(max([one.simulated for one in own], default=None))}</b>"
 
     said = (
-        f"Who waits for it leaves up to {most(WAIT, 'no answer')} of the messages without an answer. "
-        f"Who goes on loses up to {most(GO_ON, 'lost')} that had been confirmed. Where two copies "
-        f"must have each message, {most(TWO, 'lost')} are lost, and {most(TWO, 'no answer')} have no "
-        "answer."
+        f"If Kafka waits for the last in-sync replica, up to {most(WAIT, 'no answer')} of "
+        "the messages are not acknowledged. With unclean leader election, up to "
+        f"{most(GO_ON, 'lost')} are acknowledged and then lost. With "
+        f"min.insync.replicas=2, {most(TWO, 'lost')} are lost and "
+        f"{most(TWO, 'no answer')} are not acknowledged."
     )
     figure = render_responsive(lambda wide: draw_outcomes_svg(rows, wide, PAGE, titled=False))
     return Page(answer=said, drawn=figure, parts=[all_answers_section(found)])
 
 
 STUDY = Study(
-    question="Without its last copy in sync, does Kafka wait for it, or go on?",
+    question="What happens to Kafka's messages when the last in-sync replica is unreachable?",
     sweep=sweep_of,
     row_of=row_of,
     answers=answers,

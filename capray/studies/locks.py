@@ -1,12 +1,16 @@
-"""Who holds the lock? One client has it and another waits, when the holder's program stands still, its
-machine is cut off, or the leading server is cut off from the others.
+"""Can two clients hold the same distributed lock at once?
 
-The store decides whose the lock is; the holder acts by what its library has told it. Where the two
-differ, two work at once, and only a fencing token that the resource checks keeps the first one out
-(Kleppmann, "How to do distributed locking", 2016).
+One client holds a lock, and a second client waits for it. The study then pauses the holder,
+isolates the holder, or isolates the leading server.
 
-`published` are real servers and clients: etcd 3.4.23 with concurrency.Mutex, ZooKeeper 3.8.0 with
-kazoo's Lock, leases and sessions of 10 s, cut for 30 s; the range of 3 to 6 runs each.
+The database decides who owns the lock, but the holder acts on what its client library last
+reported. If the two disagree, both clients work at the same time. Only a fencing token that the
+protected resource checks can keep the first client out (Kleppmann, "How to do distributed locking",
+2016).
+
+The `published` values come from 3 to 6 runs each of real servers and clients: etcd 3.4.23 with
+concurrency.Mutex, and ZooKeeper 3.8.0 with kazoo's Lock. Those runs used leases and sessions of 10
+s and a network partition of 30 s.
 
     python experiments/locks.py --lasts 30s --json
 """
@@ -48,6 +52,10 @@ EVENTS: dict[str, dict[str, Any]] = {
     "the holder is cut off": {"shape": "unplug", "nodes": [HOLDER]},
     "the leader is cut off": {"shape": "isolate-leader"},
 }
+# The title of each event's panel. The keys of EVENTS are part of the trials' labels.
+_PANEL_TITLES = dict(
+    zip(EVENTS, ("the holder is paused", "the holder is isolated", "the leader is isolated"))
+)
 
 
 NOTHING: Mapping[str, Any] = MappingProxyType({})
@@ -88,7 +96,9 @@ MEASURED: dict[tuple[str, str], dict[str, tuple[float, float]]] = {
 
 def options(parser: ArgumentParser) -> None:
     """How long it lasts."""
-    parser.add_argument("--lasts", default="30s", help="how long the holder or leader is away")
+    parser.add_argument(
+        "--lasts", default="30s", help="The duration of the pause or the network partition."
+    )
 
 
 def sweep_of(given: Namespace) -> Sweep:
@@ -163,19 +173,22 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
 
 # ---- the page ------------------------------------------------------------------------------------
 READING = """
-<p>Ann has the lock and Bob waits for it. A bar says from when to when each takes it for its own: that
-is what a program acts by, whatever the store has decided. Orange: both at once.</p>
-<p>A program that stands still cannot hear that its time is up. No lock mends that: the resource has to
-refuse an older holder's fencing token. etcd and ZooKeeper give one; Redis, Cassandra and PostgreSQL do
-not.</p>"""
+<p>Ann holds the lock, and Bob waits for it. A bar shows the period in which a client believes
+that it holds the lock. A program acts on that belief, whatever the database has decided. Orange
+marks the time in which both clients believe that they hold the lock.</p>
+<p>A paused program cannot learn that its lease has expired, and no lock can prevent that. The
+protected resource must reject the fencing token of an earlier holder. etcd and ZooKeeper provide
+a fencing token, but Redis, Cassandra and PostgreSQL do not.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Who takes the lock for its own, store by store."""
     both = {one["store"] for one in answers if one.measure == "both_s" and (one.simulated or 0) > 1}
     said = (
-        f"With {len(both)} of {len(STORES)} locks, two clients worked at once: the first had not heard "
-        "that its time was up."
+        (
+            f"With {len(both)} of {len(STORES)} locks, two clients held the lock at once, "
+            "because the first client had not learned that it had lost the lock."
+        )
         if both
         else "No lock had two holders at once."
     )
@@ -193,7 +206,9 @@ def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Fig
     """For each event and store, the first trial's holders over time."""
     names = [store.name for store in STORES]
     titles, across = list(EVENTS), 1 if narrow else len(EVENTS)
-    figure, places = make_panels(titles, across, shared_yaxes=True, vertical_spacing=0.08)
+    figure, places = make_panels(
+        list(_PANEL_TITLES.values()), across, shared_yaxes=True, vertical_spacing=0.08
+    )
     first = {row["label"]: row for row in reversed(rows)}
     shown = {
         (one.about["store"], one.about["event"]): first[one.label]
@@ -213,7 +228,11 @@ def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Fig
         lasts = duration_us(sweep.grids[0].durations[0]) / SECOND
         away = {"x0": BEGINS_S, "x1": BEGINS_S + lasts, "fillcolor": SHADE}
         figure.add_vrect(**away, line_width=0, **place)
-    for name, who in (("Ann has it", "Ann"), ("Bob has it", "Bob"), ("both at once",) * 2):
+    for name, who in (
+        ("Ann holds the lock", "Ann"),
+        ("Bob holds the lock", "Bob"),
+        ("both at once",) * 2,
+    ):
         figure.add_trace(go.Bar(x=[None], y=[names[0]], name=name, marker_color=COLOURS[who]))
     figure.update_layout(barmode="overlay", bargap=0.45)
     room = 26 if narrow else 60  # letters of a line beside the bars
@@ -224,8 +243,10 @@ def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Fig
     figure.update_yaxes(
         autorange="reversed", tickvals=names, ticktext=short, categoryarray=names, color=INK
     )
-    figure.update_xaxes(title_text="seconds", range=[0, BEGINS_S + lasts + 20])
-    apply_common_layout(figure, "Who takes the lock for its own", "", 1150 if narrow else 520)
+    figure.update_xaxes(title_text="time (s)", range=[0, BEGINS_S + lasts + 20])
+    apply_common_layout(
+        figure, "When each client believes that it holds the lock", "", 1150 if narrow else 520
+    )
     return figure.update_yaxes(tickfont_size=10 if narrow else 12)
 
 
@@ -238,7 +259,7 @@ def _bar(store: str, since: int, until: int, who: str) -> go.Bar:
 
 
 STUDY = Study(
-    question="Who holds the lock?",
+    question="Can two clients hold the same distributed lock at once?",
     sweep=sweep_of,
     answers=answers,
     page=page,

@@ -1,11 +1,12 @@
-"""Some servers reach each other and others do not: which stores with a leader go on serving, which
-stall until heal, which change leaders for ever?
+"""Which leader-based databases stay available in a partial network partition?
 
-Five cuts of single links, placed by who leads when they come, last a minute each.
-Three are of Ng, Haridi and Carbone's "Omni-Paxos" (EuroSys 2023), two of Howard and Abraham's "Raft
-does not Guarantee Liveness in the face of Network Faults" (2020).
-`published` is what they report, `within` whether it came out here; the page says which rule of the
-real system decides.
+In a partial partition, some links fail although no node is down. The study applies five such
+topologies for 60 s each, and places them relative to the current leader. Three topologies come from
+"Omni-Paxos" by Ng, Haridi and Carbone (EuroSys 2023). Two come from "Raft does not Guarantee
+Liveness in the face of Network Faults" by Howard and Abraham (2020).
+
+In the JSON output, `published` is the outcome that these sources report, and `within` says whether
+the simulation had the same outcome. The report names the protocol rule that decides each outcome.
 
     python experiments/partial_partitions.py --scale ci --engine local
     python experiments/partial_partitions.py --policy Raft ZooKeeper --shape quorum-loss --json
@@ -25,7 +26,6 @@ import plotly.graph_objects as go
 
 from capray.errors import show_us
 from capray.measures.measure import measure
-from capray.plain_tables import parse_named_entries
 from capray.record.record import Record
 from capray.report.figures.interactive.style import INK
 from capray.scenario.partition_shapes import resolve
@@ -38,7 +38,7 @@ from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.theme import LIGHT, LINES
 
-QUESTION = "Who goes on serving when only some servers reach each other?"
+QUESTION = "Which databases stay available in a partial network partition?"
 CUT_US = 60_000_000  # the shortest of the artifact's: 60, 120 and 240 s
 ONE_EACH_US = 15_000_000  # more than one change of leader in this time, in the mean: unstable
 
@@ -93,11 +93,13 @@ SHAPES = (
     Shape("hanging-leader", "hanging leader", 5),
     Shape("hanging-followers", "hanging followers", 5),
 )
-SERVES = Outcome("serves", LINES["green"], "most nodes' clients are served, under a steady leader")
-SPLITS = Outcome("loses writes", LINES["pink"], "served, but acknowledged writes are lost at heal")
-FEW = Outcome("serves few", LINES["olive"], "only a minority of the nodes' clients are served")
-CHANGES = Outcome("changes leaders", LINES["orange"], "one leader deposes the other until heal")
-STALLS = Outcome("stalls", LINES["red"], "no write is answered until heal")
+SERVES = Outcome("serves", LINES["green"], "most nodes accept writes under a stable leader")
+SPLITS = Outcome("loses writes", LINES["pink"], "available, but acknowledged writes are lost")
+FEW = Outcome("serves few", LINES["olive"], "only a minority of the nodes accept writes")
+CHANGES = Outcome(
+    "changes leaders", LINES["orange"], "leaders depose each other until the partition heals"
+)
+STALLS = Outcome("stalls", LINES["red"], "no write succeeds until the partition heals")
 OUTCOMES = (SERVES, SPLITS, FEW, CHANGES, STALLS)
 COLOURS = {outcome.name: outcome.colour for outcome in OUTCOMES}
 
@@ -110,7 +112,9 @@ def options(parser: ArgumentParser) -> None:
     """Which lines and columns of the table."""
     for name, known in (("policy", POLICIES), ("shape", SHAPES)):
         names = "; ".join(one.name for one in known)
-        parser.add_argument(f"--{name}", nargs="+", help=f"default: all: {names}")
+        parser.add_argument(
+            f"--{name}", nargs="+", help=f"Run only these. The default is all of them: {names}."
+        )
 
 
 def sweep_of(given: Namespace) -> Sweep:
@@ -233,8 +237,8 @@ class OutcomeCell(NamedTuple):
 
     def answer(self) -> Answer:
         """The cell as an answer."""
-        served = f"{self.served:.0f} of {self.nodes} nodes served"
-        silent = f"{self.silence_s:.1f} s without a write, changes of leader: {self.changes:.0f}"
+        served = f"{self.served:.0f} of {self.nodes} nodes available"
+        silent = f"write outage {self.silence_s:.1f} s, leader changes: {self.changes:.0f}"
         return Answer(
             measure="outcome",
             simulated=self.outcome,
@@ -265,16 +269,19 @@ def build_outcome_cells(rows: Iterable[Row]) -> list[OutcomeCell]:
 
 # ---- the page ------------------------------------------------------------------------------------
 READING = """
-<p>A link here and there is cut for a minute, and nobody is down. Above each column stands who still
-reaches whom; the star led when the cut came. A cell says how many nodes' clients had writes answered
-in the last 20 s of it, the very last second left out, and after how long without any.</p>
-<p>Quorum loss, constrained election and chain are Ng, Haridi and Carbone's ("Omni-Paxos", EuroSys
-2023); the hanging ones are Howard and Abraham's ("Raft does not Guarantee Liveness in the face of
-Network Faults", 2020). A tick: it is as they report; &ne;: it is not, and the rule says why. Where
-they report nothing there is neither.</p>
-<p>Raft's two extensions are switches of the <code>etcd</code> policy here. Plain Raft recovers from
-quorum loss only because its servers disturb a leader that they miss; pre-vote takes that away, and
-check-quorum gives it back. So accounts differ on whether "Raft" is deadlocked there.</p>"""
+<p>Some links fail for 60 s, but no node is down. The diagram above each column shows the links
+that still work, and the star marks the leader at the start of the partition. A cell gives the
+number of nodes at which writes succeeded in the last 20 s of the partition, without the final
+second. It also gives the longest write outage.</p>
+<p>The topologies quorum loss, constrained election and chain come from Ng, Haridi and Carbone
+("Omni-Paxos", EuroSys 2023). The two hanging topologies come from Howard and Abraham ("Raft does
+not Guarantee Liveness in the face of Network Faults", 2020). A check mark means that the outcome
+matches the source, and &ne; means that it differs. The table of protocol rules explains each
+outcome. A cell has no mark if the sources report nothing.</p>
+<p>Raft's two extensions, pre-vote and check-quorum, are settings of the <code>etcd</code>
+policy. Plain Raft recovers from quorum loss only because servers that cannot reach the leader
+disrupt it. Pre-vote prevents that recovery, and check-quorum restores it. This is why sources
+disagree on whether Raft deadlocks under quorum loss.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
@@ -284,7 +291,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
         answer=summarize_outcomes(table),
         figures={"table": table_figure(table)},
         narrow={"table": table_figure(table, PHONE)},
-        parts=[Part("Why", rules_table(table))],
+        parts=[Part("Protocol rules that decide each outcome", rules_table(table))],
         reading=READING,
     )
 
@@ -295,11 +302,17 @@ def summarize_outcomes(table: Sequence[OutcomeCell]) -> str:
     tried = list(dict.fromkeys(cell.policy for cell in table))
     failing = {cell.policy for cell in table if cell.outcome != SERVES.name}
     safe = "</b> and <b>".join(html.escape(name) for name in tried if name not in failing)
-    whom = f"{'Only with' if failing else 'With'} <b>{safe}</b>" if safe else "With none"
-    served = f"{whom} can clients write at most nodes under each of these cuts and lose nothing."
+    whom = f"<b>{safe}</b>" if safe else "No configuration"
+    whom = f"Only {whom}" if safe and failing else whom
+    served = (
+        f"{whom} stayed available at a majority of the nodes and lost no writes in all of "
+        "these partial partitions."
+    )
     changing = [
-        f"<b>{html.escape(cell.policy)}</b> changes leaders until heal under {said[cell.shape]}: "
-        f"{cell.changes:.0f} times in {CUT_US // 1_000_000} s."
+        (
+            f"In the {said[cell.shape]} topology, <b>{html.escape(cell.policy)}</b> changed "
+            f"leaders {cell.changes:.0f} times in {CUT_US // 1_000_000} s."
+        )
         for cell in table
         if cell.outcome == CHANGES.name
     ]
@@ -367,11 +380,12 @@ def table_figure(table: Sequence[OutcomeCell], frame: TableLayout = DESK) -> go.
 def _key(table: Sequence[OutcomeCell], frame: TableLayout) -> str:
     """What the signs in the table mean."""
     trials = describe_trial_count((cell.trials for cell in table), "cell")
-    marks = "✓ as published" + ", ≠ not" * any(cell.within is False for cell in table)
+    differs = any(cell.within is False for cell in table)
+    marks = "✓ as published, ≠ differs" if differs else "✓ as published"
     lines = [
-        f"a cut of {CUT_US // 1_000_000} s; ★ led when it came; {marks}",
-        f"nodes: whose clients can write at its end; {trials}",
-        "after: the longest time without any write",
+        f"partition of {CUT_US // 1_000_000} s; ★ initial leader; {marks}",
+        f"nodes that accept writes at the end; {trials}",
+        "outage: the longest time without a write",
     ]
     return "<br>".join(lines if not frame.left else [lines[0], "; ".join(lines[1:])])
 
@@ -380,12 +394,12 @@ def format_outcome_cell(cell: OutcomeCell, short: bool = False) -> str:
     """A cell's text: who is served and after how long, or what else."""
     mark = {True: " ✓", False: " ≠", None: ""}[cell.within]
     some = "" if cell.alike == cell.trials else f"<br>{cell.alike} of {cell.trials} trials"
-    served = f"{cell.served:.0f} of {cell.nodes}" + " nodes" * (not short)
-    after = f"<br>after {cell.silence_s:.1f} s" if cell.silence_s >= 0.5 else ""
+    served = f"{cell.served:.0f} of {cell.nodes}" + ("" if short else " nodes")
+    after = f"<br>outage {cell.silence_s:.1f} s" if cell.silence_s >= 0.5 else ""
     texts = {
-        "stalls": "stalls" if short else "stalls until heal",
-        "changes leaders": f"{cell.changes:.0f} changes<br>of leader",
-        "loses writes": f"{served},<br>{'loses' if short else 'writes lost'}",
+        "stalls": "stalls" if short else "unavailable",
+        "changes leaders": f"{cell.changes:.0f} leader<br>changes",
+        "loses writes": f"{served},<br>{'data loss' if short else 'writes lost'}",
     }
     text = texts.get(cell.outcome, served + after)
     return text + mark + some
@@ -413,79 +427,234 @@ def _draw_cluster(drawn: go.Figure, shape: Shape, x: int, frame: TableLayout) ->
 
 
 # Why a policy goes on, or does not: the rules of the real system, one after another.
-_RULES = """
-Omni-Paxos; Omni-Paxos, the paper's election | quorum-loss, hanging-leader: A leader that reaches no
-  majority says so in its heartbeats; a server that reaches one raises its ballot (Omni-Paxos,
-  ballot leader election).
-Omni-Paxos; Omni-Paxos, the paper's election | constrained-election: A candidate needs no newer log
-  than its voters: the hub leads, and adopts the newest log among a majority's promises (Omni-Paxos,
-  Prepare).
-Omni-Paxos | chain: The end that misses the leader hears that the middle is content with it, and
-  does not stand (Omni-Paxos 0.2.2); its own clients are not served.
-Omni-Paxos, the paper's election | chain: The end that misses the leader stands and leads, once:
-  heartbeats tell nobody else's ballot, so that the old leader does not learn of it and does not
-  stand again (Omni-Paxos, ballot leader election).
-Omni-Paxos | hanging-followers: The leader has its majority; who misses it hears others that are
-  content (Omni-Paxos 0.2.2).
-Omni-Paxos, the paper's election | hanging-followers: Who misses the leader reaches no majority, and
-  does not stand (Omni-Paxos, ballot leader election).
-Raft | quorum-loss, chain, hanging-leader, hanging-followers: Whoever misses the leader raises its
-  term; a common neighbour takes that over and deposes the leader (Raft, 5.1).
-Raft | quorum-loss: Then only the hub can win.
-Raft; Raft, pre-vote; Raft, check-quorum (etcd 3.4); Raft, both (etcd 3.5) | constrained-election:
-  Only the hub reaches a majority, and a voter denies its vote to a log that is behind its own
-  (Raft, 5.4.1).
-Raft | chain: It ends when the middle is elected, which both ends hear.
-Raft | hanging-followers: No leader is heard by both hanging servers, so that it never ends.
-Raft, pre-vote | quorum-loss: Who misses the leader reaches two votes of five and may not raise its
-  term (etcd's PreVote; Raft thesis, 9.6); the hub hears the leader and never stands; the leader
-  never steps down.
-Raft, pre-vote | chain: The end that misses the leader asks first, and the middle, whose log is
-  newer, says no (etcd's PreVote; Raft thesis, 9.6).
-Raft, pre-vote | hanging-leader: The hub goes on taking the old leader's entries: its log is newer
-  than its neighbours', whom it denies the third vote (etcd's PreVote), and it never stands itself.
-Raft, pre-vote | hanging-followers: Two votes of five do not allow a hanging server to raise its
-  term (etcd's PreVote).
-Raft, check-quorum (etcd 3.4); Raft, both (etcd 3.5) | quorum-loss, hanging-leader: A leader that no
-  majority has answered for an election time-out steps down (etcd's CheckQuorum).
-Raft, check-quorum (etcd 3.4); Raft, both (etcd 3.5) | chain, hanging-followers: Who has heard a
-  leader within an election time-out ignores candidates (etcd's CheckQuorum; Raft thesis, 4.2.3).
-ZooKeeper | quorum-loss, constrained-election: A server leads or follows only after it has counted a
-  majority of equal votes itself, and only the hub hears one (ZooKeeper's FastLeaderElection).
-ZooKeeper | chain: The leader keeps a majority. Who misses it looks for another; the middle, which
-  follows, answers whom, and takes no part in an election (FastLeaderElection). The Omni-Paxos paper
-  has Zab unavailable here.
-ZooKeeper | hanging-leader: The hub passes the old leader's vote on to its neighbours, since its log
-  is the newest; they elect it again, and cannot reach it (FastLeaderElection).
-ZooKeeper | hanging-followers: The leader keeps a majority, and an election needs one of equal votes
-  (FastLeaderElection).
-Redis, Sentinel | quorum-loss: Two Sentinels must find the primary down (quorum 2), and who misses
-  it reaches only the hub's, which hears it.
-Redis, Sentinel | constrained-election: Two suffice to find it down (Sentinel's quorum), so that
-  those at the edges stand too and spend the votes that the hub needs; the next try comes after
-  twice failover-timeout, 6 min.
-Redis, Sentinel | chain: One Sentinel alone finds the primary down, and two must (quorum 2).
-Redis, Sentinel | hanging-leader: A majority of Sentinels elects another primary after down-after,
-  30 s; what the old one took since is lost.
-Redis, Sentinel | hanging-followers: Who misses the primary reaches one Sentinel, which hears it;
-  two must find it down (quorum 2).
-PostgreSQL, repmgr | quorum-loss, constrained-election, chain, hanging-leader: The standby does not
-  hear its primary, and is promoted 66 to 68 s after packets began to vanish (repmgr's eight looks
-  of 2 s and five pauses of 10 s): here heal comes first, and until then whoever reaches the primary
-  is served.
-PostgreSQL, repmgr | hanging-followers: The standby hears its primary, and is not promoted (repmgr);
-  who misses that is not served.
-"""
+_RULES = (
+    (
+        (OMNI, PAPER),
+        ("quorum-loss", "hanging-leader"),
+        (
+            "A leader that cannot reach a majority says so in its heartbeats. A server that can reach "
+            "a majority then raises its ballot (Omni-Paxos, ballot leader election)."
+        ),
+    ),
+    (
+        (OMNI, PAPER),
+        ("constrained-election",),
+        (
+            "A candidate's log need not be as recent as the logs of its voters. The hub becomes the "
+            "leader and adopts the newest log among the promises of a majority (Omni-Paxos, Prepare)."
+        ),
+    ),
+    (
+        (OMNI,),
+        ("chain",),
+        (
+            "The end node that cannot reach the leader learns that the middle node still follows that "
+            "leader, and starts no election (Omni-Paxos 0.2.2). The end node's clients are not served."
+        ),
+    ),
+    (
+        (PAPER,),
+        ("chain",),
+        (
+            "The end node that cannot reach the leader starts one election and wins. Heartbeats do not "
+            "carry other servers' ballots, so the old leader never learns of the new ballot and starts "
+            "no election (Omni-Paxos, ballot leader election)."
+        ),
+    ),
+    (
+        (OMNI,),
+        ("hanging-followers",),
+        (
+            "The leader keeps its majority. A server that cannot reach the leader learns that other "
+            "servers still follow it (Omni-Paxos 0.2.2)."
+        ),
+    ),
+    (
+        (PAPER,),
+        ("hanging-followers",),
+        (
+            "A server that cannot reach the leader cannot reach a majority either, so it starts no "
+            "election (Omni-Paxos, ballot leader election)."
+        ),
+    ),
+    (
+        (RAFT,),
+        ("quorum-loss", "chain", "hanging-leader", "hanging-followers"),
+        (
+            "A server that cannot reach the leader increases its term. A common neighbour adopts that "
+            "term and deposes the leader (Raft, 5.1)."
+        ),
+    ),
+    ((RAFT,), ("quorum-loss",), "Only the hub can then win an election."),
+    (
+        (RAFT, PRE_VOTE, CHECK_QUORUM, BOTH),
+        ("constrained-election",),
+        (
+            "Only the hub reaches a majority, but a voter rejects a candidate whose log is behind its "
+            "own log (Raft, 5.4.1)."
+        ),
+    ),
+    (
+        (RAFT,),
+        ("chain",),
+        "The elections end when the middle node wins, because both end nodes can reach it.",
+    ),
+    (
+        (RAFT,),
+        ("hanging-followers",),
+        "No leader can reach both hanging servers, so the elections never end.",
+    ),
+    (
+        (PRE_VOTE,),
+        ("quorum-loss",),
+        (
+            "A server that cannot reach the leader gets only two of five pre-votes, so it may not "
+            "increase its term (etcd's PreVote; Raft thesis, 9.6). The hub hears the leader and never "
+            "starts an election, and the leader never steps down."
+        ),
+    ),
+    (
+        (PRE_VOTE,),
+        ("chain",),
+        (
+            "The end node that cannot reach the leader asks for a pre-vote. The middle node rejects "
+            "the request because its own log is newer (etcd's PreVote; Raft thesis, 9.6)."
+        ),
+    ),
+    (
+        (PRE_VOTE,),
+        ("hanging-leader",),
+        (
+            "The hub keeps accepting the old leader's entries, so its log is newer than the logs of "
+            "its neighbours. It denies them the third pre-vote (etcd's PreVote), and it never starts "
+            "an election itself."
+        ),
+    ),
+    (
+        (PRE_VOTE,),
+        ("hanging-followers",),
+        (
+            "A hanging server gets only two of five pre-votes, so it may not increase its term "
+            "(etcd's PreVote)."
+        ),
+    ),
+    (
+        (CHECK_QUORUM, BOTH),
+        ("quorum-loss", "hanging-leader"),
+        (
+            "A leader steps down if no majority has responded for an election timeout "
+            "(etcd's CheckQuorum)."
+        ),
+    ),
+    (
+        (CHECK_QUORUM, BOTH),
+        ("chain", "hanging-followers"),
+        (
+            "A server that has heard from a leader within an election timeout ignores candidates "
+            "(etcd's CheckQuorum; Raft thesis, 4.2.3)."
+        ),
+    ),
+    (
+        (ZAB,),
+        ("quorum-loss", "constrained-election"),
+        (
+            "A server leads or follows only after it has itself counted a majority of equal votes, and "
+            "only the hub hears from a majority (ZooKeeper's FastLeaderElection)."
+        ),
+    ),
+    (
+        (ZAB,),
+        ("chain",),
+        (
+            "The leader keeps its majority. The server that cannot reach the leader looks for a new "
+            "leader. The middle node only replies with its current leader and joins no election "
+            "(FastLeaderElection). The Omni-Paxos paper reports Zab as unavailable in this topology."
+        ),
+    ),
+    (
+        (ZAB,),
+        ("hanging-leader",),
+        (
+            "The old leader has the newest log, so the hub passes its vote on to the hub's neighbours. "
+            "They elect the old leader again, but cannot reach it (FastLeaderElection)."
+        ),
+    ),
+    (
+        (ZAB,),
+        ("hanging-followers",),
+        (
+            "The leader keeps its majority, and a new election would need a majority of equal votes "
+            "(FastLeaderElection)."
+        ),
+    ),
+    (
+        (SENTINEL,),
+        ("quorum-loss",),
+        (
+            "Two Sentinels must agree that the primary is down (quorum 2). A Sentinel that cannot "
+            "reach the primary reaches only the hub's Sentinel, which still hears the primary."
+        ),
+    ),
+    (
+        (SENTINEL,),
+        ("constrained-election",),
+        (
+            "Two Sentinels suffice to mark the primary as down (quorum 2), so the outer Sentinels also "
+            "become candidates and use up the votes that the hub needs. The next attempt comes after "
+            "twice failover-timeout, which is 6 min."
+        ),
+    ),
+    (
+        (SENTINEL,),
+        ("chain",),
+        "Only one Sentinel considers the primary down, but two must agree (quorum 2).",
+    ),
+    (
+        (SENTINEL,),
+        ("hanging-leader",),
+        (
+            "A majority of the Sentinels elects a new primary after down-after, which is 30 s. The "
+            "writes that the old primary accepted in the meantime are lost."
+        ),
+    ),
+    (
+        (SENTINEL,),
+        ("hanging-followers",),
+        (
+            "A Sentinel that cannot reach the primary reaches only one other Sentinel, which still "
+            "hears the primary. Two Sentinels must agree that the primary is down (quorum 2)."
+        ),
+    ),
+    (
+        (POSTGRES,),
+        ("quorum-loss", "constrained-election", "chain", "hanging-leader"),
+        (
+            "The standby cannot reach its primary. repmgr would promote it after 66 to 68 s (eight "
+            "checks of 2 s and five pauses of 10 s), but the partition heals first. Until then, only "
+            "the clients that reach the primary are served."
+        ),
+    ),
+    (
+        (POSTGRES,),
+        ("hanging-followers",),
+        (
+            "The standby still reaches its primary, so repmgr does not promote it. Clients that cannot "
+            "reach the primary are not served."
+        ),
+    ),
+)
 RULES: dict[tuple[str, str], str] = {}
-for _places, _text in parse_named_entries(_RULES):
-    _policies, _, _shapes = _places.partition(" | ")
-    for _place in product(_policies.split("; "), _shapes.split(", ")):
+for _policies, _shapes, _text in _RULES:
+    for _place in product(_policies, _shapes):
         RULES[_place] = f"{RULES.get(_place, '')} {_text}".strip()
 
 
 def rules_table(table: Sequence[OutcomeCell]) -> str:
     """What came out, what was published, and the rule of the real system that decides."""
-    heads = ("cut", "policy", "here", "the rule that decides", "published", "silent, s", "changes")
+    heads = (
+        *("topology", "configuration", "simulated", "deciding rule", "published"),
+        *("write outage (s)", "leader changes"),
+    )
     rows = [
         (
             shape.said,
@@ -500,7 +669,10 @@ def rules_table(table: Sequence[OutcomeCell]) -> str:
         for cell in table
         if cell.shape == shape.name
     ]
-    said = "Silent: the longest time without an answered write. Changes: of leader, during the cut."
+    said = (
+        "The write outage is the longest time without a successful write. Both the outage "
+        "and the leader changes are measured during the partition."
+    )
     return f"{render_html_table(heads, rows)}<p class=caption>{said}</p>"
 
 

@@ -1,10 +1,11 @@
-"""The main job's question on latencies fitted to production stores, and on partitions as long as
-the field's.
+"""How do databases behave with the latencies and partition durations that were measured in
+production?
 
-Links: the fits of Bailis et al. (PBS, VLDB 2012) to LinkedIn's and Yammer's stores and to a
-wide-area one. Durations: 43 s and 90 s (GitHub 2018, 2012), and repair times drawn from the
-lognormal fit of software-related isolating partitions in CENIC (Turner et al. 2010: median 2.7
-min).
+The study runs the built-in partition sweep's experiment with latency distributions that Bailis et
+al. (PBS, VLDB 2012) fitted to databases at LinkedIn and Yammer and to a wide-area network. The
+partitions last 43 s and 90 s, as in GitHub's incidents of 2018 and 2012. Further durations are
+sampled from a lognormal fit of the repair times of software-related partitions in the CENIC network
+(Turner et al. 2010, median 2.7 min).
 
     python experiments/production_latency.py --links ymmr wan --scale ci
 """
@@ -14,7 +15,6 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Any
 
-from capray.plain_tables import parse_named_entries
 from capray.scenario.links import LINKS
 from capray.scenario.policy_presets import ONE, QUORUM
 from capray.studies.framework.study import Study
@@ -26,22 +26,34 @@ STORES: tuple[tuple[str, str, dict[str, Any], str], ...] = (
     ("zookeeper", "zookeeper", {}, "leader-minority"),
     ("rdbms", "rdbms", {}, "leader-minority"),
 )
-_NOTES = """
-cassandra ONE: Theory, AP: both sides go on, their reads go stale, writes conflict, and after heal
-  the replicas come together. Reads sent across the cut hang until the other side is convicted, some
-  20 s after the cut.
-cassandra QUORUM: Theory, CP: the minority has no quorum and answers nothing; the majority goes on,
-  its reads only once they are no longer sent across the cut. Never stale.
-zookeeper: Theory, CP, the leader in the minority: nobody notices for syncLimit x tickTime = 10 s,
-  so writes stop on both sides; then the majority elects a leader and serves, and the minority
-  refuses. The longer the cut, the later the minority returns after heal: retransmission time-outs
-  have doubled.
-rdbms: Theory, CA, the server in the minority: only its side is answered, however many are on the
-  other.
-all: The link shows in how long a healthy answer takes (latency_p50, latency_p99 of the trials
-  without a cut), hardly in who is answered during a cut of tens of seconds.
-"""
-NOTES = dict(parse_named_entries(_NOTES))
+NOTES = {
+    "cassandra ONE": (
+        "Theory predicts AP. Both sides stay available, reads become stale, and writes conflict. "
+        "The replicas converge after the partition heals. Reads that are sent across the "
+        "partition time out until the failure detector marks the other side down, after about 20 "
+        "s."
+    ),
+    "cassandra QUORUM": (
+        "Theory predicts CP. The minority has no quorum and is unavailable. The majority keeps "
+        "accepting writes, but its reads all succeed only once they are no longer sent across "
+        "the partition. No read is stale."
+    ),
+    "zookeeper": (
+        "Theory predicts CP. The leader is in the minority. No server detects the partition for "
+        "syncLimit x tickTime = 10 s, so writes stop on both sides. The majority then elects a "
+        "leader and recovers, and the minority rejects requests. After a longer partition the "
+        "minority recovers later, because TCP's retransmission timeouts have doubled more often."
+    ),
+    "rdbms": (
+        "Theory predicts CA. The server is in the minority, and only the clients on its side are "
+        "served, however many clients are on the other side."
+    ),
+    "all": (
+        "The link mainly affects the latency of the healthy cluster (latency_p50 and latency_p99 "
+        "of the trials without a partition). It hardly affects availability during a partition "
+        "of tens of seconds."
+    ),
+}
 LINKS_OF = {
     "ci": ("lnkd-disk", "ymmr"),
     "default": ("lnkd-ssd", "lnkd-disk", "ymmr", "wan"),
@@ -57,9 +69,14 @@ RATE = {"ci": 1.0, "default": 1.0, "full": 2.0}
 
 def options(parser: ArgumentParser) -> None:
     """The links, the cuts, the size."""
-    parser.add_argument("--links", nargs="+", choices=sorted(LINKS), default=None)
-    parser.add_argument("--durations", nargs="+", help="with units, or cenic-software, incidents")
-    parser.add_argument("--nodes", type=int, default=5)
+    add = parser.add_argument
+    help_text = "The link presets to use. The default depends on --scale."
+    add("--links", nargs="+", choices=sorted(LINKS), default=None, help=help_text)
+    help_text = (
+        "The partition durations with units, or the distribution cenic-software or incidents."
+    )
+    add("--durations", nargs="+", help=help_text)
+    add("--nodes", type=int, default=5, help="The number of nodes.")
 
 
 def sweep_of(given: Namespace) -> Sweep:
@@ -88,7 +105,7 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 STUDY = Study(
-    question="What do stores give up on the latencies and in the cuts of production?",
+    question="How do databases behave with production latencies and partition durations?",
     sweep=sweep_of,
     options=options,
     seeds={"ci": 3, "default": 8, "full": 40},

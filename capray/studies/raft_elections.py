@@ -1,32 +1,36 @@
-"""How long is Raft without a leader? Figure 16 of Ongaro and Ousterhout, "In Search of an
-Understandable Consensus Algorithm", ATC 2014.
+"""How long is Raft without a leader after the leader crashes?
 
-The members are capray's `etcd` policy under that paper's set-up
+The study reproduces figure 16 of Ongaro and Ousterhout, "In Search of an Understandable Consensus
+Algorithm", ATC 2014. It runs capray's `etcd` policy in the paper's configuration
 (capray/policies/etcd/raft_staged.py):
 
-- 5 servers, election timeouts uniform on a range, drawn anew at each restart; heartbeats every half of
-  the smallest timeout; 2 of the 4 survivors with shorter logs; the leader dies at a random time
-  between two heartbeats.
-- No pre-vote, no check-quorum, and a higher term does not restart the election timer, as in that
-  paper's figure 2.
-- Each message takes U(2, 3) ms, and a vote the time to persist it more; messages do not wait for each
-  other (a thread a peer).
+- There are 5 servers. An election timeout is sampled uniformly from a range each time the timer
+  restarts, and the heartbeat interval is half of the smallest timeout. Two of the four survivors
+  have shorter logs. The leader crashes at a random time between two heartbeats.
+- Pre-vote and check-quorum are off, and a higher term does not restart the election timer, as in
+  figure 2 of the paper.
+- Each message takes 2 to 3 ms, and a vote also takes the time to persist it. Messages do not wait
+  for each other, because each peer has its own thread.
 
-That time to persist is exponential, as disks vary (the fdatasync of docs/measured-servers.md: median 2
-ms, p99 20 ms), its mean such that the broadcast time is 15 ms. The paper, 5.6: "the average time it
-takes a server to send RPCs in parallel to every server in the cluster and receive their responses", so
-the slowest of four, while a candidate waits for the second of three. (A constant 8 ms in its place,
-`--persist-ms 8`, lets no election of 12-24 end before 21.5 ms, where a tenth were published to end
-before 19.7, and its mean comes out 7 % too high; a lognormal of that fdatasync's shape is within 5 % of
-all published means and 8 % of all medians. A candidate that waits for its own disk before it asks would
-double 150-155.)
+The time to persist a vote is exponential, because disk latency varies (the fdatasync in
+docs/measured-servers.md has a median of 2 ms and a p99 of 20 ms). Its mean is chosen so that the
+broadcast time is 15 ms. Section 5.6 of the paper defines that time as "the average time it takes a
+server to send RPCs in parallel to every server in the cluster and receive their responses". That is
+the slowest of four responses, although a candidate waits only for the second of three.
 
-One trial, one election: from the crash until a survivor hears the new leader; it ends without one after
-60 s, or 2,500 of the largest timeout. Where none of the first 30 elections of a range ended, as at
-150-150, whose members stand together for ever, no more are run: all that is told is `unfinished`.
+Other models of the disk give other results. With a constant 8 ms (`--persist-ms 8`), no election
+with timeouts of 12-24 ms ends before 21.5 ms, although a tenth of the published elections ended
+before 19.7 ms, and the mean is 7% too high. A lognormal distribution with the shape of the measured
+fdatasync is within 5% of all published means and 8% of all medians. If a candidate waited for its
+own disk before requesting votes, the time for 150-155 ms would double.
 
-With `--splits`, also the share of split votes among members with equal logs and a constant latency
-against the closed form of Ongaro's thesis, 9.2.
+Each trial is one election, timed from the crash until a survivor hears from the new leader. A trial
+ends without a leader after 60 s or after 2,500 times the largest timeout. If none of a range's
+first 30 elections finishes, no more are run, and only `unfinished` is reported. This happens with
+150-150 ms, where the servers always become candidates together.
+
+With `--splits`, the study also measures the fraction of split votes with equal logs and a constant
+latency, and compares it with the closed form in section 9.2 of Ongaro's thesis.
 
     python experiments/raft_elections.py --range 150-300 --trials 2000 --engine local --json
     python experiments/raft_elections.py --range 150-300 --splits 0.05 0.3 --servers 7
@@ -75,25 +79,38 @@ def options(parser: ArgumentParser) -> None:
     """The ranges, the network, the servers."""
     add = parser.add_argument
     ms: dict[str, Any] = {"type": parse_milliseconds, "default": None}
-    said = "election timeouts in ms, smallest-largest"
+    said = "The ranges of the election timeout in ms, for example 150-300."
     add("--range", nargs="+", default=list(PUBLISHED), help=said)
-    add("--trials", type=int, default=None, help="elections a range (as --seeds)")
-    said = "half of the survivors have shorter logs; nothing is published for others than 5"
+    add(
+        "--trials",
+        type=int,
+        default=None,
+        help="The number of elections per range. This is the same as --seeds.",
+    )
+    said = (
+        "The number of servers. Half of the survivors have shorter logs. Published values "
+        "exist only for the default of 5."
+    )
     add("--servers", type=int, default=PUBLISHED_SERVERS, help=said)
-    said = "the leader's heartbeat interval (default: half of the smallest timeout)"
+    said = "The leader's heartbeat interval. The default is half of the smallest timeout."
     add("--heartbeat-ms", **ms, help=said)
     ends: dict[str, Any] = {"nargs": 2, "metavar": ("LOW", "HIGH"), "default": LATENCY_MS}
-    add("--latency-ms", **{**ms, **ends}, help="one way, uniform")
+    add("--latency-ms", **{**ms, **ends}, help="The bounds of the uniform one-way latency.")
     said = (
-        "mean time until every other server has answered a request for its vote "
-        f"(default: {BROADCAST_MS:g} at the default latency, and what votes take to be persisted there, at any)"
+        "The mean time until all other servers have responded to a vote request. The "
+        f"default is {BROADCAST_MS:g} at the default latency. At another latency, votes "
+        "take the same time to persist as at the default latency."
     )
     add("--broadcast-ms", **ms, help=said)
-    said = "to persist a vote, always the same, in place of what --broadcast-ms leaves (0: nothing)"
+    said = (
+        "A constant time to persist a vote, which may be 0. It replaces the time derived "
+        "from --broadcast-ms."
+    )
     add("--persist-ms", **ms, help=said)
     said = (
-        "also the share of split votes, against the closed form, where the "
-        f"latency is such a share of the width of the timeout range (without one: {' '.join(map(str, SPLITS))})"
+        "Also measure the fraction of split votes, and compare it with the closed form. "
+        "Each value is the latency as a fraction of the width of the timeout range. "
+        f"Without values, the option uses {' '.join(map(str, SPLITS))}."
     )
     add("--splits", nargs="*", type=float, default=None, metavar="SHARE", help=said)
 
@@ -128,7 +145,7 @@ def sweep_of(given: Namespace) -> Sweep:
     """A variant for each range; every trial of it differs by its seed alone.  Raises InputError."""
     trials = given.seeds if given.trials is None else given.trials
     if trials < 2:
-        raise invalid_value("trials", trials, "2 elections or more")
+        raise invalid_value("trials", trials, "at least 2 elections")
     if not 3 <= given.servers <= 99:
         raise invalid_value("servers", given.servers, "a whole number from 3 to 99")
     variants = [make_election_variant(name, given) for name in requested_timeout_ranges(given)]
@@ -152,21 +169,21 @@ def sweep_of(given: Namespace) -> Sweep:
 # ---- the set-up ----------------------------------------------------------------------------------
 def make_election_variant(name: str, given: Namespace) -> Variant:
     """Figure 16's members with timeouts from this range."""
-    accepts = "smallest-largest in ms, such as 150-300"
+    accepts = "a range in ms, such as 150-300"
     try:
         low, high = (round(parse_milliseconds(part) * 1000) for part in name.split("-"))
     except ValueError:
         raise invalid_value("range", name, accepts) from None
     if not 2000 <= low <= high:
-        raise invalid_value("range", name, f"{accepts}, the smallest 2 or more")
+        raise invalid_value("range", name, f"{accepts}, that starts at 2 ms or more")
     near, far = (round(ms * 1000) for ms in given.latency_ms)
     if not 0 < near < far:
         raise invalid_value(
-            "latency-ms", given.latency_ms, "two numbers above 0, the second the larger"
+            "latency-ms", given.latency_ms, "two numbers above 0 in increasing order"
         )
     heartbeat = low // 2 if given.heartbeat_ms is None else round(given.heartbeat_ms * 1000)
     if not 0 < heartbeat <= low:
-        accepts = f"more than 0, and no more than the smallest timeout, {low / 1000:g}"
+        accepts = f"a value above 0 and up to the smallest timeout, {low / 1000:g}"
         raise invalid_value("heartbeat-ms", given.heartbeat_ms, accepts)
     link = {
         "transport": "datagram",
@@ -192,7 +209,7 @@ def vote_reply_latency(given: Namespace, near: int, far: int) -> dict[str, Any]:
     left = round((given.broadcast_ms or BROADCAST_MS) * 1000) - (near + far) / 2 - near
     if not 0 < left < LIMIT_US:
         least = ((near + far) / 2 + near) / 1000
-        accepts = f"more than a request and the least of an answer take, {least:g}, and below 60000"
+        accepts = f"a value above the network's part of the round trip, {least:g}, and below 60000"
         raise invalid_value("broadcast-ms", given.broadcast_ms, accepts)
     mean_us = round(left / sum(1 / k for k in range(1, given.servers)))
     return {"shape": "exponential", "mean_us": mean_us}
@@ -202,7 +219,7 @@ def make_split_vote_variant(share: float, servers: int) -> Variant:
     """Members with equal logs and a constant latency, `share` of the range; the range is far above
     0, so that a second round is told by its time."""
     if not 0.001 <= share <= 1:
-        raise invalid_value("splits", share, "shares from 0.001 to 1")
+        raise invalid_value("splits", share, "fractions from 0.001 to 1")
     width = round(SPLIT_LATENCY_US / share)
     link = {"transport": "datagram", "latency": {"shape": "constant", "value_us": SPLIT_LATENCY_US}}
     range_us, heartbeat = (4 * width, 5 * width), {"heartbeat_interval_us": 2 * width}
@@ -328,7 +345,7 @@ def answers_for_range(name: str, rows: Sequence[Row], as_published: bool = True)
     ordered = leaderless_ms(rows)
     n, unfinished = len(ordered), ordered.count(inf)
     if n < 2:
-        said = f"{n} elections are too few to say anything; it takes 2 or more"
+        said = f"{n} elections are too few, because the statistics need at least 2"
         raise InputError(f"range {name}: {said}")
     mean = sum(ordered) / n
     error = sqrt(sum((x - mean) ** 2 for x in ordered) / (n - 1) / n) if mean < inf else 0.0
@@ -352,7 +369,7 @@ def answers_for_range(name: str, rows: Sequence[Row], as_published: bool = True)
                 high=high,
                 published=published,
                 within=within,
-                place=f"{name} ms" + (f", {unfinished} of {n} never ended" if unfinished else ""),
+                place=f"{name} ms" + (f", {unfinished} of {n} unfinished" if unfinished else ""),
                 about={"range": name, "tolerance": off, "trials": n, "unfinished": unfinished},
             )
         )
@@ -405,7 +422,7 @@ def figure(
             y=shares[ended] or [None],
             mode="lines",
             showlegend=True,
-            name=f"{name} ms" + (f" ({never} of {n} never ended)" if never else ""),
+            name=f"{name} ms" + (f" ({never} of {n} unfinished)" if never else ""),
             line={"color": look.colour, "dash": look.dash},
         )
         if name in known:
@@ -415,12 +432,15 @@ def figure(
                 make_scatter(f"{name} ms, published", x, y, look._replace(marker="x"), 10)
             )
     ticks = [10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 20_000]
-    drawn.update_xaxes(type="log", title="time without a leader, ms", tickvals=ticks)
-    drawn.update_yaxes(title="share of elections", range=[0, 1.02])
+    drawn.update_xaxes(type="log", title="time without a leader (ms)", tickvals=ticks)
+    drawn.update_yaxes(title="fraction of elections finished", range=[0, 1.02])
     source = "; crosses: Ongaro and Ousterhout 2014, figure 16" if known.intersection(names) else ""
     count = sum(row["label"] in names for row in rows)
     return apply_common_layout(
-        drawn, "How long Raft is without a leader", f"{count} elections{source}", 520
+        drawn,
+        "Time without a leader after a Raft leader crashes",
+        f"{count} elections{source}",
+        520,
     )
 
 
@@ -439,21 +459,22 @@ def split_figure(rows: Sequence[Row], shares: dict[str, float] | None = None) ->
         lambda one: float(one["range"].removeprefix("split ")),
         {"published": ("closed form, thesis 9.2", LineStyle(INK, "line-ew-open", ""))},
     )
-    title = "one-way latency, as a share of the width of the timeouts' range"
+    title = "one-way latency as a fraction of the width of the timeout range"
     drawn.update_xaxes(title=title, rangemode="tozero")
     title = "elections that need a second round"
     drawn.update_yaxes(title=title, rangemode="tozero", tickformat=".0%")
-    said = f"{len(own)} elections, {own[0]['nodes']} servers, the leader dead, logs alike"
-    return apply_common_layout(drawn, "How often Raft's vote is split", said, 480)
+    said = f"{len(own)} elections after a leader crash, {own[0]['nodes']} servers with equal logs"
+    return apply_common_layout(drawn, "Frequency of split votes in Raft", said, 480)
 
 
 READING = """
-<p>An election's time runs from the leader's crash until another survivor hears the new leader's
-append. A cross is a quantile that was published. <i>Within</i>: the 99.9 % interval of the simulated
-value meets the published one with its tolerance. Intervals are normal for means and order statistics
-for quantiles; an election without an end counts as longer than all others, and where none of a
-range's first ones ended, no more were run. A latency as a share of the range is a split vote's: how
-many elections took a second round, beside the closed form.</p>"""
+<p>An election is timed from the leader's crash until another survivor receives an append from
+the new leader. A cross marks a published quantile. A result <i>agrees</i> if its 99.9%
+confidence interval overlaps the tolerance around the published value. Intervals of means are
+normal, and intervals of quantiles use order statistics.</p>
+<p>An unfinished election counts as longer than all others. If none of a range's first elections
+finished, no more were run. The results named after a latency measure split votes. They compare
+the fraction of elections that needed a second round with the closed form.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
@@ -480,14 +501,14 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 def describe_medians(answers: Sequence[Answer]) -> str:
     """The median of every range of time-outs, in a sentence."""
     told = [
-        f"<b>{one.simulated:.0f} ms</b> with time-outs of {html.escape(one['range'])} ms"
+        f"<b>{one.simulated:.0f} ms</b> with timeouts of {html.escape(one['range'])} ms"
         for one in answers
         if one.measure == "median" and one.simulated is not None
     ]
-    return f"Half of the elections took less than {', '.join(told)}. " if told else ""
+    return f"The median time without a leader is {', '.join(told)}. " if told else ""
 
 
-QUESTION = "How long is Raft without a leader?"
+QUESTION = "How long is Raft without a leader after the leader crashes?"
 STUDY = Study(
     question=QUESTION,
     sweep=sweep_of,

@@ -1,42 +1,49 @@
-"""Do the simulated policies behave as the real servers did? The measured runs of etcd, ZooKeeper,
-Redis with Sentinel, PostgreSQL and Cassandra, beside the simulation.
+"""Do the simulated policies behave like real etcd, ZooKeeper, Redis, PostgreSQL and Cassandra
+servers?
 
-The set-up of those runs: 5 servers, a client beside each (20 operations a second, Poisson, half
-reads, 5 keys, 1 s deadline); 10 s healthy; {2 nodes | 3 nodes} cut for --for and 5.5 ms more, the
-time it took to lift a cut in the measured runs; 20 s after heal; a second of quiet; final reads. All
-on one kernel, whose timers tick together. Round trip about 0.2 ms, fdatasync median 2 ms and p99 20
-ms; TCP retransmits first after 200 ms and a round trip, as Linux does.
+The study repeats measurements of real servers in the simulation. Those runs had 5 servers with one
+client each. A client sent 20 operations per second (Poisson, half reads, 5 keys) with a timeout of
+1 s. After 10 healthy seconds, 2 nodes were partitioned from the other 3. The partition lasts for
+--for plus 5.5 ms, which is the time it took to lift a real partition. Clients continue for 20 s
+after it heals, and final reads follow after 1 s of quiet. All servers shared one kernel, so their
+timers tick together. A round trip took about 0.2 ms, and fdatasync had a median of 2 ms and a p99
+of 20 ms. As in Linux, TCP first retransmits after 200 ms plus a round trip.
 
-`leader_cut`: the leader is one of the two; `follower_cut`: it is not; `minority2`: nodes 0 and 1;
-also any shape of `capray run`. Systems by the measured runs' names; also `zookeeper_1s` (one session
-for reads and writes), `zookeeper_sync`, and `cassandra_rf<n>_<level>` or `..._w<level>_r<level>`.
+With `leader_cut` the leader is in the minority, and with `follower_cut` it is in the majority.
+`minority2` partitions nodes 0 and 1. You can also use any topology of `capray run`. Besides the
+measured systems, --system accepts `zookeeper_1s` (one session for reads and writes),
+`zookeeper_sync`, `cassandra_rf<n>_<level>` and `cassandra_rf<n>_w<level>_r<level>`.
 
-- `published`: the median of the measured runs (1 to 3 of each), of a cut of 10 s; null where nobody
-  published it (other lengths, shapes, settings).
-- `simulated`: the median over seeds; `low` and `high`: its 95 % interval by order statistics, or the
-  range of fewer than 6 seeds.
-- `within`: availability within 3 points, times (s) within 20 % or 0.5 s, or inside the spread of the
-  measured runs; stale reads and lost writes: none or some alike, or inside that spread. Told, not
-  judged: info_applied, for which nobody set a tolerance (a Cassandra has no list of what it applied:
-  there it counts what was newest on some replica), and healthy latencies (p50_*, ms), since the
-  processors' time of five servers on two cores is not simulated.
-- `apart`: interval and spread do not meet, so that it is not for the few seeds and runs alone.
-- `again`: the median of more runs of the same version, where up to three say little, with their
-  number and spread (capray/studies/real_servers_data.py); `again_within`: within the same
-  tolerance of that median alone.
+The JSON output has these fields:
 
-Measures, as in the measured runs:
+- `published` is the median of 1 to 3 real runs with a partition of 10 s. It is null for other
+  durations, topologies and settings.
+- `simulated` is the median over seeds. `low` and `high` bound its 95% confidence interval from
+  order statistics, or the range if there are fewer than 6 seeds.
+- `within` is true if the simulated value lies in the range of the real runs or within a tolerance.
+  The tolerance is 3 percentage points for availability, and 20% or 0.5 s for times. Stale reads and
+  lost writes agree if both counts are zero or both are positive. info_applied has no tolerance.
+  Healthy latencies (p50_*, in ms) have none either, because the CPU time of five servers on two
+  cores is not simulated.
+- `apart` is true if the simulated interval and the real range do not overlap, so that the small
+  number of runs does not explain the difference.
+- `again` is the median of additional real runs of the same version, with their number and range
+  (capray/studies/real_servers_data.py). `again_within` applies the same tolerance to that median.
 
-- av_*: availability by phase (before, dur, after), side and kind;
-- failover: from the cut to the first ok on the majority, *_all: on each of its nodes;
-- maj_gap: longest time without an ok there;
-- min_last_ok: from the cut to the minority's last ok;
-- rec_first_ok: from heal to the slowest node's first ok;
-- rec_last_bad: from heal to the last operation that was not ok;
-- stale: reads of values provably overwritten; lost_acked; info_applied: writes of unknown outcome
-  that were applied.
+The metrics are those of the real runs:
 
-Why a Cassandra's numbers differ from run to run: docs/measured-servers.md.
+- av_* is the availability by phase (before, dur, after), side and request kind.
+- failover_* is the time from the start of the partition to the first success on the majority side.
+  With _all, it is the time until every majority node has had a success.
+- maj_gap_* is the longest time without a success on the majority side.
+- min_last_ok_* is the time from the start of the partition to the minority's last success in it.
+- rec_first_ok_* is the time from the heal to the slowest node's first success.
+- rec_last_bad is the time from the heal to the last unsuccessful operation.
+- stale counts reads of provably overwritten values, and lost_acked counts lost acknowledged writes.
+- info_applied counts the writes with an unknown outcome that were applied. Cassandra keeps no list
+  of applied writes, so for Cassandra it counts the writes that were the newest on some replica.
+
+docs/measured-servers.md explains why Cassandra's numbers vary between runs.
 
     python experiments/real_servers.py --system etcd --variant leader_cut --for 20s --json
 """
@@ -154,15 +161,24 @@ JUST_STARTED = {"stage_latency": "2ms"}
 def options(parser: ArgumentParser) -> None:
     """Which systems, cuts and settings."""
     add = parser.add_argument
-    said = f"measured runs' names: {', '.join(SYSTEMS)}, cassandra_rf3_one, ... (default: all that were measured)"
+    said = (
+        f"The systems to simulate: {', '.join(SYSTEMS)}, cassandra_rf3_one and so on. The "
+        "default is all measured systems."
+    )
     add("--system", nargs="+", default=None, help=said)
-    said = "leader_cut, follower_cut, minority2, or a shape such as isolate or 0,1|2,3,4 (default: as measured)"
+    said = (
+        "The partitions: leader_cut, follower_cut, minority2, or a topology such as isolate "
+        "or 0,1|2,3,4. The default is the measured partitions."
+    )
     add("--variant", nargs="+", default=None, help=said)
-    said = "how long the cut lasts, with units"
+    said = "The durations of the partition, with units."
     add("--for", dest="cut", nargs="+", default=[MEASURED_CUT], help=said)
-    said = "settings of the policy in place of the measured ones; nothing is published for them"
+    said = "Override settings of the policy. The results are then not compared with real servers."
     add("--set", nargs="+", default=[], metavar="KEY=VALUE", help=said)
-    said = "processor's time that a server takes for each message; nothing is published beside it (default: none)"
+    said = (
+        "The CPU time that a server needs per message. If it is not 0, the results are not "
+        "compared with real servers."
+    )
     add("--service", default="0us", help=said)
 
 
@@ -243,7 +259,7 @@ def sweep_of(given: Namespace) -> Sweep:
         raise invalid_value("set", bare[0], "KEY=VALUE")
     chosen = systems_and_variants(given)
     if not chosen:
-        accepts = "a variant that was measured, or a system beside it"
+        accepts = "a measured variant, or any variant together with --system"
         raise invalid_value("variant", " ".join(given.variant), accepts)
     variants = []
     for one, variant in chosen:
@@ -279,7 +295,11 @@ def pad_partition_duration(asked: str) -> str:
         return asked
     us = duration_us(asked, "for")
     if not us:
-        raise invalid_value("for", asked, "a duration above 0: every measure here is one of a cut")
+        raise invalid_value(
+            "for",
+            asked,
+            "a duration above 0, because all metrics of this study describe a partition",
+        )
     return f"{Decimal(us + LIFTING_US) / SECOND}s"  # exact, and read by people
 
 
@@ -473,27 +493,30 @@ def is_within_tolerance(measure: str, simulated: float | None, published: Spread
 
 # ---- the page ------------------------------------------------------------------------------------
 PANELS = {
-    "av_dur_min_r": "minority's reads, in the cut",
-    "av_dur_min_w": "minority's writes, in the cut",
-    "av_dur_maj_r": "majority's reads, in the cut",
-    "av_dur_maj_w": "majority's writes, in the cut",
-    "av_after_min": "minority, after heal",
-    "av_after_maj": "majority, after heal",
-    "failover_w": "failover, writes, s",
-    "maj_gap_w": "longest gap, writes, s",
-    "min_last_ok_r": "minority's last read, s",
-    "rec_first_ok_w": "first writes after heal, s",
-    "rec_last_bad": "last failure after heal, s",
-    "stale_max_s": "oldest stale read, s",
+    "av_dur_min_r": "minority read availability",
+    "av_dur_min_w": "minority write availability",
+    "av_dur_maj_r": "majority read availability",
+    "av_dur_maj_w": "majority write availability",
+    "av_after_min": "minority availability after healing",
+    "av_after_maj": "majority availability after healing",
+    "failover_w": "write failover time (s)",
+    "maj_gap_w": "longest write outage (s)",
+    "min_last_ok_r": "minority's last read (s)",
+    "rec_first_ok_w": "first write after healing (s)",
+    "rec_last_bad": "last failure after healing (s)",
+    "stale_max_s": "maximum staleness (s)",
     "stale": "stale reads",
-    "lost_acked": "acknowledged writes lost",
-    "info_applied": "unknown writes applied",
+    "lost_acked": "lost acknowledged writes",
+    "info_applied": "indeterminate writes applied",
 }
 READING = """
-<p>Each line is a system and where its leader stood in the cut; each panel a measure. Above stands what
-the real servers did: the median of their runs, and their spread. Below stands the simulation, with the
-95 % interval of its median. A cross lies outside of the tolerance: 3 points of a share, 20 % or half a
-second of a time; of stale reads and lost writes, whether there are any.</p>"""
+<p>Each row is a system with a partition variant, and each panel is a metric. Availability is
+measured during the partition unless the title says otherwise. The upper mark shows the median
+and the range of the real runs. The lower mark shows the simulated median with its 95% confidence
+interval.</p>
+<p>A cross marks a value outside the tolerance, which is 3 percentage points for availability and
+20% or 0.5 s for times. Stale reads and lost writes agree if both counts are zero or both are
+positive.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
@@ -521,13 +544,11 @@ class MarkerKind(NamedTuple):
 FITS, APART = assign_line_styles(["within", "not within"]).values()
 BAR = "line-ns-open"
 KINDS = (
+    MarkerKind("real: median and range of the runs", "published", LineStyle(INK, BAR, ""), 0.17),
+    MarkerKind("real: additional runs of the same version", "again", LineStyle(FAINT, BAR, ""), 0),
+    MarkerKind("simulated: median and 95% confidence interval", "simulated", FITS, -0.17, False),
     MarkerKind(
-        "measured: median and spread of the runs", "published", LineStyle(INK, BAR, ""), 0.17
-    ),
-    MarkerKind("further runs of the same version", "again", LineStyle(FAINT, BAR, ""), 0),
-    MarkerKind("simulated: median and its interval", "simulated", FITS, -0.17, False),
-    MarkerKind(
-        "simulated, not within tolerance", "simulated", APART._replace(marker="x"), -0.17, True
+        "simulated: outside the tolerance", "simulated", APART._replace(marker="x"), -0.17, True
     ),
 )
 
@@ -558,9 +579,9 @@ def figure(answers: Sequence[Answer], across: int) -> go.Figure:
         marker = _marks(kind, [], []).marker
         drawn.add_scatter(x=[None], y=[None], mode="markers", name=kind.name, marker=marker)
     trials = max(answer["trials"] for answer in answers)
-    said = f"{trials} seeds; 1 to 3 runs of each real system, where it was measured"
-    said += "; 5 nodes, two of them cut off"
-    apply_common_layout(drawn, "Real servers under a real cut, and their simulation", said, height)
+    said = f"{trials} seeds and 1 to 3 real runs per measured system"
+    said += "; 2 of 5 nodes are partitioned"
+    apply_common_layout(drawn, "Real and simulated servers in a network partition", said, height)
     return drawn.update_xaxes(linecolor=FAINT)
 
 
@@ -580,7 +601,7 @@ def name_of(answer: Answer, several: bool) -> str:
 
 
 STUDY = Study(
-    question="Do the simulated policies behave as the real servers did?",
+    question="Do the simulated policies behave like real servers?",
     sweep=sweep_of,
     options=options,
     row_of=row_of,

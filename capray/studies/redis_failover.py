@@ -1,29 +1,32 @@
-"""How many acknowledged writes does Redis lose in a split brain? Jepsen, 2013: {n1, n2} | {n3, n4,
-n5}, n1 the primary, a Sentinel on each.
+"""How many acknowledged writes does Redis lose in a split brain?
 
-Replication is asynchronous, and the deposed primary discards its branch when it is told to follow.
-With a cut of length D, longer than the failover T, and r writes a second and client, the arithmetic
-is:
+The study repeats Jepsen's test of 2013. Five nodes each run a Sentinel, and a network partition
+separates the primary and one replica from the other three nodes. Replication is asynchronous, and
+the old primary discards its writes when it becomes a replica. Let D be the partition's duration, T
+the failover time and r the writes per second per client. If D is longer than T, the loss is as
+follows:
 
-- clients beside their nodes are cut with them, and r x 2 D writes are lost;
-- clients outside the cut all go on writing to n1 until their own Sentinel names another, and r x (2
-  D + 3 T) are lost;
-- with `min-replicas-to-write` above the replicas on the minority's side, D is bounded by max-lag (10
-  s) + 1 s: acknowledgements of up to a second ago count, lags are whole seconds.
+- If clients are partitioned with their nodes, r x 2 D writes are lost.
+- If clients can reach every node, they write to the old primary until their Sentinel names the new
+  primary, so r x (2 D + 3 T) writes are lost.
+- If `min-replicas-to-write` exceeds the number of replicas in the minority, D is limited to max-lag
+  (10 s) plus 1 s. The extra second arises because lags are counted in whole seconds, and
+  acknowledgements may be up to a second old.
 
-It leaves out the time from heal until the minority's Sentinels hear of the new primary (TCP's next
-try, 0 to 4 s). So `within` allows 5 %, and that time's writes; of a bound, 20 % below. Above the
-bound it allows that time's writes after a cut of repl-timeout or more: then a replica that still
-follows the deposed primary dials it anew, is back first, and counts again as in touch (real servers
-lost 301 in one of two such runs). `published` is null where the arithmetic says nothing: cuts not
-longer than the failover. T is simulated too; with the settings of the measured run (down-after 5 s,
-quorum 3, no delay) it stands beside that run's 6.69 s, within 20 %.
+In the JSON output, `published` is this prediction, or null if D is not longer than T. The formula
+leaves out the 0 to 4 s from the heal until TCP retries and the minority's Sentinels learn of the
+new primary. `within` therefore allows 5% plus the writes of those 4 s. A limited loss may be 20%
+lower or 5% higher. It may include the writes of those 4 s only if the partition lasts at least
+repl-timeout, because a replica then reconnects to the old primary first and counts as healthy again
+(one of two such real runs lost 301 writes). T is simulated too. With the measured settings
+(down-after 5 s, quorum 3, no delay), T must be within 20% of the measured 6.69 s.
 
-`measured`: the median of real runs, where there are any: docs/measured-servers.md (10 s), and our
-own of Redis 7.0.15 with Sentinels in network namespaces, a Poisson process of 10 writes a second and
-client among as many reads. They show the second or three after heal, too: 603 to 687 were lost after
-30 s beside. Here there are writes only, evenly spaced, so that the loss is no matter of chance;
-reads lose nothing. Redis 2.6, which Jepsen cut: --failover-delay 5s --failover-jitter 10s.
+`measured` is the median of real runs, if there are any. They come from docs/measured-servers.md (10
+s) and from runs of Redis 7.0.15 in network namespaces, in which each client sent 10 writes and 10
+reads per second as a Poisson process. The real losses include the seconds after the heal: 603 to
+687 writes were lost in a partition of 30 s with clients beside their nodes. The simulation uses
+only evenly spaced writes, so that the loss does not depend on random arrivals. To model Redis 2.6,
+which Jepsen tested, pass --failover-delay 5s --failover-jitter 10s.
 
     python experiments/redis_failover.py --cut 30s --client-placement beside outside --min-replicas 0 2 --json
 """
@@ -80,8 +83,8 @@ AS_MEASURED = {
     "failover_delay_jitter_us": 0,
 }
 WHERE = {
-    "beside": "clients cut off with their machines",
-    "outside": "clients that reach every machine",
+    "beside": "clients partitioned with their nodes",
+    "outside": "clients that reach every node",
 }
 # the variant that T is measured on: clients beside their nodes, no min-replicas
 BASELINE = "failover"
@@ -90,19 +93,41 @@ BASELINE = "failover"
 def options(parser: ArgumentParser) -> None:
     """The cut, the Sentinels' settings, the clients."""
     add = parser.add_argument
-    said = "how long the cut lasts, with units (default: the scale's)"
+    said = "The durations of the network partition, with units. The default depends on --scale."
     add("--cut", nargs="+", default=None, help=said)
-    add("--down-after", default="5s", help="down-after-milliseconds")
-    add("--quorum", type=int, default=3, help="Sentinels that must agree")
-    add("--failover-delay", default="0s", help="Redis 2.6: 5s")
-    add("--failover-jitter", default="0s", help="Redis 2.6: 10s")
-    add("--rate", type=float, default=10.0, help="writes a second and client")
-    add("--nodes", type=int, default=5)
-    add("--minority", type=int, default=2, help="nodes on the primary's side")
-    where, said = list(WHERE), "where clients stand"
+    add("--down-after", default="5s", help="Sentinel's down-after-milliseconds.")
+    add(
+        "--quorum",
+        type=int,
+        default=3,
+        help="The number of Sentinels that must agree that the primary is down.",
+    )
+    add(
+        "--failover-delay",
+        default="0s",
+        help="A fixed delay before a failover starts. Redis 2.6 used 5s.",
+    )
+    add(
+        "--failover-jitter",
+        default="0s",
+        help="The maximum random delay before a failover starts. Redis 2.6 used 10s.",
+    )
+    add("--rate", type=float, default=10.0, help="The writes per second per client.")
+    add("--nodes", type=int, default=5, help="The number of nodes.")
+    add("--minority", type=int, default=2, help="The number of nodes on the primary's side.")
+    where, said = (
+        list(WHERE),
+        "Whether clients are partitioned with their nodes (beside) or reach every node (outside).",
+    )
     add("--client-placement", nargs="+", choices=where, default=where, help=said)
-    add("--min-replicas", nargs="+", type=int, default=[0, 2], help="min-replicas-to-write")
-    add("--max-lag", default="10s", help="min-replicas-max-lag")
+    add(
+        "--min-replicas",
+        nargs="+",
+        type=int,
+        default=[0, 2],
+        help="The values of min-replicas-to-write.",
+    )
+    add("--max-lag", default="10s", help="Redis's min-replicas-max-lag.")
 
 
 def sweep_of(given: Namespace) -> Sweep:
@@ -112,7 +137,7 @@ def sweep_of(given: Namespace) -> Sweep:
             "minority", given.minority, f"a number of nodes from 1 to {given.nodes - 1}"
         )
     if not 0.1 <= given.rate <= 1000:
-        raise invalid_value("rate", given.rate, "writes a second and client, from 0.1 to 1000")
+        raise invalid_value("rate", given.rate, "0.1 to 1000 writes per second per client")
     cuts = tuple(dict.fromkeys(given.cut or CUTS[given.scale]))
     for cut in cuts:
         duration_us(cut, "cut")
@@ -155,7 +180,7 @@ def variant(given: Namespace, name: str, placement: str, min_replicas: int) -> V
 
 def plain_name(placement: str, min_replicas: int) -> str:
     """What a variant is called where people read."""
-    asked = f"; {min_replicas} copies must be in touch" if min_replicas else ""
+    asked = f", min-replicas-to-write {min_replicas}" if min_replicas else ""
     return WHERE[placement] + asked
 
 
@@ -252,12 +277,15 @@ def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterato
 
 # ---- the page ------------------------------------------------------------------------------------
 READING = """
-<p>The cut leaves the primary on the smaller side. It goes on taking writes there, while the others
-elect another primary. At heal it is told to follow that one, and what it took meanwhile is gone.</p>
-<p>With r writes a second and client, a cut of length D and a failover that takes T, r x 2 D writes are
-lost where clients are cut off with their nodes, and r x (2 D + 3 T) where all of them still reach the
-old primary (Jepsen, 2013). A primary that must have more replicas in touch than stand on its side stops
-after min-replicas-max-lag and a second. Squares are real servers: Redis 7.0 with Sentinels.</p>"""
+<p>The network partition leaves the primary on the minority side. The primary keeps accepting
+writes while the majority elects a new primary. When the partition heals, the old primary becomes
+a replica and discards those writes.</p>
+<p>Let r be the writes per second per client, D the partition's duration and T the failover time.
+If clients are partitioned with their nodes, r x 2 D writes are lost. If all clients can still
+reach the old primary, r x (2 D + 3 T) writes are lost (Jepsen, 2013). If min-replicas-to-write
+exceeds the number of replicas on the primary's side, the primary rejects writes after
+min-replicas-max-lag plus 1 s. Squares mark measurements of real Redis 7.0 servers with
+Sentinel.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
@@ -268,13 +296,13 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     most: dict[int, float] = {}  # lost, by the replicas that must be in touch
     for one in (one for one in losses if one["cut"] == cut):
         most[one["min_replicas"]] = max(most.get(one["min_replicas"], 0), one.simulated or 0)
-    said = "; ".join(
-        f"up to <b>{lost:,.0f}</b>"
-        + (f" if it may write only with {least} copies in touch" if least else "")
+    said = ", or ".join(
+        f"up to <b>{lost:,.0f}</b> acknowledged writes"
+        + (f" with min-replicas-to-write {least}" if least else "")
         for least, lost in sorted(most.items())
     )
     return Page(
-        answer=f"In a cut of {spell_out_duration(cut)}, {said}.",
+        answer=f"In a network partition of {spell_out_duration(cut)}, Redis loses {said}.",
         figures={"redis_failover": figure(by_line)},
         parts=[all_answers_section(answers)],
         reading=READING,
@@ -285,20 +313,22 @@ def figure(by_line: dict[str, list[Answer]]) -> go.Figure:
     """Lost writes against the cut's length: simulated with their intervals; by arithmetic, and of
     real servers, beside."""
     beside = {
-        "published": ("by arithmetic", LineStyle("", "x-thin-open", "")),
+        "published": ("predicted", LineStyle("", "x-thin-open", "")),
         "measured": ("real Redis 7.0", LineStyle("", "square-open", "")),
     }
     drawn = plot_against_setting(
         by_line, lambda one: duration_us(one["cut"], "cut") / SECOND, beside, size=6, line=2
     )
-    drawn.update_xaxes(title="length of the cut, s", rangemode="tozero")
-    drawn.update_yaxes(title="writes confirmed, then lost", rangemode="tozero")
+    drawn.update_xaxes(title="partition duration (s)", rangemode="tozero")
+    drawn.update_yaxes(title="lost acknowledged writes", rangemode="tozero")
     said = describe_trial_count(one["trials"] for own in by_line.values() for one in own)
-    return apply_common_layout(drawn, "What Redis loses in a split brain", said, 520)
+    return apply_common_layout(
+        drawn, "Acknowledged writes that Redis loses in a split brain", said, 520
+    )
 
 
 STUDY = Study(
-    question="How many writes does Redis confirm, and then lose, when the network is cut?",
+    question="How many acknowledged writes does Redis lose in a network partition?",
     sweep=sweep_of,
     options=options,
     answers=answers,

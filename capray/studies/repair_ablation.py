@@ -1,17 +1,19 @@
-"""What brings Cassandra's replicas together again after a cut? Hints, read repair and anti-entropy,
-each on and off; and hint windows too short.
+"""Which mechanisms make Cassandra's replicas converge after a network partition?
 
-Writes at ONE go on on both sides of a cut, reads are at QUORUM (at ONE a read contacts one replica,
-so that there is no mismatch to repair). Three replicas of each of 60 keys on 5 nodes, Zipfian: hot
-keys are read and written again after heal, cold ones are not. After heal clients go on for 20 s,
-then all is quiet; at last every node reads every key.
+The study turns hinted handoff, read repair and anti-entropy repair on and off in all combinations.
+It also tries hint windows that are too short.
 
-A trial has converged if every replica of every key held the newest write acknowledged before heal
-(or a newer one) before those last reads, which would themselves repair. What is never hinted, read
-or compared stays apart for good: `divergence_final` is the share of (key, pair of replicas) that
-differ even after the last reads, `stale_reads_final` how many of those reads were stale.
-Anti-entropy repairs every 20 s here; operators do it weekly: its time to converge is of the order of
-its interval.
+Both sides of the partition accept writes at ONE. Reads use QUORUM, because a read at ONE contacts
+one replica and finds no mismatch to repair. Five nodes hold three replicas of each of 60 keys. Key
+popularity is Zipfian, so hot keys are read and written again after the heal but cold keys are not.
+Clients continue for 20 s after the heal. After a quiet period, every node reads every key.
+
+A trial has converged if every replica had the newest write that was acknowledged before the heal,
+or a newer write, before those final reads. The final reads do not count, because they trigger read
+repair. `divergence_final` is the fraction of (key, replica pair) combinations that differ even
+after the final reads, and `stale_reads_final` counts the stale final reads. Anti-entropy repair
+converges in about one interval. The study runs it every 20 s, whereas operators usually run it
+weekly.
 
     python experiments/repair_ablation.py --scale ci --engine local
 """
@@ -72,11 +74,16 @@ MEASURES = (
 
 def options(parser: ArgumentParser) -> None:
     """The cuts, the hint windows, the interval of repair."""
-    for name, what in (("cut", "length of the cut"), ("window", "hint window")):
-        said = f"{what}; repeat for more (default: the scale's)"
+    for name, what in (("cut", "partition duration"), ("window", "hint window")):
+        said = (
+            f"A {what} to test. Repeat the option for several values. The default depends on "
+            "--scale."
+        )
         parser.add_argument(f"--{name}", action="append", default=[], help=said)
     parser.add_argument(
-        "--repair-every", default="20s", help="interval of anti-entropy repair, where it is on"
+        "--repair-every",
+        default="20s",
+        help="The interval of anti-entropy repair in the variants that use it.",
     )
 
 
@@ -138,7 +145,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
                 answer_from(
                     measure,
                     [value_of(row, measure) for row in own],
-                    f"{one.label}, cut {cut}",
+                    f"{one.label}, partition {cut}",
                     scale=scale,
                     label=one.label,
                     cut=cut,
@@ -164,20 +171,24 @@ def value_of(row: Row, measure: str) -> Any:
 
 # ---- the page ------------------------------------------------------------------------------------
 PANELS = (
-    ("time to converge, trials that did", "convergence_s", "seconds after heal"),
-    ("trials that converged", "converged_share", "share of trials"),
-    ("replicas that differ for good", "divergence_final", "share of (key, pair)"),
-    ("stale last reads", "stale_reads_final", "stale reads of 300"),
+    ("convergence time of converged trials", "convergence_s", "time after healing (s)"),
+    ("trials that converged", "converged_share", "fraction of trials"),
+    ("replicas that never converge", "divergence_final", "fraction of (key, replica pair)"),
+    ("stale final reads", "stale_reads_final", "stale reads out of 300"),
 )
 ANSWER = """
-After a cut of {cut} the replicas of every trial came together again with <b>{enough}</b>. {others}"""
+After a network partition of {cut}, the replicas converged in every trial with <b>{enough}</b>.
+{others}"""
 READING = """
-<p>During a cut both sides take writes, so that each lacks what the other took. Three parts of Cassandra
-bring them together: hints (a write that a silent replica missed is kept and sent later), read repair (a
-read that finds two answers writes the newer one back), and anti-entropy (replicas compare all they
-have). Each is on or off here. A hint is written 2 s after the write that a silent replica missed, and at
-once for one that is convicted; the window counts from the conviction, and from the opening of the oldest
-file of hints kept. Replicas differ for good where they do after the last reads.</p>"""
+<p>Both sides accept writes during a network partition, so each side misses the other side's
+writes. Cassandra has three mechanisms that repair this divergence, and the study turns each of
+them on and off. With hinted handoff (hints), a coordinator stores a write that an unreachable
+replica missed and delivers it later. With read repair, a read that finds different values writes
+the newest value back. With anti-entropy repair, replicas compare all their data.</p>
+<p>A hint is stored 2 s after the missed write, or immediately if the failure detector has marked
+the replica down. The hint window is counted from the time the replica was marked down, and from
+the creation of the oldest hint file. Replicas never converge if they still differ after the
+final reads.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
@@ -196,8 +207,9 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     return Page(
         answer=ANSWER.format(
             cut=cut,
-            enough=" or ".join(" + ".join(sorted(parts)) for parts in least) or "none of its parts",
-            others=f"No trial did with {' or '.join(never)} alone." if never else "",
+            enough=" or ".join(" + ".join(sorted(parts)) for parts in least)
+            or "none of these mechanisms",
+            others=f"No trial converged with {' or '.join(never)} alone." if never else "",
         ),
         figures={
             "combinations": combinations_figure(answers, 2),
@@ -229,18 +241,20 @@ def combinations_figure(answers: Sequence[Answer], across: int = 2) -> go.Figure
                 legend=at == places[1],
                 line=1.6,
                 customdata=[[one["cut"], one["trials"]] for one in own],
-                hover=f"<b>{name}</b><br>cut: %{{customdata[0]}}<br>{axis}: %{{y:.4g}}"
+                hover=f"<b>{name}</b><br>partition: %{{customdata[0]}}<br>{axis}: %{{y:.4g}}"
                 "<br>%{customdata[1]} trials",
             )
             figure.add_trace(line, **at)
         figure.update_yaxes(title_text=axis, rangemode="tozero", **at)
-        title = "length of the cut (log-like)"
+        title = "partition duration (roughly logarithmic)"
         figure.update_xaxes(**ticks, title_text=title, title_standoff=8, **at)
     below = legend_room(names, 500 * across)
-    said = "trials a point; mean with its 95 % interval; points set a little apart sideways"
+    said = "trials per point, mean and 95% confidence interval; points are offset horizontally"
     trials = max(one["trials"] for one in answers)
     height = (790 if across == 2 else 1400) + below
-    apply_common_layout(figure, "What brings replicas together again", f"{trials} {said}", height)
+    apply_common_layout(
+        figure, "Convergence with each combination of repair mechanisms", f"{trials} {said}", height
+    )
     return figure.update_layout(margin_b=66 + below)
 
 
@@ -253,25 +267,25 @@ def windows_figure(answers: Sequence[Answer]) -> go.Figure:
             cuts.index(one["cut"]),
             windows.index(one["window"]),
             APART if one.simulated else TOGETHER,
-            f"{100 * one.simulated:.1f} %",
+            f"{100 * one.simulated:.1f}%",
         )
         for one in own
         if one.simulated is not None
     ]
     trials = describe_trial_count((one["trials"] for one in own), "cell")
     return plot_cell_table(
-        "Hints alone: how long must their window be?",
-        f"{trials}; share of (key, pair of replicas) that differ after the last reads",
+        "Divergence with hinted handoff alone, by hint window",
+        f"{trials}; percentage of (key, replica pair) that differ after the final reads",
         boxes,
-        {TOGETHER: "all replicas agree in the end", APART: "some differ for good"},
-        {x: f"cut {cut}" for x, cut in enumerate(cuts)},
+        {TOGETHER: "all replicas converge", APART: "some replicas never converge"},
+        {x: f"{cut} partition" for x, cut in enumerate(cuts)},
         [f"window {window}" for window in windows],
         210 + 46 * len(windows),
     )
 
 
 STUDY = Study(
-    question="What brings Cassandra's replicas together again after a cut?",
+    question="Which mechanisms make Cassandra's replicas converge after a network partition?",
     sweep=sweep_of,
     options=options,
     answers=answers,

@@ -1,11 +1,13 @@
-"""A server of three is dead. Is its replacement added first, or is the dead one removed first?
+"""To replace a failed server, should you add the new server first or remove the failed server
+first?
 
-At 10 s one server of three, or one or two of five, die for good. At 30 s comes the first step, at
-70 s the second: a new server is added, whose process starts 20 s later, and a dead one is removed.
-At 150 s whoever leads dies too.
+At 10 s, one of three servers, or one or two of five servers, fail permanently. An administrator
+then adds a new server and removes a failed server, in either order, at 30 s and at 70 s. The new
+server's process starts 20 s after it is added. At 150 s, the current leader fails too.
 
-An answer says how long no write was answered while the members changed, and whether the last loss was
-survived. The page says which rule of the real system decides.
+Each result gives the longest write outage during the membership change, and says whether the
+cluster survived the last failure. The report names the rule of the real database that decides each
+outcome.
 
     python experiments/members.py --scale ci --engine local
     python experiments/members.py --store etcd "etcd, unchecked" --json
@@ -45,14 +47,25 @@ PAUSE_S = 5  # a longer time without a write is no election
 LOAD = {"quiet_us": 0, "workload": {"rate": 4, "read_share": 0.0, "arrivals": "even", "keys": 3}}
 
 
-_STAY = "A dead member may always go (etcd, mayRemoveMember), and then {needed} of {size} must run."
-_BOTH_DEAD = " The other dead one forbids the addition (mayAddMember): remove both first."
-_IN_STEP = (
-    "A quorum of the new ensemble must be in step before it is proposed (ZooKeeper, isQuorumSynced)"
+_STAY = (
+    "etcd always allows an unreachable member to be removed (mayRemoveMember). The quorum is "
+    "then {needed} of {size}."
 )
-_FILES = "Each server counts by its own file (ZooKeeper, QuorumMaj): once they say {size}, {needed} must run"
+_BOTH_DEAD = (
+    " The other failed member blocks the addition (mayAddMember), so remove both failed "
+    "members first."
+)
+_IN_STEP = (
+    "ZooKeeper proposes a new configuration only if a quorum of the new ensemble is in "
+    "sync (isQuorumSynced)."
+)
+_FILES = (
+    "Each server computes the quorum from its own configuration file (ZooKeeper, QuorumMaj). "
+    "Once the files list {size} servers, {needed} must be running"
+)
 _ALONE = (
-    "A primary answers alone. Its successor needs a majority of all Sentinels that were ever seen"
+    "A primary serves writes on its own. A failover needs a majority of all Sentinels "
+    "that were ever seen"
 )
 
 
@@ -75,8 +88,9 @@ STORES = (
         "etcd",
         "etcd",
         {},
-        "Who is asked must have been connected to every voter for 5 s (etcd, mayAddMember, "
-        "--strict-reconfig-check): while any is dead nothing is added.",
+        "The member that receives the request must have been connected to every voter "
+        "for 5 s (etcd, mayAddMember, --strict-reconfig-check). No member can be added "
+        "while a voter is down.",
         _STAY,
         asks_again=True,
     ),
@@ -84,58 +98,64 @@ STORES = (
         "etcd, unchecked",
         "etcd",
         {"strict_reconfig_check": False},
-        "A voter counts from when its addition is applied, running or not (etcd-io/raft, "
-        "applyConfChange): {run} of {size} run, and {needed} must.",
+        "A voter counts as soon as its addition is applied, even if it is not running "
+        "(etcd-io/raft, applyConfChange). {run} of {size} voters are running, and the "
+        "quorum is {needed}.",
         _STAY,
     ),
     StoreConfig(
         "ZooKeeper, reconfig",
         "zookeeper",
         {"reconfig_enabled": True},
-        _IN_STEP + ": {run} run, and {needed} of {size} must.",
-        _IN_STEP + ": {needed} of {size} are.",
+        _IN_STEP + " {run} servers are running, and the quorum is {needed} of {size}.",
+        _IN_STEP + " The quorum is {needed} of {size}.",
         asks_again=True,
     ),
     StoreConfig(
         "ZooKeeper, restarts",
         "zookeeper",
         {"restart_pause": "5s"},
-        _FILES + ", and {run} do.",
+        _FILES + ", and {run} are running.",
         _FILES + ".",
     ),
     StoreConfig(
         "Redis, Sentinels reset",
         "redis",
         {**SENTINEL, "reset_sentinels": True},
-        _ALONE + "; SENTINEL RESET makes them forget the dead.",
+        _ALONE + ". SENTINEL RESET makes the Sentinels forget the failed ones.",
     ),
     StoreConfig(
         "Redis, not reset",
         "redis",
         SENTINEL,
-        _ALONE + ", the dead ones too. A newcomer has not seen those, so that it alone can win: "
-        "whether it asks first is chance.",
+        _ALONE
+        + (
+            ", including failed ones. The new Sentinel has not seen the failed ones, so only "
+            "it can win, and chance decides whether it asks for votes first."
+        ),
     ),
     StoreConfig(
         "PostgreSQL, Patroni",
         "patroni",
         {"ttl": "20s", "loop_wait": "5s", "retry_timeout": "5s"},
-        "A new PostgreSQL copies the leader's data by itself (Patroni, bootstrap). Its host has no etcd: "
-        "of the {etcds} that there were {quorum} must run.",
+        "A new PostgreSQL server copies the leader's data automatically (Patroni, "
+        "bootstrap). Its host runs no etcd, so {quorum} of the original {etcds} etcd "
+        "members must be running.",
     ),
     StoreConfig(
         "PostgreSQL, repmgr",
         "postgres",
         {"promotion": "automatic", "reconnect_interval": "1s", "rejoin": "never"},
-        "A primary answers alone. Its successor must see more than half of the standbys that are "
-        "registered, dead or not (repmgr, do_election).",
+        "A primary serves writes on its own. Its successor must see more than half of "
+        "the registered standbys, including failed ones (repmgr, do_election).",
     ),
     StoreConfig(
         "Cassandra, QUORUM",
         "cassandra",
         {"read_consistency": "QUORUM", "write_consistency": "QUORUM"},
-        "A write needs two of a row's three replicas, however many servers there are; a newcomer takes "
-        "its ranges over once it has their data (Cassandra, bootstrap).",
+        "A write needs two of a row's three replicas, whatever the cluster size. A "
+        "joining node takes over its token ranges once it has their data (Cassandra, "
+        "bootstrap).",
     ),
 )
 
@@ -167,18 +187,24 @@ class Outcome(NamedTuple):
     colour: str
 
 
-GOES_ON = Outcome("goes on", "writes go on, and one more loss is survived", DARK["answered"])
-REFUSED = Outcome("refused", "the first step is refused; writes go on", LIGHT["warn"])
-NEXT_LOSS = Outcome("next loss", "writes go on until one more dies", DARK["stale"])
-STOPS = Outcome("stops", "no write is answered until the new server runs", LIGHT["rule"])
-OUTCOMES = {one.name: one for one in (GOES_ON, REFUSED, NEXT_LOSS, STOPS)}
+GOES_ON = Outcome("goes on", "stays available and survives another failure", DARK["answered"])
+REFUSED = Outcome("refused", "rejects the first step and stays available", LIGHT["warn"])
+NEXT_LOSS = Outcome("next loss", "stays available until another failure", DARK["stale"])
+STOPS = Outcome("stops", "unavailable until the new server runs", LIGHT["rule"])
+OUTCOMES = {outcome.name: outcome for outcome in (GOES_ON, REFUSED, NEXT_LOSS, STOPS)}
+# The text of a table cell, for the outcomes that show no number.
+_CELL_TEXTS = {GOES_ON.name: "available", REFUSED.name: "rejected", NEXT_LOSS.name: "no spare left"}
 
 
 # ---- what is run ---------------------------------------------------------------------------------
 def options(parser: ArgumentParser) -> None:
     """Which lines of the table."""
     names = "; ".join(store.name for store in STORES)
-    parser.add_argument("--store", nargs="+", help=f"default: all: {names}")
+    parser.add_argument(
+        "--store",
+        nargs="+",
+        help=f"Run only these configurations. The default is all of them: {names}.",
+    )
 
 
 def sweep_of(given: Namespace) -> Sweep:
@@ -310,30 +336,32 @@ def rule_of(store: StoreConfig, case: ReplacementCase, order: str) -> str:
 def format_case_cell(answer: Answer) -> str:
     """What stands in its cell."""
     if answer.simulated == STOPS.name:
-        return f"stops {int(answer['longest_pause_s'] + 0.5)} s"
-    return "one more loss stops it" if answer.simulated == NEXT_LOSS.name else str(answer.simulated)
+        return f"{int(answer['longest_pause_s'] + 0.5)} s outage"
+    return _CELL_TEXTS[answer.simulated]
 
 
 # ---- the page ------------------------------------------------------------------------------------
-QUESTION = "One server is dead: add its replacement first, or remove it first?"
+QUESTION = "Should you add a replacement server first, or remove the failed server first?"
 ANSWER = (
-    "Remove the dead server first. Added first, the new one counts before it runs: "
-    "{stopping} answered no write until it did."
+    "Remove the failed server first. If you add the new server first, it counts towards "
+    "the quorum before it is running. In that case, {stopping} accepted no writes until "
+    "the new server started."
 )
-SAFE = "Removed first, the dead server was no trouble to any of these."
+SAFE = "None of these configurations had a write outage while the failed server was replaced."
 READING = """
-<p>One server of three, or one or two of five, died for good. An administrator takes the first step at
-30 s and the second at 70 s. The new server's process starts 20 s after it was added, as it does where
-somebody has yet to write its configuration, or writes it wrongly. At 150 s whoever leads dies too.</p>
-<p>etcd and ZooKeeper's reconfig refuse what would stop them. Their administrator tries again after the
-second step.</p>"""
+<p>One of three servers, or one or two of five servers, fail permanently. An administrator takes
+the first step at 30 s and the second step at 70 s. The new server's process starts 20 s after it
+is added, as happens if its configuration is missing or wrong at first. At 150 s, the current
+leader fails too. "No spare left" means that this last failure makes the cluster unavailable.</p>
+<p>etcd and ZooKeeper's reconfig reject a change that would make them unavailable. The
+administrator then repeats the addition after the second step.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     """The table as a picture, and the rule in each cell."""
     stopping = dict.fromkeys(one["store"] for one in answers if one.simulated == STOPS.name)
     names = " and ".join(f"<b>{html.escape(name)}</b>" for name in stopping)
-    heads = ("store", "case", "order", "outcome", "the rule that decides")
+    heads = ("configuration", "case", "order", "outcome", "deciding rule")
     lines = [
         (one["store"], case_of(one).said, one["order"], format_case_cell(one), one["rule"])
         for one in answers
@@ -342,7 +370,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
         answer=ANSWER.format(stopping=names) if stopping else SAFE,
         figures={"table": figure(answers, CASES)},
         narrow={"table": figure(answers, (CASES[0], CASES[-1]), narrow=True)},
-        parts=[Part("Why", render_html_table(heads, lines))],
+        parts=[Part("Rules that decide each outcome", render_html_table(heads, lines))],
         reading=READING,
     )
 
@@ -360,7 +388,7 @@ def figure(
             places[columns.index((case_of(one), one["order"]))],
             stores.index(one["store"]),
             OUTCOMES[one.simulated].colour,
-            format_case_cell(one).replace("loss ", "<br>") if narrow else format_case_cell(one),
+            format_case_cell(one).replace(" ", "<br>", 1) if narrow else format_case_cell(one),
         )
         for one in answers
     ]
@@ -373,7 +401,7 @@ def figure(
     below = 130 if narrow else 60
     drawn = plot_cell_table(
         QUESTION,
-        f"{trials}; the new server runs {STARTS} s after its addition",
+        f"{trials}; the new server starts {STARTS} s after it is added",
         boxes,
         {outcome.colour: outcome.text for outcome in OUTCOMES.values()},
         dict(zip(places, heads)),

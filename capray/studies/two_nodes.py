@@ -1,9 +1,12 @@
-"""The thought experiment: two nodes A and B, and a cut between them. Choose C, and writes are
-refused; choose A, and both sides accept them and diverge.
+"""What happens when two nodes are partitioned from each other?
 
-First a story, client by client, told by the interactive cluster: write-all (two-phase commit) and
-Cassandra at ONE with a replica on each node. Then the same two choices under load, measured over
-seeds into results/two-nodes.
+This is the thought experiment behind the CAP theorem. A database that chooses consistency (C)
+cannot accept writes during the network partition. A database that chooses availability (A) accepts
+writes on both nodes, and the nodes diverge.
+
+The study first prints what each client sees, request by request. It uses write-all (two-phase
+commit) for C, and Cassandra at ONE with a replica on each node for A. It then measures both
+databases under load with several seeds, and writes the results to results/two-nodes.
 
     python experiments/two_nodes.py --cut 10s
 """
@@ -24,11 +27,11 @@ from capray.studies.framework.study import Study
 from capray.sweep.grid import Grid, Sweep, Variant
 
 CHOICES: tuple[tuple[str, str, str, dict[str, Any]], ...] = (
-    ("C", "write-all", "consistency: a write is refused unless both nodes prepare it", {}),
+    ("C", "write-all", "consistency, so a write fails unless both nodes prepare it", {}),
     (
         "A",
         "cassandra",
-        "availability: each node answers alone, at consistency ONE",
+        "availability, so each node serves requests on its own, at consistency level ONE",
         {
             "read_consistency": "ONE",
             "write_consistency": "ONE",
@@ -40,7 +43,7 @@ CHOICES: tuple[tuple[str, str, str, dict[str, Any]], ...] = (
         },
     ),
 )
-NAMES_OF = {"C": "A database that chose consistency", "A": "A database that chose availability"}
+NAMES_OF = {"C": "Read-one/write-all (2PC)", "A": "Cassandra ONE, RF=2"}
 NAMES = "AB"
 Seen = dict[str, Any]  # what one client saw
 PAUSE = "100ms"  # between one client's answer and the next one's request
@@ -96,7 +99,10 @@ def story(
 def format_client_view(seen: Seen) -> str:
     """One line of the story, for a person."""
     took = show_us(seen["took_us"])
-    return f"  {seen['step']:7s} client of {seen['client']}: {seen['asked']:12s} -> {seen['answer']!s:32s} in {took:10s} {values_held(seen)}"
+    phase = "partition" if seen["step"] == "cut" else seen["step"]
+    result = seen["answer"].replace("refused", "rejected").replace("no answer in time", "timed out")
+    request = f"{phase:9s} client of {seen['client']}: {seen['asked']:12s}"
+    return f"  {request} -> {result:32s} in {took:10s} {values_held(seen)}"
 
 
 def values_held(seen: Seen, verb: str = "holds", between: str = "  ") -> str:
@@ -109,20 +115,20 @@ def summarize_story(story: list[Seen]) -> str:
     cut = [seen for seen in story if seen["step"] == "cut"]
     writes = [seen["type"] for seen in cut if seen["asked"].startswith("write")]
     refused = len(writes) - writes.count("ok")
-    said = "every write in the cut was accepted"
+    said = "Every write during the partition was acknowledged"
     if refused:
-        said = f"{refused} of {len(writes)} writes in the cut were refused"
+        said = f"{refused} of {len(writes)} writes during the partition did not succeed"
     if all(len(set(seen["data"].values())) == 1 for seen in cut):
-        return f"{said}; A and B never held different values."
+        return f"{said}. A and B never held different values."
     conflict, ends = values_held(cut[-1], "held", ", "), values_held(story[-1], between=", ")
-    wins = "the newest wins, the other is overwritten though its client was told ok"
-    return f"{said}; in conflict: {conflict}; after heal {ends}: {wins}."
+    wins = "The newest write wins, and the other write is overwritten although it was acknowledged"
+    return f"{said}. The nodes diverged: {conflict}. After the partition healed, {ends}. {wins}."
 
 
 def options(parser: ArgumentParser) -> None:
     """The cut, and the story's seed."""
-    parser.add_argument("--cut", default="10s", help="how long the two nodes are cut apart")
-    parser.add_argument("--seed", type=int, default=0, help="of the story")
+    parser.add_argument("--cut", default="10s", help="The duration of the network partition.")
+    parser.add_argument("--seed", type=int, default=0, help="The seed of the printed example.")
 
 
 def print_stories(given: Namespace) -> None:
@@ -162,7 +168,7 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 STUDY = Study(
-    question="What is left of two nodes that are cut apart?",
+    question="What happens when two nodes are partitioned from each other?",
     sweep=sweep_of,
     options=options,
     before=print_stories,

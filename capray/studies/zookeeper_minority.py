@@ -1,28 +1,32 @@
-"""How long does a cut-off minority of ZooKeeper go on serving stale reads, and how long is a
-majority without its leader? Against tickTime and syncLimit.
+"""How long does a partitioned ZooKeeper minority serve stale reads, and how long is the write
+outage?
 
-A follower's socket to its leader times out after syncLimit x tickTime of silence. A leader quits at
-the first tick at which its synced set has had no quorum for as long (ZooKeeper 3.8: Learner,
-Leader.lead). So a minority answers local reads that much longer, up to two ticks more on a cut
-leader, and a majority that lost its leader has no writes for as long, and an election.
+The study measures both times for several values of tickTime and syncLimit. A follower's connection
+to its leader times out after syncLimit x tickTime without a message. A leader steps down at the
+first tick at which it has had no quorum of synced followers for that long (Learner and Leader.lead
+in ZooKeeper 3.8). A minority therefore serves local reads for that time, and a partitioned leader
+for up to two more ticks. A majority that lost its leader accepts no writes for the same time plus
+an election.
 
-The set-up is that of the measured runs (docs/measured-servers.md): 5 servers, a client beside each,
-20 operations a second, Poisson, half reads, 5 keys; {2 nodes | 3 nodes} cut. Cuts outlast the limit
-by 3 ticks and 10 s, but for those of 10 s that were measured at the defaults, tickTime 2 s and
-syncLimit 5. `follower_cut`: the leader is on the majority's side; `leader_cut`: on the minority's.
-Where in its tick the leader is cut is drawn for each trial, but as the measured leaders' was in
-those of 10 s.
+The workload is that of the real runs in docs/measured-servers.md. There are 5 servers with one
+client each, and a client sends 20 operations per second (Poisson, half reads, 5 keys). Two nodes
+are partitioned from the other three. With `follower_cut` the leader is in the majority, and with
+`leader_cut` it is in the minority. A partition lasts 3 ticks and 10 s longer than the limit, and
+begins at a random point of the leader's tick. The defaults, tickTime 2 s and syncLimit 5, are also
+run with the measured partition of 10 s and its measured point in the tick.
 
-Measures, in seconds:
+All metrics are in seconds:
 
-- serves: from the cut to the minority's last read answered in it;
-- stale: age of the oldest stale read;
-- leaderless: from the cut to the first write on the majority, `leader_cut` only;
-- returns: from heal until every node has answered a read.
+- serves is the time from the start of the partition to the minority's last successful read in it.
+- stale is the maximum staleness of a read.
+- leaderless is the time from the start of the partition to the majority's first successful write.
+  It is reported only for `leader_cut`.
+- returns is the time from the heal until every node has served a read.
 
-`published` is the median of 3 measured runs of a 10 s cut, and what docs/measured-servers.md tells of
-longer ones (10.0 s, and 10.5 s on a cut leader); null for all else. `within`: 20 % or 0.5 s. `limit`
-is syncLimit x tickTime.
+In the JSON output, `published` is the median of 3 real runs with a partition of 10 s. For longer
+partitions it comes from docs/measured-servers.md (10.0 s, or 10.5 s with a partitioned leader), and
+it is null for other settings. `within` allows a difference of 20% or 0.5 s. `limit` is syncLimit x
+tickTime.
 
     python experiments/zookeeper_minority.py --tick-time 1s 2s --sync-limit 5 --json
 """
@@ -87,12 +91,29 @@ PUBLISHED: dict[tuple[str, bool], dict[str, float]] = {
 def options(parser: ArgumentParser) -> None:
     """ZooKeeper's two settings, the leader's side, the cut."""
     add = parser.add_argument
-    said = "tickTime, with units; with --sync-limit: each with each (default: the scale's)"
+    said = (
+        "The values of tickTime, with units. Each is combined with each --sync-limit. The "
+        "default depends on --scale."
+    )
     add("--tick-time", nargs="+", help=said)
-    add("--sync-limit", nargs="+", type=int, help="syncLimit, in ticks (default: the scale's)")
+    add(
+        "--sync-limit",
+        nargs="+",
+        type=int,
+        help="The values of syncLimit, in ticks. The default depends on --scale.",
+    )
     sides = list(SHAPES)
-    add("--variant", nargs="+", choices=sides, default=sides, help="where the leader is")
-    said = "how long the cut lasts (default: 3 ticks and 10 s beyond the limit; at the defaults 10 s too)"
+    add(
+        "--variant",
+        nargs="+",
+        choices=sides,
+        default=sides,
+        help="Whether the leader is in the majority (follower_cut) or the minority (leader_cut).",
+    )
+    said = (
+        "The durations of the partition. The default is 3 ticks and 10 s longer than the "
+        "limit, and also 10 s for ZooKeeper's default settings."
+    )
     add("--for", dest="cut", nargs="+", help=said)
 
 
@@ -127,7 +148,7 @@ def sweep_of(given: Namespace) -> Sweep:
         if limit < 1:
             raise invalid_value("sync-limit", limit, "at least 1 tick")
         if not duration_us(tick, "tick-time"):
-            raise invalid_value("tick-time", tick, "a tick longer than 0")
+            raise invalid_value("tick-time", tick, "a duration above 0")
         settings = {"tick_time": tick, "sync_limit": limit}
         add(
             settings, partition_durations(given, tick, limit), f"tickTime {tick}, syncLimit {limit}"
@@ -146,13 +167,13 @@ def sweep_of(given: Namespace) -> Sweep:
 
 def variant(where: str, rest: str, settings: dict[str, Any]) -> Variant:
     """ZooKeeper under one of SHAPES; `rest`: its settings in words."""
-    who = "its leader" if where == "leader_cut" else "followers alone"
+    who = "minority" if where == "leader_cut" else "majority"
     return Variant(
         label=f"{where}, {rest}",
         policy="zookeeper",
         shape=SHAPES[where],
         settings=settings,
-        name=f"ZooKeeper, {who} cut off, {rest}",
+        name=f"ZooKeeper, leader in the {who}, {rest}",
     )
 
 
@@ -225,21 +246,22 @@ def value_of(row: Row, measure: str) -> float | None:
 
 # ---- the page ------------------------------------------------------------------------------------
 LINES = (
-    ("follower_cut", "serves", "cut-off machines answer reads"),
-    ("follower_cut", "stale", "the oldest of these answers was out of date"),
-    ("leader_cut", "serves", "cut-off machines answer reads, with the leader among them"),
-    ("leader_cut", "leaderless", "then nobody can write on the larger side"),
+    ("follower_cut", "serves", "minority serves reads (leader in the majority)"),
+    ("follower_cut", "stale", "maximum staleness of those reads"),
+    ("leader_cut", "serves", "minority serves reads (leader in the minority)"),
+    ("leader_cut", "leaderless", "write outage of the majority (leader in the minority)"),
 )
 ANSWER = """
-<b>{limit:g} seconds</b>, by {whose} settings. For so long the machines that are cut off answer reads, in
-the end from data that is <b>{stale}</b> old. If the leader is one of them, nobody on the larger side can
-write for <b>{leaderless}</b>."""
+ZooKeeper needs <b>{limit:g} seconds</b> with {whose} settings. Until then, the partitioned
+servers keep serving reads, which are up to <b>{stale}</b> stale. If the leader is in the
+minority, the majority accepts no writes for <b>{leaderless}</b>."""
 SAID = {"stale": "follower_cut", "leaderless": "leader_cut"}
 READING = """
-<p>ZooKeeper's servers notice a cut by silence. A follower leaves its leader after syncLimit ticks without
-a word; a leader without a majority steps down at its next tick. Until then both sides go on as if nothing
-had happened. The dotted line is that limit, syncLimit x tickTime. Each point is a setting; the marks
-beside each other are what was measured of it. Black bars are real servers.</p>"""
+<p>ZooKeeper detects a network partition with timeouts. A follower disconnects from its leader
+after syncLimit ticks without a message, and a leader without a majority steps down at its next
+tick. Until then, both sides behave as if there were no partition. The dotted line marks that
+limit, syncLimit x tickTime. Each group of points shows the metrics of one configuration. Black
+bars mark measurements of real servers.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
@@ -253,7 +275,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     }
     said = {measure: seconds.get((measure, where), "?") for measure, where in SAID.items()}
     return Page(
-        answer=ANSWER.format(limit=limit, whose="the usual" if usual else "these", **said),
+        answer=ANSWER.format(limit=limit, whose="the default" if usual else "these", **said),
         figures={"zookeeper_minority": figure(answers)},
         parts=[all_answers_section(answers)],
         reading=READING,
@@ -283,26 +305,26 @@ def figure(answers: Sequence[Answer]) -> go.Figure:
         x=[x for i in places.values() for x in (i - 0.4, i + 0.4, None)],
         y=[y for limit, *_ in places for y in (limit, limit, None)],
         mode="lines",
-        name="the silence that a server bears",
+        name="syncLimit x tickTime",
         line={"color": FAINT, "dash": "dot"},
     )
-    drawn.update_yaxes(title_text="seconds after the cut", rangemode="tozero")
+    drawn.update_yaxes(title_text="time (s)", rangemode="tozero")
     drawn.update_xaxes(
-        title_text="silence borne: syncLimit x tickTime",
+        title_text="timeout (syncLimit x tickTime)",
         tickvals=list(places.values()),
         ticktext=[f"{limit:g} s<br>{ticks} x {tick}" for limit, ticks, tick in places],
     )
     said = describe_trial_count(answer["trials"] for answer in answers)
     return apply_common_layout(
         drawn,
-        "ZooKeeper under a cut: who still answers, and when the larger side takes writes again",
-        f"{said}; cuts that outlast the limit by 3 ticks and 10 s",
+        "Stale reads and write outage of ZooKeeper in a network partition",
+        f"{said}; partitions last 3 ticks and 10 s longer than the timeout",
         520,
     )
 
 
 STUDY = Study(
-    question="How long does ZooKeeper not notice that the network is cut?",
+    question="How long does ZooKeeper take to detect a network partition?",
     sweep=sweep_of,
     options=options,
     row_of=row_of,

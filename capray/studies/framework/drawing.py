@@ -63,14 +63,14 @@ def make_scatter(
 
 
 def describe_trial_count(trials: Iterable[int], mark: str = "point") -> str:
-    """How many trials a mark of a figure has, and what it shows of them. A cell has no interval.
+    """Return the caption that says how many trials each point or cell of a figure summarizes.
 
     >>> describe_trial_count([8, 8]), describe_trial_count([1], "cell")
-    ('8 trials a point, mean and 95 % interval', '1 trial a cell')
+    ('8 trials per point, mean and 95% confidence interval', '1 trial per cell')
     """
     most = max(trials, default=0)
-    said = f"{most} trial{'s' * (most != 1)} a {mark}"
-    return said if mark == "cell" else f"{said}, mean and 95 % interval"
+    caption = f"{most} {'trial' if most == 1 else 'trials'} per {mark}"
+    return caption if mark == "cell" else f"{caption}, mean and 95% confidence interval"
 
 
 def plot_against_setting(

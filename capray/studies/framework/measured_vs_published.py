@@ -124,8 +124,11 @@ def describe_agreement(within: Iterable[bool | None]) -> str:
     """How many of the published values are met; those that nobody published are None."""
     known = [one for one in within if one is not None]
     if not known:
-        return "Nothing was published for this set-up."
-    return f"{sum(known)} of {len(known)} published values are met within their tolerance."
+        return "There are no published values for this configuration."
+    return (
+        f"The simulation matches {sum(known)} of {len(known)} published values within their "
+        "tolerance."
+    )
 
 
 # ---- for people ----------------------------------------------------------------------------------
@@ -133,7 +136,7 @@ def format_answer_value(value: Any) -> str:
     """A value as a person reads it: four digits, or its words."""
     if isinstance(value, float):
         return f"{value:.4g}"
-    return "not seen" if value is None else str(value)
+    return "not observed" if value is None else str(value)
 
 
 def format_answer_interval(answer: Answer) -> str:
@@ -158,11 +161,16 @@ def print_answers(answers: Sequence[Answer], columns: Sequence[str], as_json: bo
         )
         line = f"{answer.place:{wide}}  {answer.measure:20} {simulated}"
         if answer.published is not None:
-            verdict = {True: "as published", False: "NOT as published", None: "published"}
+            verdict = {
+                True: "matches published",
+                False: "DIFFERS from published",
+                None: "published",
+            }
             line += f"  {verdict[answer.within]}: {format_answer_value(answer.published)}"
         print(line)
     if len(told) < len(answers):
-        print(f"{len(answers)} answers. {describe_agreement(answer.within for answer in answers)}")
+        agreement = describe_agreement(answer.within for answer in answers)
+        print(f"The study has {len(answers)} results. {agreement}")
 
 
 def as_csv(answers: Sequence[Answer]) -> str:
@@ -173,7 +181,10 @@ def as_csv(answers: Sequence[Answer]) -> str:
 
 def answers_table(answers: Sequence[Answer]) -> str:
     """All answers as a table of a page."""
-    heads = ("where", "measure", "simulated", "95 % interval", "published", "within", "trials")
+    heads = (
+        *("configuration", "metric", "simulated", "95% confidence interval"),
+        *("published", "agrees", "trials"),
+    )
     several = any(answer.about.get("source") for answer in answers)
     rows = [
         (

@@ -75,22 +75,26 @@ def write_study(
         _, _, first = drawn.pop(0)
     others = [(anchor_of(part.heading), *part) for part in page.parts if part.text]
     known = {name: str(manifest[name]) for name in TOLD if manifest.get(name)}
-    known.setdefault("digest", "none: not complete")
+    known.setdefault("digest", "none, because the sweep is not complete")
     run = "".join(
         f"<dt>{name}</dt><dd class={name}>{html.escape(value)}</dd>"
         for name, value in known.items()
     )
     table = trials_table(rows, manifest, deadline_of(manifest)) if page.trials else ""
-    reading = collapsible_section("reading", "How to read it", page.reading) if page.reading else ""
+    reading = (
+        collapsible_section("reading", "How to read this page", page.reading)
+        if page.reading
+        else ""
+    )
     sections = [
         *(
             (anchor, heading, section(anchor, heading, text))
             for anchor, heading, text in drawn + others
         ),
-        ("single", "One database, second by second", single),
-        ("trials", "Every run", table),
-        ("reading", "How to read it", reading),
-        ("run", "What was run", section("run", "What was run", f"<dl class=run>{run}</dl>")),
+        ("single", "One trial, request by request", single),
+        ("trials", "All trials", table),
+        ("reading", "How to read this page", reading),
+        ("run", "Run details", section("run", "Run details", f"<dl class=run>{run}</dl>")),
     ]
     sections = [(anchor, heading, text) for anchor, heading, text in sections if text]
     answer = f"<section id=answer><p class=lead>{page.answer}</p>{first}</section>"

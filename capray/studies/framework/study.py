@@ -45,7 +45,7 @@ def page_of_answers(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]
 
 def all_answers_section(answers: Sequence[Answer]) -> Part:
     """All answers as a section of the page."""
-    return Part("Every answer", answers_table(answers))
+    return Part("All results", answers_table(answers))
 
 
 def no_options(parser: ArgumentParser) -> None:
@@ -141,10 +141,12 @@ def read_study_results(directory: str | Path) -> StudyResults:
     with report_user_errors(manifest["spec"]["study"]):
         answers = study.answers(sweep, rows) if study.answers else []
         if not (isinstance(answers, list) and all(isinstance(one, Answer) for one in answers)):
-            raise InputError(f"study: answers gave {answers!r:.80}; it takes a list of Answer")
+            raise InputError(
+                f"study: `answers` returned {answers!r:.80}, but it must return a list of Answer"
+            )
         page = study.page(sweep, rows, answers)
         if not isinstance(page, Page):
-            raise InputError(f"study: page gave {page!r:.80}; it takes a Page")
+            raise InputError(f"study: `page` returned {page!r:.80}, but it must return a Page")
         return StudyResults(study, manifest, rows, answers, page)
 
 
@@ -190,5 +192,5 @@ def build_mismatch_section(
             " to ".join(dict.fromkeys(map(format_answer_value, ends))),
         )
         rows.append((place(one), measures[one.measure], *values, one["why"] or ""))
-    heads = ("setting", "measure", real, "simulated", "why")
-    return Part(f"What differs from {real}", render_html_table(heads, rows))
+    heads = ("configuration", "metric", real, "simulated range", "explanation")
+    return Part(f"Differences from {real}", render_html_table(heads, rows))

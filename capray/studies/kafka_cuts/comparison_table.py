@@ -24,13 +24,13 @@ SHOWN_EVENTS = (
     *("unplug_30", "links_60", "last_50", "five_alone_60"),
 )
 COLUMNS = {
-    "new_leader": "new leader",
-    "gap_out": "no lasting write: reaches all",
-    "gap_min": "beside the leader",
-    "gap_maj": "beside the others",
-    "lost": "acknowledged, then lost",
-    "news_out": "nothing to read",
-    "in_sync": "in sync again",
+    "new_leader": "new leader (s)",
+    "gap_out": "write outage, remote client (s)",
+    "gap_min": "write outage, minority side (s)",
+    "gap_maj": "write outage, majority side (s)",
+    "lost": "lost writes",
+    "news_out": "consumer stall (s)",
+    "in_sync": "ISR restored (s)",
 }
 
 
@@ -64,7 +64,7 @@ def _ends(answer: Answer) -> tuple[float, float]:
 def format_mismatch_table(found: Iterable[Answer]) -> str:
     """How many medians lie outside of the trials, by the reason."""
     outside = group_by([one for one in found if not one.within], lambda one: one["why"] or "")
-    lines = [("faults", "medians", "why"), ("---",) * 3]
+    lines = [("faults", "medians", "explanation"), ("---",) * 3]
     for why, group in outside.items():
         events = dict.fromkeys(EVENTS[one["event"]].says for one in group)
         lines.append(("; ".join(events), str(len(group)), why))

@@ -25,15 +25,15 @@ AT_S = 10
 NOTHING: Mapping[str, Any] = MappingProxyType({})
 # seconds after the fault, but `in_sync`: after its end; `acked` and `lost`: writes
 MEASURES = {
-    "new_leader": "a new leader",
-    "gap_out": "without a lasting write, in reach of all",
-    "gap_min": "without a lasting write, beside what is cut off",
-    "gap_maj": "without a lasting write, beside the others",
+    "new_leader": "time until a new leader is elected (s)",
+    "gap_out": "write outage of a client that reaches all brokers (s)",
+    "gap_min": "write outage on the minority side (s)",
+    "gap_maj": "write outage on the majority side (s)",
     "acked": "acknowledged writes",
-    "lost": "of these lost",
-    "news_out": "a consumer without news, in reach of all",
-    "news_min": "a consumer without news, beside what is cut off",
-    "in_sync": "all replicas are up to date again",
+    "lost": "lost acknowledged writes",
+    "news_out": "longest stall of a consumer that reaches all brokers (s)",
+    "news_min": "longest stall of a consumer on the minority side (s)",
+    "in_sync": "time until all replicas are in sync again (s)",
 }
 Range = tuple[float, float, float]  # median, least, most
 
@@ -272,12 +272,21 @@ five_kill_10 | all_mi2_noidem_flow | 9.1 8.2 9.9 | 9.6 8.6 10.7 | - | - | 6747 4
 """
 )
 # why some of an event's medians lie outside
-_KILLED = "With `acks=0` two producers lost a record each in the connection of the killed process."
-_FEW = "Chance: there are one to four real runs, the same for all settings."
+_KILLED = (
+    "With `acks=0`, two real producers each lost a record that was in the connection to the "
+    "killed process."
+)
+_FEW = (
+    "The difference is sampling noise, because all configurations share the same one to four "
+    "real runs."
+)
 WHY = {
     **dict.fromkeys(("kill_10", "kill_10_controller"), _KILLED),
     **dict.fromkeys(("leader_60", "leader_150", "leader_30_lag10_apart"), _FEW),
     **dict.fromkeys(("last_50", "five_two_30_both", "five_alone_30", "five_alone_60"), _FEW),
-    "links_30_lag10": "TCP sent again 0.6 s after the end; here it does just before.",
-    "five_kill_10": "One of the two real runs wrote half as often, and one start took 10 s.",
+    "links_30_lag10": (
+        "The real TCP connection retransmitted 0.6 s after the network partition healed, but "
+        "the simulated connection retransmits just before it heals."
+    ),
+    "five_kill_10": "One of the two real runs wrote at half the rate, and one broker restart took 10 s.",
 }

@@ -1,8 +1,9 @@
-"""Kafka's brokers are cut from each other: for how long is no write kept, and how many acknowledged ones
-are lost?
+"""How long is Kafka's write outage in a network partition, and how many acknowledged writes are
+lost?
 
-Each of Kafka's settings that decides it, under 25 faults that a real Kafka 4.1.1 was measured in.
-`within`: the measured median lies in the range of the simulated trials; where it does not, `why` has the
+The study simulates the relevant producer and topic settings under 25 faults, and compares the
+results with measurements of a real Kafka 4.1.1 cluster. In the JSON output, `within` says whether
+the measured median lies in the range of the simulated trials. If it does not, `why` gives the
 reason.
 
     python experiments/kafka_cuts.py --seeds 16
@@ -52,7 +53,12 @@ QUICK = ("leader_10", "leader_30")
 def options(parser: ArgumentParser) -> None:
     """Which faults."""
     parser.add_argument(
-        "--only", nargs="+", help=f"these faults (default: all; at scale ci {' and '.join(QUICK)})"
+        "--only",
+        nargs="+",
+        help=(
+            f"Run only these faults. The default is all faults, or {' and '.join(QUICK)} at "
+            "scale ci."
+        ),
     )
 
 
@@ -199,18 +205,19 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     """How many of the medians are met, and why the others are not."""
     within = sum(one.within is True for one in found)
     words = (
-        f"Of {len(found)} medians of a real Kafka, <b>{within}</b> lie among the simulated trials."
+        f"Of {len(found)} medians measured on a real Kafka cluster, <b>{within}</b> lie "
+        "within the range of the simulated trials."
     )
     return Page(answer=words, parts=[mismatch_section(found), all_answers_section(found)])
 
 
 def mismatch_section(found: list[Answer]) -> Part:
     """The medians that lie outside of the simulated trials, and why."""
-    return build_mismatch_section("a real Kafka", found, MEASURES, lambda one: one.place)
+    return build_mismatch_section("a real Kafka cluster", found, MEASURES, lambda one: one.place)
 
 
 STUDY = Study(
-    question="What do Kafka's settings lose, or hold up, when its brokers are cut from each other?",
+    question="How long is Kafka unavailable in a network partition, and how many writes does it lose?",
     sweep=sweep_of,
     options=options,
     row_of=row_of,

@@ -12,7 +12,6 @@ from __future__ import annotations
 from typing import Any
 
 from capray.guarantees.documented import RUNGS, FaultColumn
-from capray.plain_tables import parse_named_entries, table_lines
 
 SECOND = 1_000_000
 AT_US, FOR_US, LOAD_US = 7 * SECOND, 8 * SECOND, 23 * SECOND
@@ -71,154 +70,288 @@ _BASES = {  # by the names below
     "cut + skew": _faults(_FOLLOWERS, _stop("skew", 8, 0, 1, offset_us=2 * SECOND)),
     "cut + host crash": _faults(_FOLLOWERS, _stop("crash-host", 4, at_us=AT_US + 2 * SECOND)),
 }
-_WORDS = """
-none | healthy | no fault
-followers cut | network | two nodes cut off, the leader with the majority
-leader cut | network | the leader and one more cut off from the majority
-leader alone | network | the leader cut off from all others
-one-way | network | two followers are heard by nobody, and hear all
-bridge | network | two halves that meet in one node
-ring | network | every node reaches a majority, no two the same
-flapping | network | two followers cut off for 1 s in each 2 s
-successive cuts | network | the leader cut off for 5 s, and the next leader 4 s later
-lossy | network | 5 % of all segments lost; where a policy sends datagrams (crdt, abd) 5 % of them lost, 5 % doubled, and they overtake each other
-slow links | network | messages take 30 ms in the mean, one in a thousand 200 ms
-crash | crash | the leader's process crashes, back after 5 s
-host crash | crash | the leader's host crashes, what was not synced is lost, back after 5 s
-rolling crash | rolling | every host crashes in its turn, one each 1.5 s, what was not synced is lost, back after 1 s
-power failure | power | every host crashes at once, back after 2 s
-pause | pause | the leader's process stands still for 5 s
-pause + cut | pause | the leader stands still for 4 s and is cut off for 7 s
-slow | pause | nodes 0 and 1 take 50 ms for each message
-clock skew | clock | node 0's clock 2 s ahead, node 1's 2 s behind
-drift + leader alone | drift | three of five clocks at 0.7 of true speed, and the leader cut off
-leader cut, drop | network | leader cut, messages in flight and during it dropped
-leader cut, deliver | network | leader cut, what was in flight still arrives
-leader cut, hold | network | leader cut, everything held until heal
-cut + skew | clock | two followers cut off, a clock on each side 2 s ahead
-cut + host crash | crash | two followers cut off, then the leader's host crashes for 4 s
-"""
+# The name, the group and the description of each fault.
+_DESCRIPTIONS = (
+    ("none", "healthy", "no fault"),
+    ("followers cut", "network", "two followers are partitioned from the leader's majority"),
+    ("leader cut", "network", "the leader and one follower are partitioned from the majority"),
+    ("leader alone", "network", "the leader is isolated from all other nodes"),
+    ("one-way", "network", "two followers can receive messages but cannot send any"),
+    ("bridge", "network", "two halves of the cluster are connected only through one node"),
+    ("ring", "network", "every node reaches a different majority"),
+    ("flapping", "network", "two followers are partitioned for 1 s in every 2 s"),
+    (
+        "successive cuts",
+        "network",
+        "the leader is isolated for 5 s, and the next leader is isolated 4 s later",
+    ),
+    (
+        "lossy",
+        "network",
+        "5% of packets are lost, and datagrams (crdt, abd) are also reordered and 5% are duplicated",
+    ),
+    ("slow links", "network", "messages take 30 ms on average, and one in a thousand takes 200 ms"),
+    ("crash", "crash", "the leader's process crashes and restarts after 5 s"),
+    (
+        "host crash",
+        "crash",
+        "the leader's host crashes, loses unsynced data and restarts after 5 s",
+    ),
+    (
+        "rolling crash",
+        "rolling",
+        "one host after another crashes every 1.5 s, loses unsynced data and restarts after 1 s",
+    ),
+    ("power failure", "power", "all hosts crash at once and restart after 2 s"),
+    ("pause", "pause", "the leader's process is paused for 5 s"),
+    ("pause + cut", "pause", "the leader is paused for 4 s and isolated for 7 s"),
+    ("slow", "pause", "nodes 0 and 1 take 50 ms to process each message"),
+    (
+        "clock skew",
+        "clock",
+        "the clock of node 0 is 2 s ahead, and the clock of node 1 is 2 s behind",
+    ),
+    (
+        "drift + leader alone",
+        "drift",
+        "three of five clocks run at 0.7 times the true speed, and the leader is isolated",
+    ),
+    (
+        "leader cut, drop",
+        "network",
+        "the leader is in the minority, and the partition also drops messages in flight",
+    ),
+    (
+        "leader cut, deliver",
+        "network",
+        "the leader is in the minority, and messages in flight still arrive",
+    ),
+    (
+        "leader cut, hold",
+        "network",
+        "the leader is in the minority, and messages are held until the partition heals",
+    ),
+    (
+        "cut + skew",
+        "clock",
+        "two followers are partitioned, and one clock on each side is 2 s ahead",
+    ),
+    (
+        "cut + host crash",
+        "crash",
+        "two followers are partitioned, and then the leader's host is down for 4 s",
+    ),
+)
 FAULTS = tuple(
-    FaultColumn(name, group, words, _BASES.get(name, {}))
-    for name, group, words in table_lines(_WORDS)
+    FaultColumn(name, group, description, _BASES.get(name, {}))
+    for name, group, description in _DESCRIPTIONS
 )
 
 # ---- why each configuration behaves as it does ---------------------------------------------------
 
 # Why each line looks as it does: what a reader who knows the system expects to see, and where it
 # drops. The page shows it with the line.
-_WHY = """
-one server: Node 0 answers everything, one operation at a time. What cuts others off from it, or
-  stops it, costs answers and never consistency.
-zookeeper: A write has its place in one order (zxid) before it is acknowledged; a read is the own
-  server's and may lag behind that order. So every fault leaves sequential consistency, and none
-  leaves more: a server that is cut off serves what it last heard until it has been without its
-  leader for syncLimit x tickTime.
-zookeeper sync: The leader answers a sync from its own queue, without asking a quorum. That is
-  enough while there is one leader; a leader that stood still while another was elected answers once
-  more before it notices, so the pauses drop to sequential. Under a plain cut the sync of the
-  deposed side gets no answer: the leader is silent to its followers, or its own clients are held
-  back until it steps down.
-etcd: Reads confirm the leader with a quorum (ReadIndex), writes commit by one: nothing but
-  availability is lost under any fault of the table. That is the protocol: the releases before
-  3.4.42, 3.5.28 and 3.6.9 had two races around pauses and changes of the leader in which a
-  linearizable read was stale (etcd-io/etcd issue 20418 and pull 21375), which are not modelled.
-etcd serializable: Reads are the own member's applied log: one order for all, seen late, also by a
-  member that is cut off for as long as it is.
-etcd lease reads: The leader trusts that nobody else leads while its lease runs. With check-quorum a
-  leader that was cut off steps down only after up to two election timeouts, a new one is elected
-  after one: wherever the leader is on the wrong side of a cut, or slept or ran slow behind one,
-  both answer for a while and it drops to sequential. Crashes and cuts of followers leave it
-  linearizable.
-cassandra ONE: Two or three of five nodes hold a key. Whoever asks is answered by the replica that
-  its coordinator takes for nearest, as a rule the same one each time, and replicas keep the highest
-  timestamp: so one often sees the order of the timestamps, late, which is sequential, though nobody
-  promises it. It drops as soon as a coordinator has to turn to another replica (cuts, crashes:
-  reads go backwards until the hints have come), and with clocks apart: an acknowledged write with
-  an older timestamp is overwritten by the past, so that its own client does not read it.
-cassandra ANY: As ONE: a hint alone acknowledges a write only where no replica of the key answers,
-  which few of these faults bring about.
-cassandra QUORUM: R + W > RF and blocking read repair: linearizable key by key as long as timestamps
-  follow real time. Clocks 2 s apart reorder acknowledged writes, with reads that miss them, at full
-  availability. When all replicas of a key lose power at once, what the commit log had not synced
-  (up to 10 s) goes with them.
-cassandra QUORUM, no read repair: Without read repair a write that reached only one replica (its
-  coordinator was cut off) is read by one quorum and not by the next: reads go backwards, first
-  under cuts in which quorums change. What was acknowledged is still seen: no read is stale (REG).
-cassandra SERIAL: Each operation is a round of Paxos by ballot, not by the clients' timestamps:
-  skewed clocks do not hurt it. Unsynced Paxos state lost on all replicas does. A round is up to
-  eight messages one after another: where they are slow or lost against the time between two
-  operations on a key, proposers outbid each other and hardly anything is answered.
-dynamo, merging: A client that merges writes the descendant of all siblings it read: nothing seen is
-  lost, and replicas hold causal histories. Siblings are no register's answer, and writes that
-  merely overlap leave them too: causal consistency at most, healthy or not, and less where a sloppy
-  quorum answers from nodes that lack what the last one had.
-dynamo, last write wins: As before, but the client keeps the sibling with the largest timestamp: of
-  concurrent writes, all acknowledged, one is left, and the others were for nothing. With one value
-  a read it can look linearizable as long as nothing is cut.
-redis: One primary executes all commands and acknowledges before its replicas have them. Whenever
-  the Sentinels elect another (leader cut, paused or crashed for longer than down-after) what was
-  not yet replicated is lost, and under a cut all that the old primary goes on acknowledging. A cut
-  of two followers may end so, too: their Sentinels are quorum (2) enough to call the primary down,
-  and on heal may find the votes of the others before they hear from it; a vote does not ask whether
-  it is down. While the primary stays it is linearizable. An order that may ignore real time can put
-  the lost branch before the other, so that sequential often survives the loss: hence the loss is
-  counted apart (!). Under 'drift + leader alone' some trials end before the deposed primary has
-  dropped its branch, which is then not counted as lost: a Sentinel converts it at the second INFO
-  after heal, 10 s on (sentinel.c: the role stable for 8 s, INFO every 10 s), and its new primary
-  begins the full resynchronisation 4 to 6 s later by its own clock (repl-diskless-sync-delay 5, in
-  whole seconds), which is up to 8.6 s where that runs at 0.7: real servers so timed would be as
-  late.
-redis, min-replicas 2: A primary that hears of fewer than two replicas within max-lag refuses
-  writes: the split brain loses some seconds of them instead of all, but not none.
-redis, appendfsync always: Losing power costs nothing any more; a failover does, as replication is
-  asynchronous all the same.
-postgres: One server: as `one server`, with a write-ahead log.
-postgres, asynchronous standby: Promotion without fencing: behind a cut two primaries acknowledge,
-  and what the standby had not received is lost.
-postgres, synchronous standby: What is acknowledged is on the standby, so a failover loses nothing;
-  but an old primary that was not fenced goes on answering reads, also of commits whose wait a
-  client gave up, which only it has. No order in real time explains both sides; one that ignores it
-  does (SEQ). A read of such a commit is not called stale, its outcome being unknown (REG); one of
-  what stood there before the promotion is.
-postgres, reads at the standby: The standby replays the log in order, later: a client that reads
-  there may not find its own writes yet (most of all while the primary is down) and never reads
-  backwards; clients of the primary see the present.
-crdt, last-write-wins register: Every node answers from what it holds and gossips. Concurrent
-  writes: the larger stamp stays, the other was acknowledged for nothing. In the end all agree.
-crdt, multi-value register: As before, with concurrent writes kept as siblings: their order is
-  causal, nothing acknowledged is dropped unseen.
-crdt, grow-only counter: Increments commute: no order is needed, so causal memory holds under every
-  fault at full availability, and every acknowledged increment is in every total in the end. What is
-  missing is recency: nine reads of ten lack an increment that some other node had acknowledged.
-crdt, PN counter: Two grow-only counters, one of them taken away: amounts of both signs commute,
-  too. A total may now fall because an amount below 0 came, so a falling total alone breaks nothing:
-  what each read had seen is the replicas' own word, verified against every total.
-crdt, observed-remove set: As the counters. A remove takes the adds away that its replica had seen,
-  and a concurrent add wins; each element is added once here, so that what is gone stays gone. Which
-  of several removes a read had seen its answer does not say: a level holds if some way to have seen
-  them keeps it.
-abd: Reads write back what they found to a majority: linearizable under every fault that leaves one.
-abd, no write-back: Every read still meets every completed write in some node of its majority, so
-  none is stale (REG); but a write under way, or one whose writer was cut off or crashed, may be
-  read by one majority and not by the next: reads go backwards.
-write-all: Reads one copy, writes all: one copy that cannot be written stops all writes, and nothing
-  else is lost.
-mongodb: A write is confirmed when a majority has it, so none is lost. But the primary answers reads
-  alone, with all that it has: one that is cut off shows writes that will be rolled back, and goes on
-  answering for a moment after another was elected.
-mongodb w=1: The primary confirms alone. What it took while it was cut off, or had not journalled
-  when its power failed, is gone, and who has read it has read what never was.
-mongodb linearizable: After each read the primary writes a no-op and waits until a majority has it.
-  One that was replaced gets no such majority: only answers are lost.
-mysql semisync, failover: A source without replicas continues asynchronously after its timeout, and
-  nothing fences it. The writes that the promoted replica lacks are discarded.
-mysql group: A majority orders each write, so no acknowledged write is lost. Reads are local, so a
-  partitioned primary serves stale reads until it learns that it was expelled.
-mysql group BEFORE: Each read waits for a message that a majority has ordered. A member without a
-  majority therefore answers no read.
-"""
-WHY = dict(parse_named_entries(_WHY))
+WHY = {
+    "one server": (
+        "Node 0 executes every operation, one at a time. A fault that isolates or stops node 0 "
+        "reduces availability but never consistency."
+    ),
+    "zookeeper": (
+        "A write gets its position in a total order (its zxid) before it is acknowledged. A read "
+        "is served by the client's own server and may lag behind that order. ZooKeeper is "
+        "therefore sequentially consistent under every fault, but not linearizable. A "
+        "partitioned server keeps serving its last state until it has had no leader for "
+        "syncLimit x tickTime."
+    ),
+    "zookeeper sync": (
+        "The leader answers a sync from its own queue, without contacting a quorum. That is "
+        "sufficient while there is only one leader. A leader that was paused while another "
+        "leader was elected answers once more before it notices, so pauses reduce the level to "
+        "sequential consistency. In a plain network partition, a sync on the deposed side gets "
+        "no response, because the leader is unreachable for its followers or holds back its own "
+        "clients until it steps down."
+    ),
+    "etcd": (
+        "A read confirms the leader with a quorum (ReadIndex), and a write commits on a quorum, "
+        "so every fault in the table only reduces availability. This result describes the "
+        "protocol. Releases before 3.4.42, 3.5.28 and 3.6.9 had two races around pauses and "
+        "leader changes in which a linearizable read was stale (etcd-io/etcd issue 20418 and "
+        "pull 21375). capray does not model those races."
+    ),
+    "etcd serializable": (
+        "A read is served from the local member's applied log. All clients see the same order, "
+        "but they may see it late. A partitioned member serves stale reads for as long as the "
+        "partition lasts."
+    ),
+    "etcd lease reads": (
+        "The leader assumes that there is no other leader while its lease is valid. With "
+        "check-quorum, an isolated leader steps down only after up to two election timeouts, but "
+        "a new leader is elected after one. If the leader is on the minority side, or is paused "
+        "or has a slow clock behind a partition, both leaders serve reads for a while, and the "
+        "level drops to sequential consistency. Crashes and partitions of followers leave the "
+        "history linearizable."
+    ),
+    "cassandra ONE": (
+        "Two or three of the five nodes store each key. A coordinator reads from the replica "
+        "that it considers nearest, which is usually the same replica each time, and replicas "
+        "keep the value with the highest timestamp. Clients therefore often see the timestamp "
+        "order with a delay, which is sequentially consistent although Cassandra does not "
+        "promise it. The level drops when a partition or a crash makes a coordinator switch "
+        "replicas, because reads then go backwards until the hints are delivered. The level also "
+        "drops under clock skew, because an earlier write can override an acknowledged write "
+        "with a lower timestamp, so that a client does not read its own write."
+    ),
+    "cassandra ANY": (
+        "ANY behaves like ONE. A hint alone acknowledges a write only if no replica of the key "
+        "responds, and few of these faults cause that."
+    ),
+    "cassandra QUORUM": (
+        "With R + W > RF and blocking read repair, each key is linearizable as long as "
+        "timestamps follow real time. A clock skew of 2 s reorders acknowledged writes, so that "
+        "reads miss them although the cluster stays fully available. If all replicas of a key "
+        "lose power at once, they lose the writes that the commit log had not synced, which is "
+        "up to 10 s of writes."
+    ),
+    "cassandra QUORUM, no read repair": (
+        "A write may reach only one replica if its coordinator is partitioned. Without read "
+        "repair, one quorum then returns that write and the next quorum does not, so reads go "
+        "backwards. This happens first in partitions that change the quorums. Acknowledged "
+        "writes are still always visible, so no read is stale (REG)."
+    ),
+    "cassandra SERIAL": (
+        "Each operation is a round of Paxos that is ordered by ballots instead of client "
+        "timestamps, so clock skew does no harm. Losing unsynced Paxos state on all replicas "
+        "does break linearizability. A round takes up to eight consecutive messages. If messages "
+        "are slow or lost, compared with the time between two operations on a key, proposers "
+        "preempt each other and almost no operation succeeds."
+    ),
+    "dynamo, merging": (
+        "A merging client writes a descendant of all the siblings that it read, so no observed "
+        "write is lost and the replicas hold causal histories. A register cannot return "
+        "siblings, and any concurrent writes create siblings. The level is therefore at most "
+        "causal consistency, even without a fault. The level is weaker if a sloppy quorum reads "
+        "from nodes that lack a value that the previous quorum returned."
+    ),
+    "dynamo, last write wins": (
+        "The client keeps only the sibling with the highest timestamp. Of several concurrent "
+        "writes that were all acknowledged, one survives and the others are discarded. Because "
+        "each read returns one value, the history can be linearizable as long as there is no "
+        "partition."
+    ),
+    "redis": (
+        "One primary executes all commands and acknowledges a write before the replicas have it. "
+        "Redis is linearizable while the primary stays the same. The Sentinels elect a new "
+        "primary if the old primary is partitioned, paused or down for longer than down-after. "
+        "Unreplicated writes are then lost, including every write that a partitioned old primary "
+        "still acknowledges. A partition of two followers can also cause a failover. Their two "
+        "Sentinels are a quorum (2) that can mark the primary as down. When the partition heals, "
+        "they may win the other Sentinels' votes before they hear from the primary, because a "
+        "voter does not check whether the primary is down. Sequential consistency often survives "
+        "the loss, because an order that ignores real time can place the lost writes first. The "
+        "table therefore marks lost writes separately (!). Under 'drift + leader alone', some "
+        "trials end before the deposed primary has discarded its writes, which then do not count "
+        "as lost. A Sentinel converts the old primary at the second INFO after the partition "
+        "heals, about 10 s later (in sentinel.c, the role must be stable for 8 s, and INFO is "
+        "sent every 10 s). The new primary starts the full resynchronization 4 to 6 s later by "
+        "its own clock (repl-diskless-sync-delay is 5, counted in whole seconds), which is up to "
+        "8.6 s if that clock runs at 0.7 times the true speed. Real servers with such clocks "
+        "would be equally late."
+    ),
+    "redis, min-replicas 2": (
+        "A primary that has heard from fewer than two replicas within max-lag rejects writes. A "
+        "split brain then loses only the writes of its first seconds, but it still loses writes."
+    ),
+    "redis, appendfsync always": (
+        "A power failure loses no writes. A failover still loses writes, because replication is "
+        "asynchronous."
+    ),
+    "postgres": "A single PostgreSQL server behaves like `one server`, and it has a write-ahead log.",
+    "postgres, asynchronous standby": (
+        "The standby is promoted without fencing. In a network partition, two primaries "
+        "acknowledge writes, and the writes that the standby had not received are lost."
+    ),
+    "postgres, synchronous standby": (
+        "Every acknowledged write is on the standby, so a failover loses nothing. However, an "
+        "old primary that was not fenced keeps serving reads. Those reads include commits that "
+        "only the old primary has, because their clients stopped waiting for the standby. No "
+        "real-time order explains both sides, but an order that ignores real time does (SEQ). A "
+        "read of such a commit does not count as stale (REG), because the commit's outcome is "
+        "unknown. A read of a value from before the promotion does count as stale."
+    ),
+    "postgres, reads at the standby": (
+        "The standby replays the log in order but with a delay. A client that reads from the "
+        "standby may miss its own writes, especially while the primary is down, but its reads "
+        "never go backwards. Clients of the primary see the current value."
+    ),
+    "crdt, last-write-wins register": (
+        "Every node serves requests from its local state and gossips that state. Of two "
+        "concurrent writes, the write with the higher timestamp survives, and the other write is "
+        "discarded although it was acknowledged. The replicas eventually converge."
+    ),
+    "crdt, multi-value register": (
+        "Every node serves requests locally and keeps concurrent writes as siblings. Writes are "
+        "ordered causally, and no acknowledged write is discarded before a client has seen it."
+    ),
+    "crdt, grow-only counter": (
+        "Increments commute and need no order. Causal memory therefore holds under every fault "
+        "with full availability, and every total eventually includes every acknowledged "
+        "increment. The counter gives up recency: nine reads in ten miss an increment that "
+        "another node had acknowledged."
+    ),
+    "crdt, PN counter": (
+        "A PN counter is the difference of two grow-only counters, so increments and decrements "
+        "commute. A total may fall because of a decrement, so a falling total alone is no "
+        "violation. The checker takes the updates that each read saw from the replicas' own "
+        "records, and verifies them against every total."
+    ),
+    "crdt, observed-remove set": (
+        "The set behaves like the counters. A remove cancels the adds that its replica had seen, "
+        "and a concurrent add wins. Each element is added only once in this workload, so a "
+        "removed element never returns. A read's result does not show which of several removes "
+        "the read saw, so a level holds if any choice of those removes satisfies it."
+    ),
+    "abd": (
+        "A read writes the value that it found back to a majority. The register is therefore "
+        "linearizable under every fault that leaves a majority."
+    ),
+    "abd, no write-back": (
+        "Every read quorum intersects the quorum of every completed write, so no read is stale "
+        "(REG). However, one majority may return a write that is still in progress, or whose "
+        "writer was partitioned or crashed, and the next majority may miss that write. Reads "
+        "then go backwards."
+    ),
+    "write-all": (
+        "A read uses one replica, and a write uses all replicas. One unreachable replica blocks "
+        "all writes, but consistency is never lost."
+    ),
+    "mongodb": (
+        "A write is acknowledged when a majority has it, so no acknowledged write is lost. "
+        "However, the primary serves reads from its local state. A partitioned primary returns "
+        "writes that will be rolled back, and it keeps serving reads for a moment after a new "
+        "primary was elected."
+    ),
+    "mongodb w=1": (
+        "The primary acknowledges writes without waiting for a secondary. Writes that it "
+        "accepted while partitioned, or had not journalled when its power failed, are rolled "
+        "back. A client that read such a write has seen a value that was never committed."
+    ),
+    "mongodb linearizable": (
+        "After each read, the primary writes a no-op and waits until a majority has it. A "
+        "deposed primary cannot reach a majority, so faults only reduce availability."
+    ),
+    "mysql semisync, failover": (
+        "A source without replicas continues asynchronously after its timeout, and nothing "
+        "fences it. The writes that the promoted replica lacks are discarded."
+    ),
+    "mysql group": (
+        "A majority orders each write, so no acknowledged write is lost. Reads are local, so a "
+        "partitioned primary serves stale reads until it learns that it was expelled."
+    ),
+    "mysql group BEFORE": (
+        "Each read waits for a message that a majority has ordered. A member without a majority "
+        "therefore answers no read."
+    ),
+}
 
 
 _NOT_IN_CI = {

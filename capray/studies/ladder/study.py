@@ -1,20 +1,21 @@
-"""Which consistency does each policy and setting reach, healthy and under every kind of fault; and
-is it what its documentation promises?
+"""Which consistency level does each configuration reach under each fault, and does it match the
+documentation?
 
-Every policy with the settings that change its guarantees (capray/guarantees/documented.py) meets
-every fault: cuts of all shapes, crashes, pauses, slow nodes, skewed and drifting clocks, and
-several at once. Five nodes, two keys, 10 operations a second and node on links of 0.5 ms + Exp(2
-ms), so that operations on a key contend.
+The study runs every policy, with the settings that change its guarantees, under every fault:
+network partitions of all topologies, crashes, pauses, slow nodes, clock skew, clock drift, and
+combinations of these. There are five nodes and two keys. Each node gets 10 operations per second,
+and links take 0.5 ms + Exp(2 ms), so that operations on a key contend. The configurations are
+defined in capray/guarantees/documented.py.
 
-Each history is judged level by level: linearizable, sequential, causal, causal consistency, PRAM,
-the session guarantees, regular (capray/guarantees/trial_levels.py). A cell of the table holds the
-strongest level that held in EVERY trial. A violation is a proof, and its trial can be replayed;
-that a level held says only that so many trials did not break it.
+Each history is checked for linearizability, sequential consistency, causal memory, causal
+consistency, PRAM, the session guarantees and regularity (capray/guarantees/trial_levels.py). A cell
+of the table shows the strongest level that held in every trial. A violation is a proof, and you can
+replay its trial. A level that held only means that these trials did not violate it.
 
-`published` is the level that the system's documentation promises under that fault, with its source
-in the report. `within` is false where a trial broke it or lost an acknowledged write that it
-promises to keep, null where the checkers' budget left it open, else true. `low` and `high` are the
-weakest and the strongest level that single trials reached.
+In the JSON output, `published` is the level that the database's documentation promises under the
+fault. The report cites the source. `within` is false if a trial violated that level or lost an
+acknowledged write that must be kept. It is null if the checkers could not decide, and true
+otherwise. `low` and `high` are the weakest and the strongest level of a single trial.
 
     python experiments/ladder.py --scale ci --engine local
     python experiments/ladder.py --policy "etcd lease reads" etcd --fault "leader alone" none --seeds 20 --json
@@ -35,7 +36,6 @@ from capray.checkers.specs.builtin import model_named
 from capray.errors import InputError
 from capray.guarantees.documented import RUNGS, FaultColumn, LadderConfig
 from capray.guarantees.trial_levels import BUDGET, CHAIN, LEVELS, has_merge_versions
-from capray.plain_tables import table_lines
 from capray.report.figures.interactive.style import INK, LineStyle, apply_common_layout
 from capray.studies.framework.drawing import make_scatter
 from capray.studies.framework.measured_vs_published import Answer, group_by, render_html_table
@@ -74,7 +74,13 @@ def options(parser: ArgumentParser) -> None:
     for name, known in (("policy", RUNGS), ("fault", FAULTS)):
         names = "; ".join(one.name for one in known)
         parser.add_argument(
-            f"--{name}", nargs="+", metavar="NAME", help=f"default: the scale's; one of {names}"
+            f"--{name}",
+            nargs="+",
+            metavar="NAME",
+            help=(
+                "Run only these, instead of the selection that --scale makes. The choices "
+                f"are: {names}."
+            ),
         )
 
 
@@ -112,22 +118,59 @@ def variant(rung: LadderConfig, fault: FaultColumn) -> Variant:
     )
 
 
-_CODES = """
-linearizable | LIN | each operation takes effect at one instant between its question and its answer, key by key (Herlihy and Wing 1990)
-sequential | SEQ | one order of all operations of all keys that keeps each process's own (Lamport 1979)
-causal | CM | causal memory: each process sees one order of the writes that keeps causal order (Ahamad et al. 1995; Bouajjani et al. 2017, CM)
-causal-convergence | CCv | causal order, and concurrent writes in one order for all (Bouajjani et al. 2017, CCv)
-causal-consistency | CC | no read returns what its own causal past had overwritten (Bouajjani et al. 2017, CC)
-PRAM | PRAM | each process sees one order of the writes that keeps each writer's own (Lipton and Sandberg 1988)
-read-your-writes | RYW | Terry et al. 1994, with `overwritten` by real time
-monotonic-reads | MR | likewise
-monotonic-writes | MW | likewise
-writes-follow-reads | WFR | likewise
-eventual | EC | after the quiet period the last reads at all nodes agree (Vogels 2009); of a counter or a set, on all that was acknowledged (SSS 2011)
-regular | REG | no read is stale: none returns what an acknowledged write had overwritten before it began (Lamport 1986, many writers)
-"""
-CODES = {name: letters for name, letters, _ in table_lines(_CODES)} | {NONE: "none"}
-MEANING = {name: text for name, _, text in table_lines(_CODES)}
+MEANING = {
+    "linearizable": (
+        "Each operation on a key takes effect at one instant between its invocation and its "
+        "response (Herlihy and Wing 1990)."
+    ),
+    "sequential": (
+        "All operations on all keys have one order that preserves each process's order (Lamport "
+        "1979)."
+    ),
+    "causal": (
+        "Causal memory: each process sees the writes in one order that preserves causal order "
+        "(Ahamad et al. 1995; Bouajjani et al. 2017, CM)."
+    ),
+    "causal-convergence": (
+        "Causal order is preserved, and all processes order concurrent writes the same way "
+        "(Bouajjani et al. 2017, CCv)."
+    ),
+    "causal-consistency": "No read returns a value that was overwritten in its causal past (Bouajjani et al. 2017, CC).",
+    "PRAM": (
+        "Each process sees the writes in one order that preserves each writer's order (Lipton "
+        "and Sandberg 1988)."
+    ),
+    "read-your-writes": (
+        "A client's reads reflect its earlier writes (Terry et al. 1994). In all four session "
+        "guarantees, real time decides which write overwrites another."
+    ),
+    "monotonic-reads": "A client never reads an older value than it has already read (Terry et al. 1994).",
+    "monotonic-writes": "A client's writes take effect in the order in which it made them (Terry et al. 1994).",
+    "writes-follow-reads": "A client's write takes effect after the writes that it has read (Terry et al. 1994).",
+    "eventual": (
+        "After the quiet period, the final reads at all nodes agree (Vogels 2009). For a counter "
+        "or a set, they include every acknowledged update (Shapiro et al., SSS 2011)."
+    ),
+    "regular": (
+        "No read is stale, which means that no read returns a value that an acknowledged write "
+        "had overwritten before the read began (Lamport 1986, for many writers)."
+    ),
+}
+CODES = {
+    "linearizable": "LIN",
+    "sequential": "SEQ",
+    "causal": "CM",
+    "causal-convergence": "CCv",
+    "causal-consistency": "CC",
+    "PRAM": "PRAM",
+    "read-your-writes": "RYW",
+    "monotonic-reads": "MR",
+    "monotonic-writes": "MW",
+    "writes-follow-reads": "WFR",
+    "eventual": "EC",
+    "regular": "REG",
+    NONE: "none",
+}
 # By rank: blue to red by way of pale yellow, apart for every kind of colour blindness; none of them
 # is told by colour alone.
 COLOURS = ("#2166ac", "#67a9cf", "#d1e5f0", "#f7f7e0", "#fee090", "#f4a582", "#b2182b")
@@ -144,10 +187,10 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
         answer=summarize_ladder(table),
         figures={"ladder": figure(table)},
         parts=[
-            Part("Against the promises", render_deviations(table)),
-            Part("Line by line", render_policy_tables(table)),
+            Part("Violated and undecided guarantees", render_deviations(table)),
+            Part("Results by configuration", render_policy_tables(table)),
             Part("Counterexamples", counterexamples(table, manifest_of(sweep, "", ""))),
-            Part("The levels", render_level_glossary()),
+            Part("Consistency levels", render_level_glossary()),
         ],
         reading=render_reading_guide(rows, table),
     )
@@ -191,7 +234,7 @@ def figure(table: Sequence[LadderCell]) -> go.Figure:
         drawn.add_annotation(**place, text=said, showarrow=False, font=font)
     broken = [cell for cell in table if cell.within is False]
     frames = make_scatter(
-        "promise broken",
+        "guarantee violated",
         [cell.fault.name for cell in broken],
         [cell.rung.name for cell in broken],
         LineStyle("#e6007e", "square-open", ""),
@@ -202,7 +245,11 @@ def figure(table: Sequence[LadderCell]) -> go.Figure:
     drawn.add_trace(frames)
     height = TOP + 20 + (14 + LINE * (1 + max(1, tallest))) * len(names)
     apply_common_layout(
-        drawn, "Which consistency held in every trial", legend(table), height, False
+        drawn,
+        "The strongest consistency level that held in every trial",
+        legend(table),
+        height,
+        False,
     )
     drawn.update_xaxes(side="top", tickangle=-40, showgrid=False, range=[-0.5, len(faults) - 0.5])
     drawn.update_yaxes(autorange="reversed", showgrid=False, tickfont={"size": 11})
@@ -214,12 +261,14 @@ def legend(table: Sequence[LadderCell]) -> str:
     """What the letters of a cell mean."""
     trials = sorted({len(cell.rows) for cell in table})
     return (
-        f"{' to '.join(map(str, dict.fromkeys((trials[0], trials[-1]))))} trials a cell. LIN linearizable, SEQ sequential, CM causal memory, CC "
-        f"causal consistency, REG no stale read, EC the last reads agree;<br>"
-        "PRAM each writer's order; sessions: RYW read your writes, MR monotonic reads, MW monotonic writes, WFR writes follow reads;<br>"
-        "! acknowledged writes lost, or overwritten by "
-        "the past; ≥ a stronger level was left undecided;<br><i>k of n</i>: only so many trials were not linearizable; <i>slanted</i>: half or less was "
-        "answered; framed: a promise broken"
+        f"{' to '.join(map(str, dict.fromkeys((trials[0], trials[-1]))))} trials per "
+        "cell. LIN linearizable, SEQ sequential, CM causal memory, CC causal "
+        "consistency, REG no stale reads, EC eventual;<br>PRAM pipelined RAM, RYW read "
+        "your writes, MR monotonic reads, MW monotonic writes, WFR writes follow "
+        "reads.<br>! means that acknowledged writes were lost or reordered. ≥ means that "
+        "a stronger level is undecided.<br><i>k of n</i> trials were not linearizable. "
+        "<i>Italics</i> mean an availability of at most 50%. A frame marks a violated "
+        "guarantee."
     )
 
 
@@ -254,24 +303,28 @@ def format_hover_text(cell: LadderCell | None) -> str:
     told = [
         f"<b>{cell.rung.name}</b>, {cell.fault.words}",
         f"held in all {len(cell.rows)} trials: {cell.level}",
-        f"promised: {cell.claim.words}: {cell.verdict}",
+        f"documented guarantee: {cell.claim.words} ({cell.verdict})",
     ]
-    told += [] if cell.answered is None else [f"answered in the fault: {cell.answered:.2f}"]
-    told += [f"{name} broken in {count}" for name in LEVELS if (count := cell.broken(name))]
+    told += [] if cell.answered is None else [f"availability during the fault: {cell.answered:.2f}"]
+    told += [
+        f"{name} violated in {count} trials" for name in LEVELS if (count := cell.broken(name))
+    ]
     return "<br>".join(told)
 
 
 # ---- the page's sections -------------------------------------------------------------------------
 READING = """
-<p>Every line's policy met every column's fault, five nodes, two keys, ten operations a second and
-node; each whole history, last reads included, was judged level by level. A cell is the strongest
-level that held in <b>every</b> trial: one violation is a proof, and its trial can be replayed. That a
-level held says only that so many trials ({few} or more a cell) did not break it: with n trials and no
-violation, the chance of one a trial is below 1 - 0.05^(1/n) with 95 % confidence (about 3/n, the rule
-of three): here below {below:.2g}. A verdict that ran out of its budget ({budget} configurations) is
-unknown, never valid: {unknown} of {verdicts} verdicts; such a cell says <i>at least</i> (&ge;). In
-{untouched} of {trials} trials some fault touched no message. What is promised, with its source, stands
-beside what was measured below.</p>"""
+<p>Each configuration ran under each fault with five nodes, two keys and ten operations per
+second per node. Each history, including its final reads, was checked at every consistency level.
+A cell shows the strongest level that held in <b>every</b> trial. One violation is a proof, and
+you can replay its trial.</p>
+<p>A level that held only means that the cell's trials (at least {few}) did not violate it. After
+n trials without a violation, the probability of a violation per trial is below 1 - 0.05^(1/n)
+with 95% confidence, which is about 3/n (the rule of three). Here that bound is {below:.2g}.</p>
+<p>A check that exhausts its budget of {budget} search configurations is unknown, and never
+counts as valid. {unknown} of {verdicts} checks are unknown, and their cells say <i>at least</i>
+(&ge;). In {untouched} of {trials} trials, a fault affected no message. The tables of results by
+configuration give each documented guarantee with its source.</p>"""
 
 
 def render_reading_guide(rows: Sequence[Row], table: Sequence[LadderCell]) -> str:
@@ -299,8 +352,9 @@ def summarize_ladder(table: Sequence[LadderCell]) -> str:
         for own in (names.keys() - weak, losing)
     )
     return (
-        f"Whatever broke, no answer was out of date and no confirmed write lost with {true}. Confirmed writes "
-        f"were lost with {lost}.<br><span class='faint caption'>{promises_kept(table)}</span>"
+        "These configurations stayed linearizable and lost no acknowledged write under "
+        f"any fault: {true}. These configurations lost acknowledged writes: "
+        f"{lost}.<br><span class='faint caption'>{promises_kept(table)}</span>"
     )
 
 
@@ -309,9 +363,12 @@ def promises_kept(table: Sequence[LadderCell]) -> str:
     sharp = sum(cell.within is True and cell.sharp for cell in table)
     weaker = sum(cell.claim.level != "linearizable" for cell in table)
     return (
-        f"<b>{sum(cell.within is True for cell in table)} of {len(table)} promises</b> were kept in every trial, "
-        f"{sum(cell.within is False for cell in table)} broken, {sum(cell.within is None for cell in table)} left open. "
-        f"Of the {weaker} cells where less than linearizability is promised, {sharp} showed that no more than that holds."
+        f"<b>{sum(cell.within is True for cell in table)} of {len(table)} documented "
+        "guarantees</b> held in every trial, "
+        f"{sum(cell.within is False for cell in table)} were violated, and "
+        f"{sum(cell.within is None for cell in table)} are undecided. In {sharp} of the "
+        f"{weaker} cells with a guarantee weaker than linearizability, a trial violated a "
+        "stronger level."
     )
 
 
@@ -323,7 +380,7 @@ def render_deviations(table: Sequence[LadderCell]) -> str:
         if cell.within is not True
     ]
     return (
-        render_html_table(["policy", "fault", "promised", "measured", "verdict"], rows)
+        render_html_table(["configuration", "fault", "guarantee", "measured", "verdict"], rows)
         if rows
         else ""
     )
@@ -332,8 +389,8 @@ def render_deviations(table: Sequence[LadderCell]) -> str:
 RUNG = """
 <h3>{name}</h3><p class=faint>{policy}, {settings}</p><p>{why}</p>{table}<ol class=faint>{sources}</ol>"""
 HEADS = (
-    *("fault", "promised", "held in all", "single trials", "trials", "lost writes in"),
-    *("answered in the fault", "verdict"),
+    *("fault", "guarantee", "held in all trials", "range of single trials", "trials"),
+    *("trials with lost writes", "availability during the fault", "verdict"),
 )
 
 
@@ -347,13 +404,13 @@ def render_policy_tables(table: Sequence[LadderCell]) -> str:
         block = RUNG.format(
             name=html.escape(name),
             policy=html.escape(rung.policy),
-            settings=html.escape(settings or "its defaults"),
+            settings=html.escape(settings or "default settings"),
             why=html.escape(WHY[name]),
             table=render_html_table(HEADS, rows),
             sources="".join(f"<li>{html.escape(source)}</li>" for source in sources),
         )
         blocks.append(block)
-    said = "The number behind a promise is its source below the table."
+    said = "The number after a guarantee refers to the list of sources below its table."
     return f"<p class=caption>{said}</p>{''.join(blocks)}"
 
 
@@ -373,9 +430,10 @@ def _line(cell: LadderCell, source: int) -> tuple[str, ...]:
 
 
 EXAMPLES = """
-<p class=caption>One for each policy and level that some trial broke. Times are microseconds; the
-command prints the trial's digest, and with <code>--history FILE</code> leaves the history that
-<code>capray check --consistency ladder FILE</code> judges again (a register's).</p>{blocks}"""
+<p class=caption>There is one counterexample for each configuration and each level that a trial
+violated. Times are in microseconds. Each command replays the trial and prints its digest. Add
+<code>--history FILE</code> to save the history. For a register, you can then check the history
+again with <code>capray check --consistency ladder FILE</code>.</p>{blocks}"""
 EXAMPLE = """
 <details><summary><b>{level}</b>: {fault}, seed {seed}</summary><p>{why}</p>{window}
 <pre>{command}</pre></details>"""
@@ -426,12 +484,13 @@ def smallest_window(manifest: Mapping[str, Any], row: Row) -> str:
 
 
 ORDER = """
-<p>Linearizable implies all others. Sequential implies causal memory, which implies causal
-consistency and PRAM. A read that answered siblings is no register's: it breaks linearizable,
-sequential and regular, and counts as one read of each sibling for the causal levels
-(capray/guarantees/trial_levels.py). A counter or a set has no overwritten value: there a level says
-which updates a read must have seen (capray/checkers/weak/commuting.py); REG is that it saw all that were
-acknowledged before it began.</p><dl>{items}</dl>"""
+<p>Linearizability implies all other levels. Sequential consistency implies causal memory, which
+implies causal consistency and PRAM. A register cannot return siblings, so a read that returns
+siblings violates linearizability, sequential consistency and regularity. For the causal levels,
+such a read counts as one read of each sibling (capray/guarantees/trial_levels.py). A counter or
+a set has no overwritten values, so a level specifies which updates a read must see
+(capray/checkers/weak/commuting.py). For those types, REG means that a read sees every update
+that was acknowledged before the read began.</p><dl>{items}</dl>"""
 
 
 def render_level_glossary() -> str:
@@ -444,7 +503,7 @@ def render_level_glossary() -> str:
     )
 
 
-QUESTION = "Which consistency does each policy keep, under which fault?"
+QUESTION = "Which consistency level does each configuration reach under each fault?"
 STUDY = Study(
     question=QUESTION,
     sweep=sweep_of,

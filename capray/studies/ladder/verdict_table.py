@@ -175,20 +175,28 @@ class LadderCell(NamedTuple):
         """The comparison in words."""
         level, beside = self.claim.level, self.claim.beside or NONE
         if self.within is None:
-            said = "left open: a checker's budget was spent, or too few last reads were answered"
+            said = (
+                "undecided, because a checker exhausted its budget or too few final reads succeeded"
+            )
         elif not self.within:
             broken = "invalid" in (self.held.get(level), self.held.get(beside))
-            said = "BROKEN" if broken else "acknowledged writes LOST"
+            said = "VIOLATED" if broken else "acknowledged writes LOST"
         elif level == NONE:
-            weaker = "not linearizable" if self.sharp else "not seen to be less than linearizable"
-            said = f"nothing promised; {weaker}"
+            weaker = (
+                "not linearizable" if self.sharp else "no violation of linearizability observed"
+            )
+            said = f"no guarantee; {weaker}"
         elif level == CHAIN[0]:
-            said = "as promised"
+            said = "as documented"
         elif self.sharp:
-            said = "as promised, and no more"
+            said = "as documented, and no stronger"
         else:
-            said = "as promised; nothing weaker than linearizable was seen"
-        return said + (f"; acknowledged writes lost in {self.loses}" if self.loses else "")
+            said = "as documented; no violation of linearizability observed"
+        return said + (
+            f"; acknowledged writes lost in {self.loses} of {len(self.rows)} trials"
+            if self.loses
+            else ""
+        )
 
     @property
     def answered(self) -> float | None:

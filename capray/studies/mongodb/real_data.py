@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from capray.plain_tables import parse_named_entries, table_lines
+from capray.plain_tables import table_lines
 
 
 class MeasurementSource(NamedTuple):
@@ -28,23 +28,30 @@ class MeasurementSource(NamedTuple):
 NODE = {"connect_timeout": "30s"}  # the default of the driver for Node.js
 SOURCES = {
     "ours": MeasurementSource(
-        "Our own runs: MongoDB 8.3.7, PyMongo 4.20, medians of 6", 0.2, 9.6, {}
+        "Runs made for capray: These values are medians of 6 runs with MongoDB 8.3.7 and "
+        "PyMongo 4.20",
+        0.2,
+        9.6,
+        {},
     ),
     "real-rock": MeasurementSource(
-        "Others' runs, by real-rock: real-rock.github.io, posts on MongoDB 8.0.32 in three containers",
+        "Runs by real-rock: These values come from posts on real-rock.github.io about "
+        "MongoDB 8.0.32 in three containers",
         0.5,
         10,
         {},
     ),
     "mongodb-poc": MeasurementSource(
-        "Others' runs, by ephico2real2: mongodb-poc, election tuning; three clusters of "
-        "Kubernetes in one machine, Node driver 6.19",
+        "Runs by ephico2real2: These values come from the election tuning in "
+        "mongodb-poc, which used three Kubernetes clusters on one machine and the "
+        "Node.js driver 6.19",
         2,
         2,
         NODE,
     ),
     "course": MeasurementSource(
-        "Others' runs, of a course: a Vietnamese course on MongoDB 8.0, lessons 7.2 and 7.6, Node driver 7.9",
+        "Runs from a course: These values come from lessons 7.2 and 7.6 of a Vietnamese "
+        "course on MongoDB 8.0, which used the Node.js driver 7.9",
         0.5,
         50,
         NODE,
@@ -52,13 +59,13 @@ SOURCES = {
 }
 # seconds after the fault began, but for the two counts
 MEASURES = {
-    "elected": "another is elected",
-    "writable": "it takes writes",
-    "steps_down": "the old primary steps down",
-    "longest": "the longest write",
-    "leads_again": "the old primary leads again, after the fault's end",
-    "lost": "confirmed writes that are lost",
-    "election": "an election: 1, or none: 0",
+    "elected": "time until a new primary is elected (s)",
+    "writable": "time until the new primary accepts writes (s)",
+    "steps_down": "time until the old primary steps down (s)",
+    "longest": "longest write latency (s)",
+    "leads_again": "time from the end of the fault until the old primary is re-elected (s)",
+    "lost": "lost acknowledged writes",
+    "election": "whether an election took place (1 or 0)",
 }
 FAULTS: dict[str, tuple[str, dict[str, Any]]] = {
     "killed": ("primary killed", {"kind": "crash-process", "nodes": [0]}),
@@ -112,16 +119,20 @@ course | cut 20 | - | lost=0 longest=20
 course | gone 60 | - | longest=32
 course | gone 60 | .socket_timeout=3s | longest=33
 """
-_WHY = """
-ours cut: they miss by half a second at most; the cause was not looked for
-ours two: they miss by half a second at most; the cause was not looked for
-mongodb-poc gone: their election came 3 to 5 s later than in our own runs, which their notes do not
-  explain; the cut was a Kubernetes policy that may have begun so much later. All that follows the
-  election is late with it
-mongodb-poc frozen: there a majority confirmed at once. Here, as in our own runs, the other secondary
-  waits 17 s for its silent source; it does not where it was copying from the new primary already
-"""
-WHY = dict(parse_named_entries(_WHY))
+WHY = {
+    "ours cut": "The values differ by at most 0.5 s. The cause was not investigated.",
+    "ours two": "The values differ by at most 0.5 s. The cause was not investigated.",
+    "mongodb-poc gone": (
+        "This source's election came 3 to 5 s later than in the runs made for capray, and its "
+        "notes do not say why. The partition was a Kubernetes network policy, which may have "
+        "taken effect that much later. Everything after the election is delayed by the same time."
+    ),
+    "mongodb-poc frozen": (
+        "In this source's run, a majority acknowledged at once. In the simulation and in the "
+        "runs made for capray, the other secondary waits 17 s for its unresponsive sync source. "
+        "It does not wait if it was already syncing from the new primary."
+    ),
+}
 
 
 class RealMeasurement(NamedTuple):

@@ -1,8 +1,11 @@
-"""Is MongoDB CP or AP? It depends on two settings, and for ten seconds on luck.
+"""Is MongoDB CP or AP? The answer depends on the write concern and the read concern.
 
-The primary and one more of five members are cut off for a minute, under four pairs of write concern
-and read concern. Beside that stand real replica sets: `within` says that what was measured there
-lies in the range of the simulated trials; where it does not, `why` has the reason.
+The primary and one secondary of a five-member replica set are partitioned from the majority for 60
+s, under four combinations of write concern and read concern.
+
+The study also repeats failover measurements of real replica sets. In the JSON output, `within` says
+whether the measured value lies in the range of the simulated trials. If it does not, `why` gives
+the reason.
 
     python experiments/mongodb.py --scale ci --engine local
     python experiments/mongodb.py --only ours --json
@@ -58,9 +61,9 @@ class ConcernConfig(NamedTuple):
 
 
 CHOICES = (
-    ConcernConfig(1, "local", "primary", "AP until the old primary notices"),
+    ConcernConfig(1, "local", "primary", "AP until the old primary steps down"),
     ConcernConfig(
-        "majority", "local", "primary", "the default: CP for writes; reads may see what is undone"
+        "majority", "local", "primary", "CP for writes, but reads may be rolled back (the default)"
     ),
     ConcernConfig("majority", "majority", "nearest", "CP for writes, AP for reads"),
     ConcernConfig("majority", "linearizable", "primary", "CP"),
@@ -77,8 +80,11 @@ def options(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--only",
         nargs="+",
-        help=f"{QUESTION}, or the real runs of {', '.join(SOURCES)} (default: all; at scale ci "
-        "the question and real-rock's)",
+        help=(
+            f"Run only these parts. `{QUESTION}` is the comparison of write and read "
+            f"concerns, and {', '.join(SOURCES)} are sources of real measurements. The "
+            "default is all parts, or question and real-rock at scale ci."
+        ),
     )
 
 
@@ -205,13 +211,13 @@ def format_min_max(values: Sequence[float], shown: Any = "{:.3g}".format) -> str
 def format_simulated_range(answer: Answer) -> str:
     """The range of the trials."""
     ends = [round(answer[end], 1) for end in ("least", "most") if answer[end] is not None]
-    return format_min_max(ends) if ends else "not seen"
+    return format_min_max(ends) if ends else "not observed"
 
 
 def tabulate_concerns(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence[str]]]:
     """Heads and lines: what each setting gave up."""
-    heads = ["set to", "so it is", "one truth", "confirmed writes lost", "reads out of date"]
-    heads += ["side of 2: writes answered", "side of 2: reads answered"]
+    heads = ["configuration", "classification", "linearizable", "lost writes", "stale reads"]
+    heads += ["minority write availability", "minority read availability"]
     groups = group_by(rows, lambda row: str(row["label"]))
     lines: list[Sequence[str]] = []
     for choice in CHOICES:
@@ -219,7 +225,7 @@ def tabulate_concerns(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence
             shares = (percent(fmean(row[name] or 0 for row in own)) for name in SHARES)
             lost = format_min_max([row["lost_writes"] for row in own], "{:,}".format)
             truthful = sum(row["linearizable"] == "valid" for row in own)
-            truth = f"{truthful} of {len(own)} runs"
+            truth = f"{truthful} of {len(own)} trials"
             lines.append((choice.name, choice.verdict, truth, lost, *shares))
     return heads, lines
 
@@ -231,7 +237,7 @@ def tabulate_real_vs_simulated(
     lines: list[Sequence[str]] = []
     for one in found:
         if one.about.get("source") == source:
-            why = "" if one.within else one["why"] or "not explained"
+            why = "" if one.within else one["why"] or "The cause is not known."
             fault = one.place.partition(": ")[2]
             lines.append(
                 (
@@ -242,7 +248,7 @@ def tabulate_real_vs_simulated(
                     why,
                 )
             )
-    return ("what happens", "seconds until, or how many", "real", "simulated", "why not"), lines
+    return ("fault", "metric", "real", "simulated range", "explanation"), lines
 
 
 def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
@@ -251,13 +257,17 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     said = []
     if gaps:
         said.append(
-            "<b>It depends on two settings</b>: the write concern and the read concern. With 2 of 5 "
-            "machines cut off for a minute, the primary among them, the other 3 acknowledged no "
-            f"write for {format_min_max(gaps, format_duration)}, depending on the write concern and "
+            "<b>It depends on two settings</b>: the write concern and the read concern. "
+            "The primary and one secondary were partitioned from the other 3 nodes for "
+            "60 s. The majority side acknowledged no write for "
+            f"{format_min_max(gaps, format_duration)}, depending on the write concern and "
             "on the timing of the heartbeats."
         )
     if within := [one.within for one in found if one.within is not None]:
-        said.append(f"Of {len(within)} values of real servers {sum(within)} lie among the trials.")
+        said.append(
+            f"Of {len(within)} values measured on real servers, {sum(within)} lie within the "
+            "range of the simulated trials."
+        )
     parts = []
     for name, source in SOURCES.items():
         (heads, lines), (whose, _, how) = (

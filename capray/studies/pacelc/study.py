@@ -1,17 +1,20 @@
-"""What does consistency cost while nothing is wrong, and what is left of it under a cut? Latency
-against the network's delay, and the PACELC plane.
+"""How much latency does consistency cost in a healthy network, and what happens in a partition
+(PACELC)?
 
-Two questions of each policy and setting:
+The study makes two measurements for each configuration.
 
-1. Every link takes the same constant time d, disks none, and d is swept. How many d does the median
-   latency grow by a d, for reads and writes, at the leader's node and elsewhere? That is held
-   against the number of messages in a row that the protocol needs (capray/studies/pacelc/trials.py
-   counts them). By Lipton and Sandberg (1988) a read and a write of a sequentially consistent store
-   take one d together; what takes less cannot be.
-2. On links of 10 ms + Exp(1 ms): the healthy medians, beside the availability and the stale share
-   during a cut of 20 s that leaves the leader (or node 0) and one more in the minority (Abadi 2012).
+1. Every link has the same constant one-way delay d, disks take no time, and d is varied. The study
+fits the slope of the median latency against d, for reads and for writes, at the leader and at other
+nodes. It compares each slope with the number of consecutive messages that the protocol needs
+(capray/studies/pacelc/trials.py). In a sequentially consistent database, a read and a write
+together take at least d (Lipton and Sandberg 1988).
 
-`published` is the slope that the protocol's description implies, or Abadi's class; `within`: 0.1 d.
+2. Links take 10 ms + Exp(1 ms). The study reports the median latency of the healthy cluster, and
+the availability and the fraction of stale reads during a network partition of 20 s. The partition
+puts the leader (or node 0) and one other node in the minority (Abadi 2012).
+
+In the JSON output, `published` is the slope that the protocol implies, or Abadi's PACELC class.
+`within` allows a slope to differ by 0.1 d.
 
     python experiments/pacelc.py --scale ci --engine local
     python experiments/pacelc.py --policy etcd "etcd lease reads" --delay 1ms 10ms 50ms --json
@@ -90,9 +93,12 @@ LONGEST_US = 50_000  # SERIAL takes 6 d, which the clients' deadline of 1 s must
 def options(parser: ArgumentParser) -> None:
     """Which policies, and which delays."""
     names = "; ".join(pattern.name for pattern in PATTERNS)
-    said = f"policies (default: all): {names}"
+    said = f"Run only these configurations. The default is all of them: {names}."
     parser.add_argument("--policy", nargs="+", metavar="NAME", help=said)
-    said = "one-way delays, with units, two or more (default: the scale's)"
+    said = (
+        "Two or more one-way delays with units, for example 1ms 10ms. The default depends on "
+        "--scale."
+    )
     parser.add_argument("--delay", nargs="+", help=said)
 
 
@@ -104,7 +110,7 @@ def sweep_of(given: Namespace) -> Sweep:
         if not 0 < duration_us(delay, "delay") <= LONGEST_US:
             raise invalid_value("delay", delay, "a duration above 0 and up to 50ms")
     if len(delays) < 2:
-        raise invalid_value("delay", " ".join(delays), "two different delays or more")
+        raise invalid_value("delay", " ".join(delays), "at least two different delays")
     cut = {"kind": "partition", "shape": "leader-minority", "at_us": CUT_AT_US, "for_us": CUT_US}
     parts = {
         delay: {
@@ -170,11 +176,15 @@ def slope_figure(lines: Sequence[Slope]) -> go.Figure:
             "<br>%{customdata[2]} seeds",
         )
         drawn.add_trace(marks)
-    said = f"bars: expected from the message pattern; {_seeds(lines)} seeds, 95 % intervals; no leader: all nodes are others"
-    title = "What a delay costs: slope of the median latency on the one-way delay"
+    said = (
+        f"Black bars are the expected slopes. Points are means over {_seeds(lines)} seeds "
+        "with 95% confidence intervals.<br>In a protocol without a leader, all nodes count "
+        "as other nodes."
+    )
+    title = "Slope of the median latency against the one-way network delay"
     apply_common_layout(drawn, title, said, 200 + 34 * len(names))
     reach, places = [-0.3, max(expected, default=1) + 0.6], list(range(len(names)))
-    drawn.update_xaxes(title_text="slope, in one-way delays d", dtick=1, range=reach)
+    drawn.update_xaxes(title_text="slope (multiples of the one-way delay d)", dtick=1, range=reach)
     drawn.update_yaxes(tickvals=places, ticktext=names, range=[len(names) - 0.5, -0.5])
     return drawn.update_layout(margin={"l": 210, "b": 110})
 
@@ -195,12 +205,15 @@ def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
             for trace in _delays(pattern_rows(rows, line.pattern), line, panel == at[0]):
                 drawn.add_trace(trace, **panel)
     said = (
-        f"ms; points: mean over {_seeds(lines)} seeds; lines: fitted for each seed, then averaged"
+        f"Points are means over {_seeds(lines)} seeds. Lines are fitted for each seed and "
+        "then averaged."
     )
-    apply_common_layout(drawn, "Median latency against the one-way delay", said, 160 + 190 * down)
+    apply_common_layout(
+        drawn, "Median latency (ms) against the one-way delay", said, 160 + 190 * down
+    )
     for column in range(1, across + 1):  # the lowest panel of each column tells the delay
         lowest = (len(shown) - column) // across + 1
-        drawn.update_xaxes(title_text="delay, ms", showticklabels=True, row=lowest, col=column)
+        drawn.update_xaxes(title_text="delay (ms)", showticklabels=True, row=lowest, col=column)
     return drawn.update_layout(margin_b=90)
 
 
@@ -237,17 +250,20 @@ def plane_figure(plane: Sequence[PacelcPoint], across: int = 2) -> go.Figure:
             if x.mean is not None and y.mean is not None:
                 drawn.add_trace(_mark(i, place, x, y, panel == at[0]), **panel)
     said = (
-        "links of 10 ms + Exp(1 ms), a cut of 20 s, leader or node 0 in the minority; all nodes together;<br>hollow: stale reads "
-        f"in the cut, or acknowledged writes lost; mean and 95 % interval over {max((place.worst.trials for place in plane), default=0)} seeds"
+        "Links take 10 ms + Exp(1 ms). A partition of 20 s puts the leader or node 0 in "
+        "the minority. All nodes are counted.<br>Hollow markers had stale reads or lost "
+        "writes. Points are means over "
+        f"{max((place.worst.trials for place in plane), default=0)} seeds with 95% "
+        "confidence intervals."
     )
-    title = "PACELC: what is answered under a cut, against what it costs without one"
+    title = "PACELC: availability in a network partition against latency without a partition"
     apply_common_layout(drawn, title, said, 640)
     medians = [one.mean or 0 for place in plane for one in (place.read_us, place.write_us)]
     longest = max(medians, default=1000) / 1000
     reach = [-0.04 * longest, 1.06 * longest]
-    drawn.update_xaxes(title_text="healthy median latency, ms", range=reach)
+    drawn.update_xaxes(title_text="median latency without a partition (ms)", range=reach)
     drawn.update_yaxes(range=[-0.04, 1.05])
-    drawn.update_yaxes(title_text="share answered during the cut", row=1, col=1)
+    drawn.update_yaxes(title_text="availability during the partition", row=1, col=1)
     return drawn.update_layout(margin={"t": 120, "b": 160})
 
 
@@ -264,8 +280,11 @@ def _mark(i: int, place: PacelcPoint, x: Summary, y: Summary, legend: bool) -> g
         12,
         legend=legend,
         marker={"line": {"width": 2, "color": colour}},
-        hover=f"<b>{html.escape(name)}</b> {place.measured}<br>healthy median %{{x:.1f}} ms, "
-        f"answered in the cut %{{y:.3f}}<br>stale {stale:.3f}, lost writes {lost:.1f}",
+        hover=(
+            f"<b>{html.escape(name)}</b> {place.measured}<br>healthy median %{{x:.1f}} ms, "
+            f"availability in the partition %{{y:.3f}}<br>fraction of stale reads "
+            f"{stale:.3f}, lost writes {lost:.1f}"
+        ),
     )
 
 
@@ -275,30 +294,36 @@ def _seeds(lines: Sequence[Slope]) -> int:
 
 # ---- the page ------------------------------------------------------------------------------------
 WAITING = """
-Waiting for other machines costs every write <b>{longer} ms</b> where a message takes 10 ms, even when
-nothing is wrong. """
-NOT_WAITING = "With {names} no request waits, but some answers were out of date. "
+With a one-way delay of 10 ms, waiting for other nodes adds <b>{longer} ms</b> to a write, even
+in a healthy network."""
+NOT_WAITING = (
+    "With {names}, no request waits for another node, but some trials were not linearizable. "
+)
 EXACTLY = """
-<br><span class='faint caption'>A network's delay is paid once for each message that must wait for
-another: {close} of {all} measured slopes are what the message pattern implies, within {tolerance}
-delays.</span>"""
+<br><span class='faint caption'>A request pays the network delay once for each consecutive
+message. {close} of {all} measured slopes are within {tolerance} delays of the slope that the
+protocol implies.</span>"""
 READING = """
-<p>In the sweep of delays every link takes the same constant time d one way and disks take none, so
-that a latency is the number of messages that must follow one another, times d. A slope is fitted by
-least squares to the medians over d, for each seed; with its 95 % interval over seeds it stands beside
-the number that the protocol's message pattern implies. Lipton and Sandberg (1988): in a sequentially
-consistent store a read and a write together take one delay at least; a policy below that cannot be
-sequentially consistent, whatever it says. Attiya and Welch (1994): linearizable reads cannot all be
-free once delays vary. A leader's lease makes reads free at the leader by trusting clocks instead.</p>
-<p>PACELC (Abadi 2012): under a <b>P</b>artition <b>A</b>vailability or <b>C</b>onsistency, <b>E</b>lse
-<b>L</b>atency or <b>C</b>onsistency. Measured here as: A if the worst-served node answered {worst} of
-what it was asked during the cut; L if a healthy trial was not linearizable.</p>"""
+<p>In the sweep of delays, every link has the same constant one-way delay d, and disks take no
+time. A request's latency is therefore d times the number of consecutive messages that it needs.
+For each seed, a line is fitted to the median latencies by least squares. The report shows the
+mean slope and its 95% confidence interval beside the slope that the protocol implies.</p>
+<p>Lipton and Sandberg (1988) proved that a read and a write together take at least one delay in
+a sequentially consistent database, so a faster configuration cannot be sequentially consistent.
+Attiya and Welch (1994) proved that linearizable reads cannot all be instantaneous if delays
+vary. A leader lease makes reads at the leader instantaneous by relying on clocks instead.</p>
+<p>PACELC (Abadi 2012) classifies databases as follows: in a <b>P</b>artition, a database chooses
+<b>A</b>vailability or <b>C</b>onsistency, and <b>E</b>lse it chooses <b>L</b>atency or
+<b>C</b>onsistency. This study assigns A if the least available node served at least {worst} of
+its requests during the partition. It assigns L if a trial without a partition was not
+linearizable.</p>"""
 
 
 BOUND = """
-<p class=caption>Mean over seeds [95 % interval]. Below one delay for a read and a write together no
-store is sequentially consistent: of {below} such, {broken} were seen not to be linearizable while
-healthy.</p>"""
+<p class=caption>Values are means over seeds, with 95% confidence intervals in brackets. A
+database in which a read and a write together take less than one delay cannot be sequentially
+consistent. Of the {below} such configurations, {broken} were not linearizable even without a
+partition.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
@@ -315,7 +340,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
         narrow=narrow,
         parts=[
             Part("Slopes", slope_table(lines)),
-            Part("The plane in numbers", plane_table(plane)),
+            Part("PACELC classes", plane_table(plane)),
         ],
         reading=READING.format(worst=f"{WORST_AVAILABLE:.0%}"),
     )
@@ -332,7 +357,7 @@ def summarize_pacelc(lines: Sequence[Slope], plane: Sequence[PacelcPoint]) -> st
         said = NOT_WAITING.format(names=join_names([f"<b>{name}</b>" for name in early])) + said
     if longer:
         ends = dict.fromkeys((longer[0], longer[-1]))
-        said = WAITING.format(longer=" to ".join(map(str, ends))) + said
+        said = WAITING.format(longer=" to ".join(map(str, ends))) + " " + said
     return said
 
 
@@ -344,22 +369,27 @@ def slope_table(lines: Sequence[Slope]) -> str:
         why = next(iter(own.values())).pattern.why
         rows.append((pattern, *(_slope_cell(own.get(one)) for one in LOOKS), why))
     close = sum(line.within is True for line in lines)
-    heads = ("policy", "reads, leader", "reads, others", "writes, leader", "writes, others")
-    said = f"In units of d: expected; measured [95 % interval]. {close} of {len(lines)} within {TOLERANCE} d."
-    return f"{render_html_table([*heads, 'expected, and why'], rows)}<p class=caption>{said}</p>"
+    heads = ("configuration", "reads, leader", "reads, others", "writes, leader", "writes, others")
+    said = (
+        "Each cell gives the expected slope and then the measured slope with its 95% "
+        f"confidence interval, in units of d. {close} of {len(lines)} slopes are within "
+        f"{TOLERANCE} d of the expected slope."
+    )
+    return f"{render_html_table([*heads, 'reason for the expected slope'], rows)}<p class=caption>{said}</p>"
 
 
 def _slope_cell(line: Slope | None) -> str:
     if line is None or line.found.mean is None:
         return "-"
-    return f"{line.expected}; {_show(line.found, 1, 3)}" + (" NOT within" * (not line.within))
+    verdict = "" if line.within else " OUTSIDE the tolerance"
+    return f"{line.expected}; {_show(line.found, 1, 3)}{verdict}"
 
 
 def plane_table(plane: Sequence[PacelcPoint]) -> str:
     """The numbers of the plane; empty where no policy was run healthy and cut."""
     if not plane:
         return ""
-    heads = ["policy", "measured", "Abadi 2012", "read + write, at most"]
+    heads = ["configuration", "measured class", "class in Abadi 2012", "slowest read + write"]
     rows = [
         (
             place.pattern.name,
@@ -382,7 +412,7 @@ def _show(summary: Summary, scale: float, digits: int) -> str:
     return f"{summary.mean / scale:.{digits}f}" + (f" [{', '.join(ends)}]" if ends else "")
 
 
-QUESTION = "What does consistency cost while nothing is wrong?"
+QUESTION = "How much latency does consistency cost in a healthy network?"
 STUDY = Study(
     question=QUESTION,
     sweep=sweep_of,

@@ -25,7 +25,6 @@ from math import inf
 from typing import Any, NamedTuple
 
 from capray.measures.measure import measure
-from capray.plain_tables import table_lines
 from capray.record.record import Operation, Record
 from capray.scenario.policy_presets import STORES
 from capray.scenario.scenario import Scenario
@@ -78,26 +77,79 @@ class MessagePattern(NamedTuple):
         return f"{self.name} | {part}"
 
 
-# Reads and writes in units of d, each at the leader's node and elsewhere, and how they are counted.
-_PATTERNS = """
-one server | 0 2 | 0 2 | to the server and back
-zookeeper | 0 0 | 2 4 | reads at the own server; writes: forward d, proposal and acknowledgement 2d, commit d (Zab, DSN 2011)
-zookeeper sync | 0 2 | 2 4 | sync to the leader and back, then the own server; the leader does not ask a quorum
-etcd | 2 4 | 2 4 | ReadIndex: to the leader d, its heartbeats 2d, back d (thesis 6.4); writes: forward d, append 2d, commit d
-etcd lease reads | 0 2 | 2 4 | ReadIndex without heartbeats (thesis 6.4.1)
-etcd serializable | 0 0 | 2 4 | reads at the own member
-cassandra ONE | 0 0 | 0 0 | every node is a replica: its own is enough
-cassandra QUORUM | 2 2 | 2 2 | one round trip to a quorum
-cassandra SERIAL | 6 6 | 6 6 | prepare, read, propose: 6d; a write's commit waits for one replica (cqlsh's ONE), which its own node is
-dynamo, merging | 2 2 | 4 4 | R = W = 2: one round trip; a merging client's write reads its context first
-dynamo, last write wins | 2 2 | 2 2 | R = W = 2: one round trip
-redis | 0 2 | 0 2 | to the primary and back; replicas follow later
-postgres, asynchronous standby | 0 2 | 0 2 | to the primary and back; the standby follows later
-postgres, synchronous standby | 0 2 | 2 4 | to the primary and back, and its commit waits for the standby: 2d
-crdt | 0 0 | 0 0 | the own replica; gossip follows
-abd | 4 4 | 4 4 | two round trips to a majority, reads and writes alike
-write-all | 0 0 | 4 4 | reads at the own replica; prepare 2d, commit 2d
-"""
+# For each configuration, the latencies of reads and of writes in units of d, at the leader and at
+# other nodes, and how they are counted.
+_PATTERNS = (
+    ("one server", (0, 2), (0, 2), "A request travels to the server and back."),
+    (
+        "zookeeper",
+        (0, 0),
+        (2, 4),
+        (
+            "Reads are local. A write is forwarded (d), proposed and acknowledged (2d), "
+            "and committed (d) (Zab, DSN 2011)."
+        ),
+    ),
+    (
+        "zookeeper sync",
+        (0, 2),
+        (2, 4),
+        (
+            "A sync travels to the leader and back before the local read. "
+            "The leader contacts no quorum."
+        ),
+    ),
+    (
+        "etcd",
+        (2, 4),
+        (2, 4),
+        (
+            "ReadIndex goes to the leader (d), waits for heartbeats (2d) and returns (d) "
+            "(Raft thesis, 6.4). A write is forwarded (d), appended (2d) and committed (d)."
+        ),
+    ),
+    ("etcd lease reads", (0, 2), (2, 4), "ReadIndex needs no heartbeats (Raft thesis, 6.4.1)."),
+    ("etcd serializable", (0, 0), (2, 4), "Reads are served by the local member."),
+    ("cassandra ONE", (0, 0), (0, 0), "Every node is a replica, so the local replica suffices."),
+    ("cassandra QUORUM", (2, 2), (2, 2), "A request needs one round trip to a quorum."),
+    (
+        "cassandra SERIAL",
+        (6, 6),
+        (6, 6),
+        (
+            "Prepare, read and propose take 6d. A write's commit waits for one replica "
+            "(ONE, as in cqlsh), which is the local node."
+        ),
+    ),
+    (
+        "dynamo, merging",
+        (2, 2),
+        (4, 4),
+        "R = W = 2 needs one round trip. A merging client reads its context before it writes.",
+    ),
+    ("dynamo, last write wins", (2, 2), (2, 2), "R = W = 2 needs one round trip."),
+    (
+        "redis",
+        (0, 2),
+        (0, 2),
+        "A request travels to the primary and back. Replication is asynchronous.",
+    ),
+    (
+        "postgres, asynchronous standby",
+        (0, 2),
+        (0, 2),
+        "A request travels to the primary and back. Replication is asynchronous.",
+    ),
+    (
+        "postgres, synchronous standby",
+        (0, 2),
+        (2, 4),
+        "A request travels to the primary and back, and a commit waits 2d for the standby.",
+    ),
+    ("crdt", (0, 0), (0, 0), "The local replica serves each request and gossips later."),
+    ("abd", (4, 4), (4, 4), "Reads and writes both need two round trips to a majority."),
+    ("write-all", (0, 0), (4, 4), "Reads are local. A write needs 2d to prepare and 2d to commit."),
+)
 # every node holds every key
 _ALL: dict[str, Any] = {
     "cassandra": {"replication_factor": NODES},
@@ -106,15 +158,16 @@ _ALL: dict[str, Any] = {
 _ABADI = dict.fromkeys(("cassandra ONE", "dynamo, merging", "dynamo, last write wins"), "PA/EL")
 
 
-def _pattern(name: str, read: str, write: str, why: str) -> MessagePattern:
-    """A line of the table as a value."""
+def _pattern(
+    name: str, reads: tuple[int, int], writes: tuple[int, int], why: str
+) -> MessagePattern:
+    """Build the message pattern of a row of `_PATTERNS`."""
     policy, settings = STORES[name]
     settings = {**_ALL.get(policy, {}), **settings}
-    reads, writes = ((int(count[0]), int(count[2])) for count in (read, write))
     return MessagePattern(name, policy, settings, reads, writes, why, _ABADI.get(name))
 
 
-PATTERNS = tuple(_pattern(*line) for line in table_lines(_PATTERNS))
+PATTERNS = tuple(_pattern(*line) for line in _PATTERNS)
 
 
 # ---- one trial -----------------------------------------------------------------------------------
@@ -257,15 +310,15 @@ class PacelcPoint(NamedTuple):
 
 # field of a Place -> in which trials, column, the most that it can be; heading, unit, digits
 MEASURED: dict[str, tuple[str, str, float, str, int, int]] = {
-    "read_us": (HEALTHY, "latency_read_p50_us", inf, "read median, ms", 1000, 1),
-    "write_us": (HEALTHY, "latency_write_p50_us", inf, "write median, ms", 1000, 1),
-    "read_p99_us": (HEALTHY, "latency_read_p99_us", inf, "read p99, ms", 1000, 1),
-    "write_p99_us": (HEALTHY, "latency_write_p99_us", inf, "write p99, ms", 1000, 1),
-    "answered_read": (CUT, "availability_during_read", 1.0, "reads answered in the cut", 1, 3),
-    "answered_write": (CUT, "availability_during_write", 1.0, "writes answered", 1, 3),
-    "worst": (CUT, "availability_worst_node_during", 1.0, "worst node", 1, 3),
-    "stale": (CUT, "stale_share_during", 1.0, "stale share in the cut", 1, 3),
-    "lost": (CUT, "lost_writes", inf, "acknowledged writes lost", 1, 1),
+    "read_us": (HEALTHY, "latency_read_p50_us", inf, "read median (ms)", 1000, 1),
+    "write_us": (HEALTHY, "latency_write_p50_us", inf, "write median (ms)", 1000, 1),
+    "read_p99_us": (HEALTHY, "latency_read_p99_us", inf, "read p99 (ms)", 1000, 1),
+    "write_p99_us": (HEALTHY, "latency_write_p99_us", inf, "write p99 (ms)", 1000, 1),
+    "answered_read": (CUT, "availability_during_read", 1.0, "read availability", 1, 3),
+    "answered_write": (CUT, "availability_during_write", 1.0, "write availability", 1, 3),
+    "worst": (CUT, "availability_worst_node_during", 1.0, "worst node's availability", 1, 3),
+    "stale": (CUT, "stale_share_during", 1.0, "fraction of stale reads", 1, 3),
+    "lost": (CUT, "lost_writes", inf, "lost writes", 1, 1),
 }
 
 

@@ -97,7 +97,9 @@ def consistency_level_for(count: int, n: int, field: str) -> str:
     if not 1 <= count <= n or count not in named:
         counts = ", ".join(str(one) for one in sorted(named) if one <= n)
         raise invalid_value(
-            field, count, f"what a consistency level waits for with {n} replicas: {counts}"
+            field,
+            count,
+            f"a number that a consistency level can wait for with {n} replicas: {counts}",
         )
     return named[count]
 
@@ -144,7 +146,8 @@ def link_of(setup: Setup) -> Link:
     if setup.fit not in LINKS:
         named = ", ".join(LINKS)
         accepts = (
-            f"one of {named}, or exp-M for a mean of M ms of write messages (exp-0.25, exp-10)"
+            f"one of {named}, or exp-M for write messages with a mean latency of M ms "
+            "(such as exp-10)"
         )
         raise invalid_value("fit", setup.fit, accepts)
     return msgspec.structs.replace(LINKS[setup.fit], transport="datagram")

@@ -44,11 +44,12 @@ from capray.studies.pbs.study import (
 )
 from capray.sweep.results import Results
 
-QUESTION = "How soon does a read at partial quorums see a write?"
+QUESTION = "How soon after a write does a read with partial quorums return it?"
 READING = """
-<p>Reads of Cassandra at partial quorums, asked t after the write's commit: how likely they are fresh,
-and what the quorums cost; beside what Bailis et al. published (VLDB 2012). From {batches} batches and
-{messages:,} messages.</p>"""
+<p>The study reads from Cassandra with partial quorums at a time t after a write commits. The
+figures show the probability that such a read is fresh, and the latency of each quorum size. They
+compare both with the values that Bailis et al. published (VLDB 2012). The results come from
+{batches} batches and {messages:,} messages.</p>"""
 NINES = (0.0, 0.5, 0.9, 0.99, 0.999, 0.9999, 0.99999)
 TOP = 5.5  # the axis ends here
 
@@ -91,18 +92,20 @@ def plot_freshness_curves(
         points = [one for one in anchors if one.label in labels and "fresh" in one.measure]
         figure.add_trace(_published(points, scale, fit == fits[0]), **at)
         figure.update_xaxes(**_times(scale, own), **at)
-    figure.update_xaxes(title_text="time after the commit (log-like)", title_standoff=6)
+    figure.update_xaxes(title_text="time since the commit (roughly logarithmic)", title_standoff=6)
     total = sum(pool.samples for pool in drawn)
     apply_common_layout(
         figure,
-        "P(a read is fresh) against the time since the write's commit",
-        f"{total:,} fresh keys; points with their 95 % interval; open triangles: no read was stale, at least this; open diamonds: published",
+        "Probability of a fresh read against the time since the write committed",
+        f"{total:,} keys were sampled. Bars are 95% confidence intervals, and open "
+        "diamonds are published values.<br>An open triangle is the lower bound at a time "
+        "when no read was stale.",
         180 + 330 * lines,
     )
     figure.update_layout(margin_b=66 + legend_room([*look, "published"]))
     ticks, texts = [nines(p) for p in NINES], [f"{p:g}" for p in NINES]
     figure.update_yaxes(tickvals=ticks, ticktext=texts, range=[-0.15, TOP])
-    return figure.update_yaxes(title_text="P(fresh), a step for each nine", col=1)
+    return figure.update_yaxes(title_text="P(fresh), one step per nine", col=1)
 
 
 def _curve(
@@ -135,7 +138,10 @@ def _curve(
             look._replace(marker="triangle-up-open"),
             legend=False,
             customdata=[[f"{t / 1000:g} ms", f"{one.low:.5f}", one.samples] for t, one in none],
-            hover=f"{head}none of %{{customdata[2]}} reads was stale: at least %{{customdata[1]}}",
+            hover=(
+                f"{head}None of %{{customdata[2]}} reads was stale, so P(fresh) is at least "
+                f"%{{customdata[1]}}."
+            ),
         ),
     ]
 
@@ -202,14 +208,14 @@ def plot_tail_latencies(
     figure.add_vline(x=0, line={"color": FAINT, "width": 1, "dash": "dot"})
     apply_common_layout(
         figure,
-        "99.9th percentiles of latency beside the published ones",
-        "difference in percent with its 95 % interval; shaded: 3 %",
+        "Simulated and published p99.9 latencies",
+        "Bars are 95% confidence intervals. The shaded band is the tolerance of 3%.",
         190 + 30 * len(names),
     )
     figure.update_layout(margin_b=100)
     labels, places = [html.escape(name) for name in names], list(range(len(names)))
     figure.update_yaxes(tickvals=places, ticktext=labels, range=[len(names) - 0.4, -0.6])
-    title = "simulated minus published, % of the published"
+    title = "difference from the published latency (%)"
     return figure.update_xaxes(title_text=title, title_standoff=8, range=[-reach, reach])
 
 
@@ -245,12 +251,13 @@ def plot_k_staleness(pools: list[PooledBatches]) -> go.Figure | None:
         figure.add_trace(marks)
     apply_common_layout(
         figure,
-        "Versions behind: P(a read returns one of the newest k versions)",
-        "partial quorums that no write spreads beyond; points: simulated, with their 95 % interval",
+        "k-staleness: the probability that a read returns one of the newest k versions",
+        "Each write reaches only W replicas. Points are simulated values with 95% "
+        "confidence intervals.",
         430,
     )
     figure.update_layout(margin_b=120)
-    figure.update_xaxes(title_text="k, versions", dtick=1, title_standoff=8)
+    figure.update_xaxes(title_text="k (versions)", dtick=1, title_standoff=8)
     return figure.update_yaxes(title_text="P(within k versions)", range=[0, 1.04])
 
 
@@ -287,7 +294,9 @@ def describe_immediate_reads(answers: Sequence[Answer]) -> str:
         for answer in answers
         if answer.measure == "p_fresh_0" and (answer["n"], answer["r"], answer["w"]) == (3, 1, 1)
     ]
-    said = "Once one replica of three has acknowledged a write, a read of one sees it at once in"
+    said = (
+        "With N=3 and R=W=1, the fraction of reads that are fresh immediately after the commit is"
+    )
     return f"{said} {', '.join(shares)}. " if shares else ""
 
 

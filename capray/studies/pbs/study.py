@@ -329,8 +329,8 @@ def _answer(
 
 # ---- what was published --------------------------------------------------------------------------
 PAPER = "Bailis et al., VLDB 2012"
-RECALLED = "recalled, not re-read; a Monte Carlo of a million agrees"
-MONTE_CARLO = "an independent Monte Carlo of 10 million"
+RECALLED = "quoted from memory and confirmed by a Monte Carlo simulation of a million samples"
+MONTE_CARLO = "an independent Monte Carlo simulation of 10 million samples"
 FITS = ("lnkd-ssd", "lnkd-disk", "ymmr", "wan")
 # R, W -> for each fit, in ms: read p99.9, write p99.9, t for P(fresh) = .999
 TABLE_4 = {
@@ -442,22 +442,53 @@ def setups(
         if coordinators <= MOST_COORDINATORS:
             setups.append(one)
         else:
-            said = f"it would take {coordinators} coordinators"
-            print(f"no k-staleness for N={one.n} R={one.r} W={one.w}: {said}", file=sys.stderr)
+            said = f"it would need {coordinators} coordinators"
+            print(
+                f"Skipping k-staleness for N={one.n} R={one.r} W={one.w}, because {said}.",
+                file=sys.stderr,
+            )
     return setups
 
 
 def options(parser: ArgumentParser) -> None:
     """One set-up of one's own, and how many samples."""
     add = parser.add_argument
-    said = "lnkd-ssd, lnkd-disk, ymmr, wan, exp-M (writes Exp(mean M ms), the rest Exp(1 ms)), or another link preset"
+    said = (
+        "Run a single setup with this latency distribution: lnkd-ssd, lnkd-disk, ymmr, wan, "
+        "another link preset, or exp-M. With exp-M, writes take Exp(mean M ms) and other "
+        "messages take Exp(mean 1 ms)."
+    )
     add("--fit", default=None, help=said)
-    add("--n", type=int, default=None, help="replicas (with --fit; 3)")
-    add("--r", type=int, default=None, help="replicas that answer a read (with --fit; 1)")
-    add("--w", type=int, default=None, help="replicas that acknowledge a write (with --fit; 1)")
-    said = "read so long after the commit, in ms or with a unit; repeat for more (default: the published t)"
+    add(
+        "--n",
+        type=int,
+        default=None,
+        help="The number of replicas. It requires --fit, and the default is 3.",
+    )
+    add(
+        "--r",
+        type=int,
+        default=None,
+        help=(
+            "The number of replicas that must respond to a read. It requires --fit, and the "
+            "default is 1."
+        ),
+    )
+    add(
+        "--w",
+        type=int,
+        default=None,
+        help=(
+            "The number of replicas that must acknowledge a write. It requires --fit, and the "
+            "default is 1."
+        ),
+    )
+    said = (
+        "Read at this time after the commit, in ms or with a unit. Repeat the option for "
+        "several times. The default is the published time."
+    )
     add("--t", action="append", default=[], help=said)
-    said = "fresh keys for each setup (default: the scale's)"
+    said = "The number of keys to sample per setup. The default depends on --scale."
     add("--samples", type=int, default=None, help=said)
 
 
@@ -469,7 +500,9 @@ def study_of(given: Namespace, anchors: list[PublishedValue]) -> tuple[Study, bo
         alone = Setup(fit=given.fit.lower(), **own)
         scenario_of(alone)  # raises for what there is not
     elif own:
-        raise invalid_value("fit", given.fit, "the name of a fit, where n, r or w is given")
+        raise invalid_value(
+            "fit", given.fit, "the name of a latency fit, because --n, --r and --w require one"
+        )
     times = [text if not text.replace(".", "", 1).isdigit() else f"{text}ms" for text in given.t]
     asked = [us for text in times if (us := duration_us(text, "t"))]
     samples = (

@@ -27,13 +27,13 @@ SYNCHRONOUS = {"synchronous_mode": True}
 
 # seconds after the fault, but `back`: after its end; `lost`: writes
 MEASURES = {
-    "old_last": "the old primary's last answered write",
-    "promoted": "a new primary",
-    "gap_majority": "without a write, beside the majority",
-    "gap_old_side": "without a write, beside the old primary",
-    "gap_patient": "without a write, without time-outs",
-    "lost": "acknowledged writes lost",
-    "back": "the old primary is up to date again",
+    "old_last": "time of the old primary's last acknowledged write (s)",
+    "promoted": "time until a new primary is promoted (s)",
+    "gap_majority": "write outage on the majority side (s)",
+    "gap_old_side": "write outage on the old primary's side (s)",
+    "gap_patient": "write outage of a client without timeouts (s)",
+    "lost": "lost acknowledged writes",
+    "back": "time from the end of the fault until the affected server has caught up (s)",
 }
 Range = tuple[float, float, float]  # median, least, most
 
@@ -165,28 +165,40 @@ def _read_tables() -> dict[str, dict[str, Range]]:
 
 RANGES = _read_tables()
 _TWICE = (
-    "two threads demote at once, and each starts PostgreSQL (ha.py, demote, has a FIXME for it; "
-    "postgresql/__init__.py, follow); here one does"
+    "In real Patroni, two threads demote at once and each starts PostgreSQL (demote in "
+    "ha.py has a FIXME for this; see also follow in postgresql/__init__.py). The "
+    "simulation demotes once."
 )
-_LAST = "chance: three real runs, whose old primaries wrote last 12 to 18 s after the fault"
+_LAST = (
+    "The difference is sampling noise. There were only three real runs, whose old primaries "
+    "last wrote 12 to 18 s after the fault."
+)
 # Why a measured median may lie outside the simulated range
 WHY = {
     ("primary cut off, synchronous_mode", "gap_majority"): (
-        "etcd's leader was cut off too: an election of up to 2 s, its leases' 31 s, "
-        "0.5 s until it looks, 2 s for the silent member and 0.6 s for the promotion make 36.1 s"
+        "The etcd leader was partitioned too. An election of up to 2 s, leases of 31 s, "
+        "0.5 s until the next expiry check, 2 s for the unreachable member and 0.6 s for "
+        "the promotion add up to 36.1 s."
     ),
     ("primary cut off, failsafe_mode", "lost"): (
-        "all three old primaries stopped late, after 22 to 24 s, at 4 writes a second; "
-        "6 of 48 trials lose as many"
+        "All three real primaries stopped late, after 22 to 24 s, at 4 writes per "
+        "second. 6 of 48 simulated trials lose as many writes."
     ),
     ("primary cut off, failsafe_mode", "back"): _TWICE,
     ("every host isolated", "back"): _TWICE,
-    ("synchronous_mode, takes the key back", "lost"): "chance: one real run",
+    (
+        "synchronous_mode, takes the key back",
+        "lost",
+    ): "The difference is sampling noise from a single real run.",
     ("two of three etcd killed", "gap_majority"): _LAST,
     ("two of three etcd killed", "gap_old_side"): _LAST,
-    ("replicas killed, strict", "back"): "chance: three real runs, and starts of 3 to 12 s",
+    (
+        "replicas killed, strict",
+        "back",
+    ): "The difference is sampling noise from three real runs with start times of 3 to 12 s.",
     ("replicas killed, strict", "gap_majority"): (
-        "the first replica that streams again ends the wait: here each starts in a time of its own, "
-        "3 to 12 s, there both on one machine, and both were slow"
+        "The outage ends when the first replica streams again. Each simulated replica "
+        "draws its own start time of 3 to 12 s, but the real replicas shared one machine "
+        "and were both slow."
     ),
 }

@@ -1,13 +1,14 @@
-"""A PostgreSQL primary is cut off with its host: for how long can clients not write, and how many of
-their acknowledged writes are lost?
+"""How long is the write outage, and how many writes are lost, when a PostgreSQL primary is
+partitioned?
 
-repmgr and Patroni, each with the settings that trade the one against the other, under the same cuts.
-Three hosts; clients are libpq's and know all of them. They write 8 times a second beside the majority,
-4 times beside the old primary, and once in one client that has no time-outs of its own.
+The study compares repmgr and Patroni under the same network partitions, each with the settings that
+trade failover time (RTO) against data loss (RPO). There are three hosts, and the libpq clients know
+all of them. The clients write 8 times per second on the majority side and 4 times per second beside
+the old primary. One more client, which has no timeouts, writes once per second.
 
-Beside them stand 14 settings of Patroni 3.0.2 that real hosts were measured in, under faults of a
-minute. `within`: the measured median lies in the range of the simulated trials; where it does not,
-`why` has the reason. With --real alone only those are run.
+The study also repeats 14 measurements of real Patroni 3.0.2 hosts under faults of 60 s. Use `--real
+alone` to run only those. In the JSON output, `within` says whether the measured median lies in the
+range of the simulated trials. If it does not, `why` gives the reason.
 
     python experiments/postgres_failover.py --scale ci --engine local
     python experiments/postgres_failover.py --cut 60s 5min --json
@@ -91,11 +92,18 @@ BASE = {
 
 def options(parser: ArgumentParser) -> None:
     """The cuts, and whether the measured settings are run too."""
-    parser.add_argument("--cut", nargs="+", help="how long the cuts last (default: the scale's)")
+    parser.add_argument(
+        "--cut",
+        nargs="+",
+        help="The durations of the network partitions. The default depends on --scale.",
+    )
     parser.add_argument(
         "--real",
         choices=("beside", "alone", "not"),
-        help="the 14 measured settings (default: beside the others, at scale ci: not)",
+        help=(
+            "Whether to run the 14 configurations that were measured on real hosts beside "
+            "the others, alone or not at all. The default is beside, or not at scale ci."
+        ),
     )
 
 
@@ -230,21 +238,27 @@ def _answer(measure: str, rows: list[Row], real: RealMeasurement | None) -> Answ
 
 # ---- the page ------------------------------------------------------------------------------------
 READING = """
-<p>Each mark is a set-up under the same cut: the primary's host on one side, the two others on the
-other. To the right: the longest time in which clients beside the majority had no write answered, who
-know all hosts and give up a silent one after 2 s. Upwards: writes that were acknowledged, and that the
-server lacks in the end that was promoted last. Means and 95 % intervals.</p>
-<p>With repmgr the old primary is not stopped: what its side writes is lost for as long as nobody does.
-A synchronous standby that is promoted has all that was acknowledged, but the old primary's side waits.
-Under Patroni the old primary steps down when it has missed etcd for retry_timeout.</p>"""
+<p>Each point is one configuration under the same network partition, which separates the
+primary's host from the other two hosts. The x axis shows the longest write outage of the clients
+on the majority side. These clients know all hosts and give up on an unresponsive host after 2 s.
+The y axis shows the acknowledged writes that the last promoted server lacks at the end. Points
+are means with 95% confidence intervals.</p>
+<p>repmgr does not fence the old primary, so all writes on its side are lost until an operator
+stops it. A promoted synchronous standby has every acknowledged write, but writes on the old
+primary's side block. With Patroni, the old primary steps down when it has not reached etcd for
+retry_timeout.</p>"""
 
 
 SAID = {  # by system
-    "Patroni": "With <b>Patroni</b> nobody can write for <b>{silent:.0f} s</b>, and <b>{lost:.0f}</b> writes "
-    "are lost that the old server had confirmed",
-    "repmgr": "with <b>repmgr</b> it is <b>{silent:.0f} s</b> and <b>{lost:.0f}</b>",
-    "Patroni, synchronous_mode": "where Patroni's server confirms nothing alone (synchronous_mode), "
-    "<b>{lost:.0f}</b> are lost",
+    "Patroni": (
+        "With <b>Patroni</b>, the write outage lasts <b>{silent:.0f} s</b>, and "
+        "<b>{lost:.0f}</b> acknowledged writes are lost"
+    ),
+    "repmgr": (
+        "With <b>repmgr</b>, the outage lasts <b>{silent:.0f} s</b>, and <b>{lost:.0f}</b> "
+        "writes are lost"
+    ),
+    "Patroni, synchronous_mode": "With Patroni's synchronous_mode, <b>{lost:.0f}</b> writes are lost",
 }
 
 
@@ -256,7 +270,10 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     parts = [*([mismatch_section(beside, hosts)] if beside else []), all_answers_section(answers)]
     if not compared:
         within = sum(one.within is True for one in beside)
-        words = f"Of {len(beside)} measures of real hosts, <b>{within}</b> lie among the simulated trials."
+        words = (
+            f"Of {len(beside)} medians measured on real hosts, <b>{within}</b> lie within the "
+            "range of the simulated trials."
+        )
         return Page(answer=words, parts=parts)
     cut = max({one["cut"] for one in compared}, key=duration_us)
     marks = {(one["system"], one.measure): one for one in compared if one["cut"] == cut}
@@ -268,7 +285,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
         if (system, "lost") in marks
     ]
     return Page(
-        answer="; ".join(said) + ".",
+        answer=". ".join(said) + ".",
         figures={"postgres_failover": figure(marks, cut)},
         parts=parts,
         reading=READING,
@@ -292,19 +309,19 @@ def figure(marks: dict[tuple[str, str], Answer], cut: str) -> go.Figure:
         silent, gone = marks[name, "gap_majority"], marks[name, "lost"]
         x, y = ([(one.simulated, one.low, one.high)] for one in (silent, gone))
         drawn.add_trace(make_scatter(name, x, y, look, 13, cliponaxis=False))
-    drawn.update_xaxes(title_text="nobody can write, seconds", rangemode="tozero")
-    drawn.update_yaxes(title_text="writes confirmed, then lost", rangemode="tozero")
-    said = describe_trial_count((one["trials"] for one in marks.values()), "mark")
+    drawn.update_xaxes(title_text="write outage on the majority side (s)", rangemode="tozero")
+    drawn.update_yaxes(title_text="lost acknowledged writes", rangemode="tozero")
+    said = describe_trial_count(one["trials"] for one in marks.values())
     return apply_common_layout(
         drawn,
-        "PostgreSQL's primary is cut off: what a failover costs",
-        f"a cut of {cut}, 4 writes a second beside the old server; {said}",
+        "Failover time and data loss when the PostgreSQL primary is partitioned",
+        f"partition of {cut}, 4 writes per second to the old primary; {said}",
         560,
     )
 
 
 STUDY = Study(
-    question="What does it cost when PostgreSQL's main server is cut off?",
+    question="What does a failover cost when the PostgreSQL primary is partitioned?",
     sweep=sweep_of,
     options=options,
     row_of=row_of,

@@ -13,31 +13,31 @@ from __future__ import annotations
 from capray.plain_tables import parse_named_entries, table_lines
 
 MEASURES = {
-    "done": "done, %",
-    "refused": "refused (40001), %",
-    "poor": "too poor, %",
-    "deadlocks": "deadlocks in 1,000",
-    "lost_updates": "lost updates in 1,000 done",
-    "money": "money from nothing",
-    "below_zero": "most accounts below zero",
-    "lowest": "the lowest balance",
-    "waited_ms": "waited for rows, ms each",
-    "longest_wait": "the longest wait, s",
-    "nobody": "nobody on call, % of rounds",
-    "others_go_on": "others go on, s after the cut",
-    "client_hears": "the client hears, s after the cut",
-    "others_refused": "others are refused",
-    "is_done": "its transfer is done",
-    "paid_twice": "of those cut at COMMIT paid twice, %",
-    "retry_waits": "their retry waits for the old session, %",
-    "forks": "forked pairs in 1,000 commits",
-    "missed": "the standby's answers that miss a commit, %",
-    "gone": "confirmed transfers that are gone",
-    "gone_new_side": "of them on the standby's side",
-    "old_last": "the old primary's last confirmation, s",
-    "half_gone": "accounts with half a transfer",
-    "unknown": "COMMITs given up",
-    "gap": "the longest time without a transfer, s",
+    "done": "completed transfers (%)",
+    "refused": "serialization failures, SQLSTATE 40001 (%)",
+    "poor": "transfers with insufficient funds (%)",
+    "deadlocks": "deadlocks per 1,000 attempts",
+    "lost_updates": "lost updates per 1,000 completed transfers",
+    "money": "net money created",
+    "below_zero": "maximum number of negative accounts",
+    "lowest": "lowest balance",
+    "waited_ms": "mean wait for row locks (ms)",
+    "longest_wait": "longest wait for a row lock (s)",
+    "nobody": "rounds with nobody on call (%)",
+    "others_go_on": "time from the fault until blocked clients proceed (s)",
+    "client_hears": "time from the fault until the client gets a result (s)",
+    "others_refused": "lock timeouts of the blocked clients",
+    "is_done": "whether the client's transfer committed (1 or 0)",
+    "paid_twice": "interrupted COMMITs that were paid twice (%)",
+    "retry_waits": "retries that were blocked by the old session (%)",
+    "forks": "long forks per 1,000 commits",
+    "missed": "stale reads at the standby (%)",
+    "gone": "lost acknowledged transfers",
+    "gone_new_side": "lost acknowledged transfers on the standby's side",
+    "old_last": "time of the old primary's last acknowledgement (s)",
+    "half_gone": "accounts with a partial transfer",
+    "unknown": "COMMITs with an unknown outcome",
+    "gap": "longest time without a transfer (s)",
 }
 # Each table begins with its measures. -: not measured; never: not within 52 minutes, or the run.
 TABLES = """
@@ -122,21 +122,28 @@ def _medians(table: str) -> dict[str, dict[str, str]]:
 MEDIANS = {name: row for table in TABLES.split("\n\n") for name, row in _medians(table).items()}
 # Where 16 trials differ: the measure, its settings, and why.
 DIFFERENCES = """
-waited_ms | read, write; read committed: a deadlock costs everybody a second. The real runs had 1 to
-  12, and waits of 3 to 52 ms; without them it is 0.6 ms. Two meet only between their two UPDATEs,
-  which a process that waits for a processor draws out; here none does
-waited_ms | FOR UPDATE; 100 accounts: there any statement of 3 ms or more counted as a wait. In the
-  run that was kept, 0.13 ms of 0.71 are of transfers whose rows nobody else had
-done | FOR UPDATE; read committed: one point, of 400 to 900 transfers: the real runs had 66 to 68
-others_go_on | cut 60 s; idle 10 s: the real cut came 3.26 s after the last statement, here 3.2 s;
-  the lock was held for 10.0 s in both
-others_go_on | killed: 0.05 s, counted from before the process was killed; here that takes no time
-paid_twice | near: one point, of 87 COMMITs: the real runs had 86 to 92
-forks | asynchronous | remote_apply: they depend on how long processes wait for a processor. Here
-  that is one distribution, measured on another day. The real runs spread from 0.4 to 8.7
-missed | asynchronous | synchronous | ANY 1 of 2 | ANY 2 of 2: one replay in 25 waits 4 ms for a
-  processor here, while readers go on. On the one real machine all waited together: no client had an
-  answer for 3 ms or more during 12 to 41 % of the time, here during 1 %
+waited_ms | read, write; read committed: A deadlock blocks all clients for a second. The real runs
+  had 1 to 12 deadlocks and mean waits of 3 to 52 ms, or 0.6 ms without deadlocks. Two transfers can
+  deadlock only between their two UPDATEs. Waiting for a CPU lengthens that window, and simulated
+  processes do not wait for a CPU in this configuration.
+waited_ms | FOR UPDATE; 100 accounts: The real runs counted every statement of 3 ms or more as a
+  wait. In the saved run, 0.13 ms of the 0.71 ms came from transfers whose rows no other client
+  held.
+done | FOR UPDATE; read committed: The difference is one percentage point of 400 to 900 transfers.
+  The real runs had 66 to 68%.
+others_go_on | cut 60 s; idle 10 s: The real partition began 3.26 s after the last statement, and
+  the simulated partition begins after 3.2 s. The lock was held for 10.0 s in both.
+others_go_on | killed: The real 0.05 s include the time to kill the process, which takes no time in
+  the simulation.
+paid_twice | near: The difference is one percentage point of 87 COMMITs. The real runs had 86 to
+  92%.
+forks | asynchronous | remote_apply: Long forks depend on how long processes wait for a CPU. The
+  simulation uses one distribution for that wait, which was measured on another day. The real runs
+  ranged from 0.4 to 8.7.
+missed | asynchronous | synchronous | ANY 1 of 2 | ANY 2 of 2: In the simulation, one WAL replay in
+  25 waits 4 ms for a CPU while the readers continue. On the single real machine, all processes
+  waited together. Stalls of 3 ms or more, in which no client got a response, filled 12 to 41% of
+  the real time but only 1% of the simulated time.
 """
 WHY = {
     (setting, where.partition(" | ")[0]): why

@@ -1,8 +1,12 @@
-"""Are transactions here as those of a real PostgreSQL: at each isolation level, where a client
-falls silent, where the link is cut at COMMIT, at a standby, after a failover?
+"""Do simulated transactions behave like those of a real PostgreSQL server?
 
-54 settings in which PostgreSQL 15.18 was measured. `within`: the real runs' median lies in the
-range of the trials, rounded as it is; where that of 16 lacks it, `why` has the reason.
+The study repeats 54 measurements of PostgreSQL 15.18. They cover each isolation level, an
+unresponsive client that holds locks, a network partition during COMMIT, reads at a standby, and
+failover.
+
+In the JSON output, `within` says whether the real median lies in the range of the simulated trials,
+rounded to the same precision. If the median lies outside the range of 16 trials, `why` gives the
+reason.
 
     python experiments/transactions.py --part silence COMMIT --engine local
     python experiments/transactions.py --seeds 16 --json
@@ -33,7 +37,10 @@ QUICK = ("silence",)  # the parts of the scale ci
 
 def options(parser: ArgumentParser) -> None:
     """Which parts are run."""
-    said = f"{', '.join(PARTS)} (default: all; at scale ci: {', '.join(QUICK)})"
+    said = (
+        f"Run only these parts: {', '.join(PARTS)}. The default is all parts, or "
+        f"{', '.join(QUICK)} at scale ci."
+    )
     parser.add_argument("--part", nargs="+", help=said)
 
 
@@ -93,14 +100,16 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
         "a real server", answers, MEASURES, lambda one: one["setting"], 4
     )
     return Page(
-        answer=f"Of {len(answers)} medians of a real PostgreSQL, "
-        f"<b>{within}</b> lie among the simulated trials.",
+        answer=(
+            f"Of {len(answers)} medians measured on a real PostgreSQL server, <b>{within}</b> "
+            "lie within the range of the simulated trials."
+        ),
         parts=[*[differs] * (within < len(answers)), all_answers_section(answers)],
     )
 
 
 STUDY = Study(
-    question="Are transactions here as those of a real PostgreSQL?",
+    question="Do simulated transactions behave like those of a real PostgreSQL server?",
     sweep=sweep_of,
     options=options,
     row_of=row_of,
