@@ -1,9 +1,9 @@
-"""`capray bench`: capray's speed and size, each figure beside its baseline, measured in one run on
-one machine.
+"""Run the benchmarks of `capray bench` and print each result beside its baseline.
 
-Decides: what is measured and how often. What is compared takes turns, so that ratios hold on a busy
-machine too. Two workloads: the majority register of capray.policies.abd on 5 nodes, in memory,
-without faults, asked without pause; and the main job's own (sweep_cpu_time.py).
+capray and a baseline run alternately on the same machine, so that their ratio is meaningful even if
+the machine is busy. There are two workloads. The first is the in-memory quorum register of
+capray.policies.abd on 5 nodes, without faults and at a high request rate. The second is the
+workload of the built-in partition sweep (sweep_cpu_time.py).
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from capray.simulation.trial import Trial, simulate
 
 
 def speed_figures() -> Iterator[Figure]:
-    """`local` against SimPy, on one core."""
+    """Yield the message rate of the engine `local` against three SimPy baselines, on one core."""
     scenario = quorum_scenario(load="1s")
     simulate(scenario, 99)
     for name, said, simpy, load_us, turns in (
@@ -54,13 +54,12 @@ def speed_figures() -> Iterator[Figure]:
 
 
 def simpy_rate(simpy: type[SimpyCluster], load_us: float, seed: int) -> float:
-    """Messages a second of processor time of one of the baselines."""
+    """Run a SimPy baseline on 5 nodes, and return its messages per second of CPU time."""
     return simpy(5, RATE, load_us, seed).run()
 
 
 def memory_figures() -> Iterator[Figure]:
-    """Memory of a trial in flight: what 8 whole trials of the default workload hold at their end, a
-    node."""
+    """Yield the memory per trial and node, measured on 8 Cassandra trials that have run to the end."""
     settings, load = {"replication_factor": 5}, {"rate": 2}
     faults = [{"shape": "majority", "at": "5s", "for": "20s"}]
     raw = {"policy": "cassandra", "settings": settings, "nodes": 5, "workload": load}
@@ -77,14 +76,14 @@ def memory_figures() -> Iterator[Figure]:
 
 
 def count_outcome_messages(ended: Iterable[tuple[int, Record | str, int]]) -> int:
-    """The messages of trials as they end."""
+    """Count the messages of the successful trials among an engine's outcomes."""
     return sum(
         outcome.counters["messages"] for _, outcome, _ in ended if isinstance(outcome, Record)
     )
 
 
 def ray_figures() -> Iterator[Figure]:
-    """The engines on Ray against the naive design, and against `local`."""
+    """Yield the message rates of the Ray engines against the naive Ray design and `local`."""
     from capray.engines.actors.fleets import Fleet
     from capray.engines.ray_cluster import start_ray
     from capray.engines.tasks import run_tasks
@@ -114,7 +113,7 @@ def ray_figures() -> Iterator[Figure]:
     yield make_bench_result("tasks_vs_local", tasks, "messages/s", "local, one core", local)
 
 
-# group -> where its figures come from
+# For each group of `--only`, the module and function that produce its results.
 GROUPS = {
     "main": "sweep_cpu_time:main_job_figures",
     "local": "bench:speed_figures",
@@ -132,9 +131,12 @@ def run_bench(
     nodes: str | None = None,
     trials: str | None = None,
 ) -> None:
-    """Measure and print, group after group; `drawn`: measure only the curves and draw them into
-    that file; `nodes`, `trials`: measure only the main job's growth, at these sizes (3,5,9).
-    Raises InputError for an unknown group."""
+    """Run the benchmarks, or only the group `only`, and print their results.
+
+    With `drawn`, measure only the scaling curves and plot them into that file. With `nodes` or
+    `trials`, which are lists such as `3,5,9`, measure only how the partition sweep scales. Raise
+    InputError for an invalid argument.
+    """
     if only is not None and only not in GROUPS:
         raise invalid_value("only", only, "one of " + ", ".join(GROUPS))
     if drawn is not None:
@@ -156,7 +158,7 @@ def run_bench(
 
 
 def parse_sizes(name: str, text: str | None, most: int) -> tuple[int, ...]:
-    """`3,5,9` as numbers; none for no text.  Raises InputError."""
+    """Parse a list such as `3,5,9` into numbers from 1 to `most`. Raise InputError otherwise."""
     parts = [part.strip() for part in text.split(",")] if text is not None else []
     if not all(part.isdecimal() and 1 <= int(part) <= most for part in parts):
         raise invalid_value(name, text, f"a comma-separated list of whole numbers from 1 to {most}")
@@ -164,8 +166,10 @@ def parse_sizes(name: str, text: str | None, most: int) -> tuple[int, ...]:
 
 
 def draw_curves(drawn: str, as_json: bool) -> None:
-    """The curves as numbers and as a page. Raises InputError for a file that cannot be written,
-    before anything is measured."""
+    """Measure the scaling curves, print their points and plot them into the file `drawn`.
+
+    Raise InputError before measuring if the file cannot be written.
+    """
     from capray.benchmarks.time_memory_growth import (
         curves_to_bench_results,
         draw,
@@ -185,7 +189,7 @@ def draw_curves(drawn: str, as_json: bool) -> None:
 
 
 def print_bench_result(one: Figure, as_json: bool) -> None:
-    """One figure on a line."""
+    """Print one benchmark result on a line, as JSON or as text."""
     if as_json:
         print(json.dumps(one), flush=True)
         return

@@ -1,8 +1,7 @@
-"""How fast the checkers are, for `capray bench`: growth of zones and search with the length of the
-history.
+"""Benchmark how the linearizability checkers scale with the length of a history.
 
-Decides: what is timed.
-May not know: how figures are printed. Processor time, the best of three, histories made from seeds.
+`capray bench` times the zone algorithm and the general search on generated histories. Each result
+is the lowest CPU time of three runs.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from capray.record.record import Operation
 
 
 def _rewritten(count: int) -> list[Operation]:
-    """A linearizable history whose values repeat, so that zones do not apply."""
+    """Generate a linearizable history with repeated values, which the zone algorithm cannot check."""
     ops = register_history(count)
     for op in ops:
         if op.f == "write":
@@ -41,12 +40,15 @@ GROWTH: tuple[tuple[str, tuple[int, ...], Callable[[int], list[Operation]], Any]
         linearizable_register,
     ),
     ("search_one_key", (1_000, 4_000, 16_000), _rewritten, _search),
-)  # name, lengths, what makes a history, what checks it
+)  # Each entry has a name, the history lengths, the history generator and the checker.
 
 
 def bench(most_ops: int = 1_000_000) -> list[Figure]:
-    """Microseconds an operation at growing lengths. The baseline is the shortest one, so that a
-    ratio near 1 is linear growth."""
+    """Return each checker's microseconds per operation for histories of up to `most_ops`
+    operations.
+
+    The baseline is the shortest history, so a ratio near 1 means that the time grows linearly.
+    """
     rows: list[Figure] = []
     for name, lengths, make, check in GROWTH:
         counts = [length for length in lengths if length <= most_ops]
@@ -57,11 +59,11 @@ def bench(most_ops: int = 1_000_000) -> list[Figure]:
     return rows
 
 
-checker_figures = bench  # what `capray bench` called it
+checker_figures = bench  # An earlier name of `bench`.
 
 
 def _cost_us(check: Callable[[list[Operation]], Any], ops: list[Operation]) -> float:
-    """Processor time an operation, the best of three."""
+    """Return a checker's CPU time per operation in microseconds, as the best of three runs."""
     best = float("inf")
     for _ in range(3):
         gc.collect()

@@ -1,9 +1,8 @@
-"""Histories made to order, for tests and benches: small random ones of any built-in model, large
-ones of distinct-value registers.
+"""Generate histories for the tests and benchmarks of the checkers.
 
-Decides: nothing that is measured.
-May not know: checkers.
-Every draw comes from capray.replica.random_streams, so a seed names a history on every machine.
+`random_history` makes small histories for any built-in model, and `register_history` makes large
+linearizable register histories. All randomness comes from capray.replica.random_streams, so a seed
+gives the same history on every machine.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ from capray.replica.random_streams import Stream
 
 
 def _answer(state: Any, op: Operation) -> Any:
-    """What most stores answer in a state."""
+    """Return the result of `op` in `state` for most of the built-in models."""
     if op.f == "cas":
         return bool(state == op.value[0])
     if op.f == "dequeue":
@@ -42,7 +41,7 @@ def _balances(state: Any, op: Operation) -> Any:
     return {"a": 5, "b": 5} if state is None else dict(state)
 
 
-# model -> what is asked, and what a store answers
+# For each model, the operations to choose from and the function that computes a result.
 KINDS: dict[str, tuple[tuple[str, ...], Callable[[Any, Operation], Any]]] = {
     "register": (("read", "write"), _answer),
     "cas-register": (("read", "write", "cas", "cas"), _answer),
@@ -68,11 +67,11 @@ def random_history(
     keys: int = 1,
     pending: int = 2,
 ) -> list[Operation]:
-    """A small history with few values, ties, crashes, pending operations and failures; about half
-    are linearizable from `model.initial`.
+    """Generate a small history with few values, tied times, and pending and failed operations.
 
-    `pending` in ten operations never complete. It is first run for real, each operation taking
-    effect at a moment inside its interval; then, in three of four, some answers are changed.
+    About `pending` in ten operations never complete. The operations are first executed correctly,
+    each at an instant within its interval. In three of four histories, some results are then
+    changed. About half of the histories are linearizable from `model.initial`.
     """
     stream, asks = Stream(seed, f"history/{model.name}"), KINDS[model.name][0]
     ops, free = list[Operation](), [0] * processes
@@ -116,8 +115,11 @@ def _value(stream: Stream, f: str, values: int, model: str) -> Any:
 
 
 def _run(stream: Stream, model: Model, ops: list[Operation]) -> None:
-    """Let each operation take effect once inside its interval (an `info` one perhaps, perhaps much
-    later) and answer from the state."""
+    """Execute the operations on the model, each at a random instant of its interval, and set
+    results.
+
+    An operation of type `info` may take effect much later or never.
+    """
     moments = []
     for i, op in enumerate(ops):
         last = op.invoke + (stream.below(15) if op.complete is None else op.complete - op.invoke)
@@ -138,7 +140,7 @@ def _run(stream: Stream, model: Model, ops: list[Operation]) -> None:
 
 
 def _is_refused(stream: Stream, model: Model, state: Any, op: Operation) -> bool:
-    """Does the store say no, as most do, to what it cannot do?"""
+    """Decide whether an illegal lock or versioned-register operation fails, as three in four do."""
     if op.f not in ("acquire", "release") and model.name != "versioned-register":
         return False
     call = model.prepare(Call(op.f, op.value, op.result, True))
@@ -146,7 +148,7 @@ def _is_refused(stream: Stream, model: Model, state: Any, op: Operation) -> bool
 
 
 def _disturb(stream: Stream, ops: list[Operation], values: int) -> None:
-    """Exchange two answers, or make one up."""
+    """Corrupt the history by swapping two results or by changing one result."""
     told = [
         op
         for op in ops
@@ -180,8 +182,10 @@ def _disturb(stream: Stream, ops: list[Operation], values: int) -> None:
 def register_history(
     ops: int, keys: int = 1, processes: int = 10, seed: int = 1
 ) -> list[Operation]:
-    """A linearizable history of `ops` reads and writes of distinct values over `keys` keys,
-    `processes` operations in flight at a time."""
+    """Generate a linearizable history of `ops` reads and writes of distinct values on `keys` keys.
+
+    At most `processes` operations are in flight at a time.
+    """
     stream = Stream(seed, "history/large")
     free = [0] * processes
     rows: list[tuple[int, int, Operation]] = []

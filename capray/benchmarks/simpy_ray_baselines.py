@@ -1,18 +1,18 @@
-"""The baselines of capray's speed: the same protocols, written by hand.
+"""Hand-written implementations of two protocols, as baselines for capray's speed.
 
-A majority register (as capray.policies.abd), written once and carried four ways:
+The quorum register of capray.policies.abd is written once and run in four ways:
 
-- in SimPy as its users write it: a Store for each inbox, a process for each node and each message;
-- in SimPy with bare callbacks: one Timeout a message, with a closure for each;
-- the same without closures, which is SimPy at its leanest;
-- naive: every node a Ray actor, and every hop of a message a Ray call through a network actor, in
-  real time.
+- Idiomatic SimPy uses a Store per inbox, and a process per node and per message.
+- SimPy with callbacks uses one Timeout and one closure per message.
+- The leanest SimPy version uses callbacks without closures.
+- The naive Ray design makes every node an actor, and sends every message through a network actor
+  with one Ray call per hop, in real time.
 
-And the two-phase commit of the main job's `write-all`, in SimPy at its leanest.
+The two-phase commit of the policy `write-all` is implemented in the leanest SimPy style.
 
-Rounds, majorities, log records, latencies and the open-loop Poisson clients are those of the
-workload measured beside them. None of the baselines has faults, connections, time-outs, recovery,
-records or repeatable streams.
+The rounds, quorums, log records, latencies and open-loop Poisson clients match the capray workload
+that is measured. The baselines have no faults, connections, timeouts, recovery, trial records or
+reproducible random streams.
 """
 
 from __future__ import annotations
@@ -25,39 +25,44 @@ from typing import Any, Final
 
 from capray.scenario.scenario import Scenario, from_dict
 
-FLOOR_US: Final = 200.0  # of a message; the link `lan`
+FLOOR_US: Final = 200.0  # The minimum and the mean extra latency of the link preset `lan`.
 TAIL_US: Final = 75.0
-SYNC_US: Final = 800.0  # the disk `ssd`: a lognormal's median, and its sigma
+SYNC_US: Final = 800.0  # The median and the sigma of the lognormal disk preset `ssd`.
 SYNC_SIGMA: Final = 0.3
 KEYS: Final = 5
-RATE = 400.0  # operations a second and node
+RATE = 400.0  # Operations per second per node.
 Figure = dict[str, Any]
 Message = tuple[
     str, int, int, int, tuple[int, int], int
-]  # what, from whom, number, key, tag, value
-NOTHING = ((0, 0), 0)  # the tag and value of a key that was never written
+]  # The kind, the sender, the operation's number, the key, the tag and the value.
+NOTHING = ((0, 0), 0)  # The tag and the value of a key that was never written.
 
 
 class Register:
-    """A node of a majority register: an operation asks all for their newest value, then has all
-    store it, or the one written."""
+    """A node of the baselines' quorum register.
+
+    An operation first queries a majority for the newest value. It then stores that value, or the
+    newly written value, on a majority.
+    """
 
     def __init__(self, node: int, nodes: int, send: Callable[[int, Message], None]) -> None:
-        """`send(peer, message)` carries a message to a peer's `receive`."""
+        """Create a node. `send(peer, message)` must deliver a message to that peer's `receive`."""
         self.node, self.majority, self.send = node, nodes // 2 + 1, send
         self.peers = [peer for peer in range(nodes) if peer != node]
         self.data: dict[int, tuple[tuple[int, int], int]] = {}
-        self.open: dict[int, list[Any]] = {}  # read?, key, tag, value, answers, storing?
+        # By operation: whether it is a read, the key, the tag, the value, the number of responses,
+        # and whether it is in the second round.
+        self.open: dict[int, list[Any]] = {}
         self.done = 0
 
     def ask(self, number: int, key: int, read: bool) -> None:
-        """A client's operation: the first round."""
+        """Start the first round of a client's read or write."""
         self.open[number] = [read, key, *self.data.get(key, NOTHING), 1, False]
         for peer in self.peers:
             self.send(peer, ("ask", self.node, number, key, *NOTHING))
 
     def receive(self, message: Message) -> None:
-        """A peer's question or answer."""
+        """Handle a request or a response from a peer."""
         what, src, number, key, tag, value = message
         if what == "ask":
             self.send(src, ("asked", self.node, number, key, *self.data.get(key, NOTHING)))
@@ -69,7 +74,7 @@ class Register:
             self.count(number, tag, value)
 
     def count(self, number: int, tag: tuple[int, int], value: int) -> None:
-        """An answer; with a majority's the second round begins, or the operation is over."""
+        """Count a response. With a majority, start the second round or finish the operation."""
         state = self.open[number]
         state[4] += 1
         if tag > state[2]:
@@ -89,12 +94,12 @@ class Register:
             self.send(peer, ("store", self.node, number, key, tag, value))
 
 
-# ---- in SimPy ------------------------------------------------------------------------------------
+# ---- SimPy baselines -----------------------------------------------------------------------------
 class SimpyCluster:
-    """Nodes and their clients in SimPy: one timeout and one callback an event, no closures."""
+    """The base of the SimPy baselines, with one timeout and one callback per event and no closures."""
 
     def __init__(self, nodes: int, rate: float, load_us: float, seed: int) -> None:
-        """`rate`: operations a second and node, for `load_us` microseconds."""
+        """Create clients that send `rate` operations per second per node for `load_us`."""
         import simpy
 
         self.simpy, self.env, self.dice = simpy, simpy.Environment(), random.Random(seed)
@@ -104,17 +109,17 @@ class SimpyCluster:
             self.after(self.dice.expovariate(1 / self.gap_us), self.arrive, node)
 
     def after(self, delay_us: float, call: Callable[..., None], *arguments: Any) -> None:
-        """Call after a while."""
+        """Schedule `call(*arguments)` after `delay_us` of simulated time."""
         self.env.timeout(delay_us, (call, arguments)).callbacks.append(_call)
 
     def carry(self, call: Callable[..., None], *arguments: Any) -> None:
-        """A message: what it does where it arrives."""
+        """Send a message, which runs `call(*arguments)` after a random network latency."""
         self.messages += 1
         delay_us = FLOOR_US + self.dice.expovariate(1 / TAIL_US)
         self.env.timeout(delay_us, (call, arguments)).callbacks.append(_call)
 
     def arrive(self, node: int) -> None:
-        """A client asks, and its next request is on its way."""
+        """Start a client's operation at `node`, and schedule that client's next operation."""
         self.operations += 1
         self.ask(node, self.operations, self.dice.randrange(KEYS), self.dice.random() < 0.5)
         gap_us = self.dice.expovariate(1 / self.gap_us)
@@ -122,11 +127,11 @@ class SimpyCluster:
             self.after(gap_us, self.arrive, node)
 
     def ask(self, node: int, number: int, key: int, read: bool) -> None:
-        """A client's operation at its node."""
+        """Start a client's read or write at `node`. Each baseline implements this method."""
         raise NotImplementedError
 
     def run(self) -> float:
-        """Messages a second of processor time."""
+        """Run the simulation and return the messages per second of CPU time."""
         began = time.process_time()
         self.env.run()
         return self.messages / (time.process_time() - began)
@@ -138,7 +143,7 @@ def _call(event: Any) -> None:
 
 
 class SimpyCallbacksLeanest(SimpyCluster):
-    """The majority register at SimPy's leanest."""
+    """The quorum register in SimPy, with callbacks and without closures."""
 
     def __init__(self, nodes: int, rate: float, load_us: float, seed: int) -> None:
         super().__init__(nodes, rate, load_us, seed)
@@ -148,12 +153,12 @@ class SimpyCallbacksLeanest(SimpyCluster):
         self.registers[node].ask(number, key, read)
 
     def send(self, peer: int, message: Message) -> None:
-        """Carry a message to a peer."""
+        """Send a message to the register of node `peer`."""
         self.carry(self.registers[peer].receive, message)
 
 
 class SimpyCallbacks(SimpyCallbacksLeanest):
-    """The same with a closure for each message."""
+    """The quorum register in SimPy, with one closure per message."""
 
     def carry(self, call: Callable[..., None], *arguments: Any) -> None:
         self.messages += 1
@@ -162,7 +167,7 @@ class SimpyCallbacks(SimpyCallbacksLeanest):
 
 
 class SimpyStore(SimpyCallbacksLeanest):
-    """The same, idiomatic: Store and process."""
+    """The quorum register in idiomatic SimPy, with a Store per inbox and a process per message."""
 
     def __init__(self, nodes: int, rate: float, load_us: float, seed: int) -> None:
         super().__init__(nodes, rate, load_us, seed)
@@ -171,7 +176,7 @@ class SimpyStore(SimpyCallbacksLeanest):
             self.env.process(self.serve(node))
 
     def serve(self, node: int) -> Generator[Any, Any, None]:
-        """A node's process."""
+        """Pass each message in a node's inbox to its register, as a SimPy process."""
         while True:
             self.registers[node].receive((yield self.inboxes[node].get()))
 
@@ -180,24 +185,27 @@ class SimpyStore(SimpyCallbacksLeanest):
         self.env.process(self.deliver(peer, message))
 
     def deliver(self, peer: int, message: Message) -> Generator[Any, Any, None]:
-        """A message's process."""
+        """Put a message into a peer's inbox after the network latency, as a SimPy process."""
         yield self.env.timeout(FLOOR_US + self.dice.expovariate(1 / TAIL_US))
         yield self.inboxes[peer].put(message)
 
 
 class Write:
-    """A write at its coordinator."""
+    """The coordinator's state of one write in the two-phase commit baseline."""
 
     __slots__ = ("key", "missing", "node", "value")
 
     def __init__(self, node: int, key: int, value: int) -> None:
         self.node, self.key, self.value = node, key, value
-        self.missing = 0  # votes, later confirmations
+        self.missing = 0  # The outstanding votes, and later the outstanding acknowledgements.
 
 
 class SimpyWriteAll(SimpyCluster):
-    """Read one, write all by two-phase commit: prepare, vote, commit and confirm, each write logged
-    on every node twice. Flushes are not shared."""
+    """Read-one/write-all with two-phase commit in SimPy.
+
+    A write is prepared, voted on, committed and acknowledged, and each participant logs it twice.
+    There is no group commit.
+    """
 
     def __init__(self, nodes: int, rate: float, load_us: float, seed: int) -> None:
         super().__init__(nodes, rate, load_us, seed)
@@ -205,7 +213,7 @@ class SimpyWriteAll(SimpyCluster):
         self.locked: list[set[int]] = [set() for _ in range(nodes)]
         self.waiting: dict[int, deque[Write]] = {key: deque() for key in range(KEYS)}
         self.reads: list[list[int]] = [[] for _ in range(nodes)]
-        self.busy: set[int] = set()  # keys with a write under way
+        self.busy: set[int] = set()  # The keys with a write in progress.
         self.done = 0
 
     def ask(self, node: int, number: int, key: int, read: bool) -> None:
@@ -215,18 +223,18 @@ class SimpyWriteAll(SimpyCluster):
             self.queue(Write(node, key, number))
 
     def log(self, call: Callable[..., None], *arguments: Any) -> None:
-        """A record is synced, then the rest happens."""
+        """Sync a log record to disk, and then run `call(*arguments)`."""
         self.after(SYNC_US * self.dice.lognormvariate(0, SYNC_SIGMA), call, *arguments)
 
     def read(self, node: int, key: int) -> None:
-        """Answered from the node's own row, once no write of it is in doubt."""
+        """Serve a read from the node's own row, or queue the read while the row is locked."""
         if key in self.locked[node]:
             self.reads[node].append(key)
         else:
             self.done += 1
 
     def queue(self, write: Write) -> None:
-        """One write of a key at a time."""
+        """Start a write, or queue it if another write of the same key is in progress."""
         if write.key in self.busy:
             self.waiting[write.key].append(write)
             return
@@ -235,35 +243,35 @@ class SimpyWriteAll(SimpyCluster):
         self.to_others(self.prepare, write)
 
     def to_others(self, call: Callable[..., None], write: Write) -> None:
-        """Ask all other nodes, each of which is to answer."""
+        """Send `call` to all other nodes, and expect one response from each."""
         write.missing = self.nodes - 1
         for peer in range(self.nodes):
             if peer != write.node:
                 self.carry(call, peer, write)
 
     def prepare(self, node: int, write: Write) -> None:
-        """A participant locks the row, logs its vote and sends it."""
+        """Lock the row at a participant, log its vote and send the vote to the coordinator."""
         self.locked[node].add(write.key)
         self.log(self.carry, self.vote, write)
 
     def vote(self, write: Write) -> None:
-        """The coordinator has a vote; with the last one it logs the decision."""
+        """Count a vote at the coordinator, and log the decision after the last vote."""
         write.missing -= 1
         if not write.missing:
             self.log(self.decide, write)
 
     def decide(self, write: Write) -> None:
-        """The write has happened: all are told."""
+        """Commit the write at the coordinator, and send the decision to all participants."""
         self.apply(write.node, write)
         self.to_others(self.commit, write)
 
     def commit(self, node: int, write: Write) -> None:
-        """A participant applies the write, logs that, and confirms it."""
+        """Apply the write at a participant, log the commit and acknowledge it."""
         self.apply(node, write)
         self.log(self.carry, self.confirm, write)
 
     def apply(self, node: int, write: Write) -> None:
-        """The write is visible here, and the reads that waited are answered."""
+        """Make the write visible at `node`, unlock the row and retry the waiting reads."""
         self.rows[node][write.key] = write.value
         self.locked[node].discard(write.key)
         waiting, self.reads[node] = self.reads[node], []
@@ -271,7 +279,7 @@ class SimpyWriteAll(SimpyCluster):
             self.read(node, key)
 
     def confirm(self, write: Write) -> None:
-        """With the last confirmation the client is answered, and the key's next write begins."""
+        """Count an acknowledgement. After the last one, finish the write and start the key's next."""
         write.missing -= 1
         if not write.missing:
             self.done += 1
@@ -280,42 +288,45 @@ class SimpyWriteAll(SimpyCluster):
                 self.queue(self.waiting[write.key].popleft())
 
 
-# ---- naive, on Ray -------------------------------------------------------------------------------
+# ---- The naive Ray baseline ----------------------------------------------------------------------
 class NaiveNode(Register):
-    """A node of the naive design: made a Ray actor."""
+    """A quorum register node that runs as a Ray actor in the naive baseline."""
 
     def __init__(self, node: int, nodes: int) -> None:
         super().__init__(node, nodes, lambda *_: None)
 
     def join(self, network: Any) -> None:
-        """Send through this network from now on."""
+        """Send all further messages through the actor `network`."""
         self.send = network.carry.remote
 
     def finished(self) -> int:
-        """How many operations are over."""
+        """Return the number of finished operations."""
         return self.done
 
 
 class NaiveNetwork:
-    """The network actor of the naive design: one call in, one call out, for each message."""
+    """The network actor of the naive baseline, with one Ray call in and one call out per message."""
 
     def __init__(self, nodes: list[Any]) -> None:
         self.nodes = nodes
         self.messages = 0
 
     def carry(self, peer: int, message: Message) -> None:
-        """Hand a message on."""
+        """Forward a message to the actor of node `peer`."""
         self.messages += 1
         self.nodes[peer].receive.remote(message)
 
     def carried(self) -> int:
-        """How many messages there were."""
+        """Return the number of forwarded messages."""
         return self.messages
 
 
 def naive_rate(nodes: int = 5, operations: int = 120) -> float:
-    """Messages a second of the naive design, all operations asked at once (its best case: no
-    waiting for arrivals)."""
+    """Measure the messages per second of the naive Ray baseline.
+
+    All operations start at once, which is the best case because the baseline never waits for
+    arrivals.
+    """
     import ray
 
     free = ray.remote(NaiveNode).options(num_cpus=0)
@@ -324,7 +335,7 @@ def naive_rate(nodes: int = 5, operations: int = 120) -> float:
     ray.get([actor.join.remote(network) for actor in actors])
 
     def ask(first: int, last: int) -> None:
-        """Ask these operations, and wait for them."""
+        """Start the operations from `first` up to `last`, and wait until they finish."""
         for number in range(first, last):
             actors[number % nodes].ask.remote(number, number % 5, number % 2 == 0)
         deadline = time.perf_counter() + 120
@@ -344,9 +355,11 @@ def naive_rate(nodes: int = 5, operations: int = 120) -> float:
     return float(carried / spent)
 
 
-# ---- what is measured beside them ----------------------------------------------------------------
+# ---- capray's workload and the format of results -------------------------------------------------
 def quorum_scenario(nodes: int = 5, load: str = "1s", rate: float = RATE) -> Scenario:
-    """The majority register in capray: no faults, disks of no cost, as in the baselines."""
+    """Build the quorum register scenario that matches the baselines, without faults or disk
+    latency.
+    """
     return from_dict(
         {
             "policy": "capray.policies.abd.replica:AbdInMemory",
@@ -362,7 +375,7 @@ def quorum_scenario(nodes: int = 5, load: str = "1s", rate: float = RATE) -> Sce
 def make_bench_result(
     name: str, value: float, unit: str, baseline: str = "", baseline_value: float | None = None
 ) -> Figure:
-    """One line of the bench."""
+    """Build one result of `capray bench`, with its ratio to the baseline if there is one."""
     return {
         "name": name,
         "value": round(value, 3),
@@ -376,8 +389,10 @@ def make_bench_result(
 def make_growth_results(
     name: str, unit: str, than: str, points: Iterable[tuple[Any, float]]
 ) -> Iterator[Figure]:
-    """A line for each point of a curve, each beside the first; {} stands for the point in `name`,
-    and for the first one in `than`."""
+    """Yield a benchmark result for each point of a curve, with the first point as the baseline.
+
+    `{}` in `name` stands for the point's x value, and `{}` in `than` for the first point's x value.
+    """
     first: tuple[str, float] | None = None
     for x, value in points:
         first = first or (than.format(x), value)

@@ -1,9 +1,8 @@
-"""The main job's own workload, for `capray bench`: what a trial costs on each engine, and how that
-grows with nodes and trials.
+"""Benchmark the workload of the built-in partition sweep (the main job) for `capray bench`.
 
-Decides: which trials are run.
-Clients ask seldom there, so that a trial is made of few messages and much else: timers, records,
-measuring. All of it is counted, in every process (Linux; elsewhere in this one).
+The benchmarks measure the cost of a trial on each engine, and how that cost grows with the number
+of nodes and trials. Clients send few requests in this workload, so timers, recording and metrics
+make up much of a trial. On Linux, the CPU time of the engines includes all child processes.
 """
 
 from __future__ import annotations
@@ -36,18 +35,18 @@ from capray.sweep.run import Stage, build_default_row, run_sweep
 ENGINES: Final = ("local", "tasks", "actors", "mixed")
 NODES: Final = (3, 5, 9, 25, 100)
 TRIALS: Final = (100, 1_000)
-RATE: Final = 25.0  # operations a second of a whole cluster, as on the main job's 5 nodes
+RATE: Final = 25.0  # Operations per second for the whole cluster, as in the sweep on 5 nodes.
 
 
 def processor_seconds() -> float:
-    """Processor time so far of this process and of all that it started, Ray's included."""
+    """Return the CPU seconds used so far by this process and its descendants, including Ray's."""
     spent: dict[int, float] = {}
     children: dict[int, list[int]] = {}
     for entry in Path("/proc").glob("[0-9]*/stat"):
         try:
             fields = entry.read_text().rpartition(")")[2].split()
         except OSError:
-            continue  # it has ended
+            continue  # The process has exited.
         process = int(entry.parent.name)
         children.setdefault(int(fields[1]), []).append(process)
         spent[process] = sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
@@ -60,13 +59,16 @@ def processor_seconds() -> float:
 
 
 def jobs_of(sweep: Sweep) -> list[Job]:
-    """A sweep's trials."""
+    """Return the jobs of all trials of a sweep."""
     return Stage(sweep, points(sweep), sweep.first_seed, sweep.seeds).jobs
 
 
 def engine_figures(share: int = 1) -> Iterator[Figure]:
-    """The main job at CI scale (every `share`th trial of it) on each engine, with its measuring.
-    Ray's start is not counted, that of the actors is."""
+    """Yield each engine's message rate and CPU time per trial for the partition sweep at scale ci.
+
+    Only every `share`-th trial is run. The times include computing the metrics and starting the
+    actors, but not starting Ray.
+    """
     jobs = jobs_of(build_partition_sweep("ci"))[::share]
     rates, costs = {}, {}
     for engine in ENGINES:
@@ -85,7 +87,7 @@ def engine_figures(share: int = 1) -> Iterator[Figure]:
 
 
 def simpy_figures(turns: int = 8) -> Iterator[Figure]:
-    """The main job's `write-all` on 5 nodes, without a cut, against the protocol by hand in SimPy."""
+    """Yield the message rate of `write-all` on 5 healthy nodes against its SimPy baseline."""
     load = {"rate": RATE / 5, "keys": 5}
     raw = {"policy": "write-all", "nodes": 5, "duration": "25s", "workload": load}
     ours, theirs = "main_job_write_all_vs_simpy", "SimPy, by hand"
@@ -98,8 +100,11 @@ def simpy_figures(turns: int = 8) -> Iterator[Figure]:
 
 
 def node_figures(nodes: tuple[int, ...] = NODES) -> Iterator[Figure]:
-    """Every policy that the main job has at all sizes, once under a cut of 5 s, on more and more
-    nodes, with as many requests in all: processor time a trial and a message on `local`."""
+    """Yield the CPU time per trial and per message on the engine `local` for each cluster size.
+
+    Each configuration that the partition sweep runs at all sizes is run once, with a partition of 5
+    s. The total request rate is the same at every size.
+    """
     trial_s, message_us = {}, {}
     for count in nodes:
         base = {"quiet_us": 2_000_000, "workload": {"rate": RATE / count, "keys": 5}}
@@ -117,8 +122,11 @@ def node_figures(nodes: tuple[int, ...] = NODES) -> Iterator[Figure]:
 
 
 def trial_figures(trials: tuple[int, ...] = TRIALS) -> Iterator[Figure]:
-    """Sweeps of more and more trials, each short, so that it shows what a sweep itself costs:
-    processor time a trial on `local`, with the table at its end."""
+    """Yield the CPU time per trial for sweeps with the given numbers of trials, on `local`.
+
+    The trials are very short, so the result shows the overhead of the sweep, including its final
+    table.
+    """
     sweep = Sweep(
         name="trials",
         variants=(Variant(label="server", policy="rdbms"),),
@@ -139,6 +147,6 @@ def trial_figures(trials: tuple[int, ...] = TRIALS) -> Iterator[Figure]:
 
 
 def main_job_figures() -> Iterator[Figure]:
-    """All of it."""
+    """Yield the results of all benchmarks of the partition sweep's workload."""
     for part in (simpy_figures, node_figures, trial_figures, engine_figures):
         yield from part()

@@ -1,15 +1,15 @@
-"""How time and memory grow: against messages, nodes (3 to 100) and trials in flight, as numbers of
-`capray bench` and as a figure.
+"""Benchmark how time and memory grow with messages, nodes (3 to 100) and trials in flight.
 
-Decides: the points.
+`capray bench` prints the points and can plot them.
 
-- Each is the workload of capray.benchmarks.simpy_ray_baselines on engine `local`, all its trials
-  alive at once and advanced in turn.
-- Time is processor time. Memory is what the trials hold at their end, traced in a run of its own, for
-  tracing slows what it watches.
-- A client's request and its answer count as messages: in a small cluster they are a fifth of all.
-- Against trials in flight the work is the same at every point, the very same trials: only how many of
-  them are alive at once differs.
+- Each point runs the workload of capray.benchmarks.simpy_ray_baselines on the engine `local`. The
+  trials in flight advance in turns.
+- Time is CPU time. Memory is what the trials hold at their end. It is traced in a separate run,
+  because tracing slows the program down.
+- A client's request and its response count as messages, because they are a fifth of all messages in
+  a small cluster.
+- Every point of the curve of trials in flight runs the same trials. Only the number of trials that
+  exist at once differs.
 """
 
 from __future__ import annotations
@@ -25,35 +25,38 @@ from capray.benchmarks.simpy_ray_baselines import Figure, make_growth_results, q
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial
 
-SIZE = 120_000  # messages of a point, about
-A_LINK = 90  # messages a link, at least: setting one up costs as much as two
+SIZE = 120_000  # The approximate number of messages per point.
+# The minimum number of messages per link. Setting up a link costs as much as two messages.
+A_LINK = 90
 NODES = (3, 5, 10, 25, 50, 100)
 IN_FLIGHT = (1, 8, 64, 512)
-OF_A_TRIAL = 4_000  # messages of each of the trials in flight, about
-RATE = 32_000  # messages a second of a trial's time
+OF_A_TRIAL = 4_000  # The approximate number of messages of each trial in flight.
+RATE = 32_000  # Messages per second of simulated time.
 MESSAGES = (15_000, 60_000, 240_000)
-# of a trial before the next one's turn; some 2,000 messages where there are many trials
+# The simulated time for which a trial runs before the next trial's turn, about 2,000 messages.
 TURN_US = 50_000
 
 
 class Point(NamedTuple):
-    """One measured point: at `x`, so many messages took so long and held so much."""
+    """One point of a scaling curve, with its message count, CPU seconds and memory."""
 
     x: int
     messages: int
     seconds: float
-    held: int  # bytes
+    held: int  # In bytes.
 
     @property
     def message_us(self) -> float:
-        """Processor time a message."""
+        """The CPU time per message, in microseconds."""
         return 1e6 * self.seconds / self.messages
 
 
 def make_sized_scenario(nodes: int, messages: float) -> Scenario:
-    """The bench's workload on so many nodes, with about so many messages: two rounds to all peers
-    and back, and two for the client. As many are sent a second at every size, so that as many are
-    on their way at once: a curve varies one thing."""
+    """Build the benchmark scenario for `nodes` nodes with about `messages` messages in total.
+
+    An operation takes two round trips to all peers and two client messages. The message rate is the
+    same at every size, so that the number of messages in flight does not change along a curve.
+    """
     seconds = messages / RATE
     operations = messages / (4 * (nodes - 1) + 2)
     return quorum_scenario(
@@ -62,8 +65,10 @@ def make_sized_scenario(nodes: int, messages: float) -> Scenario:
 
 
 def start_warm_trials(scenario: Scenario, trials: int, first: int = 0) -> list[Trial]:
-    """So many trials, from seed `first` on, a third through: their links are set up, which costs
-    once what two messages do for each."""
+    """Create `trials` trials with seeds from `first`, and run the first third of each.
+
+    This warm-up sets up the links, which costs as much as two messages per link.
+    """
     flying = [Trial(scenario, seed) for seed in range(first, first + trials)]
     for trial in flying:
         trial.advance(scenario.duration_us // 3)
@@ -71,7 +76,7 @@ def start_warm_trials(scenario: Scenario, trials: int, first: int = 0) -> list[T
 
 
 def finish(flying: list[Trial]) -> None:
-    """Run trials to their end, all alive at once, in turns."""
+    """Run the trials to their end, advancing each in turn by TURN_US."""
     end = flying[0].scenario.end_us
     for until in range(flying[0].now, end + TURN_US, TURN_US):
         for trial in flying:
@@ -79,7 +84,7 @@ def finish(flying: list[Trial]) -> None:
 
 
 def count_trial_messages(flying: list[Trial]) -> int:
-    """Messages so far, with the clients' requests and answers."""
+    """Count the trials' messages so far, including the clients' requests and responses."""
     return sum(
         trial.network.messages + 2 * sum(len(node.client.history) for node in trial.nodes)
         for trial in flying
@@ -87,8 +92,7 @@ def count_trial_messages(flying: list[Trial]) -> int:
 
 
 def time_trials(scenario: Scenario, trials: int, of: int) -> tuple[float, int]:
-    """Run `of` trials, so many at a time. Returns the seconds of processor time and the messages,
-    of what follows their first third."""
+    """Run `of` trials, `trials` at a time, and return their CPU seconds and messages after warm-up."""
     seconds, messages = 0.0, 0
     for first in range(0, of, trials):
         flying = start_warm_trials(scenario, trials, first)
@@ -102,8 +106,11 @@ def time_trials(scenario: Scenario, trials: int, of: int) -> tuple[float, int]:
 def measure_scaling_point(
     x: int, scenario: Scenario, trials: int = 1, turns: int = 2, of: int = 0
 ) -> Point:
-    """The point at `x`: `of` trials (0: as many as are in flight), so many at a time; the fastest
-    of `turns` runs, then one for its memory."""
+    """Measure the point at `x` with `trials` trials in flight.
+
+    The time is the fastest of `turns` runs of `of` trials, or of `trials` trials if `of` is 0. One
+    more run measures the memory.
+    """
     best, messages = min(time_trials(scenario, trials, of or trials) for _ in range(turns))
     gc.collect()
     tracemalloc.start()
@@ -115,7 +122,7 @@ def measure_scaling_point(
 
 
 def measure_scaling_curves() -> dict[str, list[Point]]:
-    """Every point, by what it is drawn against."""
+    """Measure the three scaling curves, and return their points by the name of the x axis."""
     sizes = {nodes: max(SIZE, A_LINK * nodes * (nodes - 1)) for nodes in NODES}
     small, most = make_sized_scenario(5, OF_A_TRIAL), max(IN_FLIGHT)
     return {
@@ -140,7 +147,7 @@ MEMORY: dict[str, tuple[str, Callable[[Point], float]]] = {
 
 
 def curves_to_bench_results(found: dict[str, list[Point]]) -> Iterator[Figure]:
-    """The points as lines of the bench, each beside the first of its curve."""
+    """Convert the curves to benchmark results, with each curve's first point as its baseline."""
     for against, points in found.items():
         name, than, (unit, memory) = against.replace(" ", "_"), f"{{}} {against}", MEMORY[against]
         times = ((point.x, point.message_us) for point in points)
@@ -150,13 +157,15 @@ def curves_to_bench_results(found: dict[str, list[Point]]) -> Iterator[Figure]:
 
 
 def scaling_figures() -> Iterator[Figure]:
-    """Time and memory against messages, nodes and trials in flight; time a message is to be level
-    within 20 %."""
+    """Yield time and memory against messages, nodes and trials in flight.
+
+    The time per message should stay constant to within 20%.
+    """
     yield from curves_to_bench_results(measure_scaling_curves())
 
 
 def draw(found: dict[str, list[Point]], path: str) -> None:
-    """The curves as one page that opens offline."""
+    """Plot the scaling curves into the file `path`."""
     import plotly.graph_objects as go
     from plotly.subplots import make_subplots
 

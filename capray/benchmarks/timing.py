@@ -10,7 +10,7 @@ from capray.simulation.trial import simulate
 
 
 def local_rate(scenario: Scenario, seed: int = 0) -> float:
-    """Messages a second of processor time of one trial on engine `local`."""
+    """Run one trial on the engine `local`, and return its messages per second of CPU time."""
     began = time.process_time()
     record = simulate(scenario, seed)
     spent = time.process_time() - began
@@ -20,8 +20,10 @@ def local_rate(scenario: Scenario, seed: int = 0) -> float:
 def measure_interleaved(
     contenders: dict[str, Callable[[int], float]], turns: int
 ) -> dict[str, float]:
-    """Each contender's rate: the upper quartile of its turns, which all take one after another (a
-    busy machine only slows, and slows all alike)."""
+    """Run the contenders alternately `turns` times, and return each one's upper quartile rate.
+
+    The upper quartile is used because a busy machine can only slow a run down.
+    """
     rates: dict[str, list[float]] = {name: [] for name in contenders}
     for turn in range(turns):
         for name, contender in contenders.items():

@@ -20,13 +20,16 @@ from typing import Any, NamedTuple
 from capray.plain_tables import table_lines
 from capray.scenario.policy_presets import QUORUM, SENTINEL, STORES
 
-# of what is not a read: removes of elements that were read, or amounts below 0
+# The fraction of updates that remove an element that was read, or that add a negative amount.
 TAKES_AWAY = {"delete_share": 0.4}
 
 
 class Claim(NamedTuple):
-    """The level promised, who says so, whether acknowledged writes may be lost, and a level
-    promised beside the first."""
+    """A documented consistency guarantee and its source.
+
+    `loses` says whether acknowledged writes may be lost. `beside` is a second promised level that
+    `level` does not imply.
+    """
 
     level: str
     source: str
@@ -35,13 +38,16 @@ class Claim(NamedTuple):
 
     @property
     def words(self) -> str:
-        """What is promised."""
+        """The promised level or levels, as text."""
         return self.level if self.beside is None else f"{self.level}, {self.beside}"
 
 
 class LadderConfig(NamedTuple):
-    """One line of the table: a policy with its settings; `claims` by the fault's name, else its
-    group, else `""`; what its clients ask beside WORKLOAD."""
+    """A database configuration with its documented guarantees.
+
+    `claims` is keyed by a fault's name, by a fault's group, or by `""` for all other faults.
+    `workload` holds the fields that differ from the ladder study's default workload.
+    """
 
     name: str
     policy: str
@@ -50,17 +56,19 @@ class LadderConfig(NamedTuple):
     workload: dict[str, Any] | None = None
 
     def claim(self, fault: FaultColumn) -> Claim:
-        """What is promised under this fault."""
+        """Return the guarantee that applies under this fault."""
         return self.claims.get(fault.name) or self.claims.get(fault.group) or self.claims[""]
 
     def under(self, fault: FaultColumn) -> str:
-        """The label of its trials with this fault."""
+        """Return the label of this configuration's trials under a fault."""
         return f"{self.name} | {fault.name}"
 
 
 class FaultColumn(NamedTuple):
-    """One column: what goes wrong. `group`: healthy, network, crash, rolling, power, pause, clock
-    or drift; `base`: scenario fields."""
+    """A fault of the ladder study, with its description `words` and its scenario fields `base`.
+
+    `group` is healthy, network, crash, rolling, power, pause, clock or drift.
+    """
 
     name: str
     group: str
@@ -229,9 +237,9 @@ SOURCES = {
         "is one-copy serializable, so single operations are linearizable"
     ),
 }
-# What each line is promised: a level (two where the first does not imply the second), `!` where
-# acknowledged writes may be lost, and the source, by its name above. What is promised under some
-# faults only begins with their names, or their groups'.
+# The claims of each configuration. A claim is a level, or two levels joined by `and`, followed by a
+# key of SOURCES. A `!` means that acknowledged writes may be lost. A claim that applies only to
+# some faults begins with the names of those faults or of their groups.
 _PROMISES = """
 one server | linearizable ONE_COPY
 zookeeper | sequential ZK_LOCAL
@@ -269,14 +277,14 @@ mysql group | none MYSQL_GROUP
 mysql group BEFORE | linearizable MYSQL_BEFORE
 """
 _TICK = {"tick_time": "500ms"}
-# MongoDB's times at a fifth, so that a failover fits into a fault
+# MongoDB's timeouts are shortened to about a fifth, so that a failover fits into a fault.
 _HASTY = {"election_timeout": "2s", "heartbeat_timeout": "2s", "heartbeat_interval": "400ms"}
 _HASTY |= {"heartbeat_frequency": "2s", "connect_timeout": "4s"}
 _SEMISYNC = {"replication": "semisync", "rpl_semi_sync_source_timeout": "2s"}
 _SEMISYNC |= {"promote_after": "3s", "errant_transactions": "discard"}
 _GROUP = {"replication": "group", "group_replication_member_expel_timeout": "0s"}
 _IN_TOUCH = {"min_replicas_to_write": 2, "min_replicas_max_lag": "2s"}
-_STORES: dict[str, tuple[str, dict[str, Any]]] = {  # each line's policy and settings
+_STORES: dict[str, tuple[str, dict[str, Any]]] = {  # The policy and settings of each configuration.
     **STORES,
     "zookeeper": ("zookeeper", {"sessions": "shared", **_TICK}),
     "zookeeper sync": ("zookeeper", {"read_mode": "sync", **_TICK}),
@@ -304,7 +312,7 @@ _ASKED = dict.fromkeys(("crdt, PN counter", "crdt, observed-remove set"), TAKES_
 
 
 def _claims(promises: Iterable[str]) -> Iterator[tuple[str, Claim]]:
-    """The promises of a line, by the faults that they are for."""
+    """Parse the claims of one row of `_PROMISES`, and yield each with the fault that it applies to."""
     for promise in promises:
         faults, _, text = promise.rpartition(": ")
         said, source = text.rsplit(" ", 1)

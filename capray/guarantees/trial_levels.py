@@ -2,29 +2,29 @@
 
 `check_trial_levels` returns a verdict for each of `LEVELS`.
 
-- The order is that of Viotti and Vukolic, "Consistency in non-transactional distributed storage
-  systems", ACM Computing Surveys 2016: linearizable > sequential > causal memory (causal) > PRAM, and
-  causal > causal consistency (CC).
-- `regular` stands beside it: no read returns what was overwritten before it began. It is Lamport's ("On
-  interprocess communication", 1986) for many writers, in the weak form of Shao, Welch, Pierce and Lee
-  (SIAM J. Comput. 2011, MWReg-weak).
-- The session guarantees (Terry 1994) are those of docs/measures.md. There one write overwrites another
-  by real time, which is stricter than the papers' store order. So they do not follow from the levels
-  between linearizable and them.
-- `eventual`: after the quiet period every node's last read of a key answers the same (Vogels,
-  "Eventually consistent", CACM 2009); of a counter or a set, all acknowledged updates and nothing that
-  was never asked (Shapiro et al., SSS 2011).
-- Counters and sets are judged as such (capray.checkers.weak.commuting): of them nothing is
-  overwritten.
+- The hierarchy follows Viotti and Vukolic, "Consistency in non-transactional distributed storage
+  systems", ACM Computing Surveys 2016. Linearizability implies sequential consistency, which
+  implies causal memory (`causal`). Causal memory implies PRAM and causal consistency (CC).
+- `regular` is outside that chain. It means that no read returns a value that was overwritten before
+  the read began. This is Lamport's regular register ("On interprocess communication", 1986) for
+  many writers, in the weak form MWReg-weak of Shao, Welch, Pierce and Lee (SIAM J. Comput. 2011).
+- The session guarantees (Terry 1994) are defined in docs/measures.md. Real time decides which write
+  overwrites another, which is stricter than the database's write order that the papers use. Only
+  linearizability therefore implies the session guarantees.
+- `eventual` means that the final reads of a key return the same value at every node (Vogels,
+  "Eventually consistent", CACM 2009). For a counter or a set, that value must include every
+  acknowledged update and no update that was never requested (Shapiro et al., SSS 2011).
+- Counters and sets have their own checker (capray.checkers.weak.commuting), because their updates
+  overwrite nothing.
 
-A read that answers siblings, a list where a register has one value, breaks `linearizable`, `sequential`
-and `regular`. Elsewhere it counts so:
+A read that returns siblings, which are several values of one register, violates `linearizable`,
+`sequential` and `regular`. The other levels treat such a read as follows:
 
-- For the causal levels and PRAM as reads of each, there and back, by the same process. By CC concurrent
-  values may be read side by side, and a causally overwritten one may not; causal memory and PRAM, where a
-  process sees one order of the writes, refuse both.
-- For the sessions as a read of that sibling that was asked for last: they ask whether something was
-  missing.
+- For the causal levels and PRAM, the process reads each sibling in order and then again in reverse.
+  CC allows concurrent siblings but not a causally overwritten sibling. Causal memory and PRAM allow
+  neither, because a process must see the writes in one order.
+- For the session guarantees, the read returns the sibling whose write began last, because those
+  guarantees only ask whether a write was missed.
 """
 
 from __future__ import annotations
@@ -46,17 +46,18 @@ from capray.measures.consistency.commuting import check_commuting_trial, infer_s
 from capray.measures.consistency.staleness import stale_reads
 from capray.record.record import Operation, Record
 
-# configurations a level and trial; past it the level is `unknown` there, and so shown
+# The number of search configurations per level and trial. A check that needs more is `unknown`.
 BUDGET = 20_000
 SESSIONS = ("read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads")
-CHAIN = ("linearizable", "sequential", "causal")  # each implies the next, and the last both BESIDE
+# Each level implies the next, and the last implies both levels of BESIDE.
+CHAIN = ("linearizable", "sequential", "causal")
 BESIDE = ("causal-consistency", "PRAM")
 LEVELS = (*CHAIN, "causal-convergence", *BESIDE, *SESSIONS, "regular", "eventual")
 IMPLIES = {"linearizable": LEVELS[:-1], "sequential": ("causal", *BESIDE), "causal": BESIDE}
 
 
 def check_trial_levels(record: Record) -> dict[str, Verdict]:
-    """The verdict on every level."""
+    """Check a trial's history at every consistency level, and return the verdicts by level."""
     history, register = record.history, model_named("register")
     if has_merge_versions(record):
         return {
@@ -88,18 +89,20 @@ def check_trial_levels(record: Record) -> dict[str, Verdict]:
 
 
 def has_merge_versions(record: Record) -> bool:
-    """Whether the updates are of a counter or a set."""
+    """Return whether a trial's replicas merge updates, as those of a counter or a set do."""
     return any(version.kind == "merge" for version in record.versions or ())
 
 
 def is_siblings(op: Operation) -> bool:
-    """Whether a read answered several values."""
+    """Return whether `op` is a successful read that returned a list of siblings."""
     return op.f == "read" and op.type == "ok" and isinstance(op.result, (list, tuple))
 
 
 def split_sibling_reads(history: Sequence[Operation]) -> list[Operation]:
-    """The history with each read of siblings as reads of each, there and back, so that every one of
-    them is read after every other."""
+    """Return the history with each read of siblings replaced by single-value reads.
+
+    The siblings are read in order and then in reverse, so that each is read after every other.
+    """
     out: list[Operation] = []
     for op in history:
         answers = (*op.result, *op.result[-2::-1]) if is_siblings(op) else (op.result,)
@@ -108,7 +111,7 @@ def split_sibling_reads(history: Sequence[Operation]) -> list[Operation]:
 
 
 def keep_newest_siblings(history: Sequence[Operation]) -> list[Operation]:
-    """The history with each read of siblings as a read of the one whose write was invoked last."""
+    """Return the history with each read of siblings reduced to the sibling whose write began last."""
     asked = {(op.key, op.value): op.invoke for op in history if op.f == "write"}
 
     def newest(op: Operation) -> Operation:
@@ -119,7 +122,7 @@ def keep_newest_siblings(history: Sequence[Operation]) -> list[Operation]:
 
 
 def _broken(history: Sequence[Operation], problem: str, positions: list[int]) -> Evidence:
-    """Reads that broke a level, the first of them shown."""
+    """Build the evidence for the violating reads at `positions`, and highlight the first read."""
     first = history[positions[0]]
     return Evidence(
         problem=problem,
@@ -139,7 +142,7 @@ def _siblings(name: str, history: Sequence[Operation], positions: list[int]) -> 
 
 
 def check_no_stale_reads(history: Sequence[Operation]) -> Verdict:
-    """No read is stale."""
+    """Check the level `regular`, which holds if no read is stale."""
     stale = stale_reads(history, None)
     verdict = Verdict(
         status="unknown" if stale is None else "invalid" if stale else "valid",
@@ -155,8 +158,11 @@ def check_no_stale_reads(history: Sequence[Operation]) -> Verdict:
 
 
 def check_eventual(history: Sequence[Operation], kind: str = "register") -> Verdict:
-    """The last reads of each key agree, at every node that answered; unknown where fewer than two
-    did."""
+    """Check that the final reads of each key agree at all nodes that responded.
+
+    A counter or a set must also contain the acknowledged updates. The verdict is unknown if there
+    is no violation and some key has fewer than two successful final reads.
+    """
     last: dict[str | None, list[int]] = {}
     for i, op in enumerate(history):
         if op.final and op.f == "read" and op.type == "ok":
@@ -187,7 +193,10 @@ def check_eventual(history: Sequence[Operation], kind: str = "register") -> Verd
 
 
 def _disagree(reads: Sequence[Operation], kind: str) -> str:
-    """What the last reads of a key answered, where that is not the same; of a set in any order."""
+    """Describe the final reads of a key if their results differ, or return an empty string.
+
+    The order of a set's elements is ignored.
+    """
     answers = [sorted(op.result) if kind == "set" and op.result else op.result for op in reads]
     if len(set(map(canonical, answers))) == 1:
         return ""
@@ -195,12 +204,14 @@ def _disagree(reads: Sequence[Operation], kind: str) -> str:
 
 
 def _lacks(history: Sequence[Operation], key: str | None, answer: Any, kind: str) -> str:
-    """What a counter's or a set's last answer lacks of what was acknowledged, or has of what was
-    never asked; a register's may be any."""
+    """Describe how the final value of a counter or a set contradicts its updates.
+
+    Return an empty string if the value is possible. Any value of a register is accepted.
+    """
     if kind == "register":
         return ""
     own = [op for op in history if op.key == key]
-    # may be gone, each element being added once
+    # An element is added only once, so it may be absent if a remove may have succeeded.
     taken = {canonical(op.value) for op in own if op.f == "remove" and op.type != "fail"}
     updates = [op for op in own if is_update(op) and op.f != "remove"]
     sure = [op.value for op in updates if op.type == "ok" and canonical(op.value) not in taken]
@@ -221,7 +232,10 @@ def _lacks(history: Sequence[Operation], key: str | None, answer: Any, kind: str
 
 
 def store_write_order(record: Record) -> dict[tuple[str | None, Any], Any]:
-    """What the store itself ordered each write by: a witness to be verified, not believed."""
+    """Return the database's own ordering key for each written (key, value) pair.
+
+    Checkers use this order as a candidate that they verify, and never trust it.
+    """
     places: dict[tuple[str | None, Any], Any] = {}
     for version in record.versions or ():
         if version.kind != "discard":

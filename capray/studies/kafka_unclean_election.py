@@ -44,7 +44,11 @@ TITLE = "When the last in-sync replica is unreachable, Kafka either waits for it
 
 
 class TopicConfig(NamedTuple):
-    """A heading of the figure: what a topic is set to."""
+    """A topic configuration of the study.
+
+    `heading` identifies the configuration in the JSON output, and `exact` is the setting as an
+    operator types it.
+    """
 
     heading: str
     settings: Mapping[str, Any]
@@ -78,7 +82,7 @@ ROWS = (
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """A variant for each row of the figure. Controllers have machines of their own."""
+    """Build a sweep with one variant per row of the figure. The controllers have their own nodes."""
     last = AT_S + ALONE_S
     faults = [
         {"shape": "unplug", "nodes": [1, 2], "at": f"{AT_S}s", "for": f"{ALONE_S}s"},
@@ -108,7 +112,7 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """What became of the messages that were sent while something was cut off."""
+    """Compute the fractions of messages during the faults that arrived, were lost or got no ack."""
     wrong, began = wrong_answers(record), AT_S * SECOND
     ended = began + (ALONE_S + GONE_S) * SECOND
     fates = [
@@ -121,7 +125,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """The share of each fate, for each setting."""
+    """Return the mean fraction of each message outcome for each configuration."""
     about = {variant.label: variant.about for variant in sweep.variants}
     return [
         answer_from(fate, [row[fate] for row in own], label, **about[label])
@@ -130,11 +134,11 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     ]
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 def draw_outcomes_svg(
     rows: Sequence[Row], wide: bool, colours: Mapping[str, str] = LIGHT, titled: bool = True
 ) -> str:
-    """The figure as SVG."""
+    """Draw the message outcomes of each configuration as SVG."""
     groups: dict[str, list[MessageOutcomes]] = {}
     for choice, acks, name in ROWS:
         exact = f"acks={acks}, {choice.exact}"
@@ -147,7 +151,7 @@ def draw_outcomes_svg(
 
 
 def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
-    """What it costs to wait, to go on, and to have a second copy of everything."""
+    """Build the report, which compares waiting, unclean election and two in-sync replicas."""
 
     def most(choice: TopicConfig, fate: str) -> str:
         own = [one for one in found if (one["choice"], one.measure) == (choice.heading, fate)]

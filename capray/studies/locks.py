@@ -44,7 +44,7 @@ from capray.theme import LIGHT
 
 SECOND = 1_000_000
 NODES = 5
-HOLDER = NODES  # the machines of clients are numbered after the nodes
+HOLDER = NODES  # The hosts of clients are numbered after the nodes.
 BEGINS_S = 10
 COLOURS = {"Ann": LIGHT["answered"], "Bob": LIGHT["missing"], "both at once": LIGHT["stale"]}
 EVENTS: dict[str, dict[str, Any]] = {
@@ -62,13 +62,13 @@ NOTHING: Mapping[str, Any] = MappingProxyType({})
 
 
 class LockConfig(NamedTuple):
-    """A lock as its users have it."""
+    """A lock implementation: the database, its settings and the settings of the client library."""
 
     name: str
     policy: str
     settings: Mapping[str, Any] = NOTHING
-    client: Mapping[str, Any] = NOTHING  # settings of the holder's library
-    both: Mapping[str, Any] = NOTHING  # and of either's
+    client: Mapping[str, Any] = NOTHING  # Library settings for the holder only.
+    both: Mapping[str, Any] = NOTHING  # Library settings for both clients.
 
 
 QUORUM = {"replication_factor": NODES, "read_consistency": "QUORUM", "write_consistency": "QUORUM"}
@@ -86,7 +86,7 @@ STORES = (
     LockConfig("PostgreSQL, an advisory lock", "postgres"),
     LockConfig("PostgreSQL, SELECT ... FOR UPDATE", "postgres", both={"locks": "row"}),
 )
-# (store, event) -> measure -> least and most of the real runs, seconds
+# For each (store, event) and metric, the minimum and maximum of the real runs in seconds.
 MEASURED: dict[tuple[str, str], dict[str, tuple[float, float]]] = {
     ("etcd", "the holder is cut off"): {"next_s": (7.5, 10.2), "both_s": (0, 0.7)},
     (STORES[0].name, "the holder is cut off"): {"next_s": (8.2, 12.3), "both_s": (0, 0)},
@@ -95,14 +95,14 @@ MEASURED: dict[tuple[str, str], dict[str, tuple[float, float]]] = {
 
 
 def options(parser: ArgumentParser) -> None:
-    """How long it lasts."""
+    """Add the option that sets the duration of the fault."""
     parser.add_argument(
         "--lasts", default="30s", help="The duration of the pause or the network partition."
     )
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Each store under each event."""
+    """Build a sweep with one variant per lock implementation and fault."""
     lasts = duration_us(given.lasts, "lasts")
     requests = [
         {"at_us": 3 * SECOND, "node": HOLDER, "f": "acquire", "key": "seat"},
@@ -134,7 +134,7 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 def clients_of(store: LockConfig) -> list[dict[str, Any]]:
-    """Ann and Bob, with the library that the store's users have."""
+    """Return the two clients, Ann and Bob, with the library settings of this lock."""
     library = {"library": "redlock"} if "redlock" in store.policy else {}
     both = {"settings": dict(store.both)} if store.both else {}
     ann = {"name": "ann", "settings": {**store.client, **store.both}, **library}
@@ -142,7 +142,7 @@ def clients_of(store: LockConfig) -> list[dict[str, Any]]:
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """The measures of a trial, and from when to when each client took the lock for its own."""
+    """Compute a trial's standard metrics, and the periods in which each client held the lock."""
     held = find_lock_holds(record.history, record.end).get("seat", [])
     both = [[later.since, min(a.until, later.until)] for a, later, _ in overlapping_holds(held)]
     spans = [[hold.client, hold.since, hold.until] for hold in held]
@@ -154,7 +154,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """When the next one has the lock, and for how long two had it."""
+    """Return the time until the waiting client gets the lock, and the time with two holders."""
     answers = []
     for variant in sweep.variants:
         store, event = variant.about["store"], variant.about["event"]
@@ -171,7 +171,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     return answers
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 READING = """
 <p>Ann holds the lock, and Bob waits for it. A bar shows the period in which a client believes
 that it holds the lock. A program acts on that belief, whatever the database has decided. Orange
@@ -182,7 +182,7 @@ a fencing token, but Redis, Cassandra and PostgreSQL do not.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
-    """Who takes the lock for its own, store by store."""
+    """Build the report, which shows when each client believed that it held the lock."""
     both = {one["store"] for one in answers if one.measure == "both_s" and (one.simulated or 0) > 1}
     said = (
         (
@@ -203,7 +203,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 
 def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Figure:
-    """For each event and store, the first trial's holders over time."""
+    """Draw the lock holders over time for the first trial of each lock and fault."""
     names = [store.name for store in STORES]
     titles, across = list(EVENTS), 1 if narrow else len(EVENTS)
     figure, places = make_panels(
@@ -235,7 +235,7 @@ def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Fig
     ):
         figure.add_trace(go.Bar(x=[None], y=[names[0]], name=name, marker_color=COLOURS[who]))
     figure.update_layout(barmode="overlay", bargap=0.45)
-    room = 26 if narrow else 60  # letters of a line beside the bars
+    room = 26 if narrow else 60  # The number of characters per line of an axis label.
     short = [
         "<br>".join(line for part in re.split("[;,] ", name) for line in wrap(part, room))
         for name in names
@@ -251,7 +251,7 @@ def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Fig
 
 
 def _bar(store: str, since: int, until: int, who: str) -> go.Bar:
-    """One holder's time."""
+    """Draw one period in which a client holds the lock as a horizontal bar."""
     text = f"{who}: {since / SECOND:.1f} to {until / SECOND:.1f} s<extra></extra>"
     length, begins = [(until - since) / SECOND], [since / SECOND]
     looks = {"orientation": "h", "marker_color": COLOURS[who], "showlegend": False}

@@ -39,24 +39,25 @@ from capray.sweep.results import Row
 from capray.theme import LIGHT, LINES
 
 QUESTION = "Which databases stay available in a partial network partition?"
-CUT_US = 60_000_000  # the shortest of the artifact's: 60, 120 and 240 s
-ONE_EACH_US = 15_000_000  # more than one change of leader in this time, in the mean: unstable
+CUT_US = 60_000_000  # The Omni-Paxos artifact uses partitions of 60, 120 and 240 s.
+# Leadership is unstable if it changes more than once per this time, on average.
+ONE_EACH_US = 15_000_000
 
 
 class Policy(NamedTuple):
-    """A line of the table: a policy with its settings."""
+    """A row of the outcome table, which is a policy with its settings."""
 
     name: str
     policy: str
     settings: dict[str, Any]
 
     def under(self, shape: Shape) -> str:
-        """The label of its trials under this cut."""
+        """Return the label of this configuration's trials under a partition topology."""
         return f"{self.name} | {shape.name}"
 
 
 class Shape(NamedTuple):
-    """A column: a shape of the cut, what it is called in the source, and for how many nodes."""
+    """A column of the outcome table: a partition topology, its name in the source, and its size."""
 
     name: str
     said: str
@@ -64,7 +65,7 @@ class Shape(NamedTuple):
 
 
 class Outcome(NamedTuple):
-    """What becomes of the clients while a cut lasts."""
+    """An outcome of a partial partition, with its name in the results, its colour and its legend."""
 
     name: str
     colour: str
@@ -103,13 +104,14 @@ STALLS = Outcome("stalls", LINES["red"], "no write succeeds until the partition 
 OUTCOMES = (SERVES, SPLITS, FEW, CHANGES, STALLS)
 COLOURS = {outcome.name: outcome.colour for outcome in OUTCOMES}
 
-# ---- the trials ----------------------------------------------------------------------------------
-# Only writes, evenly spaced: some fall into each half second in which a hub loses its leader.
+# ---- Trials --------------------------------------------------------------------------------------
+# The workload has only evenly spaced writes, so that some writes fall into each half second in
+# which a hub loses its leader.
 LOAD = {"quiet_us": 2_000_000, "workload": {"rate": 4, "read_share": 0.0, "arrivals": "even"}}
 
 
 def options(parser: ArgumentParser) -> None:
-    """Which lines and columns of the table."""
+    """Add the options that select the configurations and the partition topologies."""
     for name, known in (("policy", POLICIES), ("shape", SHAPES)):
         names = "; ".join(one.name for one in known)
         parser.add_argument(
@@ -118,7 +120,10 @@ def options(parser: ArgumentParser) -> None:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Each policy under each shape, a variant of its own.  Raises InputError."""
+    """Build a sweep with one variant per configuration and topology.
+
+    Raise InputError for an unknown name.
+    """
     policies = select_names("policy", given.policy, [policy.name for policy in POLICIES])
     names = select_names("shape", given.shape, [shape.name for shape in SHAPES])
     shapes = [shape for shape in SHAPES if shape.name in names]
@@ -152,13 +157,16 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """A trial's row: what the last third of the cut was like for writes, the longest time without
-    one anywhere during it, and who led."""
+    """Compute a trial's row and classify its outcome.
+
+    The row has the write availability in the last third of the partition, the longest write outage
+    during the partition, and the number of leader changes.
+    """
     cut = record.faults[0]
     end = record.end if cut.until is None else cut.until
     late = end - (end - cut.at) // 3
     writes = [op for op in record.history if op.f == "write" and op.intended is not None]
-    until = end - scenario.workload.deadline_us  # what is due later may be answered after heal
+    until = end - scenario.workload.deadline_us  # A later request could succeed after the heal.
     last = [op for op in writes if late <= (op.intended or 0) < until]
     answered = [op for op in last if op.type == "ok"]
     told = [op.complete for op in writes if op.type == "ok" and op.complete is not None]
@@ -180,7 +188,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 
 def outcome_of(row: Row, nodes: int, cut_us: int) -> Outcome:
-    """What a trial came to."""
+    """Classify a trial's row as one of OUTCOMES."""
     if not row["nodes_served"]:
         return STALLS
     if (row["changes"] or 0) * ONE_EACH_US > cut_us:
@@ -190,10 +198,10 @@ def outcome_of(row: Row, nodes: int, cut_us: int) -> Outcome:
     return SPLITS if row["lost_writes"] else SERVES
 
 
-# ---- the table -----------------------------------------------------------------------------------
-# What the sources say of a policy under a shape: what they measured where they did, else what they
-# argue (Omni-Paxos's Table 1 has Zab unavailable under all three).
-_PUBLISHED: dict[str, tuple[Outcome | None, ...]] = {  # by the order of SHAPES
+# ---- The outcome table ---------------------------------------------------------------------------
+# The outcomes that the sources report. A measured outcome takes precedence over an argued outcome.
+# Table 1 of Omni-Paxos lists Zab as unavailable under all three of its topologies.
+_PUBLISHED: dict[str, tuple[Outcome | None, ...]] = {  # In the order of SHAPES.
     OMNI: (SERVES, SERVES, SERVES),
     PAPER: (SERVES, SERVES, SERVES),
     RAFT: (SERVES, STALLS, SERVES, None, CHANGES),
@@ -209,7 +217,7 @@ PUBLISHED = {
     if outcome
 }
 
-# what `--json` prints of a cell
+# The fields of a cell that `--json` prints.
 COLUMNS = (
     *("policy", "shape", "nodes", "outcome", "alike", "trials", "served", "silence_s", "changes"),
     *("published", "within"),
@@ -217,26 +225,26 @@ COLUMNS = (
 
 
 class OutcomeCell(NamedTuple):
-    """A policy under a shape, over all seeds."""
+    """The result of one configuration under one partition topology, over all seeds."""
 
     policy: str
     shape: str
     nodes: int
-    outcome: str  # of most trials
-    alike: int  # how many trials came to that
+    outcome: str  # The most common outcome.
+    alike: int  # The number of trials with that outcome.
     trials: int
-    served: float  # nodes, in the mean
+    served: float  # The mean number of nodes that accepted writes.
     silence_s: float
     changes: float
     published: str | None
 
     @property
     def within(self) -> bool | None:
-        """Whether it is what was published; null where nothing was."""
+        """Whether the outcome equals the published outcome, or None if none was published."""
         return None if self.published is None else self.outcome == self.published
 
     def answer(self) -> Answer:
-        """The cell as an answer."""
+        """Convert the cell to an answer."""
         served = f"{self.served:.0f} of {self.nodes} nodes available"
         silent = f"write outage {self.silence_s:.1f} s, leader changes: {self.changes:.0f}"
         return Answer(
@@ -250,7 +258,7 @@ class OutcomeCell(NamedTuple):
 
 
 def build_outcome_cells(rows: Iterable[Row]) -> list[OutcomeCell]:
-    """The table, in the order of POLICIES and SHAPES."""
+    """Group the rows into the cells of the outcome table, in the order of POLICIES and SHAPES."""
     by_label = group_by(rows, lambda row: str(row["label"]))
     table = []
     for policy, shape in product(POLICIES, SHAPES):
@@ -267,7 +275,7 @@ def build_outcome_cells(rows: Iterable[Row]) -> list[OutcomeCell]:
     return table
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 READING = """
 <p>Some links fail for 60 s, but no node is down. The diagram above each column shows the links
 that still work, and the star marks the leader at the start of the partition. A cell gives the
@@ -285,7 +293,7 @@ disagree on whether Raft deadlocks under quorum loss.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
-    """What the page says."""
+    """Build the report of the study of partial partitions."""
     table = build_outcome_cells(rows)
     return Page(
         answer=summarize_outcomes(table),
@@ -297,7 +305,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
 
 
 def summarize_outcomes(table: Sequence[OutcomeCell]) -> str:
-    """Who serves under every shape that was tried, and who changes leaders for ever."""
+    """Return the main finding: which configurations always stay available or keep changing leaders."""
     said = {shape.name: shape.said for shape in SHAPES}
     tried = list(dict.fromkeys(cell.policy for cell in table))
     failing = {cell.policy for cell in table if cell.outcome != SERVES.name}
@@ -319,26 +327,26 @@ def summarize_outcomes(table: Sequence[OutcomeCell]) -> str:
     return " ".join([served, *changing])
 
 
-# ---- the figure ----------------------------------------------------------------------------------
+# ---- The figure ----------------------------------------------------------------------------------
 class TableLayout(NamedTuple):
-    """How the table stands in a window: sizes in pixels, and in rows."""
+    """The dimensions of the outcome table for one window width, in pixels or in rows."""
 
-    row: int  # a row's height
-    left: int  # room for the policies' names; 0: each stands above its row
-    top: float  # of a cell, in rows above the row's middle
+    row: int  # The height of a row.
+    left: int  # The margin for the row names. If it is 0, each name is drawn above its row.
+    top: float  # The distance from the middle of a row to the top of its cells, in rows.
     text: int
     star: int
-    above: float = 1.35  # rows between the table and the middle of a drawn cluster
+    above: float = 1.35  # The distance from the table to the middle of a diagram, in rows.
 
 
 DESK = TableLayout(row=46, left=215, top=0.46, text=12, star=17)
 PHONE = TableLayout(row=56, left=0, top=0.14, text=10, star=11, above=1.5)
-WIDE, HIGH = 0.3, 0.72  # of a drawn cluster, in columns and rows
-LEGEND = 84  # pixels; a phone's legend has one entry a line
+WIDE, HIGH = 0.3, 0.72  # The horizontal and vertical radius of a diagram, in columns and rows.
+LEGEND = 84  # In pixels. On a phone, the legend has one entry per line.
 
 
 def table_figure(table: Sequence[OutcomeCell], frame: TableLayout = DESK) -> go.Figure:
-    """Policies against shapes, coloured by what became of the clients; who reaches whom above."""
+    """Draw the outcome of each configuration and topology, with a diagram above each column."""
     names = [policy.name for policy in POLICIES if any(c.policy == policy.name for c in table)]
     shapes = {shape.name: shape for shape in SHAPES if any(c.shape == shape.name for c in table)}
     above = 96 + 28 * (not frame.left)
@@ -378,7 +386,7 @@ def table_figure(table: Sequence[OutcomeCell], frame: TableLayout = DESK) -> go.
 
 
 def _key(table: Sequence[OutcomeCell], frame: TableLayout) -> str:
-    """What the signs in the table mean."""
+    """Return the caption that explains the symbols in the outcome table."""
     trials = describe_trial_count((cell.trials for cell in table), "cell")
     differs = any(cell.within is False for cell in table)
     marks = "✓ as published, ≠ differs" if differs else "✓ as published"
@@ -391,7 +399,7 @@ def _key(table: Sequence[OutcomeCell], frame: TableLayout) -> str:
 
 
 def format_outcome_cell(cell: OutcomeCell, short: bool = False) -> str:
-    """A cell's text: who is served and after how long, or what else."""
+    """Return a cell's text, which is usually the number of available nodes and the write outage."""
     mark = {True: " ✓", False: " ≠", None: ""}[cell.within]
     some = "" if cell.alike == cell.trials else f"<br>{cell.alike} of {cell.trials} trials"
     served = f"{cell.served:.0f} of {cell.nodes}" + ("" if short else " nodes")
@@ -406,7 +414,9 @@ def format_outcome_cell(cell: OutcomeCell, short: bool = False) -> str:
 
 
 def _draw_cluster(drawn: go.Figure, shape: Shape, x: int, frame: TableLayout) -> None:
-    """Who reaches whom; node 0 led."""
+    """Draw a diagram of the links that work in a topology, with the initial leader, node 0, as a
+    star.
+    """
     count = shape.nodes
     blocked = set(resolve(shape.name, count, 0).blocked)
     turns = [2 * pi * node / count for node in range(count)]
@@ -426,7 +436,8 @@ def _draw_cluster(drawn: go.Figure, shape: Shape, x: int, frame: TableLayout) ->
     drawn.add_scatter(x=x_of_nodes, y=y_of_nodes, mode="markers", marker=marker, **plain)
 
 
-# Why a policy goes on, or does not: the rules of the real system, one after another.
+# The protocol rules that decide each outcome. An entry applies to every combination of its
+# configurations and topologies, and the entries for one combination are joined in order.
 _RULES = (
     (
         (OMNI, PAPER),
@@ -650,7 +661,7 @@ for _policies, _shapes, _text in _RULES:
 
 
 def rules_table(table: Sequence[OutcomeCell]) -> str:
-    """What came out, what was published, and the rule of the real system that decides."""
+    """Render a table of each outcome, the published outcome and the rule that decides the outcome."""
     heads = (
         *("topology", "configuration", "simulated", "deciding rule", "published"),
         *("write outage (s)", "leader changes"),

@@ -68,7 +68,7 @@ RATE = {"ci": 1.0, "default": 1.0, "full": 2.0}
 
 
 def options(parser: ArgumentParser) -> None:
-    """The links, the cuts, the size."""
+    """Add the options for the links, the partition durations and the cluster size."""
     add = parser.add_argument
     help_text = "The link presets to use. The default depends on --scale."
     add("--links", nargs="+", choices=sorted(LINKS), default=None, help=help_text)
@@ -80,7 +80,7 @@ def options(parser: ArgumentParser) -> None:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Every store on every link."""
+    """Build a sweep that runs every database on every link preset."""
     grid = Grid(
         nodes=(given.nodes,),
         durations=tuple(given.durations or DURATIONS[given.scale]),

@@ -70,13 +70,13 @@ from capray.sweep.results import Row
 
 # Each range of timeouts runs this many elections first. If none of them ends, no more are run.
 PILOT = 30
-LIMIT_US = 60_000_000  # no election lasts longer
-ROUNDS = 2500  # nor more of the largest timeout: from 24 ms on, the former comes first
-LATENCY_MS, BROADCAST_MS = [2.0, 3.0], 15.0  # figure 16's
+LIMIT_US = 60_000_000  # The time limit of an election.
+ROUNDS = 2500  # A second limit, in multiples of the largest timeout. It applies below 24 ms.
+LATENCY_MS, BROADCAST_MS = [2.0, 3.0], 15.0  # The values of figure 16.
 
 
 def options(parser: ArgumentParser) -> None:
-    """The ranges, the network, the servers."""
+    """Add the options for the timeout ranges, the network and the cluster size."""
     add = parser.add_argument
     ms: dict[str, Any] = {"type": parse_milliseconds, "default": None}
     said = "The ranges of the election timeout in ms, for example 150-300."
@@ -116,25 +116,24 @@ def options(parser: ArgumentParser) -> None:
 
 
 def requested_timeout_ranges(given: Namespace) -> list[str]:
-    """The ranges asked for, each once."""
+    """Return the requested ranges of the election timeout, without duplicates."""
     return list(dict.fromkeys(given.range))
 
 
 def requested_latency_ratios(given: Namespace) -> list[float]:
-    """The shares of split votes asked for, each once."""
+    """Return the requested ratios of latency to timeout range for `--splits`, without duplicates."""
     return list(dict.fromkeys(SPLITS if given.splits == [] else given.splits or ()))
 
 
 def is_published_setup(given: Namespace) -> bool:
-    """Whether the set-up is figure 16's, but for what its ranges are and how long a vote takes to
-    be persisted."""
+    """Return whether the options match figure 16, ignoring the ranges and `--persist-ms`."""
     published = (PUBLISHED_SERVERS, LATENCY_MS, BROADCAST_MS, None)
     broadcast = given.broadcast_ms or BROADCAST_MS
     return (given.servers, given.latency_ms, broadcast, given.heartbeat_ms) == published
 
 
 def parse_milliseconds(text: str) -> float:
-    """An option's value.  Raises ValueError where it is no number, or none below an hour."""
+    """Parse a number of milliseconds. Raise ValueError unless it is shorter than an hour."""
     value = float(text)
     if not -3_600_000 < value < 3_600_000:
         raise ValueError(text)
@@ -142,7 +141,7 @@ def parse_milliseconds(text: str) -> float:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """A variant for each range; every trial of it differs by its seed alone.  Raises InputError."""
+    """Build a sweep with one variant per timeout range. Raise InputError for invalid options."""
     trials = given.seeds if given.trials is None else given.trials
     if trials < 2:
         raise invalid_value("trials", trials, "at least 2 elections")
@@ -166,9 +165,9 @@ def sweep_of(given: Namespace) -> Sweep:
     )
 
 
-# ---- the set-up ----------------------------------------------------------------------------------
+# ---- Variants ------------------------------------------------------------------------------------
 def make_election_variant(name: str, given: Namespace) -> Variant:
-    """Figure 16's members with timeouts from this range."""
+    """Build the variant for figure 16 with election timeouts from the range `name`."""
     accepts = "a range in ms, such as 150-300"
     try:
         low, high = (round(parse_milliseconds(part) * 1000) for part in name.split("-"))
@@ -197,8 +196,11 @@ def make_election_variant(name: str, given: Namespace) -> Variant:
 
 
 def vote_reply_latency(given: Namespace, near: int, far: int) -> dict[str, Any]:
-    """What an answer takes over the floor, `near`: to persist a vote, and the jitter of the way
-    back. The slowest of k exponential times is their mean times 1 + 1/2 + ... + 1/k in the mean."""
+    """Return the distribution of the time that a vote reply takes beyond the latency floor `near`.
+
+    That time covers persisting the vote and the jitter of the return trip. The expected maximum of
+    k exponential times is their mean multiplied by 1 + 1/2 + ... + 1/k.
+    """
     if given.persist_ms is not None:
         if given.persist_ms < 0:
             raise invalid_value("persist-ms", given.persist_ms, "0 or more")
@@ -216,8 +218,11 @@ def vote_reply_latency(given: Namespace, near: int, far: int) -> dict[str, Any]:
 
 
 def make_split_vote_variant(share: float, servers: int) -> Variant:
-    """Members with equal logs and a constant latency, `share` of the range; the range is far above
-    0, so that a second round is told by its time."""
+    """Build a variant with equal logs and a constant latency of `share` times the range's width.
+
+    The timeout range starts far above 0, so that an election's duration shows whether it needed a
+    second round.
+    """
     if not 0.001 <= share <= 1:
         raise invalid_value("splits", share, "fractions from 0.001 to 1")
     width = round(SPLIT_LATENCY_US / share)
@@ -237,8 +242,11 @@ def make_staged_variant(
     servers: int,
     more: dict[str, Any],
 ) -> Variant:
-    """The leader dies when it announces that it is doomed; once there is a new one, the survivors
-    are stopped: the trial is over. They are stopped after ROUNDS timeouts, too."""
+    """Build a variant that runs exactly one election.
+
+    The leader crashes when it announces the role `doomed`. The survivors are paused, which ends the
+    trial, as soon as there is a new leader or after ROUNDS timeouts.
+    """
     low, high = range_us
     settings = {
         "election_timeout_us": low,
@@ -263,7 +271,8 @@ def make_staged_variant(
 
 
 PUBLISHED_SERVERS = 5
-# Timeout range -> measure -> ms: figure 16 of the extended version, digitised from the author's.
+# The time without a leader in ms, by timeout range and statistic. The values were digitized from
+# figure 16 of the extended version of the paper.
 PUBLISHED: dict[str, dict[str, float]] = {
     "150-155": {"mean": 345.0, "p10": 119.2, "median": 287.3, "p90": 609.4, "p99": 1242.0},
     "150-200": {"mean": 155.9, "p10": 110.5, "median": 146.5, "p90": 193.5, "p99": 352.0},
@@ -272,28 +281,31 @@ PUBLISHED: dict[str, dict[str, float]] = {
 }
 TOLERANCE = {"mean": 0.07, "p10": 0.15, "median": 0.07, "p90": 0.20, "p99": 0.15}
 QUANTILES = {"p10": (10, 100), "median": (50, 100), "p90": (90, 100), "p99": (99, 100)}
-Z, SURE_Z = 1.959964, 3.290527  # the standard normal's 97.5 % and 99.95 % points
-SURE = (-SURE_Z, -Z, 0, Z, SURE_Z)  # ends of both intervals, and the middle
-SPLITS = (0.01, 0.1, 0.2)  # latency over the width of the timeout range
+Z, SURE_Z = 1.959964, 3.290527  # Percentiles 97.5 and 99.95 of the standard normal distribution.
+SURE = (-SURE_Z, -Z, 0, Z, SURE_Z)  # The ends of both confidence intervals, and their centre.
+SPLITS = (0.01, 0.1, 0.2)  # Ratios of the latency to the width of the timeout range.
 SPLIT_LATENCY_US = 10_000
-UNPUBLISHED = "nothing is published for this set-up"  # the note of a variant
+# A variant's note, which is stored in results.
+UNPUBLISHED = "nothing is published for this set-up"
 
 
-# ---- the trials ----------------------------------------------------------------------------------
+# ---- Trials --------------------------------------------------------------------------------------
 def add_pilot_stage(sweep: Sweep) -> Sweep:
-    """The sweep with PILOT elections of each range first, and the others where one of those ended."""
+    """Return the sweep changed to run PILOT elections per range, and the rest only if one finishes."""
     until = SeedStoppingRule(measure="heard_us", width=0, max_seeds=sweep.seeds)
     return replace(sweep, seeds=min(PILOT, sweep.seeds), until=until)
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """An election's row."""
+    """Compute the row of one election."""
     return {"record": record.digest(), **measure_election(record)}
 
 
 def measure_election(record: Record) -> dict[str, int | None]:
-    """From the crash, and from the trial's beginning, until another survivor first hears the new
-    leader's append; null if the trial ended first."""
+    """Return when a survivor first heard from the new leader, since the crash and since time 0.
+
+    Both times are in microseconds, and they are None if the trial ended without a leader.
+    """
     crash = next((window.at for window in record.faults if window.kind == "crash-host"), None)
     arrived = [event.arrived for event in record.trace if event.label == "Append"]
     heard = min((at for at in arrived if at is not None), default=None)
@@ -302,20 +314,22 @@ def measure_election(record: Record) -> dict[str, int | None]:
 
 
 def rows_with_label(rows: Sequence[Row], label: str) -> list[Row]:
-    """The rows of one range."""
+    """Select the rows of the variant `label`."""
     return [row for row in rows if row["label"] == label]
 
 
 def leaderless_ms(rows: Sequence[Row]) -> list[float]:
-    """How long each election took, ascending; infinite where the trial ended without a leader
-    (timeouts that do not differ elect nobody)."""
+    """Return the durations of the elections in ascending order, in milliseconds.
+
+    An election that did not finish has an infinite duration.
+    """
     return sorted(
         inf if row["leaderless_us"] is None else row["leaderless_us"] / 1000 for row in rows
     )
 
 
-# ---- the answers ---------------------------------------------------------------------------------
-# what `--json` prints
+# ---- Answers -------------------------------------------------------------------------------------
+# The fields of an answer that `--json` prints.
 COLUMNS = (
     *("range", "measure", "published", "simulated", "low", "high", "within", "tolerance"),
     *("trials", "unfinished"),
@@ -323,7 +337,7 @@ COLUMNS = (
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """The answers of every variant, in their order. (A split vote's range is a share of its width.)"""
+    """Return the answers of every variant, in the order of the variants."""
     answers: list[Answer] = []
     for variant in sweep.variants:
         own = rows_with_label(rows, variant.label)
@@ -335,13 +349,17 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
 
 
 def answers_for_range(name: str, rows: Sequence[Row], as_published: bool = True) -> list[Answer]:
-    """An answer for each measure of a range: simulated ms with its interval, beside what was
-    published (null where nobody has, or not `as_published`). Elections without an end count as
-    longer than all others: what hangs on them is null, and `unfinished` says how many they are.
+    """Return the mean and the quantiles of the election time for one timeout range, in ms.
 
-    The 95 % interval is normal for the mean, and by order statistics (the ranks n q +- z sqrt(n q (1 -
-    q))) for quantiles. `within`: the 99.9 % interval meets the published value with its tolerance, so
-    that with few elections only what is told apart from it is called different."""
+    The answers include the published values if there are any and `as_published` is true. An
+    unfinished election counts as longer than all others, and a statistic that depends on one is
+    None.
+
+    The 95% confidence interval of the mean is normal. The intervals of quantiles use order
+    statistics with the ranks n q +- z sqrt(n q (1 - q)). `within` is true if the 99.9% interval
+    overlaps the tolerance around the published value, so only a significant difference counts as a
+    disagreement.
+    """
     ordered = leaderless_ms(rows)
     n, unfinished = len(ordered), ordered.count(inf)
     if n < 2:
@@ -351,7 +369,7 @@ def answers_for_range(name: str, rows: Sequence[Row], as_published: bool = True)
     error = sqrt(sum((x - mean) ** 2 for x in ordered) / (n - 1) / n) if mean < inf else 0.0
     bounds = {"mean": [mean + z * error for z in SURE]}
     for measure, (part, of) in QUANTILES.items():
-        spread = sqrt(n * part * (of - part)) / of  # of the rank: binomial
+        spread = sqrt(n * part * (of - part)) / of  # The binomial standard deviation of the rank.
         ranks = [min(n, max(1, round(n * part / of + z * spread))) for z in SURE]
         bounds[measure] = [ordered[rank - 1] for rank in ranks]
     known, answers = PUBLISHED.get(name, {}) if as_published else {}, []
@@ -377,7 +395,7 @@ def answers_for_range(name: str, rows: Sequence[Row], as_published: bool = True)
 
 
 def answer_for_split_vote(share: float, rows: Sequence[Row]) -> Answer:
-    """The share of elections that took a second round, beside the closed form."""
+    """Compare the fraction of elections that needed a second round with the closed form."""
     width = SPLIT_LATENCY_US / share
     second = sum((row["heard_us"] or inf) > 5 * width + 5 * SPLIT_LATENCY_US for row in rows)
     n, servers = len(rows), rows[0]["nodes"]
@@ -396,21 +414,26 @@ def answer_for_split_vote(share: float, rows: Sequence[Row]) -> Answer:
 
 
 def split_vote_probability(servers: int, alive: int, share: float) -> float:
-    """Thesis, 9.2: the probability that so many of the `alive` survivors time out within one
-    latency of the first that nobody gets a majority; `share`: latency over the width of the timeout
-    range."""
+    """Return the probability of a split vote by the closed form in section 9.2 of Ongaro's thesis.
+
+    A vote is split if so many of the `alive` servers time out within one latency of the first
+    server that no candidate gets a majority. `share` is the latency divided by the width of the
+    timeout range.
+    """
     enough = alive - servers // 2 + 1
     return sum(
         comb(alive, k) * share**k * (1 - share) ** (alive - k) for k in range(enough - 1, alive + 1)
     )
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 def figure(
     names: list[str], rows: Sequence[Row], known: frozenset[str] = frozenset(PUBLISHED)
 ) -> go.Figure:
-    """Figure 16: the share of elections that have ended, against time; the published quantiles of
-    the ranges `known` as crosses."""
+    """Plot the cumulative distribution of the election time, as in figure 16 of the Raft paper.
+
+    Crosses mark the published quantiles of the ranges in `known`.
+    """
     drawn = go.Figure()
     for name, look in zip(names, assign_line_styles(names).values()):
         ordered: list[Any] = leaderless_ms(rows_with_label(rows, name))
@@ -445,8 +468,11 @@ def figure(
 
 
 def split_figure(rows: Sequence[Row], shares: dict[str, float] | None = None) -> go.Figure:
-    """Split votes, counted and by the closed form, against the latency as a share of the timeouts'
-    range (`shares`, by their labels, which say them as well)."""
+    """Plot the simulated and the predicted fraction of split votes against the latency ratio.
+
+    `shares` maps each variant's label to its ratio. By default the ratios are parsed from the
+    labels.
+    """
     if shares is None:
         labels = sorted({str(row["label"]) for row in rows if row["label"].startswith("split ")})
         shares = {label: float(label.removeprefix("split ")) for label in labels}
@@ -478,7 +504,7 @@ the fraction of elections that needed a second round with the closed form.</p>""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
-    """What the page says."""
+    """Build the report of the study of Raft elections."""
     known = frozenset(PUBLISHED) - {one.label for one in sweep.variants if one.note == UNPUBLISHED}
     labels = sorted({str(row["label"]) for row in rows})
     shares = {
@@ -499,7 +525,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 
 def describe_medians(answers: Sequence[Answer]) -> str:
-    """The median of every range of time-outs, in a sentence."""
+    """Return a sentence with the median election time of each timeout range."""
     told = [
         f"<b>{one.simulated:.0f} ms</b> with timeouts of {html.escape(one['range'])} ms"
         for one in answers

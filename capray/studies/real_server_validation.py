@@ -93,24 +93,32 @@ from capray.sweep.run import build_default_row
 
 SECOND = 1_000_000
 MEASURED, MEASURED_CUT = measured_servers(), "10s"
-# How long a measured cut lasted. The command that cuts returns about 1 ms after it took effect, and
-# D is counted from there; the one that heals takes effect 4 to 6 ms after it is started, but
-# returns only when the kernel's readers are through (RCU), 3 to 35 ms later: that is t_heal, from
-# which the measured runs' script counted recoveries (index.json: t_heal - t_cut - D is 8.8 to 40.6
-# ms, in clusters 10 ms apart; the median is 19.2). Seen with nftables on Linux 6.18, by a probe
-# each .5 ms: on a quiet machine, and in ten runs beside five servers and their clients on a loaded
-# one (medians 1.4 and 5.1 ms, at most 11 and 13). It decides which dials find the path open, as
-# those begin whole seconds after a cut. etcd's follower_cut hangs on it most: 9 s after the cut its
-# members dial for the third time, and send the second SYN at 9.97 to 10.03 s, all of them when the
-# kernel's timers next tick, each 32 ms. Of own runs, two whose cuts lasted 10.0044 and 10.0060 s
-# had SYNs at 10.0046 and 10.0306, and their leaders deposed at once; one of 10.0045 s had them at
-# 10.0039, and its leader deposed by the next dials, 1 s later (simulated: 21 of 60 at once). Away
-# from there both do as the dials say: cut for 9.9 s, deposed .08, .11, .13 s after heal (simulated
-# .07 to .14 s, 16 of 16); for 10.1 s, .90 s after it (.86 to .93); for 1 s, .48 to .49 s after it,
-# 3 of 4 (.47 to .54, 9 of 12).
+# A real partition lasted LIFTING_US longer than its nominal duration D. The command that started it
+# returned about 1 ms after it took effect, and D was counted from then. The command that healed it
+# took effect 4 to 6 ms after it started. That command returned another 3 to 35 ms later, when the
+# kernel's RCU readers had finished. The measurement script counted recovery times from that return,
+# t_heal, which COUNTED_LATE_US corrects for. In index.json, t_heal - t_cut - D ranges from 8.8 to
+# 40.6 ms, in clusters 10 ms apart, with a median of 19.2 ms.
+
+# These delays were measured with nftables on Linux 6.18 and a probe every 0.5 ms, on an idle
+# machine and in ten runs on a loaded machine with five servers and their clients (medians 1.4 and
+# 5.1 ms, maxima 11 and 13 ms).
+
+# The exact duration decides which connection attempts succeed, because they start whole seconds
+# after the partition begins. etcd's follower_cut is the most sensitive case. Its members make their
+# third attempt after 9 s and send the second SYN at 9.97 to 10.03 s, all on the same kernel timer
+# tick, which comes every 32 ms. Two real partitions of 10.0044 and 10.0060 s had SYNs at 10.0046
+# and 10.0306 s, and their leaders were deposed at once. A partition of 10.0045 s had SYNs at
+# 10.0039 s, and its leader was deposed by the next attempts, 1 s later. In the simulation, 21 of 60
+# leaders are deposed at once.
+
+# For other durations, both agree on when the leader is deposed after the heal:
+# - 9.9 s: real 0.08, 0.11 and 0.13 s, simulated 0.07 to 0.14 s in 16 of 16 trials.
+# - 10.1 s: real 0.90 s, simulated 0.86 to 0.93 s.
+# - 1 s: real 0.48 to 0.49 s in 3 of 4 runs, simulated 0.47 to 0.54 s in 9 of 12 trials.
 LIFTING_US = 5_500
-COUNTED_LATE_US = 13_700  # after heal
-# round trip 0.2 ms in the mean
+COUNTED_LATE_US = 13_700  # How long after the heal the real runs began to count recovery.
+# The mean round trip takes 0.2 ms.
 LINK = {
     "floor_us": 60,
     "latency": {"shape": "exponential", "mean_us": 40},
@@ -119,18 +127,19 @@ LINK = {
 }
 BASE: dict[str, Any] = {"link": LINK, "disk": "fsync-2ms", "quiet_us": SECOND}
 SHAPE_OF = {"leader_cut": "leader-minority", "follower_cut": "majority", "minority2": "0,1|2,3,4"}
-# of the cut before the measured one, the same for all trials
+# The seeds that simulate the partition before the measured one. All trials share them.
 EARLIER_SEEDS = range(1_000_000, 1_000_003)
 
-# Where in its tick a measured ZooKeeper's leader was cut was not by chance: the clients began so
-# long after it. Cut leaders served 10.0 to 10.5 s, until a tick (docs/measured-servers.md; one of
-# three won the next election with what it had not committed, so within the others' finalise wait of
-# 0.2 s; the recorded one at 10.29 s): the cut came 1.5 to 2 s after a tick, and a simulated leader
-# begins to serve 0.3 s after time 0. Anywhere in there, as drawn for each trial.
+# The real ZooKeeper leaders were not partitioned at a random point of their tick, because the
+# clients always started at the same time after the leader. Partitioned leaders kept serving for
+# 10.0 to 10.5 s, until a tick (docs/measured-servers.md), and the recorded leader served for 10.29
+# s. One leader of three won the next election with uncommitted proposals, so it stepped down within
+# the other servers' finalize wait of 0.2 s. The partition therefore came 1.5 to 2 s after a tick. A
+# simulated leader starts serving 0.3 s after time 0. Each trial samples its phase from that range.
 PHASE = {"tick_phase": "1.8s", "tick_phase_width": "0.5s"}
 
-# system -> policy and settings, from docs/measured-servers.md; what is beside them is what a fresh
-# simulated cluster lacks and the measured one had.
+# The policy and settings of each system, from docs/measured-servers.md. Any further settings
+# recreate state that the measured cluster had and that a new simulated cluster lacks.
 SYSTEMS: dict[str, tuple[str, dict[str, Any]]] = {
     "etcd": ("etcd", {"version": "3.4"}),
     "etcd_ser": ("etcd", {"version": "3.4", "read_consistency": "serializable"}),
@@ -141,25 +150,27 @@ SYSTEMS: dict[str, tuple[str, dict[str, Any]]] = {
     "postgres": ("postgres", {}),
 }
 CASSANDRA = re.compile(r"cassandra_rf(\d+)_(?:w([a-z_]+)_r([a-z_]+)|([a-z_]+))")
-# One key in each ring range. The latency percentile that speculative retry waits for is kept for
-# each table and coordinator, and a cluster's runs followed one another: the run before, on the same
-# table, left reads that hung in it (`earlier`). Between its heal and this run's start lay its 20 s
-# after heal, its final reads and the start of five clients: about a minute (20 s to 2 min give the
-# same rows, 3 min slightly higher ones).
+# There is one key in each token range. Cassandra keeps the latency percentile for speculative retry
+# per table and coordinator. The real runs followed each other on the same table, so each run
+# inherited the timed-out reads of the previous run (see `warm_up_read_timeouts`). About a minute
+# passed between the previous heal and the next start, for 20 s of load, the final reads and the
+# start of five clients. Ages from 20 s to 2 min give the same rows, and 3 min gives slightly higher
+# values.
 CASSANDRA_SETTINGS = {
     "partitioner": "key_number",
     "timestamps": "client",
     "past_reads": 350,
     "past_age": "1min",
 }
-# The recorded Cassandras had just started, on two cores for all: in their healthy reads at ONE a
-# coordinator that held no replica answered 1.0 ms later than one that did, at the 5th to 25th
-# percentile, 1.2 ms in the mean. Other variants are of servers as the policy has them.
+# The recorded Cassandra servers had just started and shared two cores. In healthy reads at ONE, a
+# coordinator without a replica responded 1.0 ms later than a coordinator with a replica at
+# percentiles 5 to 25, and 1.2 ms later on average. Configurations that were not recorded use the
+# policy's default.
 JUST_STARTED = {"stage_latency": "2ms"}
 
 
 def options(parser: ArgumentParser) -> None:
-    """Which systems, cuts and settings."""
+    """Add the options that select the systems, the partitions and the settings."""
     add = parser.add_argument
     said = (
         f"The systems to simulate: {', '.join(SYSTEMS)}, cassandra_rf3_one and so on. The "
@@ -182,9 +193,9 @@ def options(parser: ArgumentParser) -> None:
     add("--service", default="0us", help=said)
 
 
-# ---- the set-up ----------------------------------------------------------------------------------
+# ---- Variants ------------------------------------------------------------------------------------
 def resolve_system(name: str) -> tuple[str, dict[str, Any]]:
-    """Policy and settings of a measured system.  Raises InputError."""
+    """Return the policy and settings of a system. Raise InputError for an unknown name."""
     match = CASSANDRA.fullmatch(name)
     if name in SYSTEMS:
         return SYSTEMS[name]
@@ -198,7 +209,7 @@ def resolve_system(name: str) -> tuple[str, dict[str, Any]]:
 
 
 def recorded_configuration(one: str, variant: str) -> tuple[str, dict[str, Any]]:
-    """Policy and settings of a system, as it was when that variant of a cut was recorded."""
+    """Return the policy and settings of the system `one` as it was recorded under `variant`."""
     policy, settings = resolve_system(one)
     if policy == "cassandra" and (one, variant) in MEASURED:
         settings = {**settings, **JUST_STARTED}
@@ -207,11 +218,16 @@ def recorded_configuration(one: str, variant: str) -> tuple[str, dict[str, Any]]
 
 @lru_cache
 def warm_up_read_timeouts(one: str, variant: str) -> dict[str, Any]:
-    """What an earlier cut of the same shape, of 10 s, left at each Cassandra node: how many of the
-    reads at ONE that it coordinated were not answered, in the mean of three fresh clusters; a node
-    draws 0 to twice as many. (ONE is the first of the recorded runs of each replication factor. So
-    n2 of rf3_quorum speculates, as the recorded one did 30 to 50 ms after a request, and n0, n1 and
-    n4 do not; and at RF 5, where no read at ONE hangs, all do.)"""
+    """Return the setting that gives each Cassandra node the read timeouts of an earlier run.
+
+    The function simulates a partition of 10 s with the same topology on three new clusters, and
+    takes the mean number of failed reads at ONE per coordinator. In a trial, each node samples
+    between 0 and twice that number. For other policies the result is empty.
+
+    ONE was the first recorded run for each replication factor. As a result, n2 of rf3_quorum uses
+    speculative retry, as the real node did 30 to 50 ms after a request, but n0, n1 and n4 do not.
+    At RF 5 no read at ONE times out, so all nodes use speculative retry.
+    """
     policy, settings = recorded_configuration(one, variant)
     if policy != "cassandra":
         return {}
@@ -226,7 +242,7 @@ def warm_up_read_timeouts(one: str, variant: str) -> dict[str, Any]:
 
 
 def shape_of(variant: str) -> str:
-    """A variant's cut.  Raises InputError."""
+    """Return the partition topology for a `--variant`. Raise InputError for an unknown name."""
     known = (*SHAPE_OF, *SHAPES)
     if variant not in known and parse_groups(variant) is None:
         raise invalid_value(
@@ -236,8 +252,11 @@ def shape_of(variant: str) -> str:
 
 
 def systems_and_variants(given: Namespace) -> list[tuple[str, str]]:
-    """The systems and variants asked for: of those measured, or where variants were named, each
-    with each."""
+    """Return the requested pairs of system and partition variant.
+
+    If both options are given, return every combination. Otherwise use each system's measured
+    variants.
+    """
     systems = list(dict.fromkeys(given.system or [one for one, _ in MEASURED]))
     if given.variant and given.system:
         return [(one, variant) for one in systems for variant in dict.fromkeys(given.variant)]
@@ -246,14 +265,14 @@ def systems_and_variants(given: Namespace) -> list[tuple[str, str]]:
 
 
 def variants_of(one: str) -> list[str]:
-    """Those that a system was measured in; else the one of its kind."""
+    """Return the variants in which the system `one` was measured, or else a default variant."""
     return [variant for name, variant in MEASURED if name == one] or [
         "minority2" if one.startswith("cassandra") else "leader_cut"
     ]
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Every system with its variants, for every length of the cut.  Raises InputError."""
+    """Build a sweep of every system, variant and duration. Raise InputError for invalid options."""
     extra = dict(text.partition("=")[::2] for text in given.set)
     if bare := [text for text in given.set if "=" not in text]:
         raise invalid_value("set", bare[0], "KEY=VALUE")
@@ -290,7 +309,10 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 def pad_partition_duration(asked: str) -> str:
-    """How long a cut lasts that was asked for.  Raises InputError."""
+    """Return the requested partition duration plus the time that lifting a real partition took.
+
+    Raise InputError for an invalid duration.
+    """
     if asked in FIELD_DURATIONS:
         return asked
     us = duration_us(asked, "for")
@@ -300,10 +322,10 @@ def pad_partition_duration(asked: str) -> str:
             asked,
             "a duration above 0, because all metrics of this study describe a partition",
         )
-    return f"{Decimal(us + LIFTING_US) / SECOND}s"  # exact, and read by people
+    return f"{Decimal(us + LIFTING_US) / SECOND}s"  # Decimal keeps the text exact and readable.
 
 
-# ---- the measures --------------------------------------------------------------------------------
+# ---- Metrics -------------------------------------------------------------------------------------
 COLUMNS = {
     "av_before": "availability_before",
     "av_dur_min_r": "availability_during_minority_read",
@@ -331,25 +353,28 @@ COLUMNS = {
     "info_applied": "beside_info_applied",
     "p50_r": "latency_p50_before_read_us",
     "p50_w": "latency_p50_before_write_us",
-}  # measure -> column of the results
+}  # The result column of each metric.
 BESIDE = tuple(column for column in COLUMNS.values() if column.startswith("beside_"))
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """A trial's measures, and what the measured runs' script told besides."""
+    """Compute a trial's standard metrics and the extra metrics of the real measurements."""
     own = {f"beside_{name}": value for name, value in script_measures(record).items()}
     return {**build_default_row(scenario, record), **own}
 
 
 def script_measures(record: Record) -> Row:
-    """What the measured runs' script told and a row of a sweep does not: seconds, null where it did
-    not happen."""
+    """Compute the metrics of the real measurements that a standard row lacks.
+
+    Times are in seconds, and None means that the event never happened.
+    """
     fault, history = record.faults[0], record.history
     cut, heal = fault.at, fault.until or record.end
     sides = sorted(fault.groups, key=len) or [()]
     row: Row = {"info_applied": None}
     for kind in ("read", "write"):
-        ended: dict[int | None, list[int]] = {}  # of what was asked since the cut, by node
+        # Completion times of requests since the partition began, by node.
+        ended: dict[int | None, list[int]] = {}
         for op in history:
             if not op.final and is_ok(op) and kind_of(op) == kind and op.invoke >= cut:
                 ended.setdefault(op.node, []).append(op.complete or 0)
@@ -361,7 +386,7 @@ def script_measures(record: Record) -> Row:
         row[f"min_last_ok_{kind[0]}"] = None if last is None else (last - cut) / SECOND
     if record.versions is None:
         return row
-    # by replica, what became of a write last; `late` was never visible
+    # The last event of each write on each replica. A `late` version was never visible.
     last_of = {(v.node, v.key, v.value): v.kind for v in record.versions if v.kind != "late"}
     applied = {(key, value) for (_, key, value), kind in last_of.items() if kind == "apply"}
     unknown = [op for op in history if op.type == "info"]
@@ -369,13 +394,13 @@ def script_measures(record: Record) -> Row:
 
 
 def value_of(row: Row, measure: str) -> float | None:
-    """A trial's value in the unit of the measured runs: seconds, shares, counts; ms for p50."""
+    """Return a trial's metric in the unit of the real runs: seconds, or milliseconds for p50."""
     column = COLUMNS[measure]
     value = row[column]
     if measure == "lost_acked" and row.get("beside_lost_writes") is not None:
-        value = row["beside_lost_writes"]  # a row of an earlier version
+        value = row["beside_lost_writes"]  # Earlier versions stored the metric in this column.
     if measure == "stale_max_s" and value is None:
-        return 0.0  # as the measured runs' script has it
+        return 0.0  # The script of the real runs reports 0 if no read was stale.
     if value is None or not column.endswith("_us"):
         return None if value is None else float(value)
     if measure.startswith("rec_"):
@@ -383,10 +408,13 @@ def value_of(row: Row, measure: str) -> float | None:
     return float(value) / (1_000 if measure.startswith("p50") else SECOND)
 
 
-# ---- the answers ---------------------------------------------------------------------------------
+# ---- Answers -------------------------------------------------------------------------------------
 def comparable_measurements(sweep: Sweep) -> dict[tuple[str, str], dict[str, Spread]]:
-    """(system and variant, cut) -> measure -> the measured runs; nothing of those whose settings
-    were changed, or whose processors are simulated."""
+    """Return the real measurements by (label, duration) and metric.
+
+    Variants with changed settings or simulated CPU time are left out, because no real run matches
+    them.
+    """
     spreads = {}
     for variant in sweep.variants if "service_us" not in sweep.base else ():
         one, cut = variant.about["system"], variant.about["variant"]
@@ -397,7 +425,7 @@ def comparable_measurements(sweep: Sweep) -> dict[tuple[str, str], dict[str, Spr
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """An answer for each measure of each system, variant and length of the cut."""
+    """Return an answer for each metric of each system, variant and partition duration."""
     known, about = comparable_measurements(sweep), {one.label: one.about for one in sweep.variants}
     groups = group_by(
         rows, lambda row: (str(row["label"]), unpad_partition_duration(row["duration"]))
@@ -410,15 +438,15 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
 
 
 def unpad_partition_duration(lasts: str) -> str:
-    """How long a cut was asked for, from how long it lasts."""
+    """Return the requested partition duration, by undoing `pad_partition_duration`."""
     return lasts if lasts in FIELD_DURATIONS else show_us(duration_us(lasts) - LIFTING_US)
 
 
 def answer_of(
     about: dict[str, Any] | str, cut: str, measure: str, rows: list[Row], published: Spread | None
 ) -> Answer:
-    """One measure of one system and variant under cuts of one length."""
-    if isinstance(about, str):  # a label
+    """Summarize one metric for one system, variant and duration, and compare it with the real runs."""
+    if isinstance(about, str):  # The argument is a variant's label.
         system, _, variant = about.partition(" ")
     else:
         system, variant = about["system"], about["variant"]
@@ -451,7 +479,7 @@ def answer_of(
 def repeat_run_columns(
     one: str, variant: str, measure: str, simulated: float | None, comparable: bool
 ) -> dict[str, Any]:
-    """What further runs of the real servers said, null where there are none."""
+    """Return an answer's `again*` fields, which are None if there were no additional real runs."""
     names = ("again", "again_low", "again_high", "again_runs", "again_within")
     measured = repeat_measurement(one, variant, measure) if comparable else None
     if measured is None:
@@ -466,8 +494,11 @@ def repeat_run_columns(
 
 
 def median_interval(ordered: list[float]) -> tuple[float | None, float | None]:
-    """The 95 % interval of the median by order statistics (the narrowest pair of equal ranks from
-    both ends that covers as much); fewer than 6: the range."""
+    """Return the 95% confidence interval of the median of sorted values, from order statistics.
+
+    The interval is the narrowest symmetric pair of ranks with that coverage. With fewer than 6
+    values it is their range.
+    """
     n, rank, tail = len(ordered), 0, 0
     while rank < n // 2 and 40 * (tail + comb(n, rank)) <= 2**n:
         tail += comb(n, rank)
@@ -477,7 +508,7 @@ def median_interval(ordered: list[float]) -> tuple[float | None, float | None]:
 
 
 def is_within_tolerance(measure: str, simulated: float | None, published: Spread) -> bool | None:
-    """Does it agree, by the tolerances above?  Null for what it has none for."""
+    """Return whether a simulated value agrees with the real runs, or None if there is no tolerance."""
     middle, least, most = published
     if measure.startswith("p50") or measure == "info_applied":
         return None
@@ -491,7 +522,7 @@ def is_within_tolerance(measure: str, simulated: float | None, published: Spread
     return abs(simulated - middle) <= tolerance
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 PANELS = {
     "av_dur_min_r": "minority read availability",
     "av_dur_min_w": "minority write availability",
@@ -520,7 +551,7 @@ positive.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
-    """What the page says."""
+    """Build the report of the comparison with real servers."""
     return Page(
         answer=describe_agreement(one.within for one in answers),
         figures={"real_servers": figure(answers, 3)},
@@ -531,8 +562,12 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
 
 
 class MarkerKind(NamedTuple):
-    """One kind of mark: its legend, the field that it shows, its look, how far above its line it
-    stands, and which answers it is for (by `within`; None: all)."""
+    """A kind of marker in the figure: its legend name, the answer field that it shows, and its
+    style.
+
+    `aside` is the vertical offset from the row. `outside` selects the answers outside the tolerance
+    (True), the other answers (False) or all answers (None).
+    """
 
     name: str
     field: str
@@ -554,7 +589,7 @@ KINDS = (
 
 
 def figure(answers: Sequence[Answer], across: int) -> go.Figure:
-    """A panel for each measure, a line for each system: measured above, simulated below."""
+    """Draw one panel per metric and one row per system, with real values above simulated values."""
     several = len({answer["cut"] for answer in answers}) > 1
     names = list(dict.fromkeys(name_of(answer, several) for answer in answers))[::-1]
     height = 150 + -(-len(PANELS) // across) * (90 + 30 * len(names))
@@ -586,7 +621,7 @@ def figure(answers: Sequence[Answer], across: int) -> go.Figure:
 
 
 def _marks(kind: MarkerKind, own: Sequence[Answer], y: list[float]) -> go.Scatter:
-    """The marks of one kind in one panel, each with its interval or spread."""
+    """Return the markers of one kind for one panel, each with its interval or range."""
     before = "" if kind.field == "simulated" else f"{kind.field}_"
     x = [(one[kind.field], one[f"{before}low"], one[f"{before}high"]) for one in own]
     line, hover = {"width": 2, "color": kind.look.colour}, f"{kind.field}: %{{x:.4g}}"
@@ -594,7 +629,7 @@ def _marks(kind: MarkerKind, own: Sequence[Answer], y: list[float]) -> go.Scatte
 
 
 def name_of(answer: Answer, several: bool) -> str:
-    """What a line is called, with the length of the cut where there are several."""
+    """Return the name of an answer's row, with the partition duration if there are `several`."""
     system = answer["system"].replace("cassandra_", "cassandra ")
     name = f"{system}, {answer['variant'].replace('_', ' ')}"
     return f"{name}, {answer['cut']}" if several else name
@@ -608,6 +643,6 @@ STUDY = Study(
     beside=BESIDE,
     answers=answers,
     page=page,
-    # Cassandra's reads scatter by 6 to 10 points a trial
+    # Cassandra's read availability varies by 6 to 10 percentage points between trials.
     seeds={"ci": 3, "default": 16, "full": 40},
 )

@@ -1,39 +1,39 @@
-"""What real servers did under a real cut of 10 s: medians and spreads of the measured runs, which
-experiments/real_servers.py holds the policies against.
+"""Measurements of real servers in a network partition of 10 s, for the study `real_servers`.
 
-Decides: nothing; these are numbers.
-May not know: how they are simulated.
+`RUNS` holds the runs of etcd, ZooKeeper, Redis Sentinel, PostgreSQL and Cassandra that
+docs/measured-servers.md describes.
 
-Sources. RUNS: docs/measured-servers.md, the measured runs of etcd, ZooKeeper, Redis with Sentinel,
-PostgreSQL and Cassandra.
-AGAIN: runs of the same version under the same workload and cut, made for
-capray (five network namespaces on one machine of two busy cores, Linux 6.18; the cut by one
-nftables transaction), where three runs say little about the median: after heal etcd 3.4 elects in
-one to seven rounds, each a second or so, in which the returning members' ever higher terms restart
-everybody's timers. Runs whose healthy reads took over 20 ms, for want of processor, are not
-counted.
+`AGAIN` holds additional runs with the same versions, workload and partition, for cases in which
+three runs say little about the median. For example, after the heal etcd 3.4 needs one to seven
+election rounds of about a second each, because the rising terms of the returning members restart
+all timers. These runs were made for capray in five network namespaces on one machine with two busy
+cores and Linux 6.18, and one nftables transaction created the partition. Runs whose healthy reads
+took over 20 ms for lack of CPU are excluded.
 
-A Cassandra's reads hang on what its coordinators remember of earlier ones (each replica's latency
-until the snitch's reset, each 10 min; all latencies, for speculation), and so differ from run to run
-of one setting:
+Cassandra's reads vary between runs of one configuration, because coordinators remember earlier
+reads. The snitch keeps each replica's latency until its reset every 10 min, and speculative retry
+uses all latencies. Further runs of Cassandra 5.0.4 showed the following:
 
-- Of the majority's reads at ONE, further runs of 5.0.4 answered .91 to 1.0 in five fresh clusters'
-  first cuts (simulated: .92), 1.0 in the next, 45 s later (1.0), and .73 to .89 in seven on servers
-  an hour old, the snitch reset before each (.74 to .87 with the policy's own stage_latency, which
-  `--set stage_latency=800us` asks for; the recorded ones are simulated with 2ms).
-- Of the minority's, .61 to .73 in a fresh cluster's first cut (simulated: .76, of single trials .69
-  to .87). There the first read of each peer is slow, and the peer is not read again while another
-  answers sooner: with `--set first_read_latency=40ms` .74, .62 to .85.
-- At SERIAL, 4 a second and client, two nodes cut off for 10 s, then one of the others: .39/.32
-  (reads/writes; simulated: .33/.36) and .58/.63 (.59/.61) on the two sides, then .86/.84 (.87/.84) on
-  the larger; the node was back after 3.6 s (3.6). At 20 a second the processors' time counts, since
-  transactions that take longer contend more: five servers on two busy cores answered .6 of the reads
-  with no cut at all.
-- Where a long cut came before, a node is convicted after more than 30 s, and
-  internode_tcp_user_timeout shows: after one of 90 s, one of 30 s was over .6 s after heal at ALL
-  (simulated: .6; without that time-out 23 s).
-- The oldest stale read hangs on who wrote when: asked what a measured run's clients asked, the
-  simulation has its age and count.
+- The majority's read availability at ONE was 0.91 to 1.0 in the first partitions of five new
+  clusters (simulated: 0.92), and 1.0 in the next partitions 45 s later (simulated: 1.0). It was
+  0.73 to 0.89 in seven runs on servers that were an hour old, with the snitch reset before each
+  run. The simulation gives 0.74 to 0.87 with the policy's default, `--set stage_latency=800us`. The
+  recorded runs are simulated with 2 ms.
+- The minority's read availability was 0.61 to 0.73 in a new cluster's first partition (simulated:
+  0.76, and 0.69 to 0.87 in single trials). In a new cluster the first read from each peer is slow,
+  and that peer is not used again while another peer is faster. With `--set
+  first_read_latency=40ms`, the simulation gives 0.74, and 0.62 to 0.85 in single trials.
+- At SERIAL, with 4 requests per second per client, two nodes were partitioned for 10 s, and then
+  one of the other nodes. The read/write availability of the two sides was 0.39/0.32 (simulated:
+  0.33/0.36) and 0.58/0.63 (0.59/0.61). In the second partition it was 0.86/0.84 (0.87/0.84) on the
+  majority side, and the node was back after 3.6 s (3.6 s). At 20 requests per second CPU time
+  matters, because slower transactions contend more. Five servers on two busy cores then served 0.6
+  of the reads without any partition.
+- After an earlier long partition, the failure detector needs more than 30 s to mark a node down,
+  and internode_tcp_user_timeout matters. After a partition of 90 s, the cluster recovered from a
+  partition of 30 s at ALL 0.6 s after the heal (simulated: 0.6 s, or 23 s without that timeout).
+- The maximum staleness depends on the timing of the writes. Given the requests of a real run, the
+  simulation reproduces that run's maximum staleness and number of stale reads.
 """
 
 from __future__ import annotations
@@ -42,16 +42,15 @@ from typing import NamedTuple
 
 
 class Spread(NamedTuple):
-    """Of the runs of one system and cut; of runs that agree, or of a single one, all three are the
-    same."""
+    """The median, minimum and maximum of a metric over the real runs of one system and partition."""
 
     median: float
     least: float
     most: float
 
 
-# (system, variant, runs) -> measure, median over the runs, and their spread where they differ: s,
-# shares, counts; p50 in ms
+# The key is the system, the variant and the number of runs. Each entry of the text is a metric, its
+# median, and its minimum and maximum if they differ. Times are in seconds, but p50 is in ms.
 RUNS: dict[tuple[str, str, int], str] = {
     ("etcd", "leader_cut", 3): """
         av_before 1; av_dur_min_r 0; av_dur_min_w 0; av_dur_maj_r .9588 .9581 .9898; av_dur_maj_w .8834 .8511 .9058;
@@ -155,11 +154,15 @@ RUNS: dict[tuple[str, str, int], str] = {
     """,
 }
 
-# Reads at ONE of RF 3, which no level of writes changes: the recorded runs of the three levels
-# together, out of their medians and spreads. The oldest stale read: six runs of 5.0.4 (ONE and
-# ANY), each over requests of its own, where the recorded ones share three: .73 .85 .95 1.29
-# 1.43 1.47. (Those runs' shares of reads, .39 to .66 and .73 to .94, are of servers that had
-# run for an hour, and so are not told here: see Cassandra's stage_latency.)
+# The write level does not affect reads at ONE with RF 3, so `_READS` pools the recorded runs of the
+# three write levels, based on their medians and ranges. The maximum staleness comes from six runs
+# of 5.0.4 (ONE and ANY) with different requests, whereas the recorded runs share three request
+# sequences. Its values were 0.73, 0.85, 0.95, 1.29, 1.43 and 1.47 s. The read availability of those
+# six runs (0.39 to 0.66 and 0.73 to 0.94) is left out, because their servers had run for an hour.
+# See Cassandra's setting stage_latency.
+
+# AGAIN has the same form as RUNS. Some runs recorded only the 10 s after the heal, which contained
+# all failures, so their av_after_* is scaled to 20 s.
 _READS = "av_dur_min_r .6368 .4897 .7005; av_dur_maj_r .8485 .7659 .9353"
 # the same; where only 10 s after heal were recorded, in which all failures fell, av_after_* is as
 # of 20 s
@@ -175,12 +178,12 @@ AGAIN: dict[tuple[str, str, int], str] = {
 
 
 def measured_servers() -> dict[tuple[str, str], dict[str, Spread]]:
-    """(system, variant) -> measure -> what was measured; in seconds, shares, counts, and p50 in ms."""
+    """Return the real measurements by (system, variant) and metric. Times are in s, but p50 in ms."""
     return {(system, variant): _measures(text) for (system, variant, _), text in RUNS.items()}
 
 
 def repeat_measurement(system: str, variant: str, measure: str) -> tuple[int, Spread] | None:
-    """How often it was measured again, and what came out; None where it was not."""
+    """Return the number and the spread of the additional real runs, or None if there were none."""
     for (one, cut, runs), text in AGAIN.items():
         if (one, cut) == (system, variant) and measure in _measures(text):
             return runs, _measures(text)[measure]

@@ -57,13 +57,15 @@ CUTS = {
     "full": ("10s", "15s", "20s", "30s", "45s", "60s", "120s"),
 }
 SECOND = 1_000_000
-# after heal: dials are tried after 1 s, 2 s, 4 s, ... by each of two dozen connections
+# The time from the heal until the minority learns of the new primary. Each of about two dozen
+# connections retries after 1 s, 2 s, 4 s and so on.
 HEARD_WITHIN_S = 4
-REPL_TIMEOUT_S = 60  # redis.conf 7.0
-# docs/measured-servers.md, redis leader_cut, median of 3 runs
+REPL_TIMEOUT_S = 60  # The default in redis.conf of version 7.0.
+# The median of the 3 runs of redis leader_cut in docs/measured-servers.md.
 MEASURED_FAILOVER_S = 6.694
-# (client placement, min-replicas, cut in s) -> acknowledged writes lost in each of the real runs;
-# {2 | 3} of 5 nodes, down-after 5 s, quorum 3, 10 writes a second and client
+# The acknowledged writes that each real run lost, by client placement, min-replicas and partition
+# duration in seconds. The runs partitioned 2 of 5 nodes, with down-after 5 s, quorum 3 and 10
+# writes per second per client.
 MEASURED_LOSSES: dict[tuple[str, int, float], tuple[int, ...]] = {
     ("beside", 0, 10): (192, 194, 197, 199, 204),
     ("beside", 0, 20): (368, 383, 398, 422, 432),
@@ -86,12 +88,13 @@ WHERE = {
     "beside": "clients partitioned with their nodes",
     "outside": "clients that reach every node",
 }
-# the variant that T is measured on: clients beside their nodes, no min-replicas
+# The label of the variant that measures the failover time T. Its clients are beside their nodes,
+# and it does not set min-replicas.
 BASELINE = "failover"
 
 
 def options(parser: ArgumentParser) -> None:
-    """The cut, the Sentinels' settings, the clients."""
+    """Add the options for the partition, the Sentinels' settings and the clients."""
     add = parser.add_argument
     said = "The durations of the network partition, with units. The default depends on --scale."
     add("--cut", nargs="+", default=None, help=said)
@@ -131,7 +134,7 @@ def options(parser: ArgumentParser) -> None:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Every placement with every min-replicas, and the variant that T is measured on."""
+    """Build a sweep of every client placement and min-replicas value, plus the baseline variant."""
     if not 1 <= given.minority < given.nodes:
         raise invalid_value(
             "minority", given.minority, f"a number of nodes from 1 to {given.nodes - 1}"
@@ -158,7 +161,7 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 def variant(given: Namespace, name: str, placement: str, min_replicas: int) -> Variant:
-    """Redis with its clients beside their nodes or outside of the cut."""
+    """Build a Redis variant whose clients are beside their nodes or outside the partition."""
     sides = (range(given.minority), range(given.minority, given.nodes))
     workload = {"rate": given.rate, "read_share": 0.0, "arrivals": "even"}
     return Variant(
@@ -179,19 +182,19 @@ def variant(given: Namespace, name: str, placement: str, min_replicas: int) -> V
 
 
 def plain_name(placement: str, min_replicas: int) -> str:
-    """What a variant is called where people read."""
+    """Return the display name of a variant."""
     asked = f", min-replicas-to-write {min_replicas}" if min_replicas else ""
     return WHERE[placement] + asked
 
 
 def label(placement: str, min_replicas: int) -> str:
-    """What a variant is called."""
+    """Return the label of a variant in the results."""
     return f"{placement}, min-replicas {min_replicas}" if min_replicas else placement
 
 
-# ---- the answers ---------------------------------------------------------------------------------
+# ---- Answers -------------------------------------------------------------------------------------
 class SplitBrainModel(NamedTuple):
-    """What a variant's arithmetic needs: its clients, and on which side of the cut how many are."""
+    """The formula that predicts how many writes a Redis split brain loses, with its parameters."""
 
     placement: str
     min_replicas: int
@@ -202,18 +205,21 @@ class SplitBrainModel(NamedTuple):
 
     @property
     def bounded(self) -> bool:
-        """Whether the old primary stops taking writes before heal."""
+        """Whether min-replicas-to-write makes the old primary reject writes during the partition."""
         return self.min_replicas > self.minority - 1
 
     def lost(self, cut_s: float, failover_s: float) -> float:
-        """Writes that the old primary acknowledged in the cut."""
+        """Predict the number of writes that the old primary acknowledges during the partition."""
         accepts_s = min(cut_s, self.max_lag_s + 1) if self.bounded else cut_s
         others = self.nodes - self.minority if self.placement == "outside" else 0
         return self.rate * (self.minority * accepts_s + others * min(failover_s, accepts_s))
 
     def accepted(self, lost: float, cut_s: float) -> tuple[float, float]:
-        """What counts as so many: a share of them, and what is written until the deposed primary
-        hears of the new one."""
+        """Return the range of simulated losses that agree with the prediction `lost`.
+
+        The range allows a relative error, and the writes between the heal and the old primary's
+        demotion.
+        """
         late = HEARD_WITHIN_S * self.rate * self.minority
         if self.bounded:
             return lost * 0.8, lost * 1.05 + (late if cut_s >= REPL_TIMEOUT_S else 0)
@@ -221,7 +227,7 @@ class SplitBrainModel(NamedTuple):
 
 
 def build_split_brain_model(sweep: Sweep, one: Variant) -> SplitBrainModel:
-    """A variant's numbers."""
+    """Build the loss formula from the settings of the variant `one`."""
     workload = one.base["workload"]
     return SplitBrainModel(
         workload["client_placement"],
@@ -234,7 +240,7 @@ def build_split_brain_model(sweep: Sweep, one: Variant) -> SplitBrainModel:
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """T and the losses for each length of the cut."""
+    """Return the failover time and the lost writes for each partition duration."""
     return [
         answer
         for cut in sweep.grids[0].durations
@@ -243,7 +249,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
 
 
 def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterator[Answer]:
-    """T and the losses for one length of the cut."""
+    """Yield the failover time and each variant's lost writes for one partition duration."""
     cut_s = duration_us(cut, "cut") / SECOND
     here = [row for row in rows if row["duration"] == cut]
     baseline, *others = sweep.variants
@@ -275,7 +281,7 @@ def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterato
         yield answer_from("lost", lost, f"cut {cut}, {one.label}", expected, accepted, **about)
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 READING = """
 <p>The network partition leaves the primary on the minority side. The primary keeps accepting
 writes while the majority elects a new primary. When the partition heals, the old primary becomes
@@ -289,11 +295,11 @@ Sentinel.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
-    """What is lost, against the length of the cut."""
+    """Build the report, which plots lost writes against the partition's duration."""
     losses = [one for one in answers if one.measure == "lost"]
     by_line = group_by(losses, lambda one: plain_name(one["placement"], one["min_replicas"]))
     cut = sweep.grids[0].durations[-1]
-    most: dict[int, float] = {}  # lost, by the replicas that must be in touch
+    most: dict[int, float] = {}  # The largest loss for each value of min-replicas-to-write.
     for one in (one for one in losses if one["cut"] == cut):
         most[one["min_replicas"]] = max(most.get(one["min_replicas"], 0), one.simulated or 0)
     said = ", or ".join(
@@ -310,8 +316,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 
 def figure(by_line: dict[str, list[Answer]]) -> go.Figure:
-    """Lost writes against the cut's length: simulated with their intervals; by arithmetic, and of
-    real servers, beside."""
+    """Plot the simulated, predicted and measured lost writes against the partition's duration."""
     beside = {
         "published": ("predicted", LineStyle("", "x-thin-open", "")),
         "measured": ("real Redis 7.0", LineStyle("", "square-open", "")),

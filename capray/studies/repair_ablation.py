@@ -61,7 +61,7 @@ WINDOWS = {
     "default": ("5s", "15s", "30s", "60s", "3h"),
     "full": ("2s", "5s", "10s", "15s", "30s", "60s", "120s", "300s", "3h"),
 }
-TOGETHER, APART = LINES["green"], LINES["orange"]  # replicas in the end
+TOGETHER, APART = LINES["green"], LINES["orange"]  # The colours of converged and diverged replicas.
 AFTER_US, QUIET_US = 20_000_000, 60_000_000
 MEASURES = (
     ("converged_share", 1.0),
@@ -73,7 +73,7 @@ MEASURES = (
 
 
 def options(parser: ArgumentParser) -> None:
-    """The cuts, the hint windows, the interval of repair."""
+    """Add the options for the partition durations, the hint windows and the repair interval."""
     for name, what in (("cut", "partition duration"), ("window", "hint window")):
         said = (
             f"A {what} to test. Repeat the option for several values. The default depends on "
@@ -88,8 +88,10 @@ def options(parser: ArgumentParser) -> None:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """All combinations of the parts x cuts, and hints alone with each window x cuts. Raises
-    InputError."""
+    """Build a sweep of all combinations of the mechanisms, and of hints alone with each window.
+
+    Raise InputError for an invalid duration.
+    """
     cuts = tuple(given.cut) or CUTS[given.scale]
     windows = tuple(given.window) or WINDOWS[given.scale]
     every = given.repair_every
@@ -123,7 +125,7 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 def variant(label: str, parts: Sequence[str], repair_every: str, **more: Any) -> Variant:
-    """Cassandra with those parts on, all others off."""
+    """Build a Cassandra variant in which only the repair mechanisms in `parts` are enabled."""
     settings = {
         "write_consistency": "ONE",
         "read_consistency": "QUORUM",
@@ -136,7 +138,7 @@ def variant(label: str, parts: Sequence[str], repair_every: str, **more: Any) ->
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """An answer for each measure of each point, in the order of the variants; nobody published any."""
+    """Return an answer for each metric, variant and partition duration. None has a published value."""
     answers: list[Answer] = []
     for one in sweep.variants:
         for cut in sorted(sweep.grids[0].durations, key=duration_us):
@@ -159,7 +161,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
 
 
 def value_of(row: Row, measure: str) -> Any:
-    """A trial's value: whether, and when, it converged without the help of the last reads."""
+    """Return a trial's metric. Convergence counts only if it happened before the final reads."""
     at = row["convergence_us"]
     settled = at is not None and at < AFTER_US + QUIET_US
     if measure == "converged_share":
@@ -169,7 +171,7 @@ def value_of(row: Row, measure: str) -> Any:
     return row[measure]
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 PANELS = (
     ("convergence time of converged trials", "convergence_s", "time after healing (s)"),
     ("trials that converged", "converged_share", "fraction of trials"),
@@ -192,7 +194,7 @@ final reads.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
-    """Which parts suffice, and how long a window must be."""
+    """Build the report, which shows the mechanisms and hint windows that suffice for convergence."""
     cut = max(sweep.grids[0].durations, key=duration_us)
     share = {
         frozenset(one["label"].split(" + ")): one.simulated
@@ -222,7 +224,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 
 def combinations_figure(answers: Sequence[Answer], across: int = 2) -> go.Figure:
-    """The combinations of the parts against the length of the cut."""
+    """Plot the metrics of each combination of repair mechanisms against the partition's duration."""
     names = list(dict.fromkeys(one["label"] for one in answers if not one["window"]))
     cuts = sorted({one["cut"] for one in answers}, key=duration_us)
     scale = SymlogScale.of_durations(duration_us(cut) for cut in cuts)
@@ -259,7 +261,7 @@ def combinations_figure(answers: Sequence[Answer], across: int = 2) -> go.Figure
 
 
 def windows_figure(answers: Sequence[Answer]) -> go.Figure:
-    """Hints alone: the share of replicas that differ for good, window against cut."""
+    """Draw a table of the final divergence with hints alone, by hint window and partition duration."""
     own = [one for one in answers if one.measure == "divergence_final" and one["window"]]
     windows, cuts = (list(dict.fromkeys(one[name] for one in own)) for name in ("window", "cut"))
     boxes = [

@@ -38,12 +38,12 @@ from capray.sweep.run import build_default_row
 from capray.theme import DARK, LIGHT
 
 SECOND = 1_000_000
-DIED, STEP_1, STEP_2, AGAIN, LAST_LOSS, END = 10, 30, 70, 80, 150, 180  # s
-STARTS = 20  # s from a new server's addition to the start of its process
-SURVIVED = 160  # s: a write that is answered later shows that the last loss was survived
+DIED, STEP_1, STEP_2, AGAIN, LAST_LOSS, END = 10, 30, 70, 80, 150, 180  # In seconds.
+STARTS = 20  # The seconds from adding the new server until its process starts.
+SURVIVED = 160  # A successful write after this second shows that the last failure was survived.
 ADD, REMOVE = "add first", "remove first"
 ORDERS = (ADD, REMOVE)
-PAUSE_S = 5  # a longer time without a write is no election
+PAUSE_S = 5  # An election alone causes no write outage longer than this.
 LOAD = {"quiet_us": 0, "workload": {"rate": 4, "read_share": 0.0, "arrivals": "even", "keys": 3}}
 
 
@@ -70,9 +70,13 @@ _ALONE = (
 
 
 class StoreConfig(NamedTuple):
-    """A line of the table, with the rule of the real system that decides where a server is added first,
-    and where one is removed first (empty: the same). `asks_again`: an administrator whose addition was
-    refused tries again after the second step."""
+    """A database configuration, which is one row of the table of member replacements.
+
+    `added` is the rule that decides the outcome if the new server is added first. `removed` is the
+    rule for the other order, and is empty if the same rule applies. With `asks_again`, the
+    administrator repeats the addition after the second step, because the first attempt may be
+    rejected.
+    """
 
     name: str
     policy: str
@@ -161,7 +165,7 @@ STORES = (
 
 
 class ReplacementCase(NamedTuple):
-    """How many servers there are, and how many of them are dead."""
+    """A cluster size and the number of its servers that have failed."""
 
     nodes: int
     dead: int
@@ -175,12 +179,12 @@ CASES = (ReplacementCase(3, 1), ReplacementCase(5, 1), ReplacementCase(5, 2))
 
 
 def case_of(answer: Answer) -> ReplacementCase:
-    """Of which case an answer is."""
+    """Return the cluster size and the number of failed servers that an answer describes."""
     return ReplacementCase(answer["servers"], answer["dead"])
 
 
 class Outcome(NamedTuple):
-    """What became of the clients' writes."""
+    """An outcome of a member replacement, with its name in the results, its legend and its colour."""
 
     name: str
     text: str
@@ -196,9 +200,9 @@ OUTCOMES = {outcome.name: outcome for outcome in (GOES_ON, REFUSED, NEXT_LOSS, S
 _CELL_TEXTS = {GOES_ON.name: "available", REFUSED.name: "rejected", NEXT_LOSS.name: "no spare left"}
 
 
-# ---- what is run ---------------------------------------------------------------------------------
+# ---- The sweep -----------------------------------------------------------------------------------
 def options(parser: ArgumentParser) -> None:
-    """Which lines of the table."""
+    """Add the option that selects the configurations."""
     names = "; ".join(store.name for store in STORES)
     parser.add_argument(
         "--store",
@@ -208,7 +212,7 @@ def options(parser: ArgumentParser) -> None:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Each store in each case, in both orders.  Raises InputError."""
+    """Build a sweep of each configuration, case and order. Raise InputError for an unknown name."""
     names = select_names("store", given.store, [store.name for store in STORES])
     variants = {
         case: [
@@ -240,19 +244,19 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 def settings_of(store: StoreConfig, case: ReplacementCase) -> dict[str, Any]:
-    """PostgreSQL's settings name all standbys, the new one too."""
+    """Return a configuration's settings. For repmgr they list all standbys, including the new one."""
     standbys = {"standbys": list(range(1, case.nodes + 1))} if store.policy == "postgres" else {}
     return {**store.settings, **standbys}
 
 
 def schedule(store: StoreConfig, case: ReplacementCase, order: str) -> Iterator[dict[str, Any]]:
-    """What happens, as a scenario's faults."""
+    """Yield the failures and the membership changes of one trial, as the faults of a scenario."""
     new, dead = case.nodes, case.nodes - 1
     added = STEP_1 if order == ADD else STEP_2
     removed = STEP_1 if order == REMOVE else STEP_2
     for node in range(case.nodes - case.dead, case.nodes):
         yield fault("crash-process", DIED, node)
-    # so long the new server's process is not started
+    # Keep the new server's process down until STARTS seconds after its addition.
     yield {**fault("crash-process", 1, new), "for_us": (added + STARTS - 1) * SECOND}
     yield fault("add", added, new)
     yield fault("remove", removed, dead)
@@ -262,14 +266,17 @@ def schedule(store: StoreConfig, case: ReplacementCase, order: str) -> Iterator[
 
 
 def fault(kind: str, at: int, node: int) -> dict[str, Any]:
-    """One step at a second."""
+    """Return a fault of this kind that hits `node` at second `at`."""
     return {"kind": kind, "at_us": at * SECOND, "nodes": [node]}
 
 
-# ---- what came out -------------------------------------------------------------------------------
+# ---- Metrics and answers -------------------------------------------------------------------------
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """capray's measures; the longest time without a write while members changed, how many were
-    answered at the end, and why the first step was refused."""
+    """Compute a trial's standard metrics and three more columns.
+
+    They hold the longest write outage during the membership change, the number of successful writes
+    after the last failure, and the reason if the first step was rejected.
+    """
     answered = sorted(
         (op.complete or 0) / SECOND for op in record.history if op.f == "write" and op.type == "ok"
     )
@@ -284,7 +291,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """One answer for each store, case and order: a cell of the table, line by line."""
+    """Return one answer for each configuration, case and order, in the order of the table."""
     by_label = group_by(rows, lambda row: str(row["label"]))
     place_of = itemgetter("store", "case", "order")
     labels = {place_of(one.about): one.label for one in sweep.variants}
@@ -298,7 +305,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
 def answer_of(
     store: StoreConfig, case: ReplacementCase, order: str, label: str, rows: Sequence[Row]
 ) -> Answer:
-    """What most of its trials came to."""
+    """Classify the typical outcome of the trials of one configuration, case and order."""
     pause = median(row["beside_pause_s"] for row in rows)
     survives = sum(row["beside_end"] > 0 for row in rows) * 2 > len(rows)
     refused = next((row["beside_refused"] for row in rows if row["beside_refused"]), "")
@@ -324,7 +331,7 @@ def answer_of(
 
 
 def rule_of(store: StoreConfig, case: ReplacementCase, order: str) -> str:
-    """The rule of the real system that decides."""
+    """Return the text of the real database's rule that decides the outcome of this case and order."""
     nodes, dead = case
     size = nodes + 1 if order == ADD else nodes - 1
     text = store.added if order == ADD else store.removed or store.added
@@ -334,13 +341,13 @@ def rule_of(store: StoreConfig, case: ReplacementCase, order: str) -> str:
 
 
 def format_case_cell(answer: Answer) -> str:
-    """What stands in its cell."""
+    """Return the text of an answer's table cell."""
     if answer.simulated == STOPS.name:
         return f"{int(answer['longest_pause_s'] + 0.5)} s outage"
     return _CELL_TEXTS[answer.simulated]
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 QUESTION = "Should you add a replacement server first, or remove the failed server first?"
 ANSWER = (
     "Remove the failed server first. If you add the new server first, it counts towards "
@@ -358,7 +365,7 @@ administrator then repeats the addition after the second step.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
-    """The table as a picture, and the rule in each cell."""
+    """Build the report, with the table of outcomes and the rule that decides each outcome."""
     stopping = dict.fromkeys(one["store"] for one in answers if one.simulated == STOPS.name)
     names = " and ".join(f"<b>{html.escape(name)}</b>" for name in stopping)
     heads = ("configuration", "case", "order", "outcome", "deciding rule")
@@ -378,10 +385,11 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
 def figure(
     answers: Sequence[Answer], cases: Sequence[ReplacementCase], narrow: bool = False
 ) -> go.Figure:
-    """Stores against cases, each in both orders, coloured by what became of the writes."""
+    """Draw the outcome of each configuration, case and order as a table of coloured cells."""
     stores = list(dict.fromkeys(one["store"] for one in answers))
     columns = [(case, order) for case in cases for order in ORDERS]
-    places = [column + 0.25 * (column // 2) for column in range(len(columns))]  # cases stand apart
+    # Leave a gap between cases.
+    places = [column + 0.25 * (column // 2) for column in range(len(columns))]
     answers = [one for one in answers if case_of(one) in cases]
     boxes = [
         ColouredCell(

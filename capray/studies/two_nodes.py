@@ -36,8 +36,8 @@ CHOICES: tuple[tuple[str, str, str, dict[str, Any]], ...] = (
             "read_consistency": "ONE",
             "write_consistency": "ONE",
             "replication_factor": 2,
-            # A coordinator asks itself first, whatever it measured of the other: with the dynamic
-            # snitch on, a read may be sent across the cut, and hang.
+            # Make a coordinator always read from itself first. With the dynamic snitch, a read
+            # could be sent across the partition and time out.
             "endpoint_snitch": "gossiping_property_file",
             "dynamic_snitch": False,
         },
@@ -45,12 +45,12 @@ CHOICES: tuple[tuple[str, str, str, dict[str, Any]], ...] = (
 )
 NAMES_OF = {"C": "Read-one/write-all (2PC)", "A": "Cassandra ONE, RF=2"}
 NAMES = "AB"
-Seen = dict[str, Any]  # what one client saw
-PAUSE = "100ms"  # between one client's answer and the next one's request
+Seen = dict[str, Any]  # One request, its result and the nodes' values, as `--json` prints them.
+PAUSE = "100ms"  # The time from one response to the next request.
 
 
 def record_client_view(cluster: Cluster, choice: str, step: str, operation: Operation) -> Seen:
-    """What one client saw, and what each node held then."""
+    """Return an operation's result and each node's value, and then advance the cluster by PAUSE."""
     refused = (
         "no answer in time" if operation.error == "timeout" else f"refused ({operation.error})"
     )
@@ -78,7 +78,7 @@ def record_client_view(cluster: Cluster, choice: str, step: str, operation: Oper
 def story(
     choice: str, policy: str, settings: dict[str, Any], cut_us: int, engine: str, seed: int
 ) -> Iterator[Seen]:
-    """What the clients of A and B see before, during and after a cut."""
+    """Yield what the clients of nodes A and B see before, during and after a network partition."""
     with Cluster(policy, nodes=2, engine=engine, seed=seed, **settings) as cluster:
         tell = partial(record_client_view, cluster, choice)
         cluster.advance("1s")
@@ -97,7 +97,7 @@ def story(
 
 
 def format_client_view(seen: Seen) -> str:
-    """One line of the story, for a person."""
+    """Format one request and its result as a line for the terminal."""
     took = show_us(seen["took_us"])
     phase = "partition" if seen["step"] == "cut" else seen["step"]
     result = seen["answer"].replace("refused", "rejected").replace("no answer in time", "timed out")
@@ -106,12 +106,12 @@ def format_client_view(seen: Seen) -> str:
 
 
 def values_held(seen: Seen, verb: str = "holds", between: str = "  ") -> str:
-    """What A and B held then."""
+    """Describe the value that each node held at the time of a request."""
     return between.join(f"{name} {verb} {value}" for name, value in seen["data"].items())
 
 
 def summarize_story(story: list[Seen]) -> str:
-    """What the story shows, from what was seen in it."""
+    """Summarize whether the writes in the partition succeeded and whether the nodes diverged."""
     cut = [seen for seen in story if seen["step"] == "cut"]
     writes = [seen["type"] for seen in cut if seen["asked"].startswith("write")]
     refused = len(writes) - writes.count("ok")
@@ -126,13 +126,13 @@ def summarize_story(story: list[Seen]) -> str:
 
 
 def options(parser: ArgumentParser) -> None:
-    """The cut, and the story's seed."""
+    """Add the options for the partition's duration and for the seed of the printed example."""
     parser.add_argument("--cut", default="10s", help="The duration of the network partition.")
     parser.add_argument("--seed", type=int, default=0, help="The seed of the printed example.")
 
 
 def print_stories(given: Namespace) -> None:
-    """Print what the clients see, for each of the two choices."""
+    """Print what the clients see with the consistent database and with the available database."""
     cut_us, engine = duration_us(given.cut, "cut"), given.engine
     engine = engine if engine == "actors" else "local"
     for choice, policy, meaning, settings in CHOICES:
@@ -149,7 +149,7 @@ def print_stories(given: Namespace) -> None:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """The two choices under load."""
+    """Build a sweep that measures both databases under load."""
     load = {"workload": {"rate": 10, "keys": 3}}
     return Sweep(
         name="two-nodes",

@@ -55,7 +55,7 @@ from capray.sweep.run import build_default_row
 
 SECOND = 1_000_000
 SHAPES = {"follower_cut": "majority", "leader_cut": "leader-minority"}
-TICK, LIMIT = "2s", 5  # zoo_sample.cfg 3.8
+TICK, LIMIT = "2s", 5  # The defaults in zoo_sample.cfg of ZooKeeper 3.8.
 TICKS = {
     "ci": ("1s", "2s"),
     "default": ("500ms", "1s", "2s", "4s"),
@@ -63,7 +63,7 @@ TICKS = {
 }
 LIMITS = {"ci": (2, 5), "default": (2, 3, 5, 10), "full": (1, 2, 3, 5, 7, 10, 15)}
 SERVES = "beside_serves_s"
-# measure -> column of the results, and how much of it is a second
+# The result column of each metric, and the divisor that converts the column to seconds.
 MEASURES = {
     "serves": (SERVES, 1),
     "stale": ("staleness_max_us", SECOND),
@@ -71,15 +71,15 @@ MEASURES = {
     "returns": ("recovery_first_read_us", SECOND),
 }
 MEASURED_CUT = "10s"
-# those cuts came 1.5 to 2 s after a tick (experiments/real_servers.py)
+# The real partitions began 1.5 to 2 s after a tick (see real_server_validation.py).
 MEASURED_PHASE = {"tick_phase": "1.8s", "tick_phase_width": "0.5s"}
 BASE: dict[str, Any] = {
     "link": {"floor_us": 60, "latency": {"shape": "exponential", "mean_us": 40}, "rto_us": 200_200},
     "disk": "fsync-2ms",
     "quiet_us": SECOND,
 }
-# (variant, whether the cut is of 10 s) -> measure -> seconds; docs/measured-servers.md (medians of
-# 3 runs), tickTime 2 s, syncLimit 5.
+# The real values in seconds, by variant, by whether the partition lasted 10 s, and by metric. They
+# are medians of 3 runs with tickTime 2 s and syncLimit 5 (docs/measured-servers.md).
 PUBLISHED: dict[tuple[str, bool], dict[str, float]] = {
     ("follower_cut", True): {"serves": 9.972, "stale": 9.901, "returns": 0.504},
     ("leader_cut", True): {"serves": 9.976, "stale": 0.0, "leaderless": 10.698, "returns": 0.716},
@@ -89,7 +89,7 @@ PUBLISHED: dict[tuple[str, bool], dict[str, float]] = {
 
 
 def options(parser: ArgumentParser) -> None:
-    """ZooKeeper's two settings, the leader's side, the cut."""
+    """Add the options for tickTime, syncLimit, the leader's side and the partition's duration."""
     add = parser.add_argument
     said = (
         "The values of tickTime, with units. Each is combined with each --sync-limit. The "
@@ -118,8 +118,11 @@ def options(parser: ArgumentParser) -> None:
 
 
 def tick_and_limit_pairs(given: Namespace) -> list[tuple[str, int]]:
-    """The pairs of tickTime and syncLimit: each default tickTime with syncLimit 5, and 2 s with
-    each default syncLimit; or those asked for, each with each."""
+    """Return the pairs of tickTime and syncLimit to simulate.
+
+    If either option is given, return all combinations. Otherwise vary each setting by itself while
+    the other setting keeps its default.
+    """
     if given.tick_time or given.sync_limit:
         return list(dict.fromkeys(product(given.tick_time or [TICK], given.sync_limit or [LIMIT])))
     pairs = [(tick, LIMIT) for tick in TICKS[given.scale]]
@@ -127,14 +130,16 @@ def tick_and_limit_pairs(given: Namespace) -> list[tuple[str, int]]:
 
 
 def partition_durations(given: Namespace, tick: str, limit: int) -> tuple[str, ...]:
-    """The lengths of the cut for one pair."""
+    """Return the partition durations to simulate for one tickTime and syncLimit."""
     if given.cut:
         return tuple(dict.fromkeys(given.cut))
     return (show_us((limit + 3) * duration_us(tick, "tick-time") + 10 * SECOND),)
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Every pair in every variant, with its cuts.  Raises InputError."""
+    """Build a sweep of every pair of settings in each variant. Raise InputError for invalid
+    options.
+    """
     variants: list[Variant] = []
     grids: list[Grid] = []
 
@@ -166,7 +171,7 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 def variant(where: str, rest: str, settings: dict[str, Any]) -> Variant:
-    """ZooKeeper under one of SHAPES; `rest`: its settings in words."""
+    """Build a ZooKeeper variant for the key `where` of SHAPES. `rest` describes its settings."""
     who = "minority" if where == "leader_cut" else "majority"
     return Variant(
         label=f"{where}, {rest}",
@@ -177,15 +182,17 @@ def variant(where: str, rest: str, settings: dict[str, Any]) -> Variant:
     )
 
 
-# ---- the measures --------------------------------------------------------------------------------
+# ---- Metrics -------------------------------------------------------------------------------------
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """A trial's measures, and how long its minority served."""
+    """Compute a trial's standard metrics and the time for which its minority served reads."""
     return {**build_default_row(scenario, record), SERVES: minority_serving_time_s(record)}
 
 
 def minority_serving_time_s(record: Record) -> float | None:
-    """Seconds from the cut to the minority's last answered read within it; null where it answered
-    none."""
+    """Return the seconds from the start of the partition to the minority's last read during it.
+
+    Return None if no read succeeded on the minority side during the partition.
+    """
     cut, heal = record.faults[0].at, record.faults[0].until or record.end
     minority = min(record.faults[0].groups, key=len)
     answered = [
@@ -198,7 +205,7 @@ def minority_serving_time_s(record: Record) -> float | None:
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """An answer for each measure of each point, in the order of keys."""
+    """Return an answer for each metric of each variant and partition duration."""
     groups = group_by(rows, lambda row: (str(row["label"]), str(row["duration"])))
     return [
         answer
@@ -208,7 +215,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
 
 
 def answers_for_point(sweep: Sweep, label: str, cut: str, rows: list[Row]) -> Iterator[Answer]:
-    """The measures of one variant under cuts of one length."""
+    """Yield the answers of one variant and partition duration, with the real values that apply."""
     variant = next(one for one in sweep.variants if one.label == label)
     where = next(where for where, shape in SHAPES.items() if shape == variant.shape)
     tick, limit = variant.settings["tick_time"], variant.settings["sync_limit"]
@@ -237,14 +244,14 @@ def answers_for_point(sweep: Sweep, label: str, cut: str, rows: list[Row]) -> It
 
 
 def value_of(row: Row, measure: str) -> float | None:
-    """A trial's value, in seconds; no stale read: 0."""
+    """Return a trial's metric in seconds. The staleness is 0 if no read was stale."""
     column, second = MEASURES[measure]
     if row[column] is None:
         return 0.0 if measure == "stale" else None
     return float(row[column] / second)
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 LINES = (
     ("follower_cut", "serves", "minority serves reads (leader in the majority)"),
     ("follower_cut", "stale", "maximum staleness of those reads"),
@@ -265,7 +272,7 @@ bars mark measurements of real servers.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
-    """What the limit rules, against both of its settings."""
+    """Build the report, which plots the metrics against syncLimit x tickTime."""
     usual = [one for one in answers if (one["tick_time"], one["sync_limit"]) == (TICK, LIMIT)]
     limit = (usual or answers)[0]["limit"]
     seconds = {
@@ -283,7 +290,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 
 def figure(answers: Sequence[Answer]) -> go.Figure:
-    """Seconds after the cut for each setting, the shortest silence first."""
+    """Plot the metrics of each configuration, ordered by syncLimit x tickTime."""
     own = [one for one in answers if duration_us(one["cut"]) > SECOND * one["limit"]]
     settings = sorted({(one["limit"], one["sync_limit"], one["tick_time"]) for one in own})
     places = {setting: i for i, setting in enumerate(settings)}

@@ -1,7 +1,7 @@
-"""Parts of the studies' figures: panels, marks in them, and two whole figures:
-measured marks beside published ones, and a table of coloured cells.
+"""Plotly building blocks for the figures of studies.
 
-Decides: where a panel or a cell stands, and what a mark tells plotly.  May not know: any study.
+The module provides panels and scatter traces with confidence intervals. It also draws two complete
+figures: simulated values beside published values, and a table of coloured cells.
 """
 
 from __future__ import annotations
@@ -20,12 +20,15 @@ from capray.report.figures.interactive.style import (
 )
 from capray.studies.framework.measured_vs_published import Answer, error_bars
 
-Panel = dict[str, int]  # its row and column, as plotly takes them
-EDGE = 0.46  # rows from the middle of a row to the edge of a table's cell
+Panel = dict[str, int]  # The keyword arguments `row` and `col` that select a plotly subplot.
+EDGE = 0.46  # The distance from the middle of a table row to the edge of its cells, in rows.
 
 
 def make_panels(titles: Sequence[str], across: int, **more: Any) -> tuple[go.Figure, list[Panel]]:
-    """A figure with a panel for each title, so many beside each other, and where each stands."""
+    """Create a figure with one panel per title, in `across` columns.
+
+    Return the figure and the position of each panel.
+    """
     down = -(-len(titles) // across) or 1
     figure = make_subplots(rows=down, cols=across, subplot_titles=titles, **more)
     return figure, [{"row": i // across + 1, "col": i % across + 1} for i in range(len(titles))]
@@ -39,10 +42,11 @@ def make_scatter(
     size: int = 8,
     **more: Any,
 ) -> go.Scatter:
-    """Marks of one look. A place that is (middle, low, high) gets the bar of that interval.
+    """Build a scatter trace in one style. A (middle, low, high) coordinate gets an error bar.
 
-    Of `more`, three are not plotly's own: `line` (a width) joins the marks, or replaces them if
-    `size` is 0; `hover` is their text; `legend`: whether this panel's marks stand in the legend.
+    Three keys of `more` are not passed to plotly unchanged. `line` is the width of a line that
+    joins the markers, or replaces them if `size` is 0. `hover` is the hover text. `legend` says
+    whether the trace appears in the legend.
     """
     for axis, places in (("x", list(x)), ("y", list(y))):
         if places and isinstance(places[0], tuple):
@@ -80,11 +84,12 @@ def plot_against_setting(
     aside: float = 0,
     **more: Any,
 ) -> go.Figure:
-    """Answers against a setting, a line for each name, with what is known from elsewhere beside them.
+    """Plot simulated answers against a setting, with reference values beside them.
 
-    `place`: an answer's setting on the x axis. `beside`: a field of the answers, such as `published`,
-    -> its name in the legend, and its look; one without a colour has the line's. `aside`: the
-    distance between lines. `more`: what `make_scatter` takes for the measured marks.
+    `lines` maps the name of each series to its answers, and `place` returns an answer's x
+    coordinate. `beside` maps a field of the answers, such as `published`, to its legend name and
+    style. A style without a colour takes the colour of the series. `aside` is the horizontal offset
+    between series. `more` is passed to `make_scatter` for the simulated values.
     """
     figure, thick = go.Figure(), {"marker": {"line": {"width": 2}}}
     for i, (name, look) in enumerate(assign_line_styles(list(lines)).items()):
@@ -105,8 +110,10 @@ def plot_against_setting(
 
 
 class ColouredCell(NamedTuple):
-    """A cell of a table: its place in columns and rows, its colour, and its text, which is black: the
-    colour must be light enough."""
+    """A cell of a figure's table, at column `x` and row `y`.
+
+    The text is black, so the colour must be light.
+    """
 
     x: float
     y: int
@@ -125,10 +132,14 @@ def plot_cell_table(
     size: int = 12,
     top: float = EDGE,
 ) -> go.Figure:
-    """A table of coloured cells. `meaning`: what each colour stands for; the legend has those that
-    are there. `heads`: the columns' places and headings. `names`: the rows'. `size`: of the letters.
-    `top`: how far a cell reaches above the middle of its row."""
-    shapes, texts = [], []  # given at once: to each that is added plotly copies all earlier ones
+    """Draw a table of coloured cells, with `said` as its subtitle.
+
+    `meaning` maps each colour to its legend text, and the legend lists only the colours in use.
+    `heads` maps column positions to headings, and `names` labels the rows. `size` is the font size,
+    and `top` is how far a cell extends above the middle of its row.
+    """
+    # Pass all shapes at once, because plotly copies all earlier shapes each time one is added.
+    shapes, texts = [], []
     for x, y, colour, text in boxes:
         corners = {"x0": x - 0.48, "x1": x + 0.48, "y0": y - top, "y1": y + EDGE}
         shapes.append({"type": "rect", "fillcolor": colour, "line": {"width": 0}, **corners})

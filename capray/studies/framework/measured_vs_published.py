@@ -1,7 +1,7 @@
-"""A study's answers: one for each thing that it measured, beside what was published.
+"""The `Answer` type, which pairs a study's simulated value with a published value.
 
-Decides: when an answer agrees, how it is printed, stands in a table, and gets its error bars.
-May not know: any study.
+Studies build answers from their trials with `answer_from`. This module also formats answers for the
+terminal, as CSV, as an HTML table and as error bars.
 """
 
 from __future__ import annotations
@@ -19,15 +19,22 @@ from capray.text_files import format_csv
 T = TypeVar("T")
 Key = TypeVar("Key", bound=Hashable)
 FIRST = ("measure", "published", "simulated", "low", "high", "within")
-MANY = 100  # of more answers only those not as published are printed
+MANY = 100  # With more answers than this, the terminal lists only the disagreements.
 
 
 class Answer(msgspec.Struct, frozen=True, kw_only=True):
-    """What came out of one measure at one place.
+    """The result of a study for one metric and one configuration.
 
-    `low` to `high` is its 95 % interval. `within`: whether it agrees with what was published, or lies
-    where it is accepted; null where neither is known. `place` says where it was measured, `about`
-    what else is known of it.
+    Attributes:
+        measure: The name of the metric.
+        simulated: The simulated value, usually a mean over trials.
+        low: The lower end of the 95% confidence interval.
+        high: The upper end of the 95% confidence interval.
+        published: The published or measured value to compare with, if there is one.
+        within: Whether the simulated value agrees with the published value or lies in the
+            accepted range. It is None if there is nothing to compare with.
+        place: The configuration and fault under which the metric was measured.
+        about: Further fields, which `--json` prints and `answer[name]` returns.
 
     >>> found = Answer(measure="failover_s", simulated=6.9, published=6.7, about={"cut": "10s"})
     >>> found["cut"], list(found.as_json())[:3]
@@ -44,11 +51,11 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
     about: dict[str, Any] = {}
 
     def __getitem__(self, name: str) -> Any:
-        """A field, or what else is known, by its name."""
+        """Return the field called `name`, or else the entry of `about` with that name."""
         return getattr(self, name) if name in self.__struct_fields__ else self.about[name]
 
     def as_json(self, columns: Sequence[str] = ()) -> dict[str, Any]:
-        """The answer as `--json` prints it: these of its columns, or all."""
+        """Return the answer as `--json` prints it, with the given columns or else with all fields."""
         wanted = [name for name in columns if name in FIRST or name in self.about]
         place = ["place"] if self.place else []
         return {name: self[name] for name in wanted or (*FIRST, *place, *self.about)}
@@ -62,7 +69,7 @@ def answer_from_summary(
     within: bool | None = None,
     **about: Any,
 ) -> Answer:
-    """What came out over several trials, as an answer."""
+    """Build an answer from the mean and confidence interval of several trials."""
     return Answer(
         measure=measure,
         simulated=found.mean,
@@ -84,10 +91,11 @@ def answer_from(
     scale: float = 1,
     **about: Any,
 ) -> Answer:
-    """The mean of one value a trial (null: not measured), with its 95 % interval cut off at 0.
+    """Build an answer from one value per trial, where None means that nothing was measured.
 
-    It agrees with what was published where it lies in the range that is `accepted`. `scale`: what a
-    value is multiplied by, for another unit.
+    The answer holds the mean and its 95% confidence interval, which is clipped at 0. The answer
+    agrees with the published value if the mean lies in the range `accepted`. Every value is
+    multiplied by `scale`, which converts it to another unit.
 
     >>> answer_from("lost", [3, 4, 5], published=4, accepted=(3.5, 4.5), cut="10s").within
     True
@@ -102,7 +110,7 @@ def answer_from(
 
 
 def group_by(rows: Iterable[T], key: Callable[[T], Key]) -> dict[Key, list[T]]:
-    """Rows that belong together, in the order in which the first of each comes."""
+    """Group rows by `key`, and keep the groups in the order of their first rows."""
     groups: dict[Key, list[T]] = {}
     for row in rows:
         groups.setdefault(key(row), []).append(row)
@@ -110,18 +118,21 @@ def group_by(rows: Iterable[T], key: Callable[[T], Key]) -> dict[Key, list[T]]:
 
 
 def intervals_overlap(low: float, high: float, least: float, most: float) -> bool:
-    """Whether an interval has a value in common with the range that is accepted."""
+    """Return whether the interval `low` to `high` overlaps the range `least` to `most`."""
     return low <= most and high >= least
 
 
 def clamp_summary_interval(found: Summary, most: float = float("inf")) -> Summary:
-    """A summary whose interval stays where the measure can be: from 0, to `most`."""
+    """Clip a summary's confidence interval to the metric's possible range, from 0 to `most`."""
     low, high = (None if x is None else max(0.0, min(x, most)) for x in (found.low, found.high))
     return found._replace(low=low, high=high)
 
 
 def describe_agreement(within: Iterable[bool | None]) -> str:
-    """How many of the published values are met; those that nobody published are None."""
+    """Return a sentence that says how many published values the simulation reproduces.
+
+    An entry of None has no published value and is not counted.
+    """
     known = [one for one in within if one is not None]
     if not known:
         return "There are no published values for this configuration."
@@ -131,24 +142,27 @@ def describe_agreement(within: Iterable[bool | None]) -> str:
     )
 
 
-# ---- for people ----------------------------------------------------------------------------------
+# ---- Formatting ----------------------------------------------------------------------------------
 def format_answer_value(value: Any) -> str:
-    """A value as a person reads it: four digits, or its words."""
+    """Format a value for display. A float gets four significant digits."""
     if isinstance(value, float):
         return f"{value:.4g}"
     return "not observed" if value is None else str(value)
 
 
 def format_answer_interval(answer: Answer) -> str:
-    """`low to high`; empty where there is no interval."""
+    """Format an answer's interval as `LOW to HIGH`, or return an empty string if it has none."""
     if answer.low is None and answer.high is None:
         return ""
     return f"{format_answer_value(answer.low)} to {format_answer_value(answer.high)}"
 
 
 def print_answers(answers: Sequence[Answer], columns: Sequence[str], as_json: bool) -> None:
-    """Print the answers: an object a line, or a line of words. Of many, people are told those that
-    are not as published."""
+    """Print one line per answer, as JSON or as text.
+
+    If there are more than MANY answers, the text lists only the answers that disagree with a
+    published value, followed by a summary.
+    """
     if as_json:
         for answer in answers:
             print(json.dumps(answer.as_json(columns)))
@@ -174,13 +188,13 @@ def print_answers(answers: Sequence[Answer], columns: Sequence[str], as_json: bo
 
 
 def as_csv(answers: Sequence[Answer]) -> str:
-    """The answers as CSV, a line each."""
+    """Return the answers as CSV, with one row per answer."""
     rows = [(answer.place, *(answer[name] for name in FIRST)) for answer in answers]
     return format_csv([("where", *FIRST), *rows])
 
 
 def answers_table(answers: Sequence[Answer]) -> str:
-    """All answers as a table of a page."""
+    """Render the answers as an HTML table."""
     heads = (
         *("configuration", "metric", "simulated", "95% confidence interval"),
         *("published", "agrees", "trials"),
@@ -203,7 +217,7 @@ def answers_table(answers: Sequence[Answer]) -> str:
 
 
 def render_html_table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    """Plain texts as a table of a page."""
+    """Render headings and rows of plain text as an HTML table, and escape the text."""
     head = "".join(f"<th>{html.escape(text)}</th>" for text in heads)
     body = "".join(
         "<tr>" + "".join(f"<td>{html.escape(text)}</td>" for text in row) + "</tr>" for row in rows
@@ -211,11 +225,12 @@ def render_html_table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> st
     return f"<div class=scroll><table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table></div>"
 
 
-Mark = tuple[float | None, float | None, float | None]  # the middle, low, high
+# A value with the lower and upper ends of its interval.
+Mark = tuple[float | None, float | None, float | None]
 
 
 def error_bars(marks: Iterable[Mark], scale: float = 1, **look: Any) -> dict[str, Any]:
-    """Plotly's error bars; a mark without an interval has none."""
+    """Return plotly's error bar options for the marks. A mark without an interval gets no bar."""
     up, down = [], []
     for middle, low, high in marks:
         up.append(0.0 if middle is None or high is None else (high - middle) / scale)

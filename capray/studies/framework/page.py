@@ -1,8 +1,8 @@
-"""The page of a study: its question, what came out in a sentence, the figure; how to read it and
-what was run come last.
+"""Lay out the HTML report of a study.
 
-Decides: the order of a study's page.
-May not know: any study.
+A study describes its report as a `Page`. `write_study` puts the question, the main finding and the
+first figure at the top. The other figures and sections follow, and the reading guide and the run
+details come last.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ TOLD = ("name", "version", "engine", "digest", "command")
 
 
 class Part(NamedTuple):
-    """A section of a page: its heading, and its HTML.
+    """A section of a study's report, with a plain-text heading and an HTML body.
 
-    >>> Part("How it was asked", "<p>One request after another.</p>").heading
-    'How it was asked'
+    >>> Part("Workload", "<p>Each client sends one request at a time.</p>").heading
+    'Workload'
     """
 
     heading: str
@@ -38,19 +38,24 @@ class Part(NamedTuple):
 
 
 class Page(msgspec.Struct, frozen=True, kw_only=True):
-    """What a study's page says.
+    """The content of a study's HTML report.
 
-    `answer` (HTML) is a sentence or two; below it stands `drawn` (HTML), or the first figure, then
-    come the other figures and the parts. `narrow` has what stands in place of a figure in a narrow
-    window. `reading` (HTML) is folded, as is the table of all trials.
+    Attributes:
+        answer: The main finding, as one or two sentences of HTML.
+        drawn: The HTML to show below the finding. If it is empty, the first figure is shown there.
+        figures: The plotly figures by name.
+        narrow: Replacements for figures in a narrow window, under the same names.
+        parts: Further sections, which follow the figures.
+        reading: The HTML of a collapsed section that explains how to read the report.
+        trials: Whether the report has a collapsed table of all trials.
 
-    >>> Page(answer="Yes, <b>twice</b> as slow.", parts=[Part("Why", "<p>It asks everybody.</p>")]).trials
+    >>> Page(answer="Writes take <b>twice</b> as long.", parts=[Part("Cause", "<p>2PC</p>")]).trials
     True
     """
 
     answer: str
     drawn: str = ""
-    figures: Mapping[str, Any] = {}  # plotly's
+    figures: Mapping[str, Any] = {}
     narrow: Mapping[str, Any] = {}
     parts: Sequence[Part] = ()
     reading: str = ""
@@ -65,8 +70,11 @@ def write_study(
     page: Page,
     single: str = "",
 ) -> None:
-    """Write a study's page; `single`: the section that shows single trials second by second."""
-    drawn = [  # anchor, heading, HTML
+    """Write a study's HTML report to `path`.
+
+    `single` is the HTML of the section with the timelines of single trials.
+    """
+    drawn = [  # Each entry holds an anchor, a heading and HTML.
         (name, *figure_as_html(name, figure, page.narrow.get(name)))
         for name, figure in page.figures.items()
     ]
@@ -109,10 +117,10 @@ def write_study(
 
 
 def section(anchor: str, heading: str, text: str) -> str:
-    """A section of the page, with its heading."""
+    """Wrap HTML in a section element with an anchor and a heading."""
     return f"<section id={anchor}><h2>{html.escape(heading)}</h2>{text}</section>"
 
 
 def anchor_of(heading: str) -> str:
-    """The anchor of a section."""
+    """Derive a section's HTML anchor from its heading."""
     return re.sub(r"[^a-z]+", "-", heading.lower()).strip("-")

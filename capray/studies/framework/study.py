@@ -1,11 +1,11 @@
-"""A study: a question, the sweep that asks it, and what the trials answer.
+"""The `Study` type, and the functions that read and render a study's results directory.
 
-Decides: what a study is.
-May not know: any single study, how a command is typed.
+A study consists of a question, a sweep that investigates the question, and functions that turn the
+trials into answers and an HTML report.
 
-A new study is one file with a value `STUDY`, and one line in `STUDIES`
-(capray/sweep/study_registry.py). A user's own needs no line:
-`capray experiment ./mine.py` runs it.
+A new built-in study is a module with a value `STUDY`, and one line in `STUDIES`
+(capray/sweep/study_registry.py). A user's own study needs no such line, because `capray experiment
+./mine.py` runs it.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from capray.sweep.study_registry import load_study, report_user_errors
 
 
 def page_of_answers(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
-    """The page of a study that draws nothing: its answers as a table."""
+    """Build the default report of a study, which shows the answers as a table."""
     if not answers:
         return Page(answer="")
     said = html.escape(describe_agreement(answer.within for answer in answers))
@@ -44,25 +44,36 @@ def page_of_answers(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]
 
 
 def all_answers_section(answers: Sequence[Answer]) -> Part:
-    """All answers as a section of the page."""
+    """Return a report section with the table of all answers."""
     return Part("All results", answers_table(answers))
 
 
 def no_options(parser: ArgumentParser) -> None:
-    """A study that asks one thing only."""
+    """Add no command-line options. This is the default for `Study.options`."""
 
 
 class Study(NamedTuple):
-    """One study.
+    """An experiment that answers a question with a sweep. `capray experiment` runs it.
 
-    `options` adds its own to the parser of the command line; `before` does something first; `sweep`
-    makes a sweep of what was asked. `row_of` measures a trial.
-    `answers` and `page` read the rows of all trials. Without these three a study is measured and
-    drawn as any sweep.
-    `beside`: the columns that `row_of` adds to capray's own; results of an earlier version lack them.
-    `columns`: what `--json` prints of an answer, where that is not everything in its own order.
+    A study that sets none of `answers`, `page` and `row_of` is measured and reported like any other
+    sweep.
 
-    >>> study = Study(question="Who answers?", sweep=lambda asked: Sweep(name="mine"))
+    Attributes:
+        question: The question, which is the title of the report.
+        sweep: A function that builds the sweep from the parsed command-line options.
+        answers: A function that computes the answers from the sweep and the rows of all trials.
+        page: A function that builds the report from the sweep, the rows and the answers.
+        options: A function that adds the study's own options to the command-line parser.
+        before: A function that is called with the parsed options before the sweep runs.
+        row_of: A function that computes a trial's row from its scenario and its record.
+        seeds: The number of seeds per point for each `--scale`.
+        beside: The columns that `row_of` adds to capray's standard metrics. If stored results
+            lack these columns, their trials are rerun.
+        columns: The fields of an answer that `--json` prints. By default it prints all fields.
+        engine: The engine to use if `--engine` is not given.
+        on_actors: The trials that the engine `mixed` also runs on node actors.
+
+    >>> study = Study(question="Which side stays available?", sweep=lambda _: Sweep(name="mine"))
     >>> study.seeds["ci"]
     2
     """
@@ -74,17 +85,17 @@ class Study(NamedTuple):
     options: Callable[[ArgumentParser], None] = no_options
     before: Callable[[Namespace], None] | None = None
     row_of: Callable[[Scenario, Record], Row] = build_default_row
-    seeds: Mapping[str, int] = {"ci": 2, "default": 8, "full": 40}  # for each point, by the scale
+    seeds: Mapping[str, int] = {"ci": 2, "default": 8, "full": 40}
     beside: tuple[str, ...] = ()
     columns: tuple[str, ...] = ()
-    engine: str = "mixed"  # unless another one is asked for
+    engine: str = "mixed"
     # The trials that the engine `mixed` runs on node actors by default. A study with very many or
     # very large points sets "sample", because a trial takes about four times as long on actors.
     on_actors: str = "first-seed"
 
     @property
     def is_any_sweep(self) -> bool:
-        """Whether it has nothing of its own but the sweep: then it is measured and drawn as any is."""
+        """Whether the study only defines a sweep, and so gets the standard metrics and report."""
         return (
             self.answers is None
             and self.row_of is build_default_row
@@ -93,13 +104,15 @@ class Study(NamedTuple):
 
     @property
     def has_usual_rows(self) -> bool:
-        """Whether its rows have all of capray's measures, so that any sweep's page can show them."""
+        """Whether the study's rows have all standard metrics, so that a sweep report can show them."""
         return self.row_of is build_default_row or bool(self.beside)
 
 
 def study_named(name: str) -> Study:
-    """A study by its name, or one of the user's own as `module:STUDY`. Raises InputError where there
-    is none."""
+    """Return the built-in study called `name`, or a user's study named as `module:STUDY`.
+
+    Raise InputError if there is no such study.
+    """
     study = load_study(name)
     if not isinstance(study, Study):
         raise invalid_value("study", name, "a module with a value STUDY, which is a Study")
@@ -107,8 +120,10 @@ def study_named(name: str) -> Study:
 
 
 def backfill_study_columns(study: Study, manifest: dict[str, Any], row: Row) -> Row:
-    """A row with its missing columns, from its trial run again; null where that trial has
-    changed."""
+    """Rerun the trial of `row` to add the study's columns that the stored row lacks.
+
+    The columns are None if the trial can no longer be reproduced.
+    """
     try:
         return {**study.row_of(scenario_of_row(manifest, row), replay(manifest, row)), **row}
     except InputError:
@@ -116,7 +131,7 @@ def backfill_study_columns(study: Study, manifest: dict[str, Any], row: Row) -> 
 
 
 class StudyResults(NamedTuple):
-    """What a study's directory says."""
+    """The contents of a study's results directory, with the answers and report derived from it."""
 
     study: Study
     manifest: dict[str, Any]
@@ -126,7 +141,7 @@ class StudyResults(NamedTuple):
 
 
 def read_study_results(directory: str | Path) -> StudyResults:
-    """Read a study's directory. Raises InputError where it holds no finished trial."""
+    """Read a study's results directory. Raise InputError if it has no finished trial."""
     results = Results(directory)
     manifest, rows = results.manifest(), list(results.ordered())
     if not rows:
@@ -151,24 +166,33 @@ def read_study_results(directory: str | Path) -> StudyResults:
 
 
 def draw(directory: str | Path) -> Path:
-    """Write report.html of a study's directory. Returns its path. Raises InputError."""
+    """Write report.html into a study's results directory and return its path.
+
+    Raise InputError if the directory has no finished trial.
+    """
     return write_study_report(read_study_results(directory), Path(directory))
 
 
 def write_study_report(studied: StudyResults, directory: Path, single: str = "") -> Path:
-    """Write the page of what was read; `single`: its section with single trials."""
+    """Write report.html for study results that were already read, and return its path.
+
+    `single` is the HTML of the section with the timelines of single trials.
+    """
     path, question = directory / "report.html", studied.study.question
     write_study(path, studied.manifest, studied.rows, question, studied.page, single)
     return path
 
 
 def figures(results: Results) -> dict[str, Any]:
-    """The figures of a study's page by name, for files."""
+    """Return the figures of a study's report by name, so that they can be exported as files."""
     return dict(read_study_results(results.path).page.figures)
 
 
 def select_names(field: str, asked: Sequence[str] | None, known: Sequence[str]) -> list[str]:
-    """The names that were asked for, else all known ones. Raises InputError for an unknown one."""
+    """Return the requested names without duplicates, or all known names if none was requested.
+
+    Raise InputError for an unknown name.
+    """
     for name in asked or ():
         if name not in known:
             raise invalid_value(field, name, "one of " + "; ".join(known))
@@ -182,7 +206,11 @@ def build_mismatch_section(
     place: Callable[[Answer], str],
     decimals: int = 1,
 ) -> Part:
-    """The answers whose `real` value lies outside of the simulated trials, and why."""
+    """Build the report section that lists the real values outside the simulated range.
+
+    `real` names the real system, and `measures` maps each metric to its description. Each row gives
+    the reason for the difference, if the reason is known.
+    """
     rows = []
     for one in (one for one in found if not one.within):
         both = one["least"], one["most"]

@@ -1,1 +1,4 @@
-"""Kafka under cuts, beside a real one; `study` holds the study."""
+"""The study that compares Kafka under network partitions with a real Kafka cluster.
+
+Start with `study.py`.
+"""

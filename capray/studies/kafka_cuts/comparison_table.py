@@ -1,6 +1,6 @@
-"""A wide table: a real Kafka's medians beside the simulated trials of a results directory.
+"""Print Markdown tables that compare a real Kafka cluster with the results of `kafka_cuts`.
 
-Decides: its rows and its columns.  May not know: how trials are run.
+Run the study first, and then pass its results directory to this module:
 
     capray experiment kafka_cuts
     python -m capray.studies.kafka_cuts.comparison_table results/kafka-cuts
@@ -16,7 +16,7 @@ from capray.studies.kafka_cuts.real_data import EVENTS, SETTINGS
 from capray.studies.kafka_cuts.study import answers
 from capray.sweep.results import Results
 
-# with all faults and settings the table has 74 rows
+# The table shows a selection, because all faults and configurations would need 74 rows.
 SHOWN = ("acks1", "all_mi2")
 ALL_SHOWN = ("last_50",)
 SHOWN_EVENTS = (
@@ -35,7 +35,7 @@ COLUMNS = {
 
 
 def format_comparison_table(found: Iterable[Answer]) -> str:
-    """The table, in Markdown."""
+    """Format the real medians and the simulated ranges as a Markdown table."""
     lines = [("fault", "client", *COLUMNS.values()), ("---",) * (2 + len(COLUMNS))]
     last = ""
     for (event, setting), group in group_by(
@@ -51,7 +51,7 @@ def format_comparison_table(found: Iterable[Answer]) -> str:
 
 
 def _cell(answer: Answer) -> str:
-    """The real median, and from where to where the trials lie; once where both are one number."""
+    """Format the real median and the simulated range, or one number if they are all equal."""
     real, least, most = (f"{round(one, 1):g}" for one in (answer.published, *_ends(answer)))
     simulated = least if least == most else f"{least} to {most}"
     return real if simulated == real else f"{real}; {simulated}"
@@ -62,7 +62,7 @@ def _ends(answer: Answer) -> tuple[float, float]:
 
 
 def format_mismatch_table(found: Iterable[Answer]) -> str:
-    """How many medians lie outside of the trials, by the reason."""
+    """Format a Markdown table that counts the medians outside the simulated range by reason."""
     outside = group_by([one for one in found if not one.within], lambda one: one["why"] or "")
     lines = [("faults", "medians", "explanation"), ("---",) * 3]
     for why, group in outside.items():
@@ -72,7 +72,7 @@ def format_mismatch_table(found: Iterable[Answer]) -> str:
 
 
 def main(places: Sequence[str]) -> None:
-    """Print the table of one results directory, or of several with a part each."""
+    """Print both tables for the combined trials of the results directories in `places`."""
     found = answers(None, [row for place in places for row in Results(place).rows()])
     print(format_comparison_table(found), format_mismatch_table(found), sep="\n\n")
     print(f"\n{sum(one.within is True for one in found)} of {len(found)} medians")

@@ -1,16 +1,16 @@
-"""What a real Kafka did under cuts, and how its faults and settings are told to the simulation.
+"""Measurements of a real Kafka cluster under network partitions and crashes.
 
-Decides: the numbers, which scenario stands for them, and why a simulated one differs.
-May not know: how they are simulated.
-Source: runs made for capray, one to four of each setting.
+The module also defines the simulated fault and configuration for each measurement, and explains the
+known differences. The measurements were made for capray, with one to four runs per configuration:
 
-- Kafka 4.1.1 in KRaft mode with its own Java client, default settings unless named; one partition
-  with three replicas.
-- A network namespace for each host on one machine of two cores. A cut drops every packet; it comes
-  after 10 s.
-- A producer writes one record, waits for the answer, and writes the next 200 ms after the last. A
-  consumer polls all the time.
-- Clients `out` reach every broker, `min` stand beside what is cut off, `maj` beside the others.
+- The cluster ran Kafka 4.1.1 in KRaft mode with Kafka's Java client and default settings unless
+  stated. The topic had one partition with three replicas.
+- Each host was a network namespace on one machine with two cores. A network partition dropped every
+  packet and began after 10 s.
+- A producer wrote one record, waited for the response, and wrote the next record 200 ms after the
+  previous one. A consumer polled continuously.
+- The clients `out` reached every broker. The clients `min` were on the isolated side, and the
+  clients `maj` were on the other side.
 """
 
 from __future__ import annotations
@@ -23,7 +23,8 @@ from capray.plain_tables import table_lines
 
 AT_S = 10
 NOTHING: Mapping[str, Any] = MappingProxyType({})
-# seconds after the fault, but `in_sync`: after its end; `acked` and `lost`: writes
+# `acked` and `lost` count writes. The other metrics are in seconds. `new_leader` is measured from
+# the start of the fault, and `in_sync` from its end.
 MEASURES = {
     "new_leader": "time until a new leader is elected (s)",
     "gap_out": "write outage of a client that reaches all brokers (s)",
@@ -35,18 +36,22 @@ MEASURES = {
     "news_min": "longest stall of a consumer on the minority side (s)",
     "in_sync": "time until all replicas are in sync again (s)",
 }
-Range = tuple[float, float, float]  # median, least, most
+Range = tuple[float, float, float]  # The median, the minimum and the maximum.
 
 
 class FaultCase(NamedTuple):
-    """What goes wrong: (from, for, what) in seconds after AT_S; `run_s`: how long clients write."""
+    """A fault schedule under which the real Kafka cluster was measured.
+
+    Each entry of `faults` holds a start in seconds after AT_S, a duration in seconds and the
+    fault's fields. Clients write for `run_s` seconds. `says` is part of the trials' label.
+    """
 
     says: str
     run_s: int
     faults: tuple[tuple[float, float, dict[str, Any]], ...]
     nodes: int = 3
     settings: Mapping[str, Any] = NOTHING
-    sides: tuple[int, int] = (0, 1)  # the nodes that `min` and `maj` stand beside
+    sides: tuple[int, int] = (0, 1)  # The nodes beside which the clients `min` and `maj` run.
 
 
 def _cut(lasts: float, shape: str) -> tuple[tuple[float, float, dict[str, Any]], ...]:
@@ -57,7 +62,7 @@ def _crash(lasts: float, kind: str) -> tuple[tuple[float, float, dict[str, Any]]
     return ((0, lasts, {"kind": kind, "nodes": [0]}),)
 
 
-LEADS = {"active_controller": 0}  # the partition's leader is the active controller too
+LEADS = {"active_controller": 0}  # The topic partition's leader is also the active controller.
 APART: dict[str, Any] = {"nodes": 6, "settings": {"controllers": [3, 4, 5]}}
 LAG: dict[str, Any] = {
     "nodes": 6,
@@ -138,12 +143,12 @@ EVENTS = {
 
 
 class ClientTopicConfig(NamedTuple):
-    """What clients and the topic are set to."""
+    """The producer and topic settings of one measured Kafka configuration."""
 
     says: str
     client: Mapping[str, Any] = NOTHING
     topic: Mapping[str, Any] = NOTHING
-    flow: bool = False  # 200 writes a second, without waiting
+    flow: bool = False  # Whether the producer sends 200 writes per second without waiting.
 
 
 TWO = {"min_insync_replicas": 2}
@@ -166,8 +171,10 @@ SETTINGS = {
 
 
 class RealMeasurement(NamedTuple):
-    """One setting under one fault, and what was measured: its median, or that with the least and the
-    most."""
+    """The measurements of one Kafka configuration under one fault.
+
+    `ranges` maps each metric to the median, minimum and maximum of the real runs.
+    """
 
     event: str
     setting: str
@@ -192,7 +199,7 @@ def _read(table: str) -> tuple[RealMeasurement, ...]:
     return tuple(found)
 
 
-# fault | setting | the MEASURES in their order
+# The columns are the fault, the configuration and then the MEASURES in their order.
 REAL = _read(
     """
 follower_60 | acks0 | - | 0.3 | 85.2 | - | 952 | 426 | - | - | 3.3 3.2 3.4
@@ -271,7 +278,7 @@ five_kill_10 | all_mi2_flow | 9.1 8.2 9.9 | 9.8 9.1 10.4 | - | - | 6751 4501 900
 five_kill_10 | all_mi2_noidem_flow | 9.1 8.2 9.9 | 9.6 8.6 10.7 | - | - | 6747 4501 8993 | 0 | 10.1 8.8 11.3 | - | 8.1 5.6 10.5
 """
 )
-# why some of an event's medians lie outside
+# For each fault, the reason why some real medians lie outside the simulated range.
 _KILLED = (
     "With `acks=0`, two real producers each lost a record that was in the connection to the "
     "killed process."

@@ -44,14 +44,15 @@ from capray.sweep.results import Row
 from capray.sweep.stats import summarize
 
 SECOND = 1_000_000
-NO_GAP_S = 0.5  # a write every 200 ms leaves shorter ones
-EXACT_S, COUNTED = 0.1, 0.01  # how exact the real runs are: seconds, and a share of writes
+NO_GAP_S = 0.5  # A shorter gap is no outage, because producers write only every 200 ms.
+# The precision of the real runs, in seconds and as a fraction of the writes.
+EXACT_S, COUNTED = 0.1, 0.01
 PLACES = ("out", "min", "maj")
 QUICK = ("leader_10", "leader_30")
 
 
 def options(parser: ArgumentParser) -> None:
-    """Which faults."""
+    """Add the option that selects the faults."""
     parser.add_argument(
         "--only",
         nargs="+",
@@ -65,7 +66,7 @@ def options(parser: ArgumentParser) -> None:
 def _clients(
     event: FaultCase, setting: ClientTopicConfig, measures: Iterable[str]
 ) -> list[dict[str, Any]]:
-    """Those whom the real run had, each a producer or a consumer."""
+    """Return the producers and consumers that the real run used to measure these metrics."""
     sides = dict(zip(PLACES, (-1, *event.sides)))
     found: list[dict[str, Any]] = []
     for measure in measures:
@@ -103,7 +104,7 @@ def _variant(real: RealMeasurement) -> Variant:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Every measured setting under its fault."""
+    """Build a sweep with every measured configuration under its fault."""
     only = given.only or (QUICK if given.scale == "ci" else EVENTS)
     for name in only:
         if name not in EVENTS:
@@ -123,9 +124,11 @@ def sweep_of(given: Namespace) -> Sweep:
     )
 
 
-# ---- the measures --------------------------------------------------------------------------------
+# ---- Metrics -------------------------------------------------------------------------------------
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """A trial's measures, in seconds; null where something did not happen."""
+    """Compute a trial's metrics. Times are in seconds, and None means that the event never
+    happened.
+    """
     began = AT_S * SECOND
     ended = max(fault.until or 0 for fault in record.faults)
     last = max((op.result or [] for op in record.history if op.final), key=len, default=[])
@@ -152,14 +155,19 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 
 def _gap(ops: list[Operation], began: int, end: int) -> float:
-    """The longest time without one of these, since the fault; 0: none to speak of."""
+    """Return the longest gap between these operations that ends after `began`, in seconds.
+
+    Return 0 if no gap is longer than NO_GAP_S.
+    """
     times = sorted(op.complete or 0 for op in ops)
     longest = max(b - a for a, b in pairwise([0, *times, max(end, *times, 0)]) if b > began)
     return longest / SECOND if longest > NO_GAP_S * SECOND else 0.0
 
 
 def _in_sync(roles: list[tuple[int, int, str]], ended: int) -> float | None:
-    """How long after the fault's end no replica lags any more; null: one does to the end."""
+    """Return the seconds from the end of the fault until no replica lags, or None if one still
+    lags.
+    """
     now: dict[int, str] = {}
     last = ended
     for at, node, role in roles:
@@ -170,7 +178,7 @@ def _in_sync(roles: list[tuple[int, int, str]], ended: int) -> float | None:
 
 
 def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
-    """Each measure of each setting, beside the real one's median; in the order of the facts."""
+    """Compare each metric of each configuration with the real median, in the order of REAL."""
     reals = {real.name: real for real in REAL}
     groups = group_by(rows, lambda row: str(row["label"]))
     return [
@@ -182,7 +190,7 @@ def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
 
 
 def _answer(measure: str, real: RealMeasurement, rows: list[Row]) -> Answer:
-    """Whether the real median lies in the range, as exactly as it was measured."""
+    """Check whether the real median lies in the simulated range, allowing for its precision."""
     known = [float(row[measure]) for row in rows if row.get(measure) is not None]
     published = real.ranges[measure][0]
     if measure.startswith("gap") and published < NO_GAP_S:
@@ -200,9 +208,9 @@ def _answer(measure: str, real: RealMeasurement, rows: list[Row]) -> Answer:
     )
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
-    """How many of the medians are met, and why the others are not."""
+    """Build the report, which counts the matching medians and explains the others."""
     within = sum(one.within is True for one in found)
     words = (
         f"Of {len(found)} medians measured on a real Kafka cluster, <b>{within}</b> lie "
@@ -212,7 +220,7 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
 
 
 def mismatch_section(found: list[Answer]) -> Part:
-    """The medians that lie outside of the simulated trials, and why."""
+    """Build the report section on the real medians outside the simulated range."""
     return build_mismatch_section("a real Kafka cluster", found, MEASURES, lambda one: one.place)
 
 

@@ -1,10 +1,11 @@
-"""The faults of the ladder study, and the explanation that its page gives for each configuration.
+"""The faults of the ladder study, and the explanation that its report gives for each configuration.
 
 The configurations and their claims are in `capray.guarantees.documented`.
 
-The faults last from 7 s to 15 s of 23 s. Keys are two, and links slow and variable against the requests'
-spacing, so that operations contend. Counters and sets are given distinct numbers; two in five updates of
-the PN counter and the observed-remove set take something away again.
+Most faults last from 7 s to 15 s of a 23 s workload. There are only two keys, and the link latency
+is high and variable compared with the spacing of the requests, so that operations contend. Updates
+of counters and sets use distinct numbers. Two in five updates of the PN counter and of the
+observed-remove set are decrements or removals.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ LINK = {"floor_us": 500, "latency": EXP}
 WORKLOAD = {"rate": 10, "keys": 2}
 
 
-# ---- what goes wrong -----------------------------------------------------------------------------
+# ---- Faults --------------------------------------------------------------------------------------
 def _faults(*faults: dict[str, Any], **more: Any) -> dict[str, Any]:
     return {"faults": list(faults), **more}
 
@@ -31,19 +32,19 @@ def _cut(shape: str, at_us: int = AT_US, for_us: int = FOR_US, **more: Any) -> d
 
 
 def _stop(kind: str, seconds: int, *nodes: int, at_us: int = AT_US, **more: Any) -> dict[str, Any]:
-    """What happens to these nodes, or else to the leader."""
+    """Return a fault of this kind that hits `nodes`, or the leader if no node is given."""
     return {"kind": kind, "nodes": list(nodes), "at_us": at_us, "for_us": seconds * SECOND, **more}
 
 
 ALL = tuple(range(NODES))
-# ppm: clocks of nodes 0, 2 and 4 run at 0.7 of true speed
+# The clock drift in ppm. The clocks of nodes 0, 2 and 4 run at 0.7 times the true speed.
 DRIFT = [-300_000, 0, -300_000, 0, -300_000]
 _FOLLOWERS, _MINORITY, _ALONE = map(_cut, ("majority", "leader-minority", "isolate-leader"))
 _FIRST = _cut("isolate-leader", for_us=5 * SECOND)
 _NEXT = _cut("isolate-leader", AT_US + 4 * SECOND, 6 * SECOND)
 _IN_TURN = [_stop("crash-host", 1, node, at_us=AT_US + 3 * node * SECOND // 2) for node in ALL]
 _AHEAD = _stop("skew", 8, 0, offset_us=2 * SECOND)
-_BASES = {  # by the names below
+_BASES = {  # The scenario fields of each fault, by the fault's name.
     "followers cut": _faults(_FOLLOWERS),
     "leader cut": _faults(_MINORITY),
     "leader alone": _faults(_ALONE),
@@ -51,7 +52,8 @@ _BASES = {  # by the names below
     "bridge": _faults(_cut("bridge")),
     "ring": _faults(_cut("ring")),
     "flapping": _faults(_cut("flapping", period_us=SECOND)),
-    # two failovers: Redis's Sentinels set a replica right whole failover time-outs (10 s) later
+    # This fault causes two failovers. It needs a long quiet period, because Redis's Sentinels
+    # reconfigure a replica only after whole failover timeouts of 10 s.
     "successive cuts": _faults(_FIRST, _NEXT, quiet_us=60 * SECOND),
     "lossy": {"link": {**LINK, "loss": 0.05, "duplication": 0.05}},
     "slow links": {"link": {**LINK, "latency": {**EXP, "mean_us": 30_000}}},
@@ -147,10 +149,10 @@ FAULTS = tuple(
     for name, group, description in _DESCRIPTIONS
 )
 
-# ---- why each configuration behaves as it does ---------------------------------------------------
+# ---- Explanations --------------------------------------------------------------------------------
 
-# Why each line looks as it does: what a reader who knows the system expects to see, and where it
-# drops. The page shows it with the line.
+# For each configuration, the reason for the level that it reaches and for the faults under which it
+# drops to a weaker level. The report shows the text above the configuration's table.
 WHY = {
     "one server": (
         "Node 0 executes every operation, one at a time. A fault that isolates or stops node 0 "

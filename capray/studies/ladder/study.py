@@ -66,11 +66,11 @@ from capray.sweep.replay_command import replay_command
 from capray.sweep.run import manifest_of
 from capray.theme import join_names
 
-QUIET_US = 8_000_000  # beyond the TCP back-off after a cut of 8 s
+QUIET_US = 8_000_000  # This is longer than TCP's backoff after a partition of 8 s.
 
 
 def options(parser: ArgumentParser) -> None:
-    """Which lines and columns of the table."""
+    """Add the options that select the configurations and the faults."""
     for name, known in (("policy", RUNGS), ("fault", FAULTS)):
         names = "; ".join(one.name for one in known)
         parser.add_argument(
@@ -85,7 +85,9 @@ def options(parser: ArgumentParser) -> None:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Every line with every column, each a variant of its own.  Raises InputError."""
+    """Build a sweep with one variant per configuration and fault. Raise InputError for an unknown
+    name.
+    """
     small = given.scale == "ci"
     rungs = select_names("policy", given.policy, [rung.name for rung in RUNGS])
     faults = select_names("fault", given.fault, [fault.name for fault in FAULTS])
@@ -106,7 +108,7 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 def variant(rung: LadderConfig, fault: FaultColumn) -> Variant:
-    """One cell: a policy with its settings, and what its clients ask, under a fault."""
+    """Build the variant for one cell: a configuration and its workload under one fault."""
     asks = {"workload": {**WORKLOAD, **rung.workload}} if rung.workload else {}
     return Variant(
         label=rung.under(fault),
@@ -171,17 +173,17 @@ CODES = {
     "regular": "REG",
     NONE: "none",
 }
-# By rank: blue to red by way of pale yellow, apart for every kind of colour blindness; none of them
-# is told by colour alone.
+# One colour per rank, from blue through pale yellow to red. The colours differ under every kind of
+# colour blindness, and each cell also names its level.
 COLOURS = ("#2166ac", "#67a9cf", "#d1e5f0", "#f7f7e0", "#fee090", "#f4a582", "#b2182b")
 DARK = (0, 6)
-COLUMN, LINE, LEFT, TOP = 66, 15, 210, 220  # pixels
-WIDTH = 13 * COLUMN  # at least, for the words above the table
-LETTER = 11  # a cell has room for one in so many, in a line that may end with a mark
+COLUMN, LINE, LEFT, TOP = 66, 15, 210, 220  # In pixels.
+WIDTH = 13 * COLUMN  # The minimum width, which the caption above the table needs.
+LETTER = 11  # The pixels to allow per letter, so that a line of a cell can end with a mark.
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
-    """What a ladder's page says."""
+    """Build the report of the ladder study."""
     table = build_ladder_cells(rows)
     return Page(
         answer=summarize_ladder(table),
@@ -196,10 +198,12 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     )
 
 
-# ---- the table as a figure -----------------------------------------------------------------------
+# ---- The table as a figure -----------------------------------------------------------------------
 def figure(table: Sequence[LadderCell]) -> go.Figure:
-    """Policies downwards, faults to the right; a cell's words and colour are the strongest level
-    that held in every trial."""
+    """Draw the table with one row per configuration and one column per fault.
+
+    A cell's text and colour show the strongest level that held in every trial.
+    """
     at = {(cell.rung.name, cell.fault.name): cell for cell in table}
     names = list(dict.fromkeys(name for name, _ in at))
     faults = [fault.name for fault in FAULTS if fault.name in {name for _, name in at}]
@@ -258,7 +262,7 @@ def figure(table: Sequence[LadderCell]) -> go.Figure:
 
 
 def legend(table: Sequence[LadderCell]) -> str:
-    """What the letters of a cell mean."""
+    """Return the caption that explains the abbreviations and marks in the cells."""
     trials = sorted({len(cell.rows) for cell in table})
     return (
         f"{' to '.join(map(str, dict.fromkeys((trials[0], trials[-1]))))} trials per "
@@ -273,8 +277,11 @@ def legend(table: Sequence[LadderCell]) -> str:
 
 
 def cell_label(cell: LadderCell, letters: int = COLUMN // LETTER) -> str:
-    """A cell's level in lines of a few letters; `!` where acknowledged writes were lost, or
-    overwritten by the past; where some trials were linearizable and some not, how many were not."""
+    """Return a cell's text: its level, abbreviated and wrapped to lines of about `letters` letters.
+
+    A `!` marks lost or reordered acknowledged writes. If only some trials were not linearizable,
+    the last line gives their number.
+    """
     plain = cell.level.removeprefix("at least ")
     parts = [CODES[part] for part in plain.split(", ")]
     lines = [("≥" if plain != cell.level else "") + parts[0]]
@@ -292,12 +299,14 @@ def cell_label(cell: LadderCell, letters: int = COLUMN // LETTER) -> str:
 
 
 def is_mostly_unavailable(cell: LadderCell) -> bool:
-    """Whether so little was answered in the fault that what held there says less: half, or less."""
+    """Return whether at most half of the requests succeeded, which makes a cell's level weak
+    evidence.
+    """
     return cell.answered is not None and cell.answered <= 0.5
 
 
 def format_hover_text(cell: LadderCell | None) -> str:
-    """A cell's numbers."""
+    """Return the hover text of a cell, with its guarantee, availability and violation counts."""
     if cell is None:
         return "not run"
     told = [
@@ -312,7 +321,7 @@ def format_hover_text(cell: LadderCell | None) -> str:
     return "<br>".join(told)
 
 
-# ---- the page's sections -------------------------------------------------------------------------
+# ---- Sections of the report ----------------------------------------------------------------------
 READING = """
 <p>Each configuration ran under each fault with five nodes, two keys and ten operations per
 second per node. Each history, including its final reads, was checked at every consistency level.
@@ -343,7 +352,7 @@ def render_reading_guide(rows: Sequence[Row], table: Sequence[LadderCell]) -> st
 
 
 def summarize_ladder(table: Sequence[LadderCell]) -> str:
-    """Who never answered out of date, and who lost writes; then the promises, small."""
+    """Return the main finding: which configurations stayed linearizable and which lost writes."""
     names = dict.fromkeys(cell.rung.name for cell in table)
     weak = {cell.rung.name for cell in table if cell.level != CHAIN[0] or cell.loses}
     losing = {cell.rung.name for cell in table if cell.loses}
@@ -359,7 +368,7 @@ def summarize_ladder(table: Sequence[LadderCell]) -> str:
 
 
 def promises_kept(table: Sequence[LadderCell]) -> str:
-    """How many promises were kept, and how sharply."""
+    """Return sentences that count the guarantees that held, were violated or are undecided."""
     sharp = sum(cell.within is True and cell.sharp for cell in table)
     weaker = sum(cell.claim.level != "linearizable" for cell in table)
     return (
@@ -373,7 +382,7 @@ def promises_kept(table: Sequence[LadderCell]) -> str:
 
 
 def render_deviations(table: Sequence[LadderCell]) -> str:
-    """The promises that were broken or left open; empty where there are none."""
+    """Render a table of the violated and undecided guarantees, or nothing if there are none."""
     rows = [
         (cell.rung.name, cell.fault.name, cell.claim.words, cell.level, cell.verdict)
         for cell in table
@@ -395,7 +404,7 @@ HEADS = (
 
 
 def render_policy_tables(table: Sequence[LadderCell]) -> str:
-    """A table for each policy: each fault, what is promised and by whom, what held."""
+    """Render one table per configuration, with the guarantee and the result under each fault."""
     blocks = []
     for name, own in group_by(table, lambda cell: cell.rung.name).items():
         sources, rung = list(dict.fromkeys(cell.claim.source for cell in own)), own[0].rung
@@ -440,8 +449,11 @@ EXAMPLE = """
 
 
 def counterexamples(table: Sequence[LadderCell], manifest: Mapping[str, Any]) -> str:
-    """For each policy and level that any trial broke: the first such trial (faults in the table's
-    order, then seeds), why, and the command that replays it."""
+    """Render a counterexample and its replay command for each configuration and violated level.
+
+    The counterexample is the first violating trial, in the order of the faults and then of the
+    seeds.
+    """
     blocks = []
     for name, own in group_by(table, lambda cell: cell.rung.name).items():
         items = []
@@ -463,12 +475,13 @@ def counterexamples(table: Sequence[LadderCell], manifest: Mapping[str, Any]) ->
 
 
 def smallest_window(manifest: Mapping[str, Any], row: Row) -> str:
-    """The smallest window that proves a trial not linearizable, from the trial run again."""
+    """Replay a trial, and render the smallest time window that proves it is not linearizable."""
     from capray.sweep.replay_command import replay
 
     try:
         record = replay(dict(manifest), row)
-    except InputError as error:  # made by another version: the row's own words must do
+    # Another version made the trial, so only the explanation stored in the row is available.
+    except InputError as error:
         return f"<p class=faint>{html.escape(str(error))}</p>"
     if has_merge_versions(record):
         return ""
@@ -494,7 +507,7 @@ that was acknowledged before the read began.</p><dl>{items}</dl>"""
 
 
 def render_level_glossary() -> str:
-    """What each level means."""
+    """Render the definition of each consistency level as HTML."""
     return ORDER.format(
         items="".join(
             f"<dt>{CODES[name]}: {name}</dt><dd>{html.escape(text)}</dd>"

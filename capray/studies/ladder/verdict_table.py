@@ -30,7 +30,7 @@ from capray.studies.ladder.faults_and_explanations import FAULTS
 from capray.sweep.stats import mean_of, round_significant, wilson_interval
 
 Row = dict[str, Any]
-KEPT = (  # of capray's measures
+KEPT = (  # The standard metrics that a ladder row keeps.
     *("availability", "availability_worst_node", "availability_during"),
     *("stale_share", "staleness_max_us", "versions_behind_max"),
     *("lost_writes", "lost_writes_provable", "conflicts", "divergence_final", "convergence_us"),
@@ -41,9 +41,12 @@ NONE = "none"
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """A trial's row: `level` the strongest that was shown to hold, `rank` its place (linearizable
-    0), one `holds_<level>` a level (valid, invalid, unknown), `why_<level>` in words where it is
-    invalid, and the measures KEPT."""
+    """Compute a ladder trial's row, with the metrics in KEPT and the verdict for each level.
+
+    `level` is the strongest level that was shown to hold, and `rank` is its position, with 0 for
+    linearizable. `holds_<level>` is valid, invalid or unknown, and `why_<level>` explains an
+    invalid verdict.
+    """
     measures = measure(record)
     verdicts = check_trial_levels(record)
     row: Row = {"record": record.digest(), **{name: measures.get(name) for name in KEPT}}
@@ -58,9 +61,11 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 
 def count_reordered_writes(record: Record) -> int | None:
-    """Acknowledged writes that the store ordered before one which had completed before they were
-    asked for: acknowledged, and overwritten by the past. Null where some replica held siblings, or
-    updates commute: their store orders writes in part only, or not at all."""
+    """Count the acknowledged writes that the database ordered before an already completed write.
+
+    Such a write is overridden by an earlier write, for example because of clock skew. Return None
+    if a replica held siblings or the updates commute, because the writes then have no total order.
+    """
     keys = build_key_versions(record)
     if keys is None or any(found.siblings or found.merges for found in keys.values()):
         return None
@@ -83,7 +88,7 @@ def count_reordered_writes(record: Record) -> int | None:
 
 
 def describe_evidence(evidence: Evidence | None) -> str | None:
-    """Evidence as one sentence with its window."""
+    """Format a checker's evidence as one sentence, followed by its time window."""
     if evidence is None:
         return None
     end = "..." if evidence.end_us is None else evidence.end_us
@@ -92,10 +97,12 @@ def describe_evidence(evidence: Evidence | None) -> str | None:
     return (key + evidence.problem)[:400] + window
 
 
-# ---- one or many trials together -----------------------------------------------------------------
+# ---- Combining verdicts --------------------------------------------------------------------------
 def strongest_level(statuses: Mapping[str, str]) -> str:
-    """The strongest level that is valid, `at least` before it where a stronger one is unknown;
-    below the chain all that hold."""
+    """Name the strongest valid level, prefixed with `at least` if a stronger level is unknown.
+
+    Below sequential consistency the levels are not totally ordered, so the result may list several.
+    """
 
     def also(*names: str) -> list[str]:
         return [name for name in names if statuses[name] == "valid"]
@@ -115,8 +122,11 @@ RANKS = (*CHAIN, BESIDE, (*SESSIONS, "regular"), "eventual", NONE)
 
 
 def rank(level: str) -> int:
-    """A level's place in RANKS: linearizable 0, sequential 1, causal 2, causal consistency or PRAM
-    3, some of the session guarantees or regular 4, eventual 5, none 6."""
+    """Return a level's position in RANKS, from 0 for linearizable to 6 for none.
+
+    Sequential is 1, causal memory 2, causal consistency or PRAM 3, a session guarantee or regular
+    4, and eventual 5.
+    """
     first = level.removeprefix("at least ").split(", ")[0]
     return next(
         place
@@ -126,10 +136,9 @@ def rank(level: str) -> int:
 
 
 def worst_status_by_level(rows: Sequence[Row]) -> dict[str, str]:
-    """What held in every trial: for each level `invalid` where one trial broke it, else `unknown`
-    where one left it open, else `valid`."""
+    """Return each level's worst status over the trials, in the order invalid, unknown, valid."""
     worst = ("invalid", "unknown", "valid").index
-    # unknown: a row of before the level was asked
+    # A row that was stored before the level was checked counts as unknown.
     return {
         name: min((row.get(f"holds_{name}", "unknown") for row in rows), key=worst)
         for name in LEVELS
@@ -148,11 +157,15 @@ ABOVE: dict[str, tuple[str, ...]] = {
 
 
 class LadderCell(NamedTuple):
-    """One policy under one fault, against what is promised. One trial that breaks the promised level, or
-    loses an acknowledged write that the promise keeps, breaks the promise: that is a proof. A promise is
-    kept `in n trials`, which is none. `held`: each level's status over all trials; `loses`, `reorders`:
-    how many trials lost acknowledged writes, or had some overwritten by the past; `within`: whether
-    the promise was kept (None: left open)."""
+    """The trials of one configuration under one fault, compared with the documented guarantee.
+
+    One trial that violates the promised level, or loses an acknowledged write that must be kept,
+    proves a violation. Trials without a violation prove nothing.
+
+    `held` has each level's worst status over all trials. `loses` and `reorders` count the trials
+    that lost or reordered acknowledged writes. `within` says whether the guarantee held, and is
+    None if that is undecided.
+    """
 
     rung: LadderConfig
     fault: FaultColumn
@@ -166,13 +179,13 @@ class LadderCell(NamedTuple):
 
     @property
     def sharp(self) -> bool:
-        """Whether some trial showed that no more than the promise holds."""
+        """Whether some trial violated a level that is stronger than the guarantee."""
         above = CHAIN[:1] if self.claim.level == NONE else ABOVE.get(self.claim.level, CHAIN)
         return any(self.held[name] == "invalid" for name in above)
 
     @property
     def verdict(self) -> str:
-        """The comparison in words."""
+        """A phrase that compares the cell's result with the documented guarantee."""
         level, beside = self.claim.level, self.claim.beside or NONE
         if self.within is None:
             said = (
@@ -200,8 +213,7 @@ class LadderCell(NamedTuple):
 
     @property
     def answered(self) -> float | None:
-        """The share of what was asked in the fault (where it has no end of its own: at all) that
-        was answered, over all trials."""
+        """The mean availability during the fault, or over the whole trial if that is not defined."""
         shares = [
             next(
                 (
@@ -217,17 +229,20 @@ class LadderCell(NamedTuple):
         return mean_of(known) if known else None
 
     def broken(self, level: str) -> int:
-        """How many trials broke a level."""
+        """Count the trials that violated `level`."""
         return sum(row.get(f"holds_{level}") == "invalid" for row in self.rows)
 
     def example(self, level: str) -> Row | None:
-        """The trial of the lowest seed that broke a level."""
+        """Return the row with the lowest seed that violated `level`, or None if no trial did."""
         return next((row for row in self.rows if row.get(f"holds_{level}") == "invalid"), None)
 
     def answer(self) -> Answer:
-        """The cell as an answer. `broken` has, for each broken level, a counterexample, in how many
-        trials, and Wilson's 95 % interval of their share; `unbroken_below` bounds that share of the
-        levels that held."""
+        """Convert the cell to an answer.
+
+        For each violated level, `broken` holds a counterexample, the number of violating trials and
+        the 95% Wilson interval of their fraction. `unbroken_below` is an upper bound on that
+        fraction for the levels that held.
+        """
         by_rank = sorted(self.rows, key=lambda row: row["rank"])
         examples = {
             level: {
@@ -265,19 +280,23 @@ class LadderCell(NamedTuple):
         )
 
     def as_json(self) -> dict[str, Any]:
-        """The answer as experiments print it."""
+        """Return the cell's answer as `--json` prints it."""
         return self.answer().as_json()
 
 
 def violation_rate_bound(trials: int) -> float:
-    """With so many trials and none that broke a level: below which share of trials it is broken,
-    with 95 % confidence (Clopper and Pearson 1934; the rule of three, exactly)."""
+    """Return the 95% upper bound on the violation rate after `trials` trials without a violation.
+
+    This is the exact form of the rule of three (Clopper and Pearson 1934).
+    """
     return round_significant(1 - 0.05 ** (1 / trials))
 
 
 def build_ladder_cells(rows: Sequence[Row]) -> list[LadderCell]:
-    """The cells of a ladder's rows, in the order of the claims' tables; rows of other labels are
-    left out."""
+    """Group the ladder's rows into cells, ordered by configuration and then by fault.
+
+    Rows with an unknown label are ignored.
+    """
     by_seed = sorted(rows, key=lambda row: row["seed"])
     by_label = group_by(by_seed, lambda row: str(row["label"]))
     return [
@@ -288,7 +307,7 @@ def build_ladder_cells(rows: Sequence[Row]) -> list[LadderCell]:
 
 
 def cell_of(rung: LadderConfig, fault: FaultColumn, rows: list[Row]) -> LadderCell:
-    """One cell."""
+    """Combine the trials of one configuration under one fault into a cell."""
     claim, held = rung.claim(fault), worst_status_by_level(rows)
     loses = sum(bool(row["lost_writes"] or row["lost_writes_provable"]) for row in rows)
     reorders = sum(bool(row["reordered_writes"]) for row in rows)

@@ -1,1 +1,4 @@
-"""Is MongoDB CP or AP? And its simulation beside real servers."""
+"""The study of whether MongoDB is CP or AP, with a comparison against real replica sets.
+
+Start with `study.py`.
+"""

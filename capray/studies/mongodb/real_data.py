@@ -1,12 +1,12 @@
-"""What real replica sets did, and how each run is told to the simulation.
+"""Failover measurements of real MongoDB replica sets.
 
-Decides: the numbers, which scenario stands for them, and why a simulated one differs.
-May not know: how they are simulated.
+The module also defines the simulated fault and settings for each measurement, and explains the
+known differences.
 
-In every run one client writes, waits for the answer, and writes again. The fault meets the primary.
-Our own runs had a network namespace for each host, on one busy machine of two cores; a cut dropped
-every packet, and before each run all secondaries were told to copy from the primary.
-The rows of others are single persons' labs, with one to three runs each.
+In every run, one client wrote, waited for the response and wrote again, and the fault hit the
+primary. The runs made for capray used one network namespace per host on a busy machine with two
+cores. A partition dropped every packet, and before each run all secondaries were told to sync from
+the primary. The other sources are experiments by individuals, with one to three runs each.
 """
 
 from __future__ import annotations
@@ -17,7 +17,9 @@ from capray.plain_tables import table_lines
 
 
 class MeasurementSource(NamedTuple):
-    """Who measured; how exactly, in seconds; their client's writes a second and its settings."""
+    """A source of measurements, with its precision in seconds and its client's write rate and
+    settings.
+    """
 
     says: str
     exact_s: float
@@ -25,7 +27,7 @@ class MeasurementSource(NamedTuple):
     client: dict[str, Any]
 
 
-NODE = {"connect_timeout": "30s"}  # the default of the driver for Node.js
+NODE = {"connect_timeout": "30s"}  # The default of the Node.js driver.
 SOURCES = {
     "ours": MeasurementSource(
         "Runs made for capray: These values are medians of 6 runs with MongoDB 8.3.7 and "
@@ -57,7 +59,7 @@ SOURCES = {
         NODE,
     ),
 }
-# seconds after the fault began, but for the two counts
+# The description of each metric. Times are measured from the start of the fault unless stated.
 MEASURES = {
     "elected": "time until a new primary is elected (s)",
     "writable": "time until the new primary accepts writes (s)",
@@ -75,7 +77,8 @@ FAULTS: dict[str, tuple[str, dict[str, Any]]] = {
     "two": ("primary and another of five cut off", {"shape": "0,1|2,3,4"}),
     "asked": ("rs.stepDown()", {}),
 }
-# source | fault, its seconds | settings; a client's begin with a dot | what was measured
+# The columns are the source, the fault with its duration in seconds, the settings and the measured
+# values. A client setting begins with a dot.
 _REAL = """
 ours | killed 20 | - | elected=10 writable=10.1 longest=10.6
 ours | cut 30 | .w=1 | elected=10.4 writable=11.6 steps_down=9.9 longest=1.8 lost=94.5
@@ -136,17 +139,17 @@ WHY = {
 
 
 class RealMeasurement(NamedTuple):
-    """One measured row."""
+    """The values that one source measured for one MongoDB fault and configuration."""
 
     source: str
     fault: str
     lasts_s: float
-    typed: str  # its settings
+    typed: str  # The settings, as space-separated `name=value` pairs.
     measured: dict[str, float]
 
     @property
     def says(self) -> str:
-        """What happened, in words."""
+        """A description of the fault and the settings, which is part of the trials' label."""
         lasts = f" for {self.lasts_s:g} s" if self.lasts_s else ""
         typed = self.typed.replace(" .", " ").removeprefix(".").replace(" ", ", ")
         return FAULTS[self.fault][0] + lasts + (f"; {typed}" if typed else "")

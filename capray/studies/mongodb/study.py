@@ -47,7 +47,9 @@ QUESTION = "question"
 
 
 class ConcernConfig(NamedTuple):
-    """A line of the answer's table."""
+    """A combination of write concern, read concern and read preference, with its CAP
+    classification.
+    """
 
     w: int | str
     read_concern: str
@@ -76,7 +78,7 @@ ASKED = ("lost_writes", *SHARES, "gap_write_us")
 
 
 def options(parser: ArgumentParser) -> None:
-    """Which parts."""
+    """Add the option that selects the parts of the study."""
     parser.add_argument(
         "--only",
         nargs="+",
@@ -90,7 +92,7 @@ def options(parser: ArgumentParser) -> None:
 
 def _asking(choice: ConcernConfig) -> Variant:
     settings = dict(zip(("w", "read_concern", "read_preference"), choice))
-    load = {"workload": {"rate": 5, "keys": 5}}  # as in the main job
+    load = {"workload": {"rate": 5, "keys": 5}}  # The workload of the built-in partition sweep.
     return Variant(
         label=choice.name, policy="mongodb", settings=settings, shape="leader-minority", base=load
     )
@@ -116,7 +118,7 @@ def _repeating(real: RealMeasurement) -> Variant:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """The question's four settings, and each real run."""
+    """Build a sweep with the four combinations of concerns and with each real measurement."""
     parts = (QUESTION, *SOURCES)
     only = given.only or ((QUESTION, "real-rock") if given.scale == "ci" else parts)
     for name in only:
@@ -140,9 +142,12 @@ def sweep_of(given: Namespace) -> Sweep:
     )
 
 
-# ---- the measures --------------------------------------------------------------------------------
+# ---- Metrics -------------------------------------------------------------------------------------
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """Of a real run's trial, seconds and counts; null where something did not happen."""
+    """Compute a trial's row, with standard metrics or with the metrics of a real measurement.
+
+    Times of a real measurement are in seconds, and None means that the event never happened.
+    """
     if not scenario.clients:
         row = build_default_row(scenario, record)
         return {name: row[name] for name in ("record", "messages", "linearizable", *ASKED)}
@@ -155,7 +160,8 @@ def row_of(scenario: Scenario, record: Record) -> Row:
         return (times[0] - since) / SECOND if times else None
 
     writes = [op for op in record.history if op.f == "write"]
-    # of a write that failed the history has no end, but the client's next one begins then
+    # A failed write may have no completion time in the history, but the client's next write begins
+    # when it ends.
     ends = [op.complete or after.invoke for op, after in pairwise(writes)]
     return {
         "record": record.digest(),
@@ -171,7 +177,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 
 def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
-    """What each setting gave up, then each measure beside the real one."""
+    """Return the metrics of each combination of concerns, followed by the real comparisons."""
     groups = group_by(rows, lambda row: str(row["label"]))
     asked = [
         answer_from(measure, [row[measure] for row in groups[choice.name]], choice.name)
@@ -188,7 +194,7 @@ def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
 
 
 def _beside(real: RealMeasurement, measure: str, rows: list[Row]) -> Answer:
-    """Whether the real value lies in the range, as exactly as it was measured."""
+    """Check whether a real value lies in the simulated range, allowing for its precision."""
     known = [float(row[measure]) for row in rows if row[measure] is not None]
     published, source = real.measured[measure], SOURCES[real.source]
     slack = {"election": 0, "lost": source.exact_s * source.rate * bool(published)}
@@ -202,20 +208,20 @@ def _beside(real: RealMeasurement, measure: str, rows: list[Row]) -> Answer:
     )
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 def format_min_max(values: Sequence[float], shown: Any = "{:.3g}".format) -> str:
-    """From the least to the most; once where both read alike."""
+    """Format the range of `values` as `MIN to MAX`, or as one value if both look the same."""
     return " to ".join(dict.fromkeys((shown(min(values)), shown(max(values)))))
 
 
 def format_simulated_range(answer: Answer) -> str:
-    """The range of the trials."""
+    """Format the range of an answer's simulated trials."""
     ends = [round(answer[end], 1) for end in ("least", "most") if answer[end] is not None]
     return format_min_max(ends) if ends else "not observed"
 
 
 def tabulate_concerns(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence[str]]]:
-    """Heads and lines: what each setting gave up."""
+    """Return the headings and rows of the table that compares the write and read concerns."""
     heads = ["configuration", "classification", "linearizable", "lost writes", "stale reads"]
     heads += ["minority write availability", "minority read availability"]
     groups = group_by(rows, lambda row: str(row["label"]))
@@ -233,7 +239,7 @@ def tabulate_concerns(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence
 def tabulate_real_vs_simulated(
     found: Sequence[Answer], source: str
 ) -> tuple[Sequence[str], list[Sequence[str]]]:
-    """Heads and lines: one source's rows beside the trials."""
+    """Return the headings and rows that compare one source's measurements with the simulation."""
     lines: list[Sequence[str]] = []
     for one in found:
         if one.about.get("source") == source:
@@ -252,7 +258,7 @@ def tabulate_real_vs_simulated(
 
 
 def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
-    """The answer in one table; below it how far the simulation can be trusted."""
+    """Build the report: the table of concerns, followed by the comparisons with real servers."""
     gaps = [row["gap_write_us"] for row in rows if row.get("gap_write_us")]
     said = []
     if gaps:

@@ -75,8 +75,9 @@ DELAYS = {
     "default": ("1ms", "2ms", "5ms", "10ms", "20ms", "50ms"),
     "full": ("1ms", "2ms", "3ms", "5ms", "7ms", "10ms", "15ms", "20ms", "30ms", "40ms", "50ms"),
 }
-# So few operations that the median one meets no other: a ZooKeeper sync waits for proposals that
-# are outstanding, at 20/s and 50 ms in most cases.
+# The request rate is so low that the median operation overlaps no other operation. This matters
+# because a ZooKeeper sync waits for outstanding proposals, which it would usually find at 20
+# requests per second and a delay of 50 ms.
 SLOPES: dict[str, Any] = {
     "disk": "memory",
     "quiet_us": 1_000_000,
@@ -87,11 +88,12 @@ PLANE: dict[str, Any] = {
     "link": {"floor_us": 10_000, "latency": {"shape": "exponential", "mean_us": 1000}},
     "workload": {"rate": 5, "keys": 5},
 }
-LONGEST_US = 50_000  # SERIAL takes 6 d, which the clients' deadline of 1 s must bear twice
+# SERIAL takes 6 d, and that time must fit into the clients' timeout of 1 s twice.
+LONGEST_US = 50_000
 
 
 def options(parser: ArgumentParser) -> None:
-    """Which policies, and which delays."""
+    """Add the options that select the configurations and the delays."""
     names = "; ".join(pattern.name for pattern in PATTERNS)
     said = f"Run only these configurations. The default is all of them: {names}."
     parser.add_argument("--policy", nargs="+", metavar="NAME", help=said)
@@ -103,7 +105,10 @@ def options(parser: ArgumentParser) -> None:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Each policy at every delay, healthy and cut, each a variant of its own.  Raises InputError."""
+    """Build a sweep that runs each configuration at every delay, healthy and partitioned.
+
+    Raise InputError for an unknown configuration or an invalid delay.
+    """
     names = select_names("policy", given.policy, [pattern.name for pattern in PATTERNS])
     delays = list(dict.fromkeys(given.delay or DELAYS[given.scale]))
     for delay in delays:
@@ -154,7 +159,7 @@ COLUMNS = 5
 
 
 def slope_figure(lines: Sequence[Slope]) -> go.Figure:
-    """How many delays a delay adds to the median: measured, and expected from the message pattern."""
+    """Plot the measured slope of latency against delay, beside the slope that the protocol implies."""
     names = [pattern.name for pattern in PATTERNS if any(line.pattern is pattern for line in lines)]
     aside = dict(zip(LOOKS, (-0.24, -0.08, 0.08, 0.24)))
     y = [names.index(line.pattern.name) + aside[line.kind, line.role] for line in lines]
@@ -190,8 +195,10 @@ def slope_figure(lines: Sequence[Slope]) -> go.Figure:
 
 
 def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
-    """Each policy's medians against the delay, with the fitted lines; so many beside each other at
-    most."""
+    """Plot each configuration's median latency against the delay, with the fitted lines.
+
+    A row of the figure has at most `most` panels.
+    """
     shown = [pattern for pattern in PATTERNS if pattern_rows(rows, pattern)]
     across = min(most, max(1, len(shown)))
     down = -(-len(shown) // across) or 1
@@ -211,14 +218,14 @@ def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
     apply_common_layout(
         drawn, "Median latency (ms) against the one-way delay", said, 160 + 190 * down
     )
-    for column in range(1, across + 1):  # the lowest panel of each column tells the delay
+    for column in range(1, across + 1):  # Label the x axis of the lowest panel in each column.
         lowest = (len(shown) - column) // across + 1
         drawn.update_xaxes(title_text="delay (ms)", showticklabels=True, row=lowest, col=column)
     return drawn.update_layout(margin_b=90)
 
 
 def _delays(own: Sequence[Row], line: Slope, legend: bool) -> tuple[go.Scatter, go.Scatter]:
-    """A policy's medians for one kind of request and role, and the line fitted to them."""
+    """Return the traces of the median latencies and of the fitted line for one slope."""
     by_delay = group_by(own, lambda row: row["delay_us"])
     delays, column = sorted(by_delay), f"latency_{line.kind}_{line.role}_us"
     medians = [summarize([row[column] for row in by_delay[delay]]).mean for delay in delays]
@@ -240,8 +247,10 @@ def _delays(own: Sequence[Row], line: Slope, legend: bool) -> tuple[go.Scatter, 
 
 
 def plane_figure(plane: Sequence[PacelcPoint], across: int = 2) -> go.Figure:
-    """Healthy median to the right, answered during the cut upwards; hollow where reads were stale
-    or acknowledged writes lost."""
+    """Plot availability during the partition against the median latency of the healthy cluster.
+
+    A marker is hollow if reads were stale or acknowledged writes were lost.
+    """
     spacing = {"horizontal_spacing": 0.04, "vertical_spacing": 0.16}
     drawn, at = make_panels(["reads", "writes"], across, shared_yaxes=True, **spacing)
     for i, place in enumerate(plane):
@@ -268,7 +277,7 @@ def plane_figure(plane: Sequence[PacelcPoint], across: int = 2) -> go.Figure:
 
 
 def _mark(i: int, place: PacelcPoint, x: Summary, y: Summary, legend: bool) -> go.Scatter:
-    """A policy in the plane of reads or of writes."""
+    """Return one configuration's marker for the panel of reads or of writes."""
     name, colour = place.pattern.name, COLOUR_RING[i % len(COLOUR_RING)]
     marker = MARKERS[(i + 3 * (i // len(COLOUR_RING))) % len(MARKERS)]
     stale, lost = place.stale.mean or 0, place.lost.mean or 0
@@ -292,7 +301,7 @@ def _seeds(lines: Sequence[Slope]) -> int:
     return max((line.found.trials for line in lines), default=0)
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 WAITING = """
 With a one-way delay of 10 ms, waiting for other nodes adds <b>{longer} ms</b> to a write, even
 in a healthy network."""
@@ -327,7 +336,7 @@ partition.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
-    """What the page says."""
+    """Build the report of the PACELC study."""
     lines, plane = slopes(rows), build_pacelc_points(rows)
     drawn = {"slopes": slope_figure(lines), "delay": delay_figure(rows)}
     narrow = {"delay": delay_figure(rows, 2)}
@@ -347,7 +356,9 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
 
 
 def summarize_pacelc(lines: Sequence[Slope], plane: Sequence[PacelcPoint]) -> str:
-    """What waiting for other machines costs a write, and who does not wait, but is out of date."""
+    """Return the main finding: the latency that waiting adds, and the configurations that never
+    wait.
+    """
     writes = [line.found.mean or 0 for line in lines if line.kind == "write"]
     longer = sorted({round(10 * delays) for delays in writes if delays >= 1})
     early = [place.pattern.name for place in plane if place.below_bound and place.broken]
@@ -362,7 +373,7 @@ def summarize_pacelc(lines: Sequence[Slope], plane: Sequence[PacelcPoint]) -> st
 
 
 def slope_table(lines: Sequence[Slope]) -> str:
-    """Every slope beside what its message pattern implies."""
+    """Render a table of the measured slopes beside the slopes that the protocols imply."""
     rows = []
     for pattern in dict.fromkeys(line.pattern.name for line in lines):
         own = {(line.kind, line.role): line for line in lines if line.pattern.name == pattern}
@@ -386,7 +397,7 @@ def _slope_cell(line: Slope | None) -> str:
 
 
 def plane_table(plane: Sequence[PacelcPoint]) -> str:
-    """The numbers of the plane; empty where no policy was run healthy and cut."""
+    """Render the table of PACELC classes, or nothing if there are no points."""
     if not plane:
         return ""
     heads = ["configuration", "measured class", "class in Abadi 2012", "slowest read + write"]

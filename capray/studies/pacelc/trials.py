@@ -1,20 +1,22 @@
-"""The trials of experiments/pacelc.py, and the latencies and classes that are expected of them.
+"""The configurations, metrics and expected latencies of the PACELC study.
 
-Decides: the policies and settings, the latencies that their message patterns imply, a trial's row,
-slopes, and PACELC classes.
-May not know: pages, engines.
-Sources: Abadi, "Consistency tradeoffs in modern distributed database system design", IEEE Computer
-2012 (PACELC: if there is a partition, availability or consistency; else, latency or consistency);
-Kleppmann, "A critique of the CAP theorem", 2015 (delay sensitivity: does latency grow with the
-network's delay?); Lipton and Sandberg, "PRAM: a scalable shared memory", 1988: under sequential
-consistency the times of a read and a write add up to one delay d at least; Attiya and Welch,
-"Sequential consistency versus linearizability", ACM TOCS 1994: with delays in [d - u, d] a
-linearizable register's reads take u/4 and its writes u/2 at least, where a sequential one may have
-either of them free.
+Every link has the same constant one-way delay d, and disks take no time. A latency is therefore a
+whole multiple of d, plus any waiting. `PATTERNS` gives that multiple for each configuration,
+counted along the protocol's messages, at the leader and at other nodes. Each client runs beside its
+node. The module also fits the measured slopes and assigns the PACELC classes.
 
-Every link takes the same constant time d, one way; disks take none; so a latency is a whole number
-of d, plus waiting. `expected` is that number, counted along the messages of the protocol, at the
-leader's node and at others (one number where there is no leader); a client stands beside its node.
+Sources:
+
+- Abadi, "Consistency tradeoffs in modern distributed database system design", IEEE Computer 2012,
+  defines PACELC: in a partition a database chooses availability or consistency, and otherwise it
+  chooses latency or consistency.
+- Kleppmann, "A critique of the CAP theorem", 2015, defines delay sensitivity, which is whether
+  latency grows with the network delay.
+- Lipton and Sandberg, "PRAM: a scalable shared memory", 1988, prove that a read and a write
+  together take at least d under sequential consistency.
+- Attiya and Welch, "Sequential consistency versus linearizability", ACM TOCS 1994, prove that with
+  delays in [d - u, d], a linearizable register needs at least u/4 per read and u/2 per write. A
+  sequentially consistent register can make either reads or writes instantaneous.
 """
 
 from __future__ import annotations
@@ -38,17 +40,17 @@ from capray.sweep.stats import Summary, summarize
 Row = dict[str, Any]
 SECOND = 1_000_000
 NODES = 5
-# what is asked before AT_US finds the cluster still starting, and is not counted
+# Requests before AT_US are left out of the latencies, because the cluster is still starting.
 AT_US, CUT_US = 4 * SECOND, 20 * SECOND
 CUT_AT_US = 8 * SECOND
-# a pause of 1 us, so that the record says who leads
+# A pause of 1 us, whose only purpose is to record which node is the leader.
 MARK = {"kind": "pause", "nodes": [], "at_us": AT_US, "for_us": 1}
 KINDS, ROLES = ("read", "write"), ("leader", "other")
-# PA: the worst-served node answers so much of what it is asked during the cut
+# A configuration is PA if its least available node has this availability during the partition.
 WORST_AVAILABLE = 0.9
-TOLERANCE = 0.1  # of a slope, in units of d
+TOLERANCE = 0.1  # The tolerance of a slope, in units of d.
 HEALTHY, CUT = "healthy", "cut"
-KEPT = (  # of capray's measures
+KEPT = (  # The standard metrics that a row keeps.
     *("availability_during", "availability_worst_node_during", "stale_share"),
     *("stale_share_during", "staleness_max_us", "lost_writes", "divergence_area"),
     "convergence_us",
@@ -56,9 +58,11 @@ KEPT = (  # of capray's measures
 
 
 class MessagePattern(NamedTuple):
-    """A policy with settings. `read` and `write` are the expected latencies in units of d, counted
-    along the messages of the protocol (at the leader's node, elsewhere); a client stands beside its
-    node. `why` says how they are counted; `published` is Abadi's class."""
+    """A configuration with the latencies that its protocol implies.
+
+    `read` and `write` are the expected latencies in units of d, at the leader and at other nodes.
+    `why` explains how they are counted, and `published` is Abadi's PACELC class.
+    """
 
     name: str
     policy: str
@@ -69,11 +73,11 @@ class MessagePattern(NamedTuple):
     published: str | None = None
 
     def expected(self, kind: str, role: str) -> int:
-        """How many d a read or a write is expected to take there."""
+        """Return the expected latency, in units of d, of a read or write at a node with this role."""
         return (self.read if kind == "read" else self.write)[ROLES.index(role)]
 
     def under(self, part: str) -> str:
-        """The label of its trials at a delay, or of `healthy` or `cut`."""
+        """Return the label of this configuration's trials for a delay, `healthy` or `cut`."""
         return f"{self.name} | {part}"
 
 
@@ -150,7 +154,7 @@ _PATTERNS = (
     ("abd", (4, 4), (4, 4), "Reads and writes both need two round trips to a majority."),
     ("write-all", (0, 0), (4, 4), "Reads are local. A write needs 2d to prepare and 2d to commit."),
 )
-# every node holds every key
+# With these settings, every node stores every key.
 _ALL: dict[str, Any] = {
     "cassandra": {"replication_factor": NODES},
     "dynamo": {"n": NODES, "r": 2, "w": 2},
@@ -170,11 +174,13 @@ def _pattern(
 PATTERNS = tuple(_pattern(*line) for line in _PATTERNS)
 
 
-# ---- one trial -----------------------------------------------------------------------------------
+# ---- Metrics of one trial ------------------------------------------------------------------------
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """A trial's row: `delay_us` (d), medians and 99th percentiles of reads and writes, at the
-    leader's node and at others, of what was asked after AT_US; under a cut also what was answered
-    in it, and how stale."""
+    """Compute a trial's row, with the delay, the latency percentiles and the metrics in KEPT.
+
+    The median and p99 latencies of reads and writes count the requests after AT_US. The medians are
+    also given separately for the leader and for the other nodes.
+    """
     measures = measure(record)
     marked = [window for window in record.faults if window.kind == "pause"]
     leader = next((window.nodes[0] for window in marked if not window.note), None)
@@ -197,8 +203,11 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 
 def quantile(ops: Sequence[Operation], percent: int) -> int | None:
-    """A quantile of the latencies of what was answered, from the intended time, microseconds: the
-    smallest value with so many percent at or below it."""
+    """Return a percentile of the latencies of successful operations, in microseconds.
+
+    A latency is measured from the intended start. The result is the smallest latency with at least
+    `percent` percent of the latencies at or below it, or None if no operation succeeded.
+    """
     latencies = sorted(
         op.complete - op.intended
         for op in ops
@@ -207,10 +216,13 @@ def quantile(ops: Sequence[Operation], percent: int) -> int | None:
     return latencies[max(0, -(-len(latencies) * percent // 100) - 1)] if latencies else None
 
 
-# ---- what they come to ---------------------------------------------------------------------------
+# ---- Slopes and PACELC classes -------------------------------------------------------------------
 class Slope(NamedTuple):
-    """Latency against delay: how many d it grows by a d (over seeds, with its interval), what it
-    would be without delay, and what the message pattern implies."""
+    """The fitted line of latency against delay for one configuration, request kind and role.
+
+    `found` summarizes the slope over seeds, `base_us` is the fitted latency without any delay, and
+    `expected` is the slope that the protocol implies.
+    """
 
     pattern: MessagePattern
     kind: str
@@ -221,13 +233,13 @@ class Slope(NamedTuple):
 
     @property
     def within(self) -> bool | None:
-        """Whether the slope is the expected one, within TOLERANCE."""
+        """Whether the measured slope is within TOLERANCE of the expected slope."""
         slope = self.found.mean
         return None if slope is None else abs(slope - self.expected) <= TOLERANCE
 
 
 def pattern_rows(rows: Sequence[Row], pattern: MessagePattern, part: str = "") -> list[Row]:
-    """A pattern's rows: of the sweep of delays, or of `healthy` or `cut`."""
+    """Select a configuration's rows for `healthy` or `cut`, or by default for the sweep of delays."""
     if part:
         return [row for row in rows if row["label"] == pattern.under(part)]
     others = pattern.under(HEALTHY), pattern.under(CUT)
@@ -236,8 +248,7 @@ def pattern_rows(rows: Sequence[Row], pattern: MessagePattern, part: str = "") -
 
 
 def slopes(rows: Sequence[Row]) -> list[Slope]:
-    """Every pattern's slopes, of reads and writes, at the leader's node (where there is one) and
-    elsewhere: fitted for each seed apart."""
+    """Fit latency against delay for every configuration, request kind and role, once per seed."""
     fitted = []
     for pattern, kind, role in product(PATTERNS, KINDS, ROLES):
         column, by_seed = f"latency_{kind}_{role}_us", dict[int, list[tuple[int, int]]]()
@@ -254,7 +265,10 @@ def slopes(rows: Sequence[Row]) -> list[Slope]:
 
 
 def fit_line(points: Sequence[tuple[int, int]]) -> tuple[float, float] | None:
-    """Least squares: (slope, value at 0); None with fewer than two different delays."""
+    """Fit a line by least squares, and return its slope and intercept.
+
+    Return None if there are fewer than two different delays.
+    """
     if len({x for x, _ in points}) < 2:
         return None
     n = len(points)
@@ -265,8 +279,11 @@ def fit_line(points: Sequence[tuple[int, int]]) -> tuple[float, float] | None:
 
 
 class PacelcPoint(NamedTuple):
-    """A pattern in the PACELC plane, each over seeds: healthy medians, and what is answered, and
-    stale, during a cut."""
+    """A configuration's healthy latencies and its availability and staleness in a partition.
+
+    `broken` counts the healthy trials that were not linearizable. `together` is the sum of the
+    steepest read slope and the steepest write slope.
+    """
 
     pattern: MessagePattern
     read_us: Summary
@@ -283,18 +300,23 @@ class PacelcPoint(NamedTuple):
 
     @property
     def measured(self) -> str | None:
-        """PACELC's letters: A if the worst-served node answers WORST_AVAILABLE of what it is asked
-        during the cut; else C: what it answers there may be stale all the same. L if a healthy
-        trial (`broken` of them) was not linearizable: consistency was given up for latency with
-        nothing wrong."""
+        """The measured PACELC class, such as `PA/EL`.
+
+        The class has PA if the least available node reaches WORST_AVAILABLE during the partition.
+        Otherwise it has PC, even if reads are stale. The class has EL if a healthy trial was not
+        linearizable, and otherwise EC.
+        """
         if self.worst.mean is None:
             return None
         return f"{'PA' if self.worst.mean >= WORST_AVAILABLE else 'PC'}/{'EL' if self.broken else 'EC'}"
 
     @property
     def within(self) -> bool | None:
-        """Whether the class is the published one. Open where all that differs is an L that no
-        healthy trial showed: that none broke proves no C."""
+        """Whether the measured class equals the published class.
+
+        The result is None if the only difference is a published EL that no trial showed, because
+        the absence of a violation does not prove consistency.
+        """
         published = self.pattern.published
         if published is None or self.measured is None:
             return None
@@ -303,12 +325,15 @@ class PacelcPoint(NamedTuple):
 
     @property
     def below_bound(self) -> bool:
-        """Whether a read and a write, where they take most, take less than a delay together: then
-        the store cannot be sequentially consistent (Lipton and Sandberg)."""
+        """Whether the slowest read and the slowest write together take less than one delay.
+
+        Such a database cannot be sequentially consistent (Lipton and Sandberg 1988).
+        """
         return self.together is not None and self.together < 1
 
 
-# field of a Place -> in which trials, column, the most that it can be; heading, unit, digits
+# For each field of PacelcPoint: the trials and the column that it comes from, its maximum, and the
+# heading, divisor and number of decimals in the report.
 MEASURED: dict[str, tuple[str, str, float, str, int, int]] = {
     "read_us": (HEALTHY, "latency_read_p50_us", inf, "read median (ms)", 1000, 1),
     "write_us": (HEALTHY, "latency_write_p50_us", inf, "write median (ms)", 1000, 1),
@@ -323,7 +348,7 @@ MEASURED: dict[str, tuple[str, str, float, str, int, int]] = {
 
 
 def build_pacelc_points(rows: Sequence[Row]) -> list[PacelcPoint]:
-    """Every pattern that was run healthy and cut."""
+    """Return a point for every configuration that has both healthy and partitioned trials."""
     lines, plane = slopes(rows), []
     for pattern in PATTERNS:
         parts = {part: pattern_rows(rows, pattern, part) for part in (HEALTHY, CUT)}
@@ -345,9 +370,11 @@ def build_pacelc_points(rows: Sequence[Row]) -> list[PacelcPoint]:
 
 
 def answers(rows: Sequence[Row]) -> list[Answer]:
-    """An answer for each slope, and for each policy's class, its time of a read and a write together,
-    and every measure in the plane. What is published is the number that the message pattern implies,
-    and Abadi's class."""
+    """Return the answers of the PACELC study: each slope, and each configuration's class and
+    metrics.
+
+    The published values are the slopes that the protocols imply, and Abadi's classes.
+    """
     answers = [
         answer_from_summary(
             f"slope_{line.kind}_{line.role}",
@@ -378,5 +405,5 @@ def answers(rows: Sequence[Row]) -> list[Answer]:
 
 
 def answers_as_json(rows: Sequence[Row]) -> list[dict[str, Any]]:
-    """The answers as `--json` prints them."""
+    """Return the answers as `--json` prints them."""
     return [answer.as_json() for answer in answers(rows)]

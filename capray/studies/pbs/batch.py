@@ -1,24 +1,24 @@
-"""Probabilistically bounded staleness (Bailis et al., VLDB 2012), on the real `cassandra` policy:
-what is asked, when, what a batch leaves.
+"""Run one batch of samples for probabilistically bounded staleness (Bailis et al., VLDB 2012).
 
-Decides: the cluster and the questions of one setup (fit, N, R, W), and the row of numbers that one
-batch of samples becomes.
-May not know: what anybody published, how batches are spread over processes (capray.studies.pbs.study).
+A `Setup` names a latency fit and the values N, R and W. `Batch` runs that setup on the `cassandra`
+policy and turns the samples into one result row. `study.py` distributes the batches and compares
+them with published values.
 
-The paper's WARS model (section 4):
+The batch follows the paper's WARS model (section 4):
 
-- A coordinator that holds no replica sends to all N. It answers a write at the W-th acknowledgement,
-  which is the commit, and a read at the R-th response.
-- A read asked t after the commit is stale iff none of those R replicas had the write.
-- Each sample has a fresh key: it is written once, and read at t = 0 and at one later t, in turn.
-- No read changes anything (read repair, hints and anti-entropy are off) and datagrams keep no order. So
-  samples are independent of each other, and overlap freely in one trial.
-- The reader asks at the very instant of the commit, on another node. No message could tell it, so one
-  process drives the whole trial by hand.
+- A coordinator that holds no replica sends each request to all N replicas. A write commits at the
+  W-th acknowledgement, and a read returns at the R-th response.
+- A read that starts t after the commit is stale if and only if none of those R replicas had the
+  write.
+- Each sample uses a new key, which is written once and read at t = 0 and at one later time t.
+- Read repair, hinted handoff and anti-entropy are off, and datagrams are unordered. The samples are
+  therefore independent and may overlap in one trial.
+- The first read starts on another node at the exact time of the commit. No message could signal the
+  commit that quickly, so the batch drives the trial's event loop itself, in one process.
 
-k-staleness (section 3): replicas that a writer does not choose must never get its write. So there is a
-writer for each set of W replicas and a reader for each set of R, each a day away from all others, and
-each request goes to one of them at random.
+For k-staleness (section 3), a write must never reach the replicas that its writer did not choose.
+There is therefore one writer for each set of W replicas and one reader for each set of R replicas,
+with a latency of one day to all other replicas. Each request goes to a random writer or reader.
 """
 
 from __future__ import annotations
@@ -43,24 +43,29 @@ from capray.simulation.trial import Trial
 from capray.sweep.results import Row
 from capray.sweep.stats import round_significant
 
-VERSIONS = "k-staleness"  # the fit of setups that count versions, not time
-FAR_US = 75_000  # WAN: one way to a replica that is not local
+VERSIONS = "k-staleness"  # The `fit` of setups that measure staleness in versions.
+FAR_US = 75_000  # The one-way latency to a remote replica in the WAN fit.
 DAY_US = 86_400_000_000
-# between the writes of a trial; it decides nothing but how many keys are under way at once
+# The time between the writes of a trial. It only affects how many keys are in flight at once.
 SPACING_US = 100
 WARM_UP_US = 1_000
 DEADLINE_US = 60_000_000
 MOST_COORDINATORS = 60
-WRITES_A_KEY = 10  # k-staleness: versions before the read
-DRIVER = -2  # "node" of the driver's own events in a trial's queue: before all others of an instant
-OCTAVE = 256  # buckets for each doubling of a latency: 0.4 % wide at most
+WRITES_A_KEY = 10  # For k-staleness, the number of versions written before the read.
+# The node number of the batch's own events, which sort before all others at the same time.
+DRIVER = -2
+OCTAVE = 256  # Histogram buckets per doubling of latency, so a bucket is at most 0.4% wide.
 LEVELS = {1: "ONE", 2: "TWO", 3: "THREE"}
 
 
 class Setup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """One line of a study. `fit`: a link preset, `exp-M` (write messages Exp(mean M ms), all others
-    Exp(mean 1 ms)), or `k-staleness`. A key is read at the commit, and again so long after it: half
-    of the keys at the times `t_us`, in turn, half at those of the curve, `curve_us`."""
+    """One configuration of the PBS study: a latency fit, N, R, W and the times of the reads.
+
+    `fit` is a link preset, `k-staleness` or `exp-M`. With `exp-M`, write messages take Exp(mean M
+    ms) and all other messages take Exp(mean 1 ms). Each key is read at its commit and once more
+    later. Half of the keys cycle through the delays in `t_us`, and the other half through those in
+    `curve_us`.
+    """
 
     fit: str
     n: int = 3
@@ -71,7 +76,7 @@ class Setup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 
     @property
     def times_us(self) -> tuple[int, ...]:
-        """When the second reads come, key by key in turn."""
+        """The cycle of delays from a key's commit to its second read, in microseconds."""
         if not (self.t_us and self.curve_us):
             return self.t_us or self.curve_us
         turns = len(self.t_us) * len(self.curve_us)
@@ -81,18 +86,20 @@ class Setup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 
     @property
     def label(self) -> str:
-        """How tables and figures call it."""
+        """The setup's name in tables and figures."""
         return f"{self.fit} N={self.n} R={self.r} W={self.w}"
 
     @property
     def counts_versions(self) -> bool:
-        """Whether this setup measures versions, not time."""
+        """Whether this setup measures staleness in versions instead of time."""
         return self.fit == VERSIONS
 
 
 def consistency_level_for(count: int, n: int, field: str) -> str:
-    """Cassandra's consistency level that waits for so many of `n` replicas. Raises InputError where
-    there is none."""
+    """Return the Cassandra consistency level that waits for `count` of `n` replicas.
+
+    Raise InputError for the input `field` if there is no such level.
+    """
     named = {**LEVELS, majority(n): "QUORUM", n: "ALL"}
     if not 1 <= count <= n or count not in named:
         counts = ", ".join(str(one) for one in sorted(named) if one <= n)
@@ -105,16 +112,18 @@ def consistency_level_for(count: int, n: int, field: str) -> str:
 
 
 def miss_probability(k: int, n: int, r: int, w: int) -> float:
-    """P(a read misses the newest k versions) = (C(N - W, R) / C(N, R))**k, where each write reaches
-    exactly W replicas (section 3, equation 2)."""
+    """Return the probability that a read misses the newest k versions, (C(N - W, R) / C(N, R))**k.
+
+    Each write reaches exactly W replicas (Bailis et al., section 3, equation 2).
+    """
     return (comb(n - w, r) / comb(n, r)) ** k
 
 
-# ---- the cluster ---------------------------------------------------------------------------------
+# ---- The cluster ---------------------------------------------------------------------------------
 
 
 def writers(setup: Setup) -> list[int]:
-    """The nodes that coordinate writes: all hold no replica."""
+    """Return the nodes that coordinate writes. None of them holds a replica."""
     n = setup.n
     if setup.counts_versions:
         return list(range(n, n + comb(n, setup.w)))
@@ -122,9 +131,11 @@ def writers(setup: Setup) -> list[int]:
 
 
 def readers(setup: Setup) -> list[int]:
-    """The nodes that coordinate reads. On the WAN one stands beside each replica, for writes and
-    reads alike, so that each request has a local replica drawn at random, apart for the write and
-    for the read."""
+    """Return the nodes that coordinate reads.
+
+    In the WAN fit, there is one coordinator beside each replica for both reads and writes. The
+    write and the read of a key therefore each have an independently chosen local replica.
+    """
     first = writers(setup)[-1] + 1
     if setup.counts_versions:
         return list(range(first, first + comb(setup.n, setup.r)))
@@ -132,7 +143,7 @@ def readers(setup: Setup) -> list[int]:
 
 
 def link_of(setup: Setup) -> Link:
-    """The network of a setup, as datagrams.  Raises InputError for an unknown fit."""
+    """Return a setup's datagram link. Raise InputError for an unknown fit."""
     if setup.counts_versions:
         return Link(floor_us=1_000, regions=_chosen_alone(setup), transport="datagram")
     if setup.fit == "wan":
@@ -164,8 +175,11 @@ def _mean_us(fit: str) -> int:
 
 
 def _chosen_alone(setup: Setup) -> tuple[tuple[int, ...], ...]:
-    """k-staleness: each coordinator reaches its own set of replicas; all others are a day away,
-    past the end of the trial."""
+    """Return the latency matrix for k-staleness, in which each coordinator reaches only its
+    replicas.
+
+    All other replicas are one day away, which is beyond the end of the trial.
+    """
     n = setup.n
     sets = [*combinations(range(n), setup.w), *combinations(range(n), setup.r)]
     every = range(n + len(sets))
@@ -178,8 +192,10 @@ def _chosen_alone(setup: Setup) -> tuple[tuple[int, ...], ...]:
 
 
 def scenario_of(setup: Setup) -> Scenario:
-    """The scenario of a setup: the real policy with everything off that the model leaves out.
-    Raises InputError."""
+    """Build a setup's scenario: Cassandra without the features that the WARS model leaves out.
+
+    Raise InputError if the setup is invalid.
+    """
     if not 1 <= setup.n <= 100:
         raise invalid_value("n", setup.n, "a number of replicas from 1 to 100")
     settings: dict[str, Any] = {
@@ -196,7 +212,7 @@ def scenario_of(setup: Setup) -> Scenario:
         "write_request_timeout_us": DEADLINE_US,
         "internode_timeout": False,
         "stage_latency_us": 0,
-        "local_stage_latency_us": 0,  # draws that only the dynamic snitch would see
+        "local_stage_latency_us": 0,  # Only the dynamic snitch would use this latency.
         "coordinator_only": len({*writers(setup), *readers(setup)}),
     }
     if setup.counts_versions and settings["coordinator_only"] > MOST_COORDINATORS:
@@ -216,12 +232,15 @@ def scenario_of(setup: Setup) -> Scenario:
     ).resolved()
 
 
-# ---- one batch: a trial driven by hand -----------------------------------------------------------
+# ---- Running one batch ---------------------------------------------------------------------------
 
 
 class Batch:
-    """One trial's samples. Keys are k1, k2, ...; a key's value is its number (k-staleness: and its
-    version)."""
+    """One trial that collects PBS samples.
+
+    The keys are k1, k2 and so on. A written value encodes the key's number and, for k-staleness,
+    the version.
+    """
 
     def __init__(self, setup: Setup, samples: int, seed: int) -> None:
         self.setup = setup
@@ -231,19 +250,20 @@ class Batch:
         self.writers, self.readers = writers(setup), readers(setup)
         self.writes_a_key = WRITES_A_KEY if setup.counts_versions else 1
         self.times = setup.times_us
-        # operations not yet over
+        # The number of operations that have not finished.
         self.left = samples * (self.writes_a_key + (2 if self.times else 1))
-        self.asked = 0  # entries pushed
-        self.written = [0] * (samples + 1)  # versions, by key
-        self.committed = [0] * (samples + 1)  # when, by key
-        self.seen = [0] * len(self.trial.nodes)  # finished operations that were looked at, by node
-        self.fresh = {t: [0, 0] for t in sorted({0, *self.times})}  # t -> [fresh, asked]
-        self.behind = [0] * (self.writes_a_key + 1)  # reads that were so many versions behind
-        self.latencies = {"read": Counter[int](), "write": Counter[int]()}  # by bucket
+        self.asked = 0  # The number of events that the batch has scheduled.
+        self.written = [0] * (samples + 1)  # The number of versions written, by key.
+        self.committed = [0] * (samples + 1)  # The commit time, by key.
+        # The number of finished operations handled, by node.
+        self.seen = [0] * len(self.trial.nodes)
+        self.fresh = {t: [0, 0] for t in sorted({0, *self.times})}  # Fresh and total reads by t.
+        self.behind = [0] * (self.writes_a_key + 1)  # Read counts by number of versions behind.
+        self.latencies = {"read": Counter[int](), "write": Counter[int]()}  # Counts by bucket.
         self.unanswered = 0
 
     def run(self) -> None:
-        """Play the trial until every operation is over."""
+        """Run the trial's event loop until every operation has finished."""
         trial, first = self.trial, self.setup.n
         self._later(WARM_UP_US, "write", 1)
         while self.left:
@@ -266,12 +286,12 @@ class Batch:
             trial.now = at
 
     def _later(self, at: int, kind: str, key: int) -> None:
-        """Ask for a key at that time."""
+        """Schedule a read or a write of `key` at time `at`."""
         self.asked += 1
         heappush(self.trial.network_events, (at, DRIVER, self.asked, kind, key))
 
     def _ask(self, at: int, kind: str, key: int) -> None:
-        """A read, or the key's next version: its value is 1 + (key - 1) * writes_a_key + version."""
+        """Start a read of `key`, or a write of its next version."""
         nodes, value = self.readers, None
         if kind == "write":
             nodes, value = self.writers, 1 + (key - 1) * self.writes_a_key + self.written[key]
@@ -280,7 +300,7 @@ class Batch:
         self.trial.nodes[node].call(at, kind, f"k{key}", value)
 
     def _over(self, at: int, operation: Operation) -> None:
-        """An operation has ended."""
+        """Record a finished operation, and start the operations that follow it."""
         self.left -= 1
         key, kind, answered = int(str(operation.key)[1:]), operation.f, operation.type == "ok"
         if answered:
@@ -304,8 +324,7 @@ class Batch:
             counts[1] += 1
 
     def row(self, seed: int) -> Row:
-        """The batch's row: counts from which a study's numbers follow exactly, and this batch's own
-        numbers beside them."""
+        """Return the batch's row, with its own estimates and the raw counts that the study pools."""
         scenario = self.trial.scenario
         record = self.trial.record(self.trial.now)
         setup = self.setup
@@ -352,17 +371,20 @@ QUANTILES = (("50", 0.5), ("99", 0.99), ("999", 0.999))
 
 
 def batch_row(setup: Setup, samples: int, seed: int) -> Row:
-    """Run one batch: `samples` fresh keys under one seed."""
+    """Run a batch of `samples` keys with one seed, and return its row."""
     batch = Batch(setup, samples, seed)
     batch.run()
     return batch.row(seed)
 
 
-# ---- latencies, counted in buckets (after HdrHistogram: OCTAVE for each doubling) ----------------
+# ---- Latency histograms, modelled on HdrHistogram ------------------------------------------------
 
 
 def latency_bucket(latency_us: int) -> int:
-    """The bucket of a latency: itself below OCTAVE, then OCTAVE buckets for each doubling."""
+    """Return the histogram bucket of a latency.
+
+    Latencies below OCTAVE have a bucket each. Above that, each doubling has OCTAVE buckets.
+    """
     if latency_us < OCTAVE:
         return latency_us
     shift = latency_us.bit_length() - OCTAVE.bit_length()
@@ -370,15 +392,17 @@ def latency_bucket(latency_us: int) -> int:
 
 
 def bucket_bounds_us(at: int) -> tuple[int, int]:
-    """The smallest latency of a bucket, and the smallest of the next one, microseconds."""
+    """Return a bucket's inclusive lower and exclusive upper latency bound, in microseconds."""
     shift = max(0, at // OCTAVE - 1)
     mantissa = at - shift * OCTAVE
     return mantissa << shift, (mantissa + 1) << shift
 
 
 def quantile(counts: list[tuple[int, int]], share: float) -> float:
-    """The quantile of counted latencies, microseconds: linear within its bucket. `counts` is sorted
-    by bucket, and not empty."""
+    """Return a quantile of a latency histogram in microseconds, interpolated within its bucket.
+
+    `counts` must be sorted by bucket and must not be empty.
+    """
     wanted = share * sum(count for _, count in counts)
     reached = 0
     for at, count in counts:

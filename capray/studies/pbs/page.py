@@ -1,9 +1,8 @@
-"""The page of a study of probabilistically bounded staleness: its curves, its latencies, its
-versions, each with the published values drawn in.
+"""The HTML report of the study of probabilistically bounded staleness (PBS).
 
-Decides: what is drawn against what, and what the page says.
-May not know: how batches are run. The axis of P(fresh) has a step for each nine (0.9, 0.99, 0.999),
-since all that is of interest happens near 1.
+The report plots the probability of a fresh read, the tail latencies and k-staleness, each beside
+the published values. The axis of P(fresh) has one step per nine (0.9, 0.99, 0.999), because the
+interesting values are close to 1.
 """
 
 from __future__ import annotations
@@ -51,11 +50,11 @@ figures show the probability that such a read is fresh, and the latency of each 
 compare both with the values that Bailis et al. published (VLDB 2012). The results come from
 {batches} batches and {messages:,} messages.</p>"""
 NINES = (0.0, 0.5, 0.9, 0.99, 0.999, 0.9999, 0.99999)
-TOP = 5.5  # the axis ends here
+TOP = 5.5  # The upper end of the axis, in nines.
 
 
 def nines(p: float) -> float:
-    """P(fresh) on the axis: one step for each nine."""
+    """Convert a probability to its number of nines, so that 0.99 becomes 2. The maximum is TOP."""
     return min(TOP, -math.log10(1 - p)) if p < 1 else TOP
 
 
@@ -67,8 +66,11 @@ def _with_interval(value: SampledEstimate, digits: int) -> str:
 def plot_freshness_curves(
     pools: list[PooledBatches], anchors: list[PublishedValue], most: int = 3
 ) -> go.Figure | None:
-    """P(fresh) against the time since the commit, a panel for each fit, so many beside each other at
-    most; published values as open diamonds."""
+    """Plot P(fresh) against the time since the commit, with one panel per latency fit.
+
+    A row has at most `most` panels, and open diamonds mark the published values. Return None if no
+    setup has a curve.
+    """
     drawn = [pool for pool in pools if len(pool.fresh) > 1]
     fits = list(dict.fromkeys(pool.fit for pool in drawn))
     if not drawn:
@@ -111,8 +113,11 @@ def plot_freshness_curves(
 def _curve(
     pool: PooledBatches, look: LineStyle, scale: SymlogScale, legend: bool
 ) -> list[go.Scatter]:
-    """A set-up's curve; and where no read was stale, the lower end of the interval as an open
-    triangle."""
+    """Return the traces of one setup's freshness curve.
+
+    At a time when no read was stale, an open triangle marks the lower end of the confidence
+    interval.
+    """
     shares = [(t, pool.fresh_at(t)) for t in sorted(pool.fresh)]
     some = [(t, one) for t, one in shares if one.value < 1]
     none = [(t, one) for t, one in shares if one.value == 1]
@@ -170,12 +175,14 @@ def _times(scale: SymlogScale, own: list[PooledBatches]) -> dict[str, Any]:
     return {"tickvals": [scale(t) for t in ticks], "ticktext": texts, "range": reach}
 
 
-# ---- latencies -----------------------------------------------------------------------------------
+# ---- Latencies -----------------------------------------------------------------------------------
 def plot_tail_latencies(
     pools: list[PooledBatches], anchors: list[PublishedValue]
 ) -> go.Figure | None:
-    """The 99.9th percentiles, each as its difference from the published one; the band is the 3 %
-    that are asked for."""
+    """Plot how far each simulated p99.9 latency is from the published latency, in percent.
+
+    The shaded band is the tolerance of 3%. Return None if nothing was published for these setups.
+    """
     known = {(anchor.label, anchor.measure): anchor.value for anchor in anchors}
     lines = [
         (pool.label, kind, pool.latency_ms(kind, 0.999), published)
@@ -219,9 +226,9 @@ def plot_tail_latencies(
     return figure.update_xaxes(title_text=title, title_standoff=8, range=[-reach, reach])
 
 
-# ---- versions ------------------------------------------------------------------------------------
+# ---- k-staleness ---------------------------------------------------------------------------------
 def plot_k_staleness(pools: list[PooledBatches]) -> go.Figure | None:
-    """P(a read returns one of the newest k versions) against k; lines: the closed form."""
+    """Plot the probability that a read returns one of the newest k versions, with the closed form."""
     drawn = {pool.quorums: pool for pool in pools if pool.fit == VERSIONS}
     if not drawn:
         return None
@@ -262,7 +269,7 @@ def plot_k_staleness(pools: list[PooledBatches]) -> go.Figure | None:
 
 
 def figures(results: Results) -> dict[str, go.Figure]:
-    """Every figure that the pools allow, by name."""
+    """Return the figures of a PBS results directory by name."""
     return _figures(*load_pools_and_published(results))
 
 
@@ -275,10 +282,12 @@ def _figures(pools: list[PooledBatches], anchors: list[PublishedValue]) -> dict[
     return {name: figure for name, figure in drawn.items() if figure is not None}
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 def load_pools_and_published(results: Results) -> tuple[list[PooledBatches], list[PublishedValue]]:
-    """What was simulated, in the order of the set-ups, and what was published. Raises InputError
-    where there is no finished batch."""
+    """Return the pooled batches of each setup and the published values of a results directory.
+
+    Raise InputError if the directory has no finished batch.
+    """
     manifest, rows = results.manifest(), results.rows()
     if not rows:
         accepts = "a results directory with at least one finished trial"
@@ -288,7 +297,7 @@ def load_pools_and_published(results: Results) -> tuple[list[PooledBatches], lis
 
 
 def describe_immediate_reads(answers: Sequence[Answer]) -> str:
-    """How many reads at one replica see a write that was committed at one, at once, in a sentence."""
+    """Return a sentence on how often an immediate read is fresh with N=3 and R=W=1."""
     shares = [
         f"<b>{answer.simulated:.0%}</b> on {html.escape(answer['fit'])}"
         for answer in answers
@@ -301,8 +310,10 @@ def describe_immediate_reads(answers: Sequence[Answer]) -> str:
 
 
 def draw(directory: Path) -> Path:
-    """Write `report.html` of a study's results directory. Returns its path. Raises InputError where
-    it holds no finished batch."""
+    """Write report.html into a PBS results directory and return its path.
+
+    Raise InputError if the directory has no finished batch.
+    """
     results, path = Results(directory), Path(directory) / "report.html"
     pooled, anchors = load_pools_and_published(results)
     found, rows = [one for pool in pooled for one in answers_of(pool, anchors)], results.rows()

@@ -1,15 +1,15 @@
-"""Probabilistically bounded staleness: a study that keeps a runner of its own. A batch is driven by
-hand, since a reader asks at the very instant of a commit elsewhere, and so it is no sweep's trial.
+"""Plan, run and evaluate the study of probabilistically bounded staleness (PBS).
 
-Decides: which set-ups are asked for, and their batches; what the rows add up to; the published values,
-and what agrees with them.
-May not know: how a batch is played.
+This study has its own runner instead of a sweep, because a batch drives its trial directly
+(`batch.py`). The module chooses the setups, distributes their batches, pools the rows and compares
+them with the published values.
 
-- Intervals are over samples, which are independent here: Wilson's for shares, order statistics for
-  quantiles (the ranks n q +- z sqrt(n q (1 - q))). `low` and `high` are the 95 % interval.
-- `within`: the 99.9 % interval meets the accepted range. So with few samples only what is told apart
-  from the published value is called different; at 2 million samples it adds next to nothing. It is 99.9 %
-  since a study makes some 150 such comparisons.
+- The samples are independent, so intervals are computed over samples. Fractions use the Wilson
+  interval, and quantiles use order statistics with the ranks n q +- z sqrt(n q (1 - q)). `low` and
+  `high` bound the 95% confidence interval.
+- `within` is true if the 99.9% confidence interval overlaps the accepted range. With few samples,
+  only a significant difference counts as a disagreement, and with 2 million samples the interval
+  adds almost nothing. The level is 99.9% because the study makes about 150 comparisons.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ from capray.sweep.stats import Z, binomial_ranks, round_significant, wilson_inte
 KIND = "pbs"
 REPORTED = (("p50", 0.5), ("p99", 0.99), ("p999", 0.999))
 VERSIONS_BACK = (1, 2, 3, 5, 10)
-SURE_Z = 3.290526731491926  # the standard normal's 99.95 % point
+SURE_Z = 3.290526731491926  # The 99.95th percentile of the standard normal distribution.
 SURE_TAIL = 0.0005
 CLOSED_FORM = "closed form, Bailis et al., VLDB 2012, equation 2"
 
@@ -61,13 +61,16 @@ class Job(NamedTuple):
 
 
 def key_of(job: Job) -> str:
-    """The key of a batch's row."""
+    """Return the key that identifies a batch's row."""
     return f"{job.setup.label}|{scenario_of(job.setup).nodes}|0s|{job.seed:06d}"
 
 
 class Study(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """What to measure: `samples` fresh keys for each setup (`version_samples` where it counts
-    versions), split over `batches` seeds."""
+    """The specification of a PBS study.
+
+    Each setup samples `samples` keys, or `version_samples` keys for k-staleness. The keys are
+    divided among `batches` seeds.
+    """
 
     name: str
     setups: tuple[Setup, ...]
@@ -77,7 +80,7 @@ class Study(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     first_seed: int = 0
 
     def validate(self) -> None:
-        """Refuse what cannot be run.  Raises InputError."""
+        """Raise InputError if the study cannot be run."""
         if not self.setups:
             raise invalid_value("setups", self.name, "at least one setup")
         for name, value in (("samples", self.samples), ("version_samples", self.version_samples)):
@@ -90,7 +93,7 @@ class Study(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             scenario_of(setup)
 
     def jobs(self) -> list[Job]:
-        """Every batch: setup, number of samples, seed."""
+        """Return a job for each batch of each setup."""
         jobs = []
         for setup in self.setups:
             samples = self.version_samples if setup.counts_versions else self.samples
@@ -101,8 +104,11 @@ class Study(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 
 
 class PublishedValue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """A published value of `measure` (at `at`: microseconds after the commit, or versions) in setup
-    `label`; `low` to `high` agrees with it."""
+    """A published value of the metric `measure` for the setup `label`.
+
+    A simulated value from `low` to `high` agrees with it. `at` is the time after the commit in
+    microseconds, or a number of versions.
+    """
 
     label: str
     measure: str
@@ -113,10 +119,13 @@ class PublishedValue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw
     at: int | None = None
 
 
-# ---- running -------------------------------------------------------------------------------------
+# ---- Running -------------------------------------------------------------------------------------
 def run_jobs(jobs: Iterable[Job], engine: str, address: str | None = None) -> Iterator[Row]:
-    """The rows of batches, as they end. A batch is whole in one process on every engine: `tasks` and
-    `actors` both spread batches over Ray's workers. Raises InputError for an unknown engine."""
+    """Run the batches and yield each row as its batch finishes.
+
+    A batch always runs in one process, so every engine except `local` distributes batches as Ray
+    tasks. Raise InputError for an unknown engine.
+    """
     if engine not in ENGINES:
         raise invalid_value("engine", engine, "one of " + ", ".join(ENGINES))
     if engine == "local":
@@ -147,8 +156,11 @@ def run_study(
     command: str = "",
     fresh: bool = False,
 ) -> tuple[str, list[Row]]:
-    """Run what is not yet there, append each finished batch at once, write the table; `fresh`: run
-    all anew. Returns (digest, rows in their order)."""
+    """Run the batches that `directory` does not have yet, and write the results table.
+
+    Each finished batch is saved at once. With `fresh`, all batches are run again. Return the digest
+    and the sorted rows.
+    """
     study.validate()
     spec, known = msgspec.to_builtins(study), {"published": msgspec.to_builtins(anchors)}
     manifest = new_manifest(
@@ -169,14 +181,16 @@ def run_study(
 
 
 def rerun(manifest: dict[str, Any], engine: str, address: str | None) -> list[Row]:
-    """The rows of a study's manifest, computed anew (for `capray reproduce`)."""
+    """Rerun all batches of a PBS manifest and return their rows, for `capray reproduce`."""
     return list(run_jobs(msgspec.convert(manifest["spec"], Study).jobs(), engine, address))
 
 
-# ---- what the rows add up to ---------------------------------------------------------------------
+# ---- Pooling the batches -------------------------------------------------------------------------
 class SampledEstimate(NamedTuple):
-    """One measured value from `samples` samples; `low` to `high` is its 95 % interval, `least` to
-    `most` its 99.9 % interval."""
+    """An estimate from `samples` samples.
+
+    `low` and `high` bound its 95% confidence interval, and `least` and `most` its 99.9% interval.
+    """
 
     value: float
     low: float
@@ -187,7 +201,7 @@ class SampledEstimate(NamedTuple):
 
 
 class PooledBatches:
-    """All batches of one setup together."""
+    """The summed counts of all batches of one PBS setup."""
 
     def __init__(self, rows: list[Row]) -> None:
         first = rows[0]
@@ -197,12 +211,12 @@ class PooledBatches:
         self.quorums = "N={} R={} W={}".format(*self.shape)
         self.samples = sum(row["samples"] for row in rows)
         self.t_us: list[int] = first.get("t_us", [])
-        self.fresh: dict[int, tuple[int, int]] = {}  # t -> fresh, asked
+        self.fresh: dict[int, tuple[int, int]] = {}  # Fresh and total reads by time t.
         for t, good, asked in (one for row in rows for one in row.get("fresh", [])):
             before = self.fresh.get(t, (0, 0))
             self.fresh[t] = (before[0] + good, before[1] + asked)
         self.behind: list[int] = list(map(sum, zip(*(row.get("behind", []) for row in rows))))
-        self.latencies: dict[str, list[tuple[int, int]]] = {}  # by bucket
+        self.latencies: dict[str, list[tuple[int, int]]] = {}  # Histograms by request kind.
         for kind in ("read", "write"):
             counts = Counter[int]()
             for row in rows:
@@ -211,15 +225,15 @@ class PooledBatches:
                 self.latencies[kind] = sorted(counts.items())
 
     def fresh_at(self, t_us: int) -> SampledEstimate:
-        """P(fresh) of reads asked `t_us` after the commit."""
+        """Estimate the probability that a read is fresh `t_us` after the commit."""
         return _share(*self.fresh[t_us])
 
     def within(self, k: int) -> SampledEstimate:
-        """P(a read returns one of the newest k versions)."""
+        """Estimate the probability that a read returns one of the newest k versions."""
         return _share(sum(self.behind[:k]), sum(self.behind))
 
     def latency_ms(self, kind: str, share: float) -> SampledEstimate:
-        """A quantile of the latency of `read` or `write`, milliseconds."""
+        """Estimate a latency quantile of `read` or `write` requests, in milliseconds."""
         counts = self.latencies[kind]
         n = sum(count for _, count in counts)
         deviation = math.sqrt(share * (1 - share) / n)
@@ -231,9 +245,11 @@ class PooledBatches:
 
 
 def _sure(counts: list[tuple[int, int]], n: int, share: float) -> tuple[float, float]:
-    """The 99.9 % interval of a quantile, ms, by the exact ranks: how many of n samples lie above it
-    is binomial. Of 3,000 samples none lies above their 99.9th percentile once in twenty times, so
-    then they bound it on one side only."""
+    """Return the exact 99.9% confidence interval of a latency quantile, in milliseconds.
+
+    The number of samples above the true quantile is binomial. With 3,000 samples, there is a 5%
+    chance that none is above the true p99.9, so the interval then has no upper bound.
+    """
 
     def at(above: int) -> float:
         return round_significant(quantile(counts, 1 - (above - 0.5) / n) / 1000)
@@ -250,7 +266,7 @@ def _share(good: int, asked: int) -> SampledEstimate:
 
 
 def pool_batches(rows: Iterable[Row], study: Study | None = None) -> list[PooledBatches]:
-    """The batches of each setup pooled, in the order of a study, else as the setups come."""
+    """Pool the batches of each setup, in the order of `study` or else in the order of the rows."""
     place = {setup.label: i for i, setup in enumerate(study.setups if study else ())}
     pooled = [
         PooledBatches(group) for group in group_by(rows, lambda row: str(row["label"])).values()
@@ -261,20 +277,22 @@ def pool_batches(rows: Iterable[Row], study: Study | None = None) -> list[Pooled
 def all_answers(
     study: Study, rows: Iterable[Row], anchors: Iterable[PublishedValue]
 ) -> list[Answer]:
-    """Every measure of every set-up, in the study's order."""
+    """Return an answer for every metric of every setup, in the study's order."""
     return [answer for pool in pool_batches(rows, study) for answer in answers_of(pool, anchors)]
 
 
 def pool_answers_as_json(
     pool: PooledBatches, anchors: Iterable[PublishedValue]
 ) -> list[dict[str, Any]]:
-    """A set-up's answers as `--json` prints them."""
+    """Return a setup's answers as `--json` prints them."""
     return [answer.as_json() for answer in answers_of(pool, anchors)]
 
 
 def answers_of(pool: PooledBatches, anchors: Iterable[PublishedValue]) -> Iterator[Answer]:
-    """A set-up's measures beside what was published (null where nobody did). Times in milliseconds,
-    but `at` of anchors."""
+    """Yield an answer for each metric of a setup, with the published value if there is one.
+
+    The answers give times in milliseconds.
+    """
     if pool.fit == VERSIONS:
         for k in (k for k in VERSIONS_BACK if k < len(pool.behind)):
             exact = 1 - miss_probability(k, *pool.shape)
@@ -327,12 +345,13 @@ def _answer(
     )
 
 
-# ---- what was published --------------------------------------------------------------------------
+# ---- Published values ----------------------------------------------------------------------------
 PAPER = "Bailis et al., VLDB 2012"
 RECALLED = "quoted from memory and confirmed by a Monte Carlo simulation of a million samples"
 MONTE_CARLO = "an independent Monte Carlo simulation of 10 million samples"
 FITS = ("lnkd-ssd", "lnkd-disk", "ymmr", "wan")
-# R, W -> for each fit, in ms: read p99.9, write p99.9, t for P(fresh) = .999
+# For each (R, W) and each fit: the read p99.9, the write p99.9 and the time t at which P(fresh)
+# reaches 0.999, all in milliseconds.
 TABLE_4 = {
     (1, 1): ((0.66, 0.66, 1.85), (0.66, 10.99, 45.5), (5.58, 10.83, 1364), (3.4, 55.12, 113)),
     (1, 2): ((0.66, 1.63, 1.79), (0.65, 20.97, 43.3), (5.61, 427.12, 1352), (3.4, 167.64, 0)),
@@ -341,14 +360,14 @@ TABLE_4 = {
     (3, 1): ((4.14, 0.65, 0), (4.12, 10.89, 0), (219.27, 10.79, 0), (153.86, 55.19, 0)),
     (1, 3): ((0.65, 4.09, 0), (0.65, 112.65, 0), (5.63, 1870.86, 0), (3.44, 241.55, 0)),
 }
-# R, W -> P(fresh) at t = 0 by Monte Carlo, for the first two fits
+# For each (R, W), P(fresh) at t = 0 for the first two fits, from a Monte Carlo simulation.
 AT_0 = {
     (1, 2): (0.9783, 0.7129),
     (2, 1): (0.9994, 0.7628),
     **dict.fromkeys(((2, 2), (3, 1), (1, 3)), (1, 1)),
 }
-# fit, N, t (ms), P(fresh), how far from it is agreed (two printed digits: half of the last one, and
-# half a point); R = W = 1
+# Published points with R = W = 1: the fit, N, t in ms, P(fresh) and the tolerance. The tolerance is
+# half a percentage point, plus half of the last digit for a value with two printed digits.
 CURVES = (
     ("lnkd-ssd", 3, 0, 0.974, 0.005),
     ("lnkd-disk", 3, 0, 0.439, 0.005),
@@ -361,7 +380,7 @@ CURVES = (
     ("ymmr", 3, 0, 0.893, 0.005),
     ("wan", 3, 0, 0.33, 0.01),
 )
-# where a curve is drawn, ms
+# The times at which each fit's curve is sampled, in milliseconds.
 GRIDS = {
     "lnkd-ssd": (0.25, 0.5, 1, 1.5, 3, 5),
     "lnkd-disk": (2, 5, 10, 20, 30, 80),
@@ -372,7 +391,7 @@ OTHER_GRID = (1, 2, 5, 10, 20, 40)
 
 
 def published_values() -> list[PublishedValue]:
-    """Every published value, with the range that agrees with it."""
+    """Return every published PBS value with the range of simulated values that agree with it."""
     anchors = []
 
     def add(setup: Setup, measure: str, value: float, low: float, high: float, **more: Any) -> None:
@@ -408,17 +427,21 @@ def published_values() -> list[PublishedValue]:
     return anchors
 
 
-# ---- what is asked -------------------------------------------------------------------------------
+# ---- Options and setups --------------------------------------------------------------------------
 SAMPLES = {"ci": 3_000, "default": 60_000, "full": 2_000_000}
-# of one setup: a 99.9th percentile of the disk fits to 5 % (95 %), in a minute or two
+# The sample counts for a single setup. The default takes a minute or two, and it estimates the
+# p99.9 of the disk fits to within 5% with 95% confidence.
 SAMPLES_ALONE = {**SAMPLES, "default": 400_000}
 VERSION_SAMPLES = {"ci": 1_500, "default": 10_000, "full": 50_000}
-BATCH = 25_000  # keys in one trial, at most
+BATCH = 25_000  # The maximum number of keys in one trial.
 
 
 def add_read_times(plain: Setup, anchors: list[PublishedValue], asked: Sequence[int] = ()) -> Setup:
-    """A set-up, read again at the times asked for, or at the published one; and along the curve,
-    where there is one to see."""
+    """Return the setup with the times of its second reads filled in.
+
+    The times are `asked`, or else the published time at which P(fresh) reaches 0.999. The times of
+    the curve are added unless almost every read is fresh from the start.
+    """
     own = [one for one in anchors if one.label == plain.label and one.value >= 0.999]
     matter = tuple(asked or [one.at for one in own if one.at and one.value == 0.999])
     sure = not matter and any(one.measure == "p_fresh_0" for one in own)
@@ -431,8 +454,10 @@ def add_read_times(plain: Setup, anchors: list[PublishedValue], asked: Sequence[
 def setups(
     alone: Setup | None, anchors: list[PublishedValue], asked: Sequence[int] = ()
 ) -> list[Setup]:
-    """The set-up asked for, or all with published values; then the versions of each N, R, W among
-    them."""
+    """Return the setup `alone`, or else all setups with published values.
+
+    A k-staleness setup is added for each partial quorum (R + W <= N) among them.
+    """
     table = [Setup(fit=fit, r=r, w=w) for fit, (r, w) in product(FITS, TABLE_4)]
     table += [Setup(fit=fit, n=n) for fit, n, *_ in CURVES]
     table = [alone] if alone else list(dict.fromkeys(table))
@@ -451,7 +476,7 @@ def setups(
 
 
 def options(parser: ArgumentParser) -> None:
-    """One set-up of one's own, and how many samples."""
+    """Add the options that define a single setup and the number of samples."""
     add = parser.add_argument
     said = (
         "Run a single setup with this latency distribution: lnkd-ssd, lnkd-disk, ymmr, wan, "
@@ -493,12 +518,15 @@ def options(parser: ArgumentParser) -> None:
 
 
 def study_of(given: Namespace, anchors: list[PublishedValue]) -> tuple[Study, bool]:
-    """What the options ask for, and whether that is the study's own question. Raises InputError."""
+    """Build the study that the options request, and say whether it is the unmodified default study.
+
+    Raise InputError for invalid options.
+    """
     scale, alone = given.scale, None
     own = {name: getattr(given, name) for name in "nrw" if getattr(given, name) is not None}
     if given.fit:
         alone = Setup(fit=given.fit.lower(), **own)
-        scenario_of(alone)  # raises for what there is not
+        scenario_of(alone)  # This raises InputError for an invalid setup.
     elif own:
         raise invalid_value(
             "fit", given.fit, "the name of a latency fit, because --n, --r and --w require one"

@@ -1,1 +1,1 @@
-"""PostgreSQL's failover with repmgr and under Patroni; `study` holds the study."""
+"""The study of PostgreSQL failover with repmgr and with Patroni. Start with `study.py`."""

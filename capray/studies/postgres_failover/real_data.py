@@ -1,17 +1,18 @@
-"""What three real hosts did, each with a PostgreSQL, a Patroni and an etcd, and how their faults are
-told to the simulation.
+"""Failover measurements of three real hosts that each ran PostgreSQL, Patroni and etcd.
 
-Decides: the numbers, which settings and fault stand for them, and why a simulated one differs.
-May not know: how they are simulated.
-Source: runs made for capray, one to five of each setting.
+The module also defines the simulated settings and fault for each measurement, and explains the
+known differences. The measurements were made for capray, with one to five runs per configuration:
 
-- Patroni 3.0.2, PostgreSQL 15.20, etcd 3.4.23, default settings unless named.
-- A network namespace for each host on one machine of two cores, mostly busy with other work.
-- Faults last 60 s. A cut drops every packet.
-- Clients know all three hosts (libpq, target_session_attrs=read-write, connect_timeout 2 s) and give
-  an operation 2 s. Their writes are a Poisson process: 8 a second beside the majority, 4 beside the
-  old primary, and 1 of a client without time-outs of its own.
-- A start of PostgreSQL took 3 to 12 s, and 1 to 2 s while the machine was quiet.
+- The hosts ran Patroni 3.0.2, PostgreSQL 15.20 and etcd 3.4.23, with default settings unless
+  stated.
+- Each host was a network namespace on one machine with two cores, which was usually busy with other
+  work.
+- Each fault lasted 60 s. A network partition dropped every packet.
+- The clients knew all three hosts (libpq with target_session_attrs=read-write and a connect_timeout
+  of 2 s) and had an operation timeout of 2 s. Their writes were a Poisson process, with 8 per
+  second on the majority side, 4 per second beside the old primary, and 1 per second from a client
+  without timeouts.
+- PostgreSQL took 3 to 12 s to start, or 1 to 2 s while the machine was idle.
 """
 
 from __future__ import annotations
@@ -19,13 +20,13 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 AT_S, LASTS_S = 20, 60
-TOGETHER, APART = 3, 6  # nodes: an etcd on each host, or on three of their own
+TOGETHER, APART = 3, 6  # The node counts with etcd on the database hosts or on its own hosts.
 CUT = "0|1,2"
 REWIND = {"use_pg_rewind": True}
 APART_REWIND = {**REWIND, "standbys": [1, 2], "etcd": [3, 4, 5]}
 SYNCHRONOUS = {"synchronous_mode": True}
 
-# seconds after the fault, but `back`: after its end; `lost`: writes
+# The description of each metric. Times are measured from the start of the fault unless stated.
 MEASURES = {
     "old_last": "time of the old primary's last acknowledged write (s)",
     "promoted": "time until a new primary is promoted (s)",
@@ -35,36 +36,36 @@ MEASURES = {
     "lost": "lost acknowledged writes",
     "back": "time from the end of the fault until the affected server has caught up (s)",
 }
-Range = tuple[float, float, float]  # median, least, most
+Range = tuple[float, float, float]  # The median, the minimum and the maximum.
 
 
 class RealMeasurement(NamedTuple):
-    """A setting that was measured, and its fault."""
+    """A Patroni configuration and the fault under which real hosts were measured."""
 
     name: str
     settings: dict[str, Any]
-    shape: str = "none"  # of a cut
-    crashed: tuple[int, ...] = ()  # or whose processes, or hosts, are down meanwhile
+    shape: str = "none"  # The partition topology.
+    crashed: tuple[int, ...] = ()  # The nodes that are down during the fault.
     host: bool = False
-    outside: bool = False  # the clients, who reach all hosts
-    # only the runs in which the old primary took the leader key back: on a quiet machine, where
-    # PostgreSQL starts quickly
+    outside: bool = False  # Whether the clients can reach all hosts during the fault.
+    # Whether this entry covers only the runs in which the old primary took the leader key back.
+    # That happened on an idle machine, where PostgreSQL starts quickly.
     returns: bool = False
 
     @property
     def nodes(self) -> int:
-        """How many hosts there are."""
+        """The number of hosts."""
         return APART if "etcd" in self.settings else TOGETHER
 
     @property
     def starts(self) -> dict[str, str]:
-        """How long a PostgreSQL took to start."""
+        """The policy settings for the time that PostgreSQL took to start."""
         least, more = ("1s", "1s") if self.returns else ("3s", "9s")
         return {"start": least, "start_jitter": more}
 
     @property
     def faults(self) -> list[dict[str, Any]]:
-        """What is down."""
+        """The crashes of this measurement, as the faults of a scenario."""
         if not self.crashed:
             return []
         kind = "crash-host" if self.host else "crash-process"
@@ -73,7 +74,7 @@ class RealMeasurement(NamedTuple):
 
     @property
     def ranges(self) -> dict[str, Range]:
-        """What was measured."""
+        """The median, minimum and maximum of each measured metric."""
         return RANGES[self.name]
 
 
@@ -104,7 +105,7 @@ REAL = (
     ),
 )
 
-# the runs' median, least-most
+# A cell holds the median of the real runs, followed by their range.
 TABLES = (
     """
 setting                             |old_last      |promoted      |gap_majority  |gap_old_side
@@ -144,14 +145,14 @@ replicas killed, strict             |74.7 73.3-77.1 |0          |18.6 14-19.1
 
 
 def _read(cell: str) -> Range:
-    """`17 14.4-19.6`, or one number."""
+    """Parse a cell such as `17 14.4-19.6`, or a single number, into median, minimum and maximum."""
     median, *least_most = (float(number) for number in cell.replace("-", " ").split())
     least, most = least_most or (median, median)
     return median, least, most
 
 
 def _read_tables() -> dict[str, dict[str, Range]]:
-    """What was measured, by setting and measure."""
+    """Parse TABLES into the measured ranges, by configuration and metric."""
     ranges: dict[str, dict[str, Range]] = {}
     for table in TABLES:
         heads, *lines = (
@@ -173,7 +174,7 @@ _LAST = (
     "The difference is sampling noise. There were only three real runs, whose old primaries "
     "last wrote 12 to 18 s after the fault."
 )
-# Why a measured median may lie outside the simulated range
+# The reasons why a measured median may lie outside the simulated range.
 WHY = {
     ("primary cut off, synchronous_mode", "gap_majority"): (
         "The etcd leader was partitioned too. An election of up to 2 s, leases of 31 s, "

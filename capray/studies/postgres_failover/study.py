@@ -58,7 +58,7 @@ REPMGR = {"standby": 1, "promotion": "automatic", "rejoin": "never"}
 
 
 def _system(label: str, policy: str, **settings: Any) -> Variant:
-    """A mark of the figure."""
+    """Build the variant for one failover configuration, which is one point of the figure."""
     return Variant(label=label, policy=policy, settings=settings, shape=CUT)
 
 
@@ -75,7 +75,7 @@ SYSTEMS = (
     _system("Patroni 3.0.2", "patroni", **REWIND, version="3.0.2"),
 )
 MINUTE = f"{LASTS_S}s"
-MEASURED = "measured: "  # how a label of one of REAL begins
+MEASURED = "measured: "  # The prefix of the labels of the configurations in REAL.
 CUTS = {"ci": ("120s",), "default": ("60s", "120s"), "full": ("30s", "60s", "120s", "5min")}
 CLIENTS: list[dict[str, Any]] = [
     {"name": "majority", "beside": "majority", "count": 8},
@@ -91,7 +91,7 @@ BASE = {
 
 
 def options(parser: ArgumentParser) -> None:
-    """The cuts, and whether the measured settings are run too."""
+    """Add the options for the partition durations and for the comparison with real hosts."""
     parser.add_argument(
         "--cut",
         nargs="+",
@@ -108,7 +108,7 @@ def options(parser: ArgumentParser) -> None:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Every system under each cut; the measured settings under their own faults."""
+    """Build a sweep of each configuration under each partition, and of the real measurements."""
     cuts = tuple(dict.fromkeys(given.cut or CUTS[given.scale]))
     for cut in cuts:
         duration_us(cut, "cut")
@@ -145,9 +145,11 @@ def sweep_of(given: Namespace) -> Sweep:
     )
 
 
-# ---- the measures --------------------------------------------------------------------------------
+# ---- Metrics -------------------------------------------------------------------------------------
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """A trial's measures, in seconds; null where something did not happen."""
+    """Compute a trial's metrics. Times are in seconds, and None means that the event never
+    happened.
+    """
     began = AT_S * SECOND
     ended = scenario.load_us - 60 * SECOND
     answered = sorted(
@@ -157,7 +159,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
     )
 
     def gap(group: str) -> float:
-        """The longest time without an answered write of these clients, since the fault."""
+        """Return the longest write outage of a group of clients since the fault, in seconds."""
         own = [at for at, client, _ in answered if client == group]
         return max(b - a for a, b in pairwise([*own, scenario.load_us]) if b > began) / SECOND
 
@@ -183,8 +185,11 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 
 def count_lost_writes(record: Record, primary: int) -> int:
-    """How many acknowledged writes this server lacks in the end. `lost_writes` counts those as kept
-    that an old primary, which nobody has stopped, still shows its clients."""
+    """Count the acknowledged writes that the server `primary` lacks at the end of the trial.
+
+    The standard metric `lost_writes` differs, because it counts a write as kept while an unfenced
+    old primary still serves it.
+    """
     kept: set[Any] = set()
     for version in record.versions or ():
         if version.node == primary:
@@ -195,8 +200,10 @@ def count_lost_writes(record: Record, primary: int) -> int:
 
 
 def rejoin_time_s(record: Record, ended: int) -> float | None:
-    """How long after the fault's end the server that it struck first shows a newer write; null:
-    never."""
+    """Return the seconds from the end of the fault until the affected server has a newer write.
+
+    Return None if that server never catches up.
+    """
     struck = [min(fault.groups, key=len, default=fault.nodes) for fault in record.faults]
     server = next((node for nodes in struck for node in nodes if node < TOGETHER), 0)
     newer = {op.value for op in record.history if op.f == "write" and op.invoke > ended}
@@ -206,8 +213,11 @@ def rejoin_time_s(record: Record, ended: int) -> float | None:
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """Each measure of each system and cut, and of each measured setting. Those runs were told apart by
-    whether the old primary took the key back."""
+    """Return an answer for each metric of each configuration and partition duration.
+
+    The real runs were grouped by whether the old primary took the leader key back, so each real
+    measurement is compared with the trials of the same kind, if there are any.
+    """
     answers, hosts = [], {one.name: one for one in REAL}
     real_of = {one.label: hosts.get(one.about.get("real", "")) for one in sweep.variants}
     for (label, _), group in group_by(rows, lambda row: (row["label"], row["duration"])).items():
@@ -221,12 +231,14 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
 
 
 def _answer(measure: str, rows: list[Row], real: RealMeasurement | None) -> Answer:
-    """A measure of trials alike, beside the hosts' median where there is one."""
+    """Summarize one metric of a group of trials, and compare it with the real median if there is
+    one.
+    """
     known = [float(row[measure]) for row in rows if row[measure] is not None]
     summary = clamp_summary_interval(summarize(known))
     least, most = min(known, default=None), max(known, default=None)
     published = within = why = None
-    if real is not None:  # to a tenth of a second, as that was measured
+    if real is not None:  # Compare to a tenth of a second, the measurements' precision.
         published = real.ranges[measure][0]
         within = bool(known) and round(min(known), 1) <= published <= round(max(known), 1)
         why = None if within else WHY.get((real.name, measure))
@@ -236,7 +248,7 @@ def _answer(measure: str, rows: list[Row], real: RealMeasurement | None) -> Answ
     return answer_from_summary(measure, summary, place, published, within, **about, why=why)
 
 
-# ---- the page ------------------------------------------------------------------------------------
+# ---- The report ----------------------------------------------------------------------------------
 READING = """
 <p>Each point is one configuration under the same network partition, which separates the
 primary's host from the other two hosts. The x axis shows the longest write outage of the clients
@@ -249,7 +261,7 @@ primary's side block. With Patroni, the old primary steps down when it has not r
 retry_timeout.</p>"""
 
 
-SAID = {  # by system
+SAID = {  # The sentence of the main finding for each configuration.
     "Patroni": (
         "With <b>Patroni</b>, the write outage lasts <b>{silent:.0f} s</b>, and "
         "<b>{lost:.0f}</b> acknowledged writes are lost"
@@ -263,7 +275,7 @@ SAID = {  # by system
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
-    """Time without writes against writes lost, under the longest cut."""
+    """Build the report, which plots lost writes against the write outage for the longest partition."""
     hosts = {one.label: one.about["real"] for one in sweep.variants if "real" in one.about}
     compared = [one for one in answers if one["system"] not in hosts]
     beside = [one for one in answers if one.within is not None]
@@ -293,7 +305,10 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 
 def mismatch_section(beside: list[Answer], hosts: Mapping[str, str] = {}) -> Part:
-    """The measures of real hosts (by label) that lie outside of the simulated trials, and why."""
+    """Build the report section on the real medians outside the simulated range.
+
+    `hosts` maps the label of a variant to the name of its real measurement.
+    """
 
     def place(one: Answer) -> str:
         return hosts.get(one["system"]) or str(one["system"]).removeprefix(MEASURED)
@@ -302,7 +317,7 @@ def mismatch_section(beside: list[Answer], hosts: Mapping[str, str] = {}) -> Par
 
 
 def figure(marks: dict[tuple[str, str], Answer], cut: str) -> go.Figure:
-    """One mark a system."""
+    """Plot lost writes against the write outage, with one point per configuration."""
     names = [one.label for one in SYSTEMS if (one.label, "lost") in marks]
     drawn = go.Figure()
     for name, look in assign_line_styles(names).items():

@@ -1,1 +1,1 @@
-"""Transactions beside a real PostgreSQL: study.py."""
+"""The study that compares simulated transactions with a real PostgreSQL. Start with `study.py`."""

@@ -1,11 +1,13 @@
-"""What a real PostgreSQL 15.18 did with transactions, and why a simulated number differs.
+"""Measurements of transactions on a real PostgreSQL 15.18, and the known simulation differences.
 
-Source: runs made for capray, three to nine of each setting; psycopg 3.3 with libpq 18, Linux 6.18.
-Each host was a network namespace on one machine of two cores that was busy with other work; a cut
-drops every packet. The numbers are medians. Left out are counts that only say how fast that
-machine was, two failovers beside a bulk load, and single statements of a client that is killed.
-Balances below zero were only sampled there (2 accounts, -49 at the lowest): in their place stands
-what the one run whose operations were kept gives, counted after every commit as here.
+The measurements were made for capray with psycopg 3.3, libpq 18 and Linux 6.18. Each number is the
+median of three to nine runs. Each host was a network namespace on one machine with two cores, which
+was busy with other work. A network partition dropped every packet.
+
+The tables leave out counts that only reflect that machine's speed, two failovers during a bulk
+load, and single statements of a killed client. The real runs only sampled negative balances (2
+accounts, with a minimum of -49). The tables instead use the one run whose operations were saved,
+counted after every commit as in the simulation.
 """
 
 from __future__ import annotations
@@ -39,7 +41,8 @@ MEASURES = {
     "unknown": "COMMITs with an unknown outcome",
     "gap": "longest time without a transfer (s)",
 }
-# Each table begins with its measures. -: not measured; never: not within 52 minutes, or the run.
+# The first line of each table names its metrics. `-` means not measured, and `never` means that the
+# event did not happen within 52 minutes or before the run ended.
 TABLES = """
 setting | done refused poor deadlocks lost_updates money below_zero lowest waited_ms longest_wait
 read, write; read committed | 87 0 13 2.0 740 2312 0 - 15.5 1.0
@@ -118,9 +121,10 @@ def _medians(table: str) -> dict[str, dict[str, str]]:
     }
 
 
-# setting -> measure -> the median as it is written, which says how exactly it is known
+# The medians by configuration and metric. They stay text, because their digits give the precision.
 MEDIANS = {name: row for table in TABLES.split("\n\n") for name, row in _medians(table).items()}
-# Where 16 trials differ: the measure, its settings, and why.
+# The medians outside the range of 16 trials. Each entry has a metric, its configurations and a
+# reason.
 DIFFERENCES = """
 waited_ms | read, write; read committed: A deadlock blocks all clients for a second. The real runs
   had 1 to 12 deadlocks and mean waits of 3 to 52 ms, or 0.6 ms without deadlocks. Two transfers can

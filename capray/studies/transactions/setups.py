@@ -1,7 +1,7 @@
-"""The settings in which a real PostgreSQL was measured (real_data.py), as scenarios.
+"""The scenarios that recreate each measurement of a real PostgreSQL in `real_data.py`.
 
-Decides: which scenario stands for each.
-May not know: what came out.
+`SETUPS` maps the label of each configuration to its scenario. The functions above it build the
+scenarios for the six parts of the study.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 S = 1_000_000
 Plain = dict[str, Any]
 Given = Mapping[str, Any]
-# The hosts were one machine: a statement took 0.2 ms there and back, a COMMIT 0.5 to 0.8 ms.
-# TCP's first time-out was 0.21 s.
+# The real hosts shared one machine. A statement's round trip took 0.2 ms, a COMMIT took 0.5 to 0.8
+# ms, and TCP's first retransmission timeout was 0.21 s.
 LOCAL: Plain = {
     "link": {
         "floor_us": 50,
@@ -24,12 +24,14 @@ LOCAL: Plain = {
     "disk": {"shape": "lognormal", "median_us": 500, "sigma": 0.3},
     "quiet": 0,
 }
-# after each transfer a pause of 20 ms on average
+# A client pauses for 20 ms on average after each transfer.
 BUSY: Plain = {"keys": 10, "rate": 50, "read_share": 0, "arrivals": "blocking"}
 
 
 class Setup(NamedTuple):
-    """One setting: of which part it is, its servers' settings, the rest of its scenario."""
+    """One measured configuration: its part of the study, its server settings and its scenario
+    fields.
+    """
 
     part: str
     settings: Plain
@@ -42,7 +44,7 @@ def _constant(us: int) -> Plain:
     return {"shape": "constant", "value_us": us}
 
 
-# ---- eight clients, a healthy server -------------------------------------------------------------
+# ---- Eight clients on a healthy server -----------------------------------------------------------
 def _bank(style: str, isolation: str, accounts: int = 10, **settings: Any) -> Setup:
     base = {"clients": [{"count": 8}], "workload": {**BUSY, "keys": accounts}}
     base["transactions"] = {"style": style}
@@ -50,27 +52,31 @@ def _bank(style: str, isolation: str, accounts: int = 10, **settings: Any) -> Se
 
 
 def _on_call(isolation: str) -> Setup:
-    base = {"clients": [{"count": 8}], "workload": {"rate": 18}}  # four shifts
+    base = {"clients": [{"count": 8}], "workload": {"rate": 18}}  # This rate makes four shifts.
     base["transactions"] = {"work": "on_call"}
     return Setup("on call", {"isolation": isolation}, {**LOCAL, **base}, 12)
 
 
-# ---- a client falls silent -----------------------------------------------------------------------
-SILENT_AT_US = 4_200_000  # it has changed two rows at 1 s
-HOLDER, OTHERS, BLOCKER = 1, (2, 3), 4  # machines
+# ---- A client becomes unresponsive ---------------------------------------------------------------
+SILENT_AT_US = 4_200_000  # The client has updated two rows at 1 s.
+HOLDER, OTHERS, BLOCKER = 1, (2, 3), 4  # The host numbers of the clients.
 NONE: Given = {}
 NEVER, FOR_GOOD = "1h", -1
-WATCHED_S = 3120  # as long as the real sessions were
-# A link has one time-out. Where the server sends again it is the server's, which is a jiffy longer
-# (capray/policies/common/transactions/tcp_timeouts.py).
+WATCHED_S = 3120  # The real sessions were observed for this long.
+# A link has only one retransmission timeout. If the server retransmits, use the server's timeout,
+# which is one jiffy longer (capray/policies/common/transactions/tcp_timeouts.py).
 BY_SERVER: Plain = {**LOCAL["link"], "rto_us": 208_000}
 
 
 def _silent(
     cut_s: int, server: Given = NONE, client: Given = NONE, blocked_s: int = 0, **base: Any
 ) -> Setup:
-    """It is cut off, and sends COMMIT a second later. With `blocked_s` its second UPDATE runs for
-    so long after the cut: a third client has that row. It was idle until just before."""
+    """Build a setup in which a client that holds row locks is partitioned for `cut_s` seconds.
+
+    The client sends COMMIT one second after the partition begins. With `blocked_s`, the client is
+    idle until just before the partition, and a third client then blocks its second UPDATE for that
+    many seconds.
+    """
 
     def pays(machine: int, at: str, rows: str) -> Plain:
         return {"at": at, "node": machine, "f": "pay", "key": rows, "value": 1}
@@ -98,24 +104,28 @@ def _keepalives(idle: int, interval: int, prefix: str = "tcp_") -> Plain:
 
 
 def _slow_commit(cut_s: int, **client: Any) -> Setup:
-    """COMMIT is sent a second before the cut, and its disk takes two."""
+    """Build a setup whose COMMIT is sent 1 s before the partition and needs 2 s for its disk write."""
     return _silent(cut_s, {}, {"pause": "2.2s", **client}, disk=_constant(2 * S), link=BY_SERVER)
 
 
-# ---- the link is cut at COMMIT -------------------------------------------------------------------
+# ---- A partition during COMMIT -------------------------------------------------------------------
 TRIES, APART_US = 100, 50_000
 
 
 def _at_commit(to_cut_us: int, on_us: int, pause_us: int = 0) -> Setup:
-    """Each client pays once, and is cut off for 3 s: between 0.15 of a COMMIT's time before that is
-    sent, and as much after its answer. The cut is `to_cut_us` from the client, the server `on_us`
-    beyond it. Here a cut takes all that is in flight, so each way ends at the cut, and the last
-    answer's way on to the client is a pause. One try in six took four round trips more (17 of 110
-    in the run that was kept), and so was cut that much earlier in its course."""
+    """Build a setup in which each client makes one transfer and is partitioned for 3 s near COMMIT.
+
+    The partition begins between 0.15 COMMIT durations before the COMMIT is sent and the same time
+    after its response. The broken link is `to_cut_us` from the client and `on_us` from the server.
+    A simulated partition drops all messages in flight, so each direction is modelled as ending at
+    the broken link, and a pause stands for the rest of the previous response's trip. One real
+    attempt in six took four more round trips (17 of 110 in the saved run), so every sixth client is
+    partitioned that much earlier.
+    """
     trip, there_us, back_us = 2 * (to_cut_us + on_us), to_cut_us, 2 * on_us
     pause_us += to_cut_us
-    commit = trip + 500 + 150  # with the disk, and a process that wakes
-    # a dial and the startup packet, three statements
+    commit = trip + 500 + 150  # Add the disk write and a process wake-up.
+    # The COMMIT follows the connection attempt, the startup packet and three statements.
     cut = 4 * back_us + 3 * (there_us + back_us) + pause_us + commit * 115 // 100
     starts = [S + number * APART_US for number in range(TRIES)]
     how = {"style": "in_place", "think": 0, "jitter_us": commit * 130 // 100, "pause_us": pause_us}
@@ -147,8 +157,8 @@ def _at_commit(to_cut_us: int, on_us: int, pause_us: int = 0) -> Setup:
     return Setup("COMMIT", {"lock_timeout": "1s"}, scenario, 15)
 
 
-# ---- two readers, two orders ---------------------------------------------------------------------
-# On that busy machine a read took 0.8 ms and a COMMIT 3.
+# ---- Long forks ----------------------------------------------------------------------------------
+# On the busy real machine, a read took 0.8 ms and a COMMIT took 3 ms.
 CROWDED: Plain = {
     "link": {"floor_us": 0, "latency": {"shape": "exponential", "mean_us": 400}},
     "disk": {"shape": "lognormal", "median_us": 1000, "sigma": 1},
@@ -156,8 +166,11 @@ CROWDED: Plain = {
 
 
 def _forks(commit: str, names: str, standbys: int = 1, quick: bool = False) -> Setup:
-    """Four clients count, with pauses of 3 ms; two read at each server, with pauses of 1.8 ms.
-    `quick`: they ran before all other work, and paused for 2 ms and 1 ms."""
+    """Build a setup in which four clients increment counters and two read at each of two servers.
+
+    The writers pause for 3 ms and the readers for 1.8 ms. With `quick`, the real processes had
+    priority over all other work, and they paused for 2 ms and 1 ms.
+    """
     reads = {"count": 2, "rate": 1000 if quick else 550, "read_share": 1}
     scenario = {
         **LOCAL,
@@ -175,16 +188,18 @@ def _forks(commit: str, names: str, standbys: int = 1, quick: bool = False) -> S
     return Setup("fork", settings, scenario, 1 if quick else 4, 1 + standbys)
 
 
-# ---- a failover ----------------------------------------------------------------------------------
+# ---- Failover ------------------------------------------------------------------------------------
 FAILS_AT_US = 2 * S
 
 
 def _failover(killed: bool = False, cancels: str = "0s", **settings: Any) -> Setup:
-    """An operator promotes the standby after 5 s, which took 0.23 s. On that busy machine a
-    transfer took 22 ms: here each of its four statements takes 4. Clients paused for 11.5 ms.
-    The 5 s began when a kill was over, 0.1 s after clients had met it. In the eight runs that
-    were kept, clients began their last transfers at 24.4 s, and what still waited a second later
-    was ended, as here."""
+    """Build a setup in which an operator promotes the standby 5 s after the primary fails.
+
+    The real promotion took 0.23 s. After a kill, the 5 s began 0.1 s after the clients noticed it.
+    A real transfer took 22 ms on the busy machine, so each of its four statements takes 4 ms, and
+    clients pause for 11.5 ms. In the eight saved runs, the last transfers began at 24.4 s, and
+    transfers that were still waiting a second later were ended, as in the simulation.
+    """
     timeouts = {"tcp_user_timeout": "2s", "keepalives_idle": "1s", "keepalives_interval": "1s"}
     fault = {"kind": "crash-process", "nodes": [0]} if killed else {"shape": "0|1"}
     sides = [{"name": "new side", "beside": 1}, {"name": "old side", "beside": 0}]

@@ -32,11 +32,11 @@ from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.sweep.stats import summarize
 
-QUICK = ("silence",)  # the parts of the scale ci
+QUICK = ("silence",)  # The parts that run at scale ci.
 
 
 def options(parser: ArgumentParser) -> None:
-    """Which parts are run."""
+    """Add the option that selects the parts of the study."""
     said = (
         f"Run only these parts: {', '.join(PARTS)}. The default is all parts, or "
         f"{', '.join(QUICK)} at scale ci."
@@ -45,7 +45,7 @@ def options(parser: ArgumentParser) -> None:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Each setting for as long as it takes; its faults are its own."""
+    """Build a sweep in which each configuration has its own duration and faults."""
     parts = select_names(
         "part", given.part or (QUICK if given.scale == "ci" else None), list(PARTS)
     )
@@ -69,7 +69,7 @@ def _variant(label: str, setup: Setup) -> Variant:
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """Each median of the real server beside its trials."""
+    """Compare each median of the real server with the simulated trials."""
     groups = group_by(rows, lambda row: row["label"])
     return [
         _answer(label, measure, real, [row[measure] for row in groups[label]])
@@ -94,7 +94,7 @@ def _answer(label: str, measure: str, real: str, trials: list[float | None]) -> 
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
-    """How many agree, and those that do not."""
+    """Build the report, which counts the matching medians and explains the others."""
     within = sum(bool(one.within) for one in answers)
     differs = build_mismatch_section(
         "a real server", answers, MEASURES, lambda one: one["setting"], 4

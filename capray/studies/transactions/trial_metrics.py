@@ -1,7 +1,8 @@
-"""A trial's numbers, counted as those of the real server were (real_data.py).
+"""Compute the metrics of the transactions study as they were computed for the real server.
 
-Decides: how each is read from a record. Times are seconds; null: not within the trial.
-May not know: what the real server did.
+Each part of the study has one function in `PARTS`, and `real_data.py` describes the metrics. Times
+are in seconds unless the name says otherwise. None means that the event did not happen in the
+trial.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from capray.scenario.scenario import Scenario
 from capray.studies.transactions.setups import FAILS_AT_US, SILENT_AT_US, S
 from capray.sweep.results import Row
 
-NEAR = 16  # commits: states that differ by more are not looked at for a fork
+NEAR = 16  # States that are more commits apart than this are not checked for a long fork.
 
 
 def _percent(some: int, of: int) -> float | None:
@@ -40,9 +41,9 @@ def _done(tries: Sequence[Operation]) -> list[Operation]:
 
 
 def measure_bank(record: Record, tries: list[Operation]) -> Row:
-    """Eight clients move money."""
+    """Compute the outcomes, anomalies and lock waits of clients that transfer money."""
     done, met, books = _done(tries), attempt_columns(tries), ledger_columns(record, tries)
-    unseen = 0  # rows that were written over a version that had not been read
+    unseen = 0  # The number of writes that replaced a version which their transaction had not read.
     for one in done:
         read = {step[1]: step[3] for step in one.result if step[0] == "r"}
         unseen += sum(step[0] == "w" and read.get(step[1]) != step[4] for step in one.result)
@@ -65,7 +66,7 @@ def measure_bank(record: Record, tries: list[Operation]) -> Row:
 
 
 def measure_on_call(record: Record, tries: list[Operation]) -> Row:
-    """Doctors leave."""
+    """Compute the rates of write skew and of serialization failures in the on-call workload."""
     rounds = len(tries) // 2
     return {
         "nobody": _percent(ledger_columns(record, tries)["nobody_on_call"], rounds),
@@ -74,7 +75,7 @@ def measure_on_call(record: Record, tries: list[Operation]) -> Row:
 
 
 def measure_unresponsive_client(record: Record, tries: list[Operation]) -> Row:
-    """A client holds rows that two others want."""
+    """Compute how long an unresponsive client's row locks block two other clients."""
     [own] = [one for one in tries if one.session == 0]
     others = [one for one in tries if one.session in (1, 2)]
     free = [one.invoke + one.value["waited_us"] for one in others if has_written(one)]
@@ -88,7 +89,7 @@ def measure_unresponsive_client(record: Record, tries: list[Operation]) -> Row:
 
 
 def measure_commit_retries(record: Record, tries: list[Operation]) -> Row:
-    """COMMITs have no answer, and are tried again."""
+    """Compute how often retrying an unanswered COMMIT pays twice or hits a lock timeout."""
     unknown = {one.value["id"] for one in tries if one.type == "info"}
     again = [one for one in tries if one.value["first_try"] in unknown]
     return {
@@ -98,7 +99,7 @@ def measure_commit_retries(record: Record, tries: list[Operation]) -> Row:
 
 
 def measure_long_fork(record: Record, tries: list[Operation]) -> Row:
-    """Counters are read at the primary and at a standby."""
+    """Compute the rates of long forks between primary and standby, and of stale standby reads."""
     checks = [one for one in tries if one.type == "ok" and one.value["do"] == "check"]
     states: list[list[tuple[int, ...]]] = [
         sorted({tuple(step[2] for step in one.result) for one in checks if one.node == n}, key=sum)
@@ -121,12 +122,12 @@ def measure_long_fork(record: Record, tries: list[Operation]) -> Row:
 
 
 def _only_in(one: tuple[int, ...], other: tuple[int, ...]) -> list[tuple[int, int]]:
-    """The commits that a state has and another lacks: each a counter, and its value."""
+    """Return the commits that the first state has and `other` lacks, as (counter, value) pairs."""
     return [(i, n) for i, (a, b) in enumerate(zip(one, other)) for n in range(b + 1, a + 1)]
 
 
 def measure_failover(record: Record, tries: list[Operation]) -> Row:
-    """The standby takes over."""
+    """Compute the lost transfers and the write outage of a failover to the standby."""
     books, done = ledger_at(record, 1, record.end), _done(tries)
     gone = find_lost_transactions(tries, books.transactions)
     ledger = Counter[str]()
@@ -157,7 +158,7 @@ PARTS: dict[str, Callable[[Record, list[Operation]], Row]] = {
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """A trial's row; its first client's name says of which part it is."""
+    """Compute a trial's row. The name of the scenario's first client selects the part of the study."""
     numbers = PARTS[scenario.clients[0].name](record, transaction_attempts(record.history))
     sizes = {"messages": record.counters["messages"], "operations": len(record.history)}
     return {"record": record.digest(), **numbers, **sizes}
