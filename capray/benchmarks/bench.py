@@ -40,16 +40,16 @@ def speed_figures() -> Iterator[Figure]:
     """Yield the message rate of the engine `local` against three SimPy baselines, on one core."""
     scenario = quorum_scenario(load="1s")
     simulate(scenario, 99)
-    for name, said, simpy, load_us, turns in (
+    for name, baseline, simpy, load_us, turns in (
         ("store", "Store and process", SimpyStore, 5e5, 8),
         ("callbacks", "bare callbacks", SimpyCallbacks, 1e6, 16),
         ("callbacks_leanest", "bare callbacks, no closures", SimpyCallbacksLeanest, 1e6, 16),
     ):
         ours, theirs = partial(local_rate, scenario), partial(simpy_rate, simpy, load_us)
         rate = measure_interleaved({"ours": ours, "theirs": theirs}, turns)
-        said = f"SimPy, {said}"
+        baseline = f"SimPy, {baseline}"
         yield make_bench_result(
-            f"local_vs_simpy_{name}", rate["ours"], "messages/s", said, rate["theirs"]
+            f"local_vs_simpy_{name}", rate["ours"], "messages/s", baseline, rate["theirs"]
         )
 
 
@@ -146,15 +146,15 @@ def run_bench(
         from capray.benchmarks.sweep_cpu_time import node_figures, trial_figures
 
         wanted = parse_sizes("nodes", nodes, 100), parse_sizes("trials", trials, 10_000_000)
-        for one in chain(node_figures(wanted[0]), trial_figures(wanted[1])):
-            print_bench_result(one, as_json)
+        for result in chain(node_figures(wanted[0]), trial_figures(wanted[1])):
+            print_bench_result(result, as_json)
         return
     for name, place in GROUPS.items():
         if only is None or name == only:
             print(f"Running the benchmark group {name} ...", file=sys.stderr, flush=True)
             file, _, figures = place.partition(":")
-            for one in getattr(import_module(f"capray.benchmarks.{file}"), figures)():
-                print_bench_result(one, as_json)
+            for result in getattr(import_module(f"capray.benchmarks.{file}"), figures)():
+                print_bench_result(result, as_json)
 
 
 def parse_sizes(name: str, text: str | None, most: int) -> tuple[int, ...]:
@@ -183,8 +183,8 @@ def draw_curves(drawn: str, as_json: bool) -> None:
             "figure", drawn, f"a file that can be written ({error.strerror})"
         ) from None
     growth = measure_scaling_curves()
-    for one in curves_to_bench_results(growth):
-        print_bench_result(one, as_json)
+    for result in curves_to_bench_results(growth):
+        print_bench_result(result, as_json)
     draw(growth, drawn)
 
 

@@ -149,34 +149,39 @@ def _is_refused(stream: Stream, model: Model, state: Any, op: Operation) -> bool
 
 def _disturb(stream: Stream, ops: list[Operation], values: int) -> None:
     """Corrupt the history by swapping two results or by changing one result."""
-    told = [
+    candidates = [
         op
         for op in ops
         if op.type == "ok"
         and op.f in ("read", "get", "cas", "contains", "dequeue", "generate")
         and not (op.f == "cas" and isinstance(op.result, list))
     ]
-    if not told:
+    if not candidates:
         return
-    one, other = told[stream.below(len(told))], told[stream.below(len(told))]
-    if one.f == other.f and one is not other and stream.below(2):
-        one.result, other.result = other.result, one.result
-    elif isinstance(one.result, bool):
-        one.result = not one.result
-    elif isinstance(one.result, dict):
-        one.result = {**one.result, "a": stream.below(7)}
-    elif isinstance(one.result, list) and isinstance(one.value, list):
-        one.result = [one.result[0], stream.below(values)]
-    elif isinstance(one.result, list):
-        one.result = (
-            one.result[: stream.below(len(one.result) + 1)]
+    target, other = (
+        candidates[stream.below(len(candidates))],
+        candidates[stream.below(len(candidates))],
+    )
+    if target.f == other.f and target is not other and stream.below(2):
+        target.result, other.result = other.result, target.result
+    elif isinstance(target.result, bool):
+        target.result = not target.result
+    elif isinstance(target.result, dict):
+        target.result = {**target.result, "a": stream.below(7)}
+    elif isinstance(target.result, list) and isinstance(target.value, list):
+        target.result = [target.result[0], stream.below(values)]
+    elif isinstance(target.result, list):
+        target.result = (
+            target.result[: stream.below(len(target.result) + 1)]
             if stream.below(2)
-            else [*one.result, stream.below(values)]
+            else [*target.result, stream.below(values)]
         )
-    elif isinstance(one.result, str):
-        one.result = one.result[stream.below(len(one.result) + 1) :] + "a0"[: stream.below(3)]
+    elif isinstance(target.result, str):
+        target.result = (
+            target.result[stream.below(len(target.result) + 1) :] + "a0"[: stream.below(3)]
+        )
     else:
-        one.result = stream.below(values + 1)
+        target.result = stream.below(values + 1)
 
 
 def register_history(

@@ -63,14 +63,14 @@ class Register:
 
     def receive(self, message: Message) -> None:
         """Handle a request or a response from a peer."""
-        what, src, number, key, tag, value = message
-        if what == "ask":
+        kind, src, number, key, tag, value = message
+        if kind == "ask":
             self.send(src, ("asked", self.node, number, key, *self.data.get(key, NOTHING)))
-        elif what == "store":
+        elif kind == "store":
             if tag > self.data.get(key, NOTHING)[0]:
                 self.data[key] = (tag, value)
             self.send(src, ("stored", self.node, number, key, tag, value))
-        elif number in self.open and self.open[number][5] == (what == "stored"):
+        elif number in self.open and self.open[number][5] == (kind == "stored"):
             self.count(number, tag, value)
 
     def count(self, number: int, tag: tuple[int, int], value: int) -> None:

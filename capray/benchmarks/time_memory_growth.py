@@ -191,6 +191,8 @@ def draw(found: dict[str, list[Point]], path: str) -> None:
             at = {"row": row, "col": column}
             page.update_yaxes(title_text=name, rangemode="tozero", **at)
             page.update_xaxes(title_text=against, type="log", tickvals=xs, ticktext=ticks, **at)
-    said = "A flat line in the top row means that the time depends only on the number of messages."
-    apply_common_layout(page, "Time and memory on the local engine", said, 720, legend=False)
+    caption = (
+        "A flat line in the top row means that the time depends only on the number of messages."
+    )
+    apply_common_layout(page, "Time and memory on the local engine", caption, 720, legend=False)
     write_figure(page, Path(path))

@@ -315,9 +315,9 @@ def _claims(promises: Iterable[str]) -> Iterator[tuple[str, Claim]]:
     """Parse the claims of one row of `_PROMISES`, and yield each with the fault that it applies to."""
     for promise in promises:
         faults, _, text = promise.rpartition(": ")
-        said, source = text.rsplit(" ", 1)
-        level, _, beside = said.removesuffix("!").partition(" and ")
-        claim = Claim(level, SOURCES[source], said.endswith("!"), beside or None)
+        levels, source = text.rsplit(" ", 1)
+        level, _, beside = levels.removesuffix("!").partition(" and ")
+        claim = Claim(level, SOURCES[source], levels.endswith("!"), beside or None)
         yield from ((fault, claim) for fault in faults.split(", "))
 
 

@@ -65,27 +65,27 @@ def check_trial_levels(record: Record) -> dict[str, Verdict]:
             "eventual": check_eventual(history, infer_set_or_counter(history)),
         }
     plain = split_sibling_reads(history)
-    judged = dict(check_causal_levels(plain))
-    judged.update({v.consistency: v for v in sessions_verdicts(keep_newest_siblings(history))})
+    verdicts = dict(check_causal_levels(plain))
+    verdicts.update({v.consistency: v for v in sessions_verdicts(keep_newest_siblings(history))})
     if siblings := [i for i, op in enumerate(history) if is_siblings(op)]:
         for name in ("linearizable", "sequential", "regular"):
-            judged[name] = _siblings(name, history, siblings)
+            verdicts[name] = _siblings(name, history, siblings)
     else:
         order = version_order(history, store_write_order(record))
-        judged["linearizable"] = check_linearizable(history, register, None, BUDGET)
-        judged["sequential"] = check_sequential(history, register, None, BUDGET, order)
-        judged["regular"] = check_no_stale_reads(history)
-    judged["PRAM"], judged["eventual"] = (
-        check_pram(plain, None, judged["causal"]),
+        verdicts["linearizable"] = check_linearizable(history, register, None, BUDGET)
+        verdicts["sequential"] = check_sequential(history, register, None, BUDGET, order)
+        verdicts["regular"] = check_no_stale_reads(history)
+    verdicts["PRAM"], verdicts["eventual"] = (
+        check_pram(plain, None, verdicts["causal"]),
         check_eventual(history),
     )
     for strong, weaker in IMPLIES.items():
         for name in weaker:
-            if judged[strong].status == "valid" and judged[name].status == "unknown":
-                judged[name] = Verdict(
+            if verdicts[strong].status == "valid" and verdicts[name].status == "unknown":
+                verdicts[name] = Verdict(
                     status="valid", consistency=name, note=f"implied by {strong}"
                 )
-    return judged
+    return verdicts
 
 
 def has_merge_versions(record: Record) -> bool:
@@ -112,10 +112,10 @@ def split_sibling_reads(history: Sequence[Operation]) -> list[Operation]:
 
 def keep_newest_siblings(history: Sequence[Operation]) -> list[Operation]:
     """Return the history with each read of siblings reduced to the sibling whose write began last."""
-    asked = {(op.key, op.value): op.invoke for op in history if op.f == "write"}
+    write_starts = {(op.key, op.value): op.invoke for op in history if op.f == "write"}
 
     def newest(op: Operation) -> Operation:
-        ranked = [(asked.get((op.key, value), -1), value) for value in op.result]
+        ranked = [(write_starts.get((op.key, value), -1), value) for value in op.result]
         return msgspec.structs.replace(op, result=max(ranked, default=(0, None))[1])
 
     return [newest(op) if is_siblings(op) else op for op in history]
@@ -153,7 +153,7 @@ def check_no_stale_reads(history: Sequence[Operation]) -> Verdict:
     if stale:
         op = history[stale[0].position]
         problem = f"{len(stale)} stale reads, the first: process {op.process} read {op.result!r}, overwritten {stale[0].age_us} us before it asked"
-        verdict.evidence = _broken(history, problem, [one.position for one in stale])
+        verdict.evidence = _broken(history, problem, [read.position for read in stale])
     return verdict
 
 
@@ -210,20 +210,22 @@ def _lacks(history: Sequence[Operation], key: str | None, answer: Any, kind: str
     """
     if kind == "register":
         return ""
-    own = [op for op in history if op.key == key]
+    key_ops = [op for op in history if op.key == key]
     # An element is added only once, so it may be absent if a remove may have succeeded.
-    taken = {canonical(op.value) for op in own if op.f == "remove" and op.type != "fail"}
-    updates = [op for op in own if is_update(op) and op.f != "remove"]
-    sure = [op.value for op in updates if op.type == "ok" and canonical(op.value) not in taken]
-    perhaps = [op.value for op in updates if op.type == "info" or canonical(op.value) in taken]
+    removed = {canonical(op.value) for op in key_ops if op.f == "remove" and op.type != "fail"}
+    updates = [op for op in key_ops if is_update(op) and op.f != "remove"]
+    required = [
+        op.value for op in updates if op.type == "ok" and canonical(op.value) not in removed
+    ]
+    optional = [op.value for op in updates if op.type == "info" or canonical(op.value) in removed]
     if kind == "set":
-        there = {canonical(value) for value in answer or ()}
-        missing = [value for value in sure if canonical(value) not in there]
-        extra = there - {canonical(value) for value in (*sure, *perhaps)}
-        said = f"without {missing[:3]} of {len(sure)} acknowledged, with {len(extra)} that nobody added"
-        return said if missing or extra else ""
-    low = sum(sure) + sum(value for value in perhaps if value < 0)
-    high = sum(sure) + sum(value for value in perhaps if value > 0)
+        present = {canonical(value) for value in answer or ()}
+        missing = [value for value in required if canonical(value) not in present]
+        extra = present - {canonical(value) for value in (*required, *optional)}
+        problem = f"without {missing[:3]} of {len(required)} acknowledged, with {len(extra)} that nobody added"
+        return problem if missing or extra else ""
+    low = sum(required) + sum(value for value in optional if value < 0)
+    high = sum(required) + sum(value for value in optional if value > 0)
     if low <= (answer or 0) <= high:
         return ""
     return (

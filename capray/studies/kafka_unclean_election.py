@@ -128,8 +128,8 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """Return the mean fraction of each message outcome for each configuration."""
     about = {variant.label: variant.about for variant in sweep.variants}
     return [
-        answer_from(fate, [row[fate] for row in own], label, **about[label])
-        for label, own in group_by(rows, lambda row: str(row["label"])).items()
+        answer_from(fate, [row[fate] for row in trials], label, **about[label])
+        for label, trials in group_by(rows, lambda row: str(row["label"])).items()
         for fate in FATES
     ]
 
@@ -142,8 +142,8 @@ def draw_outcomes_svg(
     groups: dict[str, list[MessageOutcomes]] = {}
     for choice, acks, name in ROWS:
         exact = f"acks={acks}, {choice.exact}"
-        if own := [row for row in rows if row["label"] == exact]:
-            arrived, lost = (fmean(row[fate] for row in own) for fate in FATES[:2])
+        if trials := [row for row in rows if row["label"] == exact]:
+            arrived, lost = (fmean(row[fate] for row in trials) for fate in FATES[:2])
             groups.setdefault(_FIGURE_HEADINGS[choice.heading], []).append(
                 MessageOutcomes(name, exact, arrived, lost)
             )
@@ -154,10 +154,14 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     """Build the report, which compares waiting, unclean election and two in-sync replicas."""
 
     def most(choice: TopicConfig, fate: str) -> str:
-        own = [one for one in found if (one["choice"], one.measure) == (choice.heading, fate)]
-        return f"<b>{percent(max([one.simulated for one in own], default=None))}</b>"
+        matching = [
+            answer
+            for answer in found
+            if (answer["choice"], answer.measure) == (choice.heading, fate)
+        ]
+        return f"<b>{percent(max([answer.simulated for answer in matching], default=None))}</b>"
 
-    said = (
+    finding = (
         f"If Kafka waits for the last in-sync replica, up to {most(WAIT, 'no answer')} of "
         "the messages are not acknowledged. With unclean leader election, up to "
         f"{most(GO_ON, 'lost')} are acknowledged and then lost. With "
@@ -165,7 +169,7 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
         f"{most(TWO, 'no answer')} are not acknowledged."
     )
     figure = render_responsive(lambda wide: draw_outcomes_svg(rows, wide, PAGE, titled=False))
-    return Page(answer=said, drawn=figure, parts=[all_answers_section(found)])
+    return Page(answer=finding, drawn=figure, parts=[all_answers_section(found)])
 
 
 STUDY = Study(

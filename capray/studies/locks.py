@@ -158,15 +158,15 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     answers = []
     for variant in sweep.variants:
         store, event = variant.about["store"], variant.about["event"]
-        here = [row for row in rows if row["label"] == variant.label]
+        trials = [row for row in rows if row["label"] == variant.label]
         for measure, column in (("next_s", "lock_next_us"), ("both_s", "lock_two_holders_us")):
-            seen = [None if row[column] is None else row[column] / SECOND for row in here]
+            seconds = [None if row[column] is None else row[column] / SECOND for row in trials]
             real = MEASURED.get((store, event), {}).get(measure)
             middle = None if real is None else sum(real) / 2
             within = None if real is None else (real[0] - 0.5, real[1] + 0.5)
             label = variant.label
             answers.append(
-                answer_from(measure, seen, label, middle, within, store=store, event=event)
+                answer_from(measure, seconds, label, middle, within, store=store, event=event)
             )
     return answers
 
@@ -183,18 +183,22 @@ a fencing token, but Redis, Cassandra and PostgreSQL do not.</p>"""
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which shows when each client believed that it held the lock."""
-    both = {one["store"] for one in answers if one.measure == "both_s" and (one.simulated or 0) > 1}
-    said = (
+    overlapping = {
+        answer["store"]
+        for answer in answers
+        if answer.measure == "both_s" and (answer.simulated or 0) > 1
+    }
+    finding = (
         (
-            f"With {len(both)} of {len(STORES)} locks, two clients held the lock at once, "
+            f"With {len(overlapping)} of {len(STORES)} locks, two clients held the lock at once, "
             "because the first client had not learned that it had lost the lock."
         )
-        if both
+        if overlapping
         else "No lock had two holders at once."
     )
     figure = timelines(sweep, rows)
     return Page(
-        answer=html.escape(said),
+        answer=html.escape(finding),
         figures={"locks": figure},
         narrow={"locks": timelines(sweep, rows, narrow=True)},
         parts=[all_answers_section(answers)],
@@ -211,9 +215,9 @@ def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Fig
     )
     first = {row["label"]: row for row in reversed(rows)}
     shown = {
-        (one.about["store"], one.about["event"]): first[one.label]
-        for one in sweep.variants
-        if one.label in first
+        (variant.about["store"], variant.about["event"]): first[variant.label]
+        for variant in sweep.variants
+        if variant.label in first
     }
     for event, place in zip(titles, places):
         for store in names:
@@ -221,19 +225,19 @@ def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Fig
             if row is None:
                 continue
             for client, since, until in json.loads(row["held"]):
-                who = ("Ann", "Bob")[client % 2]
-                figure.add_trace(_bar(store, since, until, who), **place)
+                holder = ("Ann", "Bob")[client % 2]
+                figure.add_trace(_bar(store, since, until, holder), **place)
             for since, until in json.loads(row["both"]):
                 figure.add_trace(_bar(store, since, until, "both at once"), **place)
         lasts = duration_us(sweep.grids[0].durations[0]) / SECOND
         away = {"x0": BEGINS_S, "x1": BEGINS_S + lasts, "fillcolor": SHADE}
         figure.add_vrect(**away, line_width=0, **place)
-    for name, who in (
+    for name, holder in (
         ("Ann holds the lock", "Ann"),
         ("Bob holds the lock", "Bob"),
         ("both at once",) * 2,
     ):
-        figure.add_trace(go.Bar(x=[None], y=[names[0]], name=name, marker_color=COLOURS[who]))
+        figure.add_trace(go.Bar(x=[None], y=[names[0]], name=name, marker_color=COLOURS[holder]))
     figure.update_layout(barmode="overlay", bargap=0.45)
     room = 26 if narrow else 60  # The number of characters per line of an axis label.
     short = [

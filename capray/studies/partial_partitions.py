@@ -113,7 +113,7 @@ LOAD = {"quiet_us": 2_000_000, "workload": {"rate": 4, "read_share": 0.0, "arriv
 def options(parser: ArgumentParser) -> None:
     """Add the options that select the configurations and the partition topologies."""
     for name, known in (("policy", POLICIES), ("shape", SHAPES)):
-        names = "; ".join(one.name for one in known)
+        names = "; ".join(choice.name for choice in known)
         parser.add_argument(
             f"--{name}", nargs="+", help=f"Run only these. The default is all of them: {names}."
         )
@@ -142,7 +142,7 @@ def sweep_of(given: Namespace) -> Sweep:
         Grid(
             nodes=(shape.nodes,),
             durations=(show_us(CUT_US),),
-            labels=tuple(one.label for one in variants if one.shape == shape.name),
+            labels=tuple(variant.label for variant in variants if variant.shape == shape.name),
         )
         for shape in shapes
     ]
@@ -169,8 +169,8 @@ def row_of(scenario: Scenario, record: Record) -> Row:
     until = end - scenario.workload.deadline_us  # A later request could succeed after the heal.
     last = [op for op in writes if late <= (op.intended or 0) < until]
     answered = [op for op in last if op.type == "ok"]
-    told = [op.complete for op in writes if op.type == "ok" and op.complete is not None]
-    inside = sorted(at for at in told if cut.at < at < end)
+    acknowledged_at = [op.complete for op in writes if op.type == "ok" and op.complete is not None]
+    inside = sorted(at for at in acknowledged_at if cut.at < at < end)
     measures = measure(record)
     row: Row = {
         "record": record.digest(),
@@ -262,14 +262,14 @@ def build_outcome_cells(rows: Iterable[Row]) -> list[OutcomeCell]:
     by_label = group_by(rows, lambda row: str(row["label"]))
     table = []
     for policy, shape in product(POLICIES, SHAPES):
-        own = by_label.get(policy.under(shape), [])
-        for outcome, alike in Counter(str(row["outcome"]) for row in own).most_common(1):
-            most = [row for row in own if row["outcome"] == outcome]
+        trials = by_label.get(policy.under(shape), [])
+        for outcome, alike in Counter(str(row["outcome"]) for row in trials).most_common(1):
+            typical = [row for row in trials if row["outcome"] == outcome]
             served, silent_us, changes = (
-                sum(row[name] or 0 for row in most) / alike
+                sum(row[name] or 0 for row in typical) / alike
                 for name in ("nodes_served", "silence_us", "changes")
             )
-            place = (policy.name, shape.name, shape.nodes, outcome, alike, len(own))
+            place = (policy.name, shape.name, shape.nodes, outcome, alike, len(trials))
             published = PUBLISHED.get(place[:2])
             table.append(OutcomeCell(*place, served, silent_us / 1_000_000, changes, published))
     return table
@@ -306,7 +306,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
 
 def summarize_outcomes(table: Sequence[OutcomeCell]) -> str:
     """Return the main finding: which configurations always stay available or keep changing leaders."""
-    said = {shape.name: shape.said for shape in SHAPES}
+    shape_names = {shape.name: shape.said for shape in SHAPES}
     tried = list(dict.fromkeys(cell.policy for cell in table))
     failing = {cell.policy for cell in table if cell.outcome != SERVES.name}
     safe = "</b> and <b>".join(html.escape(name) for name in tried if name not in failing)
@@ -318,7 +318,7 @@ def summarize_outcomes(table: Sequence[OutcomeCell]) -> str:
     )
     changing = [
         (
-            f"In the {said[cell.shape]} topology, <b>{html.escape(cell.policy)}</b> changed "
+            f"In the {shape_names[cell.shape]} topology, <b>{html.escape(cell.policy)}</b> changed "
             f"leaders {cell.changes:.0f} times in {CUT_US // 1_000_000} s."
         )
         for cell in table
@@ -349,7 +349,7 @@ def table_figure(table: Sequence[OutcomeCell], frame: TableLayout = DESK) -> go.
     """Draw the outcome of each configuration and topology, with a diagram above each column."""
     names = [policy.name for policy in POLICIES if any(c.policy == policy.name for c in table)]
     shapes = {shape.name: shape for shape in SHAPES if any(c.shape == shape.name for c in table)}
-    above = 96 + 28 * (not frame.left)
+    above = 96 if frame.left else 124
     below = LEGEND if frame.left else LEGEND + 50
     heads = [
         shape.said if frame.left else shape.said.replace(" ", "<br>") for shape in shapes.values()
@@ -680,11 +680,11 @@ def rules_table(table: Sequence[OutcomeCell]) -> str:
         for cell in table
         if cell.shape == shape.name
     ]
-    said = (
+    caption = (
         "The write outage is the longest time without a successful write. Both the outage "
         "and the leader changes are measured during the partition."
     )
-    return f"{render_html_table(heads, rows)}<p class=caption>{said}</p>"
+    return f"{render_html_table(heads, rows)}<p class=caption>{caption}</p>"
 
 
 STUDY = Study(

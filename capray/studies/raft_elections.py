@@ -79,40 +79,40 @@ def options(parser: ArgumentParser) -> None:
     """Add the options for the timeout ranges, the network and the cluster size."""
     add = parser.add_argument
     ms: dict[str, Any] = {"type": parse_milliseconds, "default": None}
-    said = "The ranges of the election timeout in ms, for example 150-300."
-    add("--range", nargs="+", default=list(PUBLISHED), help=said)
+    help_text = "The ranges of the election timeout in ms, for example 150-300."
+    add("--range", nargs="+", default=list(PUBLISHED), help=help_text)
     add(
         "--trials",
         type=int,
         default=None,
         help="The number of elections per range. This is the same as --seeds.",
     )
-    said = (
+    help_text = (
         "The number of servers. Half of the survivors have shorter logs. Published values "
         "exist only for the default of 5."
     )
-    add("--servers", type=int, default=PUBLISHED_SERVERS, help=said)
-    said = "The leader's heartbeat interval. The default is half of the smallest timeout."
-    add("--heartbeat-ms", **ms, help=said)
+    add("--servers", type=int, default=PUBLISHED_SERVERS, help=help_text)
+    help_text = "The leader's heartbeat interval. The default is half of the smallest timeout."
+    add("--heartbeat-ms", **ms, help=help_text)
     ends: dict[str, Any] = {"nargs": 2, "metavar": ("LOW", "HIGH"), "default": LATENCY_MS}
     add("--latency-ms", **{**ms, **ends}, help="The bounds of the uniform one-way latency.")
-    said = (
+    help_text = (
         "The mean time until all other servers have responded to a vote request. The "
         f"default is {BROADCAST_MS:g} at the default latency. At another latency, votes "
         "take the same time to persist as at the default latency."
     )
-    add("--broadcast-ms", **ms, help=said)
-    said = (
+    add("--broadcast-ms", **ms, help=help_text)
+    help_text = (
         "A constant time to persist a vote, which may be 0. It replaces the time derived "
         "from --broadcast-ms."
     )
-    add("--persist-ms", **ms, help=said)
-    said = (
+    add("--persist-ms", **ms, help=help_text)
+    help_text = (
         "Also measure the fraction of split votes, and compare it with the closed form. "
         "Each value is the latency as a fraction of the width of the timeout range. "
         f"Without values, the option uses {' '.join(map(str, SPLITS))}."
     )
-    add("--splits", nargs="*", type=float, default=None, metavar="SHARE", help=said)
+    add("--splits", nargs="*", type=float, default=None, metavar="SHARE", help=help_text)
 
 
 def requested_timeout_ranges(given: Namespace) -> list[str]:
@@ -340,11 +340,11 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """Return the answers of every variant, in the order of the variants."""
     answers: list[Answer] = []
     for variant in sweep.variants:
-        own = rows_with_label(rows, variant.label)
-        if own and "split" in variant.about:
-            answers.append(answer_for_split_vote(float(variant.about["split"]), own))
-        elif own:
-            answers += answers_for_range(variant.label, own, variant.note != UNPUBLISHED)
+        trials = rows_with_label(rows, variant.label)
+        if trials and "split" in variant.about:
+            answers.append(answer_for_split_vote(float(variant.about["split"]), trials))
+        elif trials:
+            answers += answers_for_range(variant.label, trials, variant.note != UNPUBLISHED)
     return answers
 
 
@@ -363,8 +363,8 @@ def answers_for_range(name: str, rows: Sequence[Row], as_published: bool = True)
     ordered = leaderless_ms(rows)
     n, unfinished = len(ordered), ordered.count(inf)
     if n < 2:
-        said = f"{n} elections are too few, because the statistics need at least 2"
-        raise InputError(f"range {name}: {said}")
+        problem = f"{n} elections are too few, because the statistics need at least 2"
+        raise InputError(f"range {name}: {problem}")
     mean = sum(ordered) / n
     error = sqrt(sum((x - mean) ** 2 for x in ordered) / (n - 1) / n) if mean < inf else 0.0
     bounds = {"mean": [mean + z * error for z in SURE]}
@@ -372,9 +372,9 @@ def answers_for_range(name: str, rows: Sequence[Row], as_published: bool = True)
         spread = sqrt(n * part * (of - part)) / of  # The binomial standard deviation of the rank.
         ranks = [min(n, max(1, round(n * part / of + z * spread))) for z in SURE]
         bounds[measure] = [ordered[rank - 1] for rank in ranks]
-    known, answers = PUBLISHED.get(name, {}) if as_published else {}, []
+    published_values, answers = PUBLISHED.get(name, {}) if as_published else {}, []
     for measure, (least, *middle, most) in bounds.items():
-        published, off = known.get(measure), TOLERANCE[measure]
+        published, off = published_values.get(measure), TOLERANCE[measure]
         low, simulated, high = (round(x, 4) if x < inf else None for x in middle)
         within = None
         if published is not None:
@@ -476,21 +476,22 @@ def split_figure(rows: Sequence[Row], shares: dict[str, float] | None = None) ->
     if shares is None:
         labels = sorted({str(row["label"]) for row in rows if row["label"].startswith("split ")})
         shares = {label: float(label.removeprefix("split ")) for label in labels}
-    own = [row for row in rows if row["label"] in shares]
+    trials = [row for row in rows if row["label"] in shares]
     answers = [
-        answer_for_split_vote(share, rows_with_label(own, label)) for label, share in shares.items()
+        answer_for_split_vote(share, rows_with_label(trials, label))
+        for label, share in shares.items()
     ]
     drawn = plot_against_setting(
         {"simulated elections": answers},
-        lambda one: float(one["range"].removeprefix("split ")),
+        lambda answer: float(answer["range"].removeprefix("split ")),
         {"published": ("closed form, thesis 9.2", LineStyle(INK, "line-ew-open", ""))},
     )
     title = "one-way latency as a fraction of the width of the timeout range"
     drawn.update_xaxes(title=title, rangemode="tozero")
     title = "elections that need a second round"
     drawn.update_yaxes(title=title, rangemode="tozero", tickformat=".0%")
-    said = f"{len(own)} elections after a leader crash, {own[0]['nodes']} servers with equal logs"
-    return apply_common_layout(drawn, "Frequency of split votes in Raft", said, 480)
+    caption = f"{len(trials)} elections after a leader crash, {trials[0]['nodes']} servers with equal logs"
+    return apply_common_layout(drawn, "Frequency of split votes in Raft", caption, 480)
 
 
 READING = """
@@ -505,18 +506,20 @@ the fraction of elections that needed a second round with the closed form.</p>""
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report of the study of Raft elections."""
-    known = frozenset(PUBLISHED) - {one.label for one in sweep.variants if one.note == UNPUBLISHED}
+    known = frozenset(PUBLISHED) - {
+        entry.label for entry in sweep.variants if entry.note == UNPUBLISHED
+    }
     labels = sorted({str(row["label"]) for row in rows})
     shares = {
-        one.label: float(one.about["split"])
-        for one in sweep.variants
-        if "split" in one.about and one.label in labels
+        entry.label: float(entry.about["split"])
+        for entry in sweep.variants
+        if "split" in entry.about and entry.label in labels
     }
-    drawn = {"elections": figure([one for one in labels if one not in shares], rows, known)}
+    drawn = {"elections": figure([entry for entry in labels if entry not in shares], rows, known)}
     if shares:
         drawn["splits"] = split_figure(rows, shares)
     return Page(
-        answer=describe_medians(answers) + describe_agreement(one.within for one in answers),
+        answer=describe_medians(answers) + describe_agreement(entry.within for entry in answers),
         figures=drawn,
         parts=[all_answers_section(answers)],
         reading=READING,
@@ -526,12 +529,12 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 def describe_medians(answers: Sequence[Answer]) -> str:
     """Return a sentence with the median election time of each timeout range."""
-    told = [
-        f"<b>{one.simulated:.0f} ms</b> with timeouts of {html.escape(one['range'])} ms"
-        for one in answers
-        if one.measure == "median" and one.simulated is not None
+    phrases = [
+        f"<b>{answer.simulated:.0f} ms</b> with timeouts of {html.escape(answer['range'])} ms"
+        for answer in answers
+        if answer.measure == "median" and answer.simulated is not None
     ]
-    return f"The median time without a leader is {', '.join(told)}. " if told else ""
+    return f"The median time without a leader is {', '.join(phrases)}. " if phrases else ""
 
 
 QUESTION = "How long is Raft without a leader after the leader crashes?"

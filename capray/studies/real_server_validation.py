@@ -172,25 +172,27 @@ JUST_STARTED = {"stage_latency": "2ms"}
 def options(parser: ArgumentParser) -> None:
     """Add the options that select the systems, the partitions and the settings."""
     add = parser.add_argument
-    said = (
+    help_text = (
         f"The systems to simulate: {', '.join(SYSTEMS)}, cassandra_rf3_one and so on. The "
         "default is all measured systems."
     )
-    add("--system", nargs="+", default=None, help=said)
-    said = (
+    add("--system", nargs="+", default=None, help=help_text)
+    help_text = (
         "The partitions: leader_cut, follower_cut, minority2, or a topology such as isolate "
         "or 0,1|2,3,4. The default is the measured partitions."
     )
-    add("--variant", nargs="+", default=None, help=said)
-    said = "The durations of the partition, with units."
-    add("--for", dest="cut", nargs="+", default=[MEASURED_CUT], help=said)
-    said = "Override settings of the policy. The results are then not compared with real servers."
-    add("--set", nargs="+", default=[], metavar="KEY=VALUE", help=said)
-    said = (
+    add("--variant", nargs="+", default=None, help=help_text)
+    help_text = "The durations of the partition, with units."
+    add("--for", dest="cut", nargs="+", default=[MEASURED_CUT], help=help_text)
+    help_text = (
+        "Override settings of the policy. The results are then not compared with real servers."
+    )
+    add("--set", nargs="+", default=[], metavar="KEY=VALUE", help=help_text)
+    help_text = (
         "The CPU time that a server needs per message. If it is not 0, the results are not "
         "compared with real servers."
     )
-    add("--service", default="0us", help=said)
+    add("--service", default="0us", help=help_text)
 
 
 # ---- Variants ------------------------------------------------------------------------------------
@@ -200,7 +202,7 @@ def resolve_system(name: str) -> tuple[str, dict[str, Any]]:
     if name in SYSTEMS:
         return SYSTEMS[name]
     if not match:
-        names = ", ".join(dict.fromkeys([*SYSTEMS, *(one for one, _ in MEASURED)]))
+        names = ", ".join(dict.fromkeys([*SYSTEMS, *(system for system, _ in MEASURED)]))
         raise invalid_value("system", name, f"one of {names}, or another cassandra_rf<n>_<level>")
     factor, write, read, both = match.groups()
     write, read = (write or both).upper(), (read or both).upper()
@@ -257,10 +259,10 @@ def systems_and_variants(given: Namespace) -> list[tuple[str, str]]:
     If both options are given, return every combination. Otherwise use each system's measured
     variants.
     """
-    systems = list(dict.fromkeys(given.system or [one for one, _ in MEASURED]))
+    systems = list(dict.fromkeys(given.system or [system for system, _ in MEASURED]))
     if given.variant and given.system:
-        return [(one, variant) for one in systems for variant in dict.fromkeys(given.variant)]
-    pairs = [(one, variant) for one in systems for variant in variants_of(one)]
+        return [(system, variant) for system in systems for variant in dict.fromkeys(given.variant)]
+    pairs = [(system, variant) for system in systems for variant in variants_of(system)]
     return [pair for pair in pairs if pair[1] in given.variant] if given.variant else pairs
 
 
@@ -281,18 +283,18 @@ def sweep_of(given: Namespace) -> Sweep:
         accepts = "a measured variant, or any variant together with --system"
         raise invalid_value("variant", " ".join(given.variant), accepts)
     variants = []
-    for one, variant in chosen:
-        policy, settings = recorded_configuration(one, variant)
+    for system, variant in chosen:
+        policy, settings = recorded_configuration(system, variant)
         variants.append(
             Variant(
-                label=f"{one} {variant}",
-                about={"system": one, "variant": variant},
+                label=f"{system} {variant}",
+                about={"system": system, "variant": variant},
                 policy=policy,
-                settings={**settings, **warm_up_read_timeouts(one, variant), **extra},
+                settings={**settings, **warm_up_read_timeouts(system, variant), **extra},
                 shape=shape_of(variant),
             )
         )
-    name = ["real-servers", *dict.fromkeys(one for one, _ in chosen if given.system)]
+    name = ["real-servers", *dict.fromkeys(system for system, _ in chosen if given.system)]
     grid = Grid(
         nodes=(5,), durations=tuple(dict.fromkeys(pad_partition_duration(cut) for cut in given.cut))
     )
@@ -359,8 +361,8 @@ BESIDE = tuple(column for column in COLUMNS.values() if column.startswith("besid
 
 def row_of(scenario: Scenario, record: Record) -> Row:
     """Compute a trial's standard metrics and the extra metrics of the real measurements."""
-    own = {f"beside_{name}": value for name, value in script_measures(record).items()}
-    return {**build_default_row(scenario, record), **own}
+    extra = {f"beside_{name}": value for name, value in script_measures(record).items()}
+    return {**build_default_row(scenario, record), **extra}
 
 
 def script_measures(record: Record) -> Row:
@@ -417,21 +419,24 @@ def comparable_measurements(sweep: Sweep) -> dict[tuple[str, str], dict[str, Spr
     """
     spreads = {}
     for variant in sweep.variants if "service_us" not in sweep.base else ():
-        one, cut = variant.about["system"], variant.about["variant"]
+        system, cut = variant.about["system"], variant.about["variant"]
         settings = {name: x for name, x in variant.settings.items() if name != "past_read_timeouts"}
-        if (one, cut) in MEASURED and settings == recorded_configuration(one, cut)[1]:
-            spreads[variant.label, MEASURED_CUT] = MEASURED[one, cut]
+        if (system, cut) in MEASURED and settings == recorded_configuration(system, cut)[1]:
+            spreads[variant.label, MEASURED_CUT] = MEASURED[system, cut]
     return spreads
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """Return an answer for each metric of each system, variant and partition duration."""
-    known, about = comparable_measurements(sweep), {one.label: one.about for one in sweep.variants}
+    measured, about = (
+        comparable_measurements(sweep),
+        {variant.label: variant.about for variant in sweep.variants},
+    )
     groups = group_by(
         rows, lambda row: (str(row["label"]), unpad_partition_duration(row["duration"]))
     )
     return [
-        answer_of(about[label], cut, measure, group, known.get((label, cut), {}).get(measure))
+        answer_of(about[label], cut, measure, group, measured.get((label, cut), {}).get(measure))
         for (label, cut), group in groups.items()
         for measure in COLUMNS
     ]
@@ -553,7 +558,7 @@ positive.</p>"""
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     """Build the report of the comparison with real servers."""
     return Page(
-        answer=describe_agreement(one.within for one in answers),
+        answer=describe_agreement(answer.within for answer in answers),
         figures={"real_servers": figure(answers, 3)},
         narrow={"real_servers": figure(answers, 1)},
         parts=[all_answers_section(answers)],
@@ -598,15 +603,15 @@ def figure(answers: Sequence[Answer], across: int) -> go.Figure:
     lines = {"tickvals": list(range(len(names))), "ticktext": names}
     for measure, at in zip(PANELS, places):
         for kind in KINDS:
-            own = [
+            plotted = [
                 answer
                 for answer in answers
                 if answer.measure == measure
                 and answer[kind.field] is not None
                 and kind.outside in (None, answer.within is False)
             ]
-            y = [names.index(name_of(answer, several)) + kind.aside for answer in own]
-            drawn.add_trace(_marks(kind, own, y), **at)
+            y = [names.index(name_of(answer, several)) + kind.aside for answer in plotted]
+            drawn.add_trace(_marks(kind, plotted, y), **at)
         share = [-0.04, 1.06] if measure.startswith("av_") else None
         drawn.update_xaxes(range=share, rangemode="tozero", **at)
         drawn.update_yaxes(**lines, range=[-0.6, len(names) - 0.4], **at)
@@ -614,16 +619,18 @@ def figure(answers: Sequence[Answer], across: int) -> go.Figure:
         marker = _marks(kind, [], []).marker
         drawn.add_scatter(x=[None], y=[None], mode="markers", name=kind.name, marker=marker)
     trials = max(answer["trials"] for answer in answers)
-    said = f"{trials} seeds and 1 to 3 real runs per measured system"
-    said += "; 2 of 5 nodes are partitioned"
-    apply_common_layout(drawn, "Real and simulated servers in a network partition", said, height)
+    caption = f"{trials} seeds and 1 to 3 real runs per measured system"
+    caption += "; 2 of 5 nodes are partitioned"
+    apply_common_layout(drawn, "Real and simulated servers in a network partition", caption, height)
     return drawn.update_xaxes(linecolor=FAINT)
 
 
-def _marks(kind: MarkerKind, own: Sequence[Answer], y: list[float]) -> go.Scatter:
+def _marks(kind: MarkerKind, plotted: Sequence[Answer], y: list[float]) -> go.Scatter:
     """Return the markers of one kind for one panel, each with its interval or range."""
     before = "" if kind.field == "simulated" else f"{kind.field}_"
-    x = [(one[kind.field], one[f"{before}low"], one[f"{before}high"]) for one in own]
+    x = [
+        (answer[kind.field], answer[f"{before}low"], answer[f"{before}high"]) for answer in plotted
+    ]
     line, hover = {"width": 2, "color": kind.look.colour}, f"{kind.field}: %{{x:.4g}}"
     return make_scatter(None, x, y, kind.look, marker={"line": line}, hover=hover, showlegend=False)
 

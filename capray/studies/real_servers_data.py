@@ -184,8 +184,8 @@ def measured_servers() -> dict[tuple[str, str], dict[str, Spread]]:
 
 def repeat_measurement(system: str, variant: str, measure: str) -> tuple[int, Spread] | None:
     """Return the number and the spread of the additional real runs, or None if there were none."""
-    for (one, cut, runs), text in AGAIN.items():
-        if (one, cut) == (system, variant) and measure in _measures(text):
+    for (name, cut, runs), text in AGAIN.items():
+        if (name, cut) == (system, variant) and measure in _measures(text):
             return runs, _measures(text)[measure]
     return None
 

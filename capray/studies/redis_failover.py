@@ -96,8 +96,10 @@ BASELINE = "failover"
 def options(parser: ArgumentParser) -> None:
     """Add the options for the partition, the Sentinels' settings and the clients."""
     add = parser.add_argument
-    said = "The durations of the network partition, with units. The default depends on --scale."
-    add("--cut", nargs="+", default=None, help=said)
+    help_text = (
+        "The durations of the network partition, with units. The default depends on --scale."
+    )
+    add("--cut", nargs="+", default=None, help=help_text)
     add("--down-after", default="5s", help="Sentinel's down-after-milliseconds.")
     add(
         "--quorum",
@@ -118,11 +120,11 @@ def options(parser: ArgumentParser) -> None:
     add("--rate", type=float, default=10.0, help="The writes per second per client.")
     add("--nodes", type=int, default=5, help="The number of nodes.")
     add("--minority", type=int, default=2, help="The number of nodes on the primary's side.")
-    where, said = (
+    where, help_text = (
         list(WHERE),
         "Whether clients are partitioned with their nodes (beside) or reach every node (outside).",
     )
-    add("--client-placement", nargs="+", choices=where, default=where, help=said)
+    add("--client-placement", nargs="+", choices=where, default=where, help=help_text)
     add(
         "--min-replicas",
         nargs="+",
@@ -183,8 +185,8 @@ def variant(given: Namespace, name: str, placement: str, min_replicas: int) -> V
 
 def plain_name(placement: str, min_replicas: int) -> str:
     """Return the display name of a variant."""
-    asked = f", min-replicas-to-write {min_replicas}" if min_replicas else ""
-    return WHERE[placement] + asked
+    setting = f", min-replicas-to-write {min_replicas}" if min_replicas else ""
+    return WHERE[placement] + setting
 
 
 def label(placement: str, min_replicas: int) -> str:
@@ -251,12 +253,12 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
 def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterator[Answer]:
     """Yield the failover time and each variant's lost writes for one partition duration."""
     cut_s = duration_us(cut, "cut") / SECOND
-    here = [row for row in rows if row["duration"] == cut]
+    trials = [row for row in rows if row["duration"] == cut]
     baseline, *others = sweep.variants
     split, settings = build_split_brain_model(sweep, baseline), baseline.settings
     sides = (split.minority, split.nodes)
     as_measured = sides == (2, 5) and AS_MEASURED.items() <= settings.items()
-    times = [row["failover_write_us"] for row in here if row["label"] == BASELINE]
+    times = [row["failover_write_us"] for row in trials if row["label"] == BASELINE]
     times = [us / SECOND for us in times if us is not None]
     failover_s = sum(times) / len(times) if times else cut_s
     fails_over = failover_s < cut_s
@@ -265,8 +267,8 @@ def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterato
     about: dict[str, Any] = {"cut": cut, "placement": None, "min_replicas": 0, "measured": real}
     seen = times if fails_over else []
     yield answer_from("failover_s", seen, f"cut {cut}", real, near, **about)
-    for one in others:
-        split = build_split_brain_model(sweep, one)
+    for candidate in others:
+        split = build_split_brain_model(sweep, candidate)
         comparable = as_measured and (split.rate, split.max_lag_s) == (10, 10)
         runs = MEASURED_LOSSES.get((split.placement, split.min_replicas, cut_s))
         about = {
@@ -275,10 +277,12 @@ def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterato
             "min_replicas": split.min_replicas,
             "measured": median(runs) if runs and comparable else None,
         }
-        lost = [row["lost_writes"] for row in here if row["label"] == one.label]
+        lost = [row["lost_writes"] for row in trials if row["label"] == candidate.label]
         expected = split.lost(cut_s, failover_s) if fails_over else None
         accepted = None if expected is None else split.accepted(expected, cut_s)
-        yield answer_from("lost", lost, f"cut {cut}, {one.label}", expected, accepted, **about)
+        yield answer_from(
+            "lost", lost, f"cut {cut}, {candidate.label}", expected, accepted, **about
+        )
 
 
 # ---- The report ----------------------------------------------------------------------------------
@@ -296,19 +300,23 @@ Sentinel.</p>"""
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which plots lost writes against the partition's duration."""
-    losses = [one for one in answers if one.measure == "lost"]
-    by_line = group_by(losses, lambda one: plain_name(one["placement"], one["min_replicas"]))
+    losses = [answer for answer in answers if answer.measure == "lost"]
+    by_line = group_by(
+        losses, lambda answer: plain_name(answer["placement"], answer["min_replicas"])
+    )
     cut = sweep.grids[0].durations[-1]
     most: dict[int, float] = {}  # The largest loss for each value of min-replicas-to-write.
-    for one in (one for one in losses if one["cut"] == cut):
-        most[one["min_replicas"]] = max(most.get(one["min_replicas"], 0), one.simulated or 0)
-    said = ", or ".join(
+    for answer in (answer for answer in losses if answer["cut"] == cut):
+        most[answer["min_replicas"]] = max(
+            most.get(answer["min_replicas"], 0), answer.simulated or 0
+        )
+    summary = ", or ".join(
         f"up to <b>{lost:,.0f}</b> acknowledged writes"
         + (f" with min-replicas-to-write {least}" if least else "")
         for least, lost in sorted(most.items())
     )
     return Page(
-        answer=f"In a network partition of {spell_out_duration(cut)}, Redis loses {said}.",
+        answer=f"In a network partition of {spell_out_duration(cut)}, Redis loses {summary}.",
         figures={"redis_failover": figure(by_line)},
         parts=[all_answers_section(answers)],
         reading=READING,
@@ -322,13 +330,15 @@ def figure(by_line: dict[str, list[Answer]]) -> go.Figure:
         "measured": ("real Redis 7.0", LineStyle("", "square-open", "")),
     }
     drawn = plot_against_setting(
-        by_line, lambda one: duration_us(one["cut"], "cut") / SECOND, beside, size=6, line=2
+        by_line, lambda answer: duration_us(answer["cut"], "cut") / SECOND, beside, size=6, line=2
     )
     drawn.update_xaxes(title="partition duration (s)", rangemode="tozero")
     drawn.update_yaxes(title="lost acknowledged writes", rangemode="tozero")
-    said = describe_trial_count(one["trials"] for own in by_line.values() for one in own)
+    summary = describe_trial_count(
+        answer["trials"] for series in by_line.values() for answer in series
+    )
     return apply_common_layout(
-        drawn, "Acknowledged writes that Redis loses in a split brain", said, 520
+        drawn, "Acknowledged writes that Redis loses in a split brain", summary, 520
     )
 
 

@@ -74,12 +74,12 @@ MEASURES = (
 
 def options(parser: ArgumentParser) -> None:
     """Add the options for the partition durations, the hint windows and the repair interval."""
-    for name, what in (("cut", "partition duration"), ("window", "hint window")):
-        said = (
-            f"A {what} to test. Repeat the option for several values. The default depends on "
+    for name, subject in (("cut", "partition duration"), ("window", "hint window")):
+        help_text = (
+            f"A {subject} to test. Repeat the option for several values. The default depends on "
             "--scale."
         )
-        parser.add_argument(f"--{name}", action="append", default=[], help=said)
+        parser.add_argument(f"--{name}", action="append", default=[], help=help_text)
     parser.add_argument(
         "--repair-every",
         default="20s",
@@ -140,22 +140,24 @@ def variant(label: str, parts: Sequence[str], repair_every: str, **more: Any) ->
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """Return an answer for each metric, variant and partition duration. None has a published value."""
     answers: list[Answer] = []
-    for one in sweep.variants:
+    for configuration in sweep.variants:
         for cut in sorted(sweep.grids[0].durations, key=duration_us):
-            own = [row for row in rows if (row["label"], row["duration"]) == (one.label, cut)]
+            trials = [
+                row for row in rows if (row["label"], row["duration"]) == (configuration.label, cut)
+            ]
             answers += [
                 answer_from(
                     measure,
-                    [value_of(row, measure) for row in own],
-                    f"{one.label}, partition {cut}",
+                    [value_of(row, measure) for row in trials],
+                    f"{configuration.label}, partition {cut}",
                     scale=scale,
-                    label=one.label,
+                    label=configuration.label,
                     cut=cut,
-                    window=one.about.get("window"),
-                    trials=len(own),
+                    window=configuration.about.get("window"),
+                    trials=len(trials),
                 )
                 for measure, scale in MEASURES
-                if own
+                if trials
             ]
     return answers
 
@@ -197,9 +199,9 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which shows the mechanisms and hint windows that suffice for convergence."""
     cut = max(sweep.grids[0].durations, key=duration_us)
     share = {
-        frozenset(one["label"].split(" + ")): one.simulated
-        for one in answers
-        if one.measure == "converged_share" and one["cut"] == cut and not one["window"]
+        frozenset(answer["label"].split(" + ")): answer.simulated
+        for answer in answers
+        if answer.measure == "converged_share" and answer["cut"] == cut and not answer["window"]
     }
     enough = [parts for parts, value in share.items() if value == 1]
     least = [parts for parts in enough if not any(other < parts for other in enough)]
@@ -225,24 +227,28 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 def combinations_figure(answers: Sequence[Answer], across: int = 2) -> go.Figure:
     """Plot the metrics of each combination of repair mechanisms against the partition's duration."""
-    names = list(dict.fromkeys(one["label"] for one in answers if not one["window"]))
-    cuts = sorted({one["cut"] for one in answers}, key=duration_us)
+    names = list(dict.fromkeys(answer["label"] for answer in answers if not answer["window"]))
+    cuts = sorted({answer["cut"] for answer in answers}, key=duration_us)
     scale = SymlogScale.of_durations(duration_us(cut) for cut in cuts)
     room = {"horizontal_spacing": 0.09, "vertical_spacing": 0.34 / (4 // across)}
     figure, places = make_panels([title for title, *_ in PANELS], across, **room)
     ticks = {"tickvals": [scale(duration_us(cut)) for cut in cuts], "ticktext": cuts}
     for (_, measure, axis), at in zip(PANELS, places):
-        here = [one for one in answers if one.measure == measure and one.simulated is not None]
+        panel_answers = [
+            answer
+            for answer in answers
+            if answer.measure == measure and answer.simulated is not None
+        ]
         for i, (name, look) in enumerate(assign_line_styles(names).items()):
-            own = [one for one in here if one["label"] == name]
+            series = [answer for answer in panel_answers if answer["label"] == name]
             line = make_scatter(
                 name,
-                [scale(duration_us(one["cut"])) + dodge(i, len(names)) for one in own],
-                [(one.simulated, one.low, one.high) for one in own],
+                [scale(duration_us(answer["cut"])) + dodge(i, len(names)) for answer in series],
+                [(answer.simulated, answer.low, answer.high) for answer in series],
                 look,
                 legend=at == places[1],
                 line=1.6,
-                customdata=[[one["cut"], one["trials"]] for one in own],
+                customdata=[[answer["cut"], answer["trials"]] for answer in series],
                 hover=f"<b>{name}</b><br>partition: %{{customdata[0]}}<br>{axis}: %{{y:.4g}}"
                 "<br>%{customdata[1]} trials",
             )
@@ -251,30 +257,37 @@ def combinations_figure(answers: Sequence[Answer], across: int = 2) -> go.Figure
         title = "partition duration (roughly logarithmic)"
         figure.update_xaxes(**ticks, title_text=title, title_standoff=8, **at)
     below = legend_room(names, 500 * across)
-    said = "trials per point, mean and 95% confidence interval; points are offset horizontally"
-    trials = max(one["trials"] for one in answers)
+    caption = "trials per point, mean and 95% confidence interval; points are offset horizontally"
+    trials = max(answer["trials"] for answer in answers)
     height = (790 if across == 2 else 1400) + below
     apply_common_layout(
-        figure, "Convergence with each combination of repair mechanisms", f"{trials} {said}", height
+        figure,
+        "Convergence with each combination of repair mechanisms",
+        f"{trials} {caption}",
+        height,
     )
     return figure.update_layout(margin_b=66 + below)
 
 
 def windows_figure(answers: Sequence[Answer]) -> go.Figure:
     """Draw a table of the final divergence with hints alone, by hint window and partition duration."""
-    own = [one for one in answers if one.measure == "divergence_final" and one["window"]]
-    windows, cuts = (list(dict.fromkeys(one[name] for one in own)) for name in ("window", "cut"))
+    series = [
+        answer for answer in answers if answer.measure == "divergence_final" and answer["window"]
+    ]
+    windows, cuts = (
+        list(dict.fromkeys(answer[name] for answer in series)) for name in ("window", "cut")
+    )
     boxes = [
         ColouredCell(
-            cuts.index(one["cut"]),
-            windows.index(one["window"]),
-            APART if one.simulated else TOGETHER,
-            f"{100 * one.simulated:.1f}%",
+            cuts.index(answer["cut"]),
+            windows.index(answer["window"]),
+            APART if answer.simulated else TOGETHER,
+            f"{100 * answer.simulated:.1f}%",
         )
-        for one in own
-        if one.simulated is not None
+        for answer in series
+        if answer.simulated is not None
     ]
-    trials = describe_trial_count((one["trials"] for one in own), "cell")
+    trials = describe_trial_count((answer["trials"] for answer in series), "cell")
     return plot_cell_table(
         "Divergence with hinted handoff alone, by hint window",
         f"{trials}; percentage of (key, replica pair) that differ after the final reads",

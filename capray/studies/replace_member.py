@@ -232,10 +232,14 @@ def sweep_of(given: Namespace) -> Sweep:
     }
     return Sweep(
         name="members",
-        variants=tuple(variant for own in variants.values() for variant in own),
+        variants=tuple(variant for case_variants in variants.values() for variant in case_variants),
         grids=tuple(
-            Grid(nodes=(case.nodes + 1,), durations=("0s",), labels=tuple(one.label for one in own))
-            for case, own in variants.items()
+            Grid(
+                nodes=(case.nodes + 1,),
+                durations=("0s",),
+                labels=tuple(case_variant.label for case_variant in case_variants),
+            )
+            for case, case_variants in variants.items()
         ),
         at_us=DIED * SECOND,
         after_us=(END - DIED) * SECOND,
@@ -294,7 +298,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """Return one answer for each configuration, case and order, in the order of the table."""
     by_label = group_by(rows, lambda row: str(row["label"]))
     place_of = itemgetter("store", "case", "order")
-    labels = {place_of(one.about): one.label for one in sweep.variants}
+    labels = {place_of(variant.about): variant.label for variant in sweep.variants}
     return [
         answer_of(store, case, order, label, by_label[label])
         for store, case, order in product(STORES, CASES, ORDERS)
@@ -337,7 +341,7 @@ def rule_of(store: StoreConfig, case: ReplacementCase, order: str) -> str:
     text = store.added if order == ADD else store.removed or store.added
     numbers = {"size": size, "needed": majority(size), "etcds": nodes, "quorum": majority(nodes)}
     both = store.name == "etcd" and order == REMOVE and dead > 1
-    return text.format(run=nodes - dead, **numbers) + _BOTH_DEAD * both
+    return text.format(run=nodes - dead, **numbers) + (_BOTH_DEAD if both else "")
 
 
 def format_case_cell(answer: Answer) -> str:
@@ -366,12 +370,20 @@ administrator then repeats the addition after the second step.</p>"""
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     """Build the report, with the table of outcomes and the rule that decides each outcome."""
-    stopping = dict.fromkeys(one["store"] for one in answers if one.simulated == STOPS.name)
+    stopping = dict.fromkeys(
+        answer["store"] for answer in answers if answer.simulated == STOPS.name
+    )
     names = " and ".join(f"<b>{html.escape(name)}</b>" for name in stopping)
     heads = ("configuration", "case", "order", "outcome", "deciding rule")
     lines = [
-        (one["store"], case_of(one).said, one["order"], format_case_cell(one), one["rule"])
-        for one in answers
+        (
+            answer["store"],
+            case_of(answer).said,
+            answer["order"],
+            format_case_cell(answer),
+            answer["rule"],
+        )
+        for answer in answers
     ]
     return Page(
         answer=ANSWER.format(stopping=names) if stopping else SAFE,
@@ -386,26 +398,28 @@ def figure(
     answers: Sequence[Answer], cases: Sequence[ReplacementCase], narrow: bool = False
 ) -> go.Figure:
     """Draw the outcome of each configuration, case and order as a table of coloured cells."""
-    stores = list(dict.fromkeys(one["store"] for one in answers))
+    stores = list(dict.fromkeys(answer["store"] for answer in answers))
     columns = [(case, order) for case in cases for order in ORDERS]
     # Leave a gap between cases.
     places = [column + 0.25 * (column // 2) for column in range(len(columns))]
-    answers = [one for one in answers if case_of(one) in cases]
+    answers = [answer for answer in answers if case_of(answer) in cases]
     boxes = [
         ColouredCell(
-            places[columns.index((case_of(one), one["order"]))],
-            stores.index(one["store"]),
-            OUTCOMES[one.simulated].colour,
-            format_case_cell(one).replace(" ", "<br>", 1) if narrow else format_case_cell(one),
+            places[columns.index((case_of(answer), answer["order"]))],
+            stores.index(answer["store"]),
+            OUTCOMES[answer.simulated].colour,
+            format_case_cell(answer).replace(" ", "<br>", 1)
+            if narrow
+            else format_case_cell(answer),
         )
-        for one in answers
+        for answer in answers
     ]
     heads = [
         (f"<b>{case.said.replace(', ', '<br>')}</b><br>" if order == ADD else "<br><br>")
         + (order.replace(" ", "<br>") if narrow else order)
         for case, order in columns
     ]
-    trials = describe_trial_count((one["trials"] for one in answers), "cell")
+    trials = describe_trial_count((answer["trials"] for answer in answers), "cell")
     below = 130 if narrow else 60
     drawn = plot_cell_table(
         QUESTION,

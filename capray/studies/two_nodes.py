@@ -114,15 +114,15 @@ def summarize_story(story: list[Seen]) -> str:
     """Summarize whether the writes in the partition succeeded and whether the nodes diverged."""
     cut = [seen for seen in story if seen["step"] == "cut"]
     writes = [seen["type"] for seen in cut if seen["asked"].startswith("write")]
-    refused = len(writes) - writes.count("ok")
-    said = "Every write during the partition was acknowledged"
-    if refused:
-        said = f"{refused} of {len(writes)} writes during the partition did not succeed"
+    unsuccessful = len(writes) - writes.count("ok")
+    summary = "Every write during the partition was acknowledged"
+    if unsuccessful:
+        summary = f"{unsuccessful} of {len(writes)} writes during the partition did not succeed"
     if all(len(set(seen["data"].values())) == 1 for seen in cut):
-        return f"{said}. A and B never held different values."
+        return f"{summary}. A and B never held different values."
     conflict, ends = values_held(cut[-1], "held", ", "), values_held(story[-1], between=", ")
     wins = "The newest write wins, and the other write is overwritten although it was acknowledged"
-    return f"{said}. The nodes diverged: {conflict}. After the partition healed, {ends}. {wins}."
+    return f"{summary}. The nodes diverged: {conflict}. After the partition healed, {ends}. {wins}."
 
 
 def options(parser: ArgumentParser) -> None:

@@ -91,11 +91,11 @@ PUBLISHED: dict[tuple[str, bool], dict[str, float]] = {
 def options(parser: ArgumentParser) -> None:
     """Add the options for tickTime, syncLimit, the leader's side and the partition's duration."""
     add = parser.add_argument
-    said = (
+    help_text = (
         "The values of tickTime, with units. Each is combined with each --sync-limit. The "
         "default depends on --scale."
     )
-    add("--tick-time", nargs="+", help=said)
+    add("--tick-time", nargs="+", help=help_text)
     add(
         "--sync-limit",
         nargs="+",
@@ -110,11 +110,11 @@ def options(parser: ArgumentParser) -> None:
         default=sides,
         help="Whether the leader is in the majority (follower_cut) or the minority (leader_cut).",
     )
-    said = (
+    help_text = (
         "The durations of the partition. The default is 3 ticks and 10 s longer than the "
         "limit, and also 10 s for ZooKeeper's default settings."
     )
-    add("--for", dest="cut", nargs="+", help=said)
+    add("--for", dest="cut", nargs="+", help=help_text)
 
 
 def tick_and_limit_pairs(given: Namespace) -> list[tuple[str, int]]:
@@ -146,7 +146,7 @@ def sweep_of(given: Namespace) -> Sweep:
     def add(settings: dict[str, Any], durations: tuple[str, ...], rest: str) -> None:
         added = [variant(where, rest, settings) for where in dict.fromkeys(given.variant)]
         variants.extend(added)
-        labels = tuple(one.label for one in added)
+        labels = tuple(added_variant.label for added_variant in added)
         grids.append(Grid(nodes=(5,), durations=durations, labels=labels))
 
     for tick, limit in tick_and_limit_pairs(given):
@@ -172,13 +172,13 @@ def sweep_of(given: Namespace) -> Sweep:
 
 def variant(where: str, rest: str, settings: dict[str, Any]) -> Variant:
     """Build a ZooKeeper variant for the key `where` of SHAPES. `rest` describes its settings."""
-    who = "minority" if where == "leader_cut" else "majority"
+    side = "minority" if where == "leader_cut" else "majority"
     return Variant(
         label=f"{where}, {rest}",
         policy="zookeeper",
         shape=SHAPES[where],
         settings=settings,
-        name=f"ZooKeeper, leader in the {who}, {rest}",
+        name=f"ZooKeeper, leader in the {side}, {rest}",
     )
 
 
@@ -216,18 +216,18 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
 
 def answers_for_point(sweep: Sweep, label: str, cut: str, rows: list[Row]) -> Iterator[Answer]:
     """Yield the answers of one variant and partition duration, with the real values that apply."""
-    variant = next(one for one in sweep.variants if one.label == label)
+    variant = next(candidate for candidate in sweep.variants if candidate.label == label)
     where = next(where for where, shape in SHAPES.items() if shape == variant.shape)
     tick, limit = variant.settings["tick_time"], variant.settings["sync_limit"]
     tick_us, cut_us = duration_us(tick), duration_us(cut)
     short = cut_us == duration_us(MEASURED_CUT)
     outlasts = cut_us > tick_us * (limit + 2)
     as_measured = (tick_us, limit) == (duration_us(TICK), LIMIT)
-    known = PUBLISHED[where, short] if as_measured and (short or outlasts) else {}
+    real_values = PUBLISHED[where, short] if as_measured and (short or outlasts) else {}
     for measure in MEASURES:
         if measure == "leaderless" and where != "leader_cut":
             continue
-        published = known.get(measure)
+        published = real_values.get(measure)
         off = max(0.5, 0.2 * (published or 0))
         yield answer_from(
             measure,
@@ -273,16 +273,18 @@ bars mark measurements of real servers.</p>"""
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which plots the metrics against syncLimit x tickTime."""
-    usual = [one for one in answers if (one["tick_time"], one["sync_limit"]) == (TICK, LIMIT)]
+    usual = [
+        answer for answer in answers if (answer["tick_time"], answer["sync_limit"]) == (TICK, LIMIT)
+    ]
     limit = (usual or answers)[0]["limit"]
     seconds = {
-        (one.measure, one["variant"]): f"{one.simulated:.1f} s"
-        for one in answers
-        if one["limit"] == limit and one.simulated is not None
+        (answer.measure, answer["variant"]): f"{answer.simulated:.1f} s"
+        for answer in answers
+        if answer["limit"] == limit and answer.simulated is not None
     }
-    said = {measure: seconds.get((measure, where), "?") for measure, where in SAID.items()}
+    texts = {measure: seconds.get((measure, where), "?") for measure, where in SAID.items()}
     return Page(
-        answer=ANSWER.format(limit=limit, whose="the default" if usual else "these", **said),
+        answer=ANSWER.format(limit=limit, whose="the default" if usual else "these", **texts),
         figures={"zookeeper_minority": figure(answers)},
         parts=[all_answers_section(answers)],
         reading=READING,
@@ -291,20 +293,23 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 def figure(answers: Sequence[Answer]) -> go.Figure:
     """Plot the metrics of each configuration, ordered by syncLimit x tickTime."""
-    own = [one for one in answers if duration_us(one["cut"]) > SECOND * one["limit"]]
-    settings = sorted({(one["limit"], one["sync_limit"], one["tick_time"]) for one in own})
+    outlasting = [entry for entry in answers if duration_us(entry["cut"]) > SECOND * entry["limit"]]
+    settings = sorted(
+        {(entry["limit"], entry["sync_limit"], entry["tick_time"]) for entry in outlasting}
+    )
     places = {setting: i for i, setting in enumerate(settings)}
     lines = {
         name: [
-            one
-            for one in own
-            if (one["variant"], one.measure) == (variant, measure) and one.simulated is not None
+            entry
+            for entry in outlasting
+            if (entry["variant"], entry.measure) == (variant, measure)
+            and entry.simulated is not None
         ]
         for variant, measure, name in LINES
     }
     drawn = plot_against_setting(
         lines,
-        lambda one: places[one["limit"], one["sync_limit"], one["tick_time"]],
+        lambda entry: places[entry["limit"], entry["sync_limit"], entry["tick_time"]],
         {"published": ("real servers", LineStyle(INK, "line-ew-open", ""))},
         aside=0.12,
     )
@@ -321,11 +326,11 @@ def figure(answers: Sequence[Answer]) -> go.Figure:
         tickvals=list(places.values()),
         ticktext=[f"{limit:g} s<br>{ticks} x {tick}" for limit, ticks, tick in places],
     )
-    said = describe_trial_count(answer["trials"] for answer in answers)
+    caption = describe_trial_count(answer["trials"] for answer in answers)
     return apply_common_layout(
         drawn,
         "Stale reads and write outage of ZooKeeper in a network partition",
-        f"{said}; partitions last 3 ticks and 10 s longer than the timeout",
+        f"{caption}; partitions last 3 ticks and 10 s longer than the timeout",
         520,
     )
 

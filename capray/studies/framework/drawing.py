@@ -62,7 +62,7 @@ def make_scatter(
     if size:
         marker = {"symbol": look.marker, "size": size, "color": look.colour}
         more["marker"] = marker | more.get("marker", {})
-    mode = "+".join(["lines"] * bool(width) + ["markers"] * bool(size))
+    mode = "+".join(name for name, drawn in (("lines", width), ("markers", size)) if drawn)
     return go.Scatter(name=name, mode=mode, **more)
 
 
@@ -93,19 +93,27 @@ def plot_against_setting(
     """
     figure, thick = go.Figure(), {"marker": {"line": {"width": 2}}}
     for i, (name, look) in enumerate(assign_line_styles(list(lines)).items()):
-        own = lines[name]
-        x = [place(one) + aside * (i - (len(lines) - 1) / 2) for one in own]
-        marks = [(one.simulated, one.low, one.high) for one in own]
+        series = lines[name]
+        x = [place(answer) + aside * (i - (len(lines) - 1) / 2) for answer in series]
+        marks = [(answer.simulated, answer.low, answer.high) for answer in series]
         figure.add_trace(make_scatter(name, x, marks, look, **more))
-        for field, (known, other) in beside.items():
-            mark = other._replace(colour=other.colour or look.colour)
-            told = {"showlegend": False, "hover": f"{name}, {known}: %{{y:,.4g}}"}
+        for field, (legend_name, reference_style) in beside.items():
+            mark = reference_style._replace(colour=reference_style.colour or look.colour)
+            hover_options = {"showlegend": False, "hover": f"{name}, {legend_name}: %{{y:,.4g}}"}
             figure.add_trace(
-                make_scatter(None, x, [one[field] for one in own], mark, 13, **thick, **told)
+                make_scatter(
+                    None,
+                    x,
+                    [answer[field] for answer in series],
+                    mark,
+                    13,
+                    **thick,
+                    **hover_options,
+                )
             )
-    for known, other in beside.values():
-        mark = other._replace(colour=other.colour or INK)
-        figure.add_trace(make_scatter(known, [None], [None], mark, 13, **thick))
+    for legend_name, reference_style in beside.values():
+        mark = reference_style._replace(colour=reference_style.colour or INK)
+        figure.add_trace(make_scatter(legend_name, [None], [None], mark, 13, **thick))
     return figure
 
 

@@ -133,11 +133,11 @@ def describe_agreement(within: Iterable[bool | None]) -> str:
 
     An entry of None has no published value and is not counted.
     """
-    known = [one for one in within if one is not None]
-    if not known:
+    compared = [agrees for agrees in within if agrees is not None]
+    if not compared:
         return "There are no published values for this configuration."
     return (
-        f"The simulation matches {sum(known)} of {len(known)} published values within their "
+        f"The simulation matches {sum(compared)} of {len(compared)} published values within their "
         "tolerance."
     )
 
@@ -167,13 +167,13 @@ def print_answers(answers: Sequence[Answer], columns: Sequence[str], as_json: bo
         for answer in answers:
             print(json.dumps(answer.as_json(columns)))
         return
-    told = [answer for answer in answers if len(answers) <= MANY or answer.within is False]
-    wide = max((len(answer.place) for answer in told), default=0)
-    for answer in told:
+    printed = [answer for answer in answers if len(answers) <= MANY or answer.within is False]
+    place_width = max((len(answer.place) for answer in printed), default=0)
+    for answer in printed:
         simulated = f"{format_answer_value(answer.simulated)} [{format_answer_interval(answer)}]".removesuffix(
             " []"
         )
-        line = f"{answer.place:{wide}}  {answer.measure:20} {simulated}"
+        line = f"{answer.place:{place_width}}  {answer.measure:20} {simulated}"
         if answer.published is not None:
             verdict = {
                 True: "matches published",
@@ -182,7 +182,7 @@ def print_answers(answers: Sequence[Answer], columns: Sequence[str], as_json: bo
             }
             line += f"  {verdict[answer.within]}: {format_answer_value(answer.published)}"
         print(line)
-    if len(told) < len(answers):
+    if len(printed) < len(answers):
         agreement = describe_agreement(answer.within for answer in answers)
         print(f"The study has {len(answers)} results. {agreement}")
 
@@ -199,7 +199,7 @@ def answers_table(answers: Sequence[Answer]) -> str:
         *("configuration", "metric", "simulated", "95% confidence interval"),
         *("published", "agrees", "trials"),
     )
-    several = any(answer.about.get("source") for answer in answers)
+    has_sources = any(answer.about.get("source") for answer in answers)
     rows = [
         (
             answer.place,
@@ -209,11 +209,11 @@ def answers_table(answers: Sequence[Answer]) -> str:
             "" if answer.published is None else format_answer_value(answer.published),
             {True: "yes", False: "NO", None: ""}[answer.within],
             str(answer.about.get("trials", answer.about.get("samples", ""))),
-            *([answer.about.get("source") or ""] if several else []),
+            *([answer.about.get("source") or ""] if has_sources else []),
         )
         for answer in answers
     ]
-    return render_html_table([*heads, "source"][: len(heads) + several], rows)
+    return render_html_table([*heads, "source"][: len(heads) + has_sources], rows)
 
 
 def render_html_table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

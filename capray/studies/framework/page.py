@@ -82,11 +82,11 @@ def write_study(
     if drawn and not first:
         _, _, first = drawn.pop(0)
     others = [(anchor_of(part.heading), *part) for part in page.parts if part.text]
-    known = {name: str(manifest[name]) for name in TOLD if manifest.get(name)}
-    known.setdefault("digest", "none, because the sweep is not complete")
+    run_details = {name: str(manifest[name]) for name in TOLD if manifest.get(name)}
+    run_details.setdefault("digest", "none, because the sweep is not complete")
     run = "".join(
         f"<dt>{name}</dt><dd class={name}>{html.escape(value)}</dd>"
-        for name, value in known.items()
+        for name, value in run_details.items()
     )
     table = trials_table(rows, manifest, deadline_of(manifest)) if page.trials else ""
     reading = (

@@ -39,8 +39,8 @@ def page_of_answers(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]
     """Build the default report of a study, which shows the answers as a table."""
     if not answers:
         return Page(answer="")
-    said = html.escape(describe_agreement(answer.within for answer in answers))
-    return Page(answer=said, parts=[all_answers_section(answers)])
+    agreement = html.escape(describe_agreement(answer.within for answer in answers))
+    return Page(answer=agreement, parts=[all_answers_section(answers)])
 
 
 def all_answers_section(answers: Sequence[Answer]) -> Part:
@@ -155,7 +155,9 @@ def read_study_results(directory: str | Path) -> StudyResults:
     ]
     with report_user_errors(manifest["spec"]["study"]):
         answers = study.answers(sweep, rows) if study.answers else []
-        if not (isinstance(answers, list) and all(isinstance(one, Answer) for one in answers)):
+        if not (
+            isinstance(answers, list) and all(isinstance(answer, Answer) for answer in answers)
+        ):
             raise InputError(
                 f"study: `answers` returned {answers!r:.80}, but it must return a list of Answer"
             )
@@ -212,13 +214,13 @@ def build_mismatch_section(
     the reason for the difference, if the reason is known.
     """
     rows = []
-    for one in (one for one in found if not one.within):
-        both = one["least"], one["most"]
+    for answer in (answer for answer in found if not answer.within):
+        both = answer["least"], answer["most"]
         ends = (round(x, decimals) if isinstance(x, float) else x for x in both)
         values = (
-            format_answer_value(one.published),
+            format_answer_value(answer.published),
             " to ".join(dict.fromkeys(map(format_answer_value, ends))),
         )
-        rows.append((place(one), measures[one.measure], *values, one["why"] or ""))
+        rows.append((place(answer), measures[answer.measure], *values, answer["why"] or ""))
     heads = ("configuration", "metric", real, "simulated range", "explanation")
     return Part(f"Differences from {real}", render_html_table(heads, rows))

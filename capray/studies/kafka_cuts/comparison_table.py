@@ -39,20 +39,20 @@ def format_comparison_table(found: Iterable[Answer]) -> str:
     lines = [("fault", "client", *COLUMNS.values()), ("---",) * (2 + len(COLUMNS))]
     last = ""
     for (event, setting), group in group_by(
-        found, lambda one: (one["event"], one["setting"])
+        found, lambda answer: (answer["event"], answer["setting"])
     ).items():
         if event in SHOWN_EVENTS and (setting in SHOWN or event in ALL_SHOWN):
-            known = {one.measure: one for one in group}
-            says = EVENTS[event].says if event != last else ""
-            cells = [_cell(known[name]) if name in known else "" for name in COLUMNS]
-            lines.append((says, SETTINGS[setting].says, *cells))
+            by_metric = {answer.measure: answer for answer in group}
+            fault_name = EVENTS[event].says if event != last else ""
+            cells = [_cell(by_metric[name]) if name in by_metric else "" for name in COLUMNS]
+            lines.append((fault_name, SETTINGS[setting].says, *cells))
             last = event
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 
 
 def _cell(answer: Answer) -> str:
     """Format the real median and the simulated range, or one number if they are all equal."""
-    real, least, most = (f"{round(one, 1):g}" for one in (answer.published, *_ends(answer)))
+    real, least, most = (f"{round(value, 1):g}" for value in (answer.published, *_ends(answer)))
     simulated = least if least == most else f"{least} to {most}"
     return real if simulated == real else f"{real}; {simulated}"
 
@@ -63,19 +63,21 @@ def _ends(answer: Answer) -> tuple[float, float]:
 
 def format_mismatch_table(found: Iterable[Answer]) -> str:
     """Format a Markdown table that counts the medians outside the simulated range by reason."""
-    outside = group_by([one for one in found if not one.within], lambda one: one["why"] or "")
+    outside = group_by(
+        [answer for answer in found if not answer.within], lambda answer: answer["why"] or ""
+    )
     lines = [("faults", "medians", "explanation"), ("---",) * 3]
     for why, group in outside.items():
-        events = dict.fromkeys(EVENTS[one["event"]].says for one in group)
+        events = dict.fromkeys(EVENTS[answer["event"]].says for answer in group)
         lines.append(("; ".join(events), str(len(group)), why))
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 
 
 def main(places: Sequence[str]) -> None:
     """Print both tables for the combined trials of the results directories in `places`."""
-    found = answers(None, [row for place in places for row in Results(place).rows()])
-    print(format_comparison_table(found), format_mismatch_table(found), sep="\n\n")
-    print(f"\n{sum(one.within is True for one in found)} of {len(found)} medians")
+    results = answers(None, [row for place in places for row in Results(place).rows()])
+    print(format_comparison_table(results), format_mismatch_table(results), sep="\n\n")
+    print(f"\n{sum(answer.within is True for answer in results)} of {len(results)} medians")
 
 
 if __name__ == "__main__":

@@ -192,11 +192,11 @@ def _range(text: str) -> Range:
 
 
 def _read(table: str) -> tuple[RealMeasurement, ...]:
-    found = []
+    measurements = []
     for event, setting, *cells in table_lines(table):
-        known = {name: _range(cell) for name, cell in zip(MEASURES, cells) if cell != "-"}
-        found.append(RealMeasurement(event, setting, known))
-    return tuple(found)
+        ranges = {name: _range(cell) for name, cell in zip(MEASURES, cells) if cell != "-"}
+        measurements.append(RealMeasurement(event, setting, ranges))
+    return tuple(measurements)
 
 
 # The columns are the fault, the configuration and then the MEASURES in their order.

@@ -68,17 +68,17 @@ def _clients(
 ) -> list[dict[str, Any]]:
     """Return the producers and consumers that the real run used to measure these metrics."""
     sides = dict(zip(PLACES, (-1, *event.sides)))
-    found: list[dict[str, Any]] = []
+    clients: list[dict[str, Any]] = []
     for measure in measures:
-        what, _, place = measure.partition("_")
-        if what in ("gap", "news"):
+        metric_kind, _, place = measure.partition("_")
+        if metric_kind in ("gap", "news"):
             writes = {"read_share": 0.0, "rate": 200.0 if setting.flow else 5.0}
-            own = writes if what == "gap" else {"read_share": 1.0, "rate": 50.0}
+            load = writes if metric_kind == "gap" else {"read_share": 1.0, "rate": 50.0}
             beside = None if sides[place] < 0 else sides[place]
-            found.append(
-                {"name": measure, "beside": beside, "settings": dict(setting.client), **own}
+            clients.append(
+                {"name": measure, "beside": beside, "settings": dict(setting.client), **load}
             )
-    return found
+    return clients
 
 
 def _variant(real: RealMeasurement) -> Variant:
@@ -112,7 +112,11 @@ def sweep_of(given: Namespace) -> Sweep:
     wanted = [real for real in REAL if real.event in only]
     sizes = group_by(wanted, lambda real: (EVENTS[real.event].nodes, EVENTS[real.event].run_s))
     grids = [
-        Grid(nodes=(nodes,), durations=(f"{run - AT_S}s",), labels=tuple(one.name for one in group))
+        Grid(
+            nodes=(nodes,),
+            durations=(f"{run - AT_S}s",),
+            labels=tuple(measurement.name for measurement in group),
+        )
         for (nodes, run), group in sizes.items()
     ]
     return Sweep(
@@ -135,10 +139,10 @@ def row_of(scenario: Scenario, record: Record) -> Row:
     kept = {value for _, value in last}
     appends = [op for op in record.history if op.f == "append" and op.type == "ok"]
     polls = [op for op in record.history if op.f == "poll" and op.result and not op.final]
-    led = [at for at, _, role in record.roles or [] if role == "leader" and at > began]
+    election_times = [at for at, _, role in record.roles or [] if role == "leader" and at > began]
     row: Row = {
         "record": record.digest(),
-        "new_leader": (led[0] - began) / SECOND if led else None,
+        "new_leader": (election_times[0] - began) / SECOND if election_times else None,
         "acked": len(appends),
         "lost": sum(op.value not in kept for op in appends),
         "in_sync": _in_sync(record.roles or [], ended),
@@ -149,8 +153,8 @@ def row_of(scenario: Scenario, record: Record) -> Row:
         ops = (
             polls if place.group.startswith("news") else [op for op in appends if op.value in kept]
         )
-        own = [op for op in ops if op.session == client]
-        row[place.group] = _gap(own, began, scenario.load_us)
+        client_ops = [op for op in ops if op.session == client]
+        row[place.group] = _gap(client_ops, began, scenario.load_us)
     return row
 
 
@@ -191,37 +195,39 @@ def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
 
 def _answer(measure: str, real: RealMeasurement, rows: list[Row]) -> Answer:
     """Check whether the real median lies in the simulated range, allowing for its precision."""
-    known = [float(row[measure]) for row in rows if row.get(measure) is not None]
+    values = [float(row[measure]) for row in rows if row.get(measure) is not None]
     published = real.ranges[measure][0]
     if measure.startswith("gap") and published < NO_GAP_S:
         published = 0.0
-    least, most = min(known, default=None), max(known, default=None)
+    least, most = min(values, default=None), max(values, default=None)
     slack = COUNTED * published if measure in ("acked", "lost") else EXACT_S
-    low, high = min(known, default=0), max(known, default=0)
-    within = bool(known) and low - slack <= published <= high + slack
+    low, high = min(values, default=0), max(values, default=0)
+    within = bool(values) and low - slack <= published <= high + slack
     why = None if within else WHY.get(real.event)
     about = {"event": real.event, "setting": real.setting, "least": least, "most": most}
-    found = clamp_summary_interval(summarize(known))
+    summary = clamp_summary_interval(summarize(values))
     trials = len(rows)
     return answer_from_summary(
-        measure, found, real.name, published, within, **about, trials=trials, why=why
+        measure, summary, real.name, published, within, **about, trials=trials, why=why
     )
 
 
 # ---- The report ----------------------------------------------------------------------------------
 def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     """Build the report, which counts the matching medians and explains the others."""
-    within = sum(one.within is True for one in found)
-    words = (
+    within = sum(answer.within is True for answer in found)
+    finding = (
         f"Of {len(found)} medians measured on a real Kafka cluster, <b>{within}</b> lie "
         "within the range of the simulated trials."
     )
-    return Page(answer=words, parts=[mismatch_section(found), all_answers_section(found)])
+    return Page(answer=finding, parts=[mismatch_section(found), all_answers_section(found)])
 
 
 def mismatch_section(found: list[Answer]) -> Part:
     """Build the report section on the real medians outside the simulated range."""
-    return build_mismatch_section("a real Kafka cluster", found, MEASURES, lambda one: one.place)
+    return build_mismatch_section(
+        "a real Kafka cluster", found, MEASURES, lambda answer: answer.place
+    )
 
 
 STUDY = Study(

@@ -72,7 +72,7 @@ QUIET_US = 8_000_000  # This is longer than TCP's backoff after a partition of 8
 def options(parser: ArgumentParser) -> None:
     """Add the options that select the configurations and the faults."""
     for name, known in (("policy", RUNGS), ("fault", FAULTS)):
-        names = "; ".join(one.name for one in known)
+        names = "; ".join(choice.name for choice in known)
         parser.add_argument(
             f"--{name}",
             nargs="+",
@@ -109,13 +109,13 @@ def sweep_of(given: Namespace) -> Sweep:
 
 def variant(rung: LadderConfig, fault: FaultColumn) -> Variant:
     """Build the variant for one cell: a configuration and its workload under one fault."""
-    asks = {"workload": {**WORKLOAD, **rung.workload}} if rung.workload else {}
+    workload = {"workload": {**WORKLOAD, **rung.workload}} if rung.workload else {}
     return Variant(
         label=rung.under(fault),
         policy=rung.policy,
         settings=rung.settings,
         shape="none",
-        base={**fault.base, **asks},
+        base={**fault.base, **workload},
         note=fault.words,
     )
 
@@ -228,14 +228,14 @@ def figure(table: Sequence[LadderCell]) -> go.Figure:
         )
     )
     for cell in (cell for row in grid for cell in row if cell is not None):
-        said = (
+        text = (
             f"<i>{cell_label(cell, letters)}</i>"
             if is_mostly_unavailable(cell)
             else cell_label(cell, letters)
         )
         font = {"size": 9, "color": "white" if rank(cell.level) in DARK else INK}
         place = {"x": cell.fault.name, "y": cell.rung.name}
-        drawn.add_annotation(**place, text=said, showarrow=False, font=font)
+        drawn.add_annotation(**place, text=text, showarrow=False, font=font)
     broken = [cell for cell in table if cell.within is False]
     frames = make_scatter(
         "guarantee violated",
@@ -290,11 +290,11 @@ def cell_label(cell: LadderCell, letters: int = COLUMN // LETTER) -> str:
             lines[-1] += f"+{part}"
         else:
             lines.append(part)
-    some, trials = cell.broken(CHAIN[0]), len(cell.rows)
+    violations, trials = cell.broken(CHAIN[0]), len(cell.rows)
     if cell.loses or cell.reorders:
         lines[-1] += " !"
-    if 0 < some < trials:
-        lines.append(f"<span style='font-size:8px'>{some} of {trials}</span>")
+    if 0 < violations < trials:
+        lines.append(f"<span style='font-size:8px'>{violations} of {trials}</span>")
     return "<br>".join(lines)
 
 
@@ -309,16 +309,18 @@ def format_hover_text(cell: LadderCell | None) -> str:
     """Return the hover text of a cell, with its guarantee, availability and violation counts."""
     if cell is None:
         return "not run"
-    told = [
+    lines = [
         f"<b>{cell.rung.name}</b>, {cell.fault.words}",
         f"held in all {len(cell.rows)} trials: {cell.level}",
         f"documented guarantee: {cell.claim.words} ({cell.verdict})",
     ]
-    told += [] if cell.answered is None else [f"availability during the fault: {cell.answered:.2f}"]
-    told += [
+    lines += (
+        [] if cell.answered is None else [f"availability during the fault: {cell.answered:.2f}"]
+    )
+    lines += [
         f"{name} violated in {count} trials" for name in LEVELS if (count := cell.broken(name))
     ]
-    return "<br>".join(told)
+    return "<br>".join(lines)
 
 
 # ---- Sections of the report ----------------------------------------------------------------------
@@ -356,13 +358,13 @@ def summarize_ladder(table: Sequence[LadderCell]) -> str:
     names = dict.fromkeys(cell.rung.name for cell in table)
     weak = {cell.rung.name for cell in table if cell.level != CHAIN[0] or cell.loses}
     losing = {cell.rung.name for cell in table if cell.loses}
-    true, lost = (
-        join_names([f"<b>{html.escape(name)}</b>" for name in names if name in own] or ["none"])
-        for own in (names.keys() - weak, losing)
+    linearizable, lost = (
+        join_names([f"<b>{html.escape(name)}</b>" for name in names if name in group] or ["none"])
+        for group in (names.keys() - weak, losing)
     )
     return (
         "These configurations stayed linearizable and lost no acknowledged write under "
-        f"any fault: {true}. These configurations lost acknowledged writes: "
+        f"any fault: {linearizable}. These configurations lost acknowledged writes: "
         f"{lost}.<br><span class='faint caption'>{promises_kept(table)}</span>"
     )
 
@@ -406,10 +408,10 @@ HEADS = (
 def render_policy_tables(table: Sequence[LadderCell]) -> str:
     """Render one table per configuration, with the guarantee and the result under each fault."""
     blocks = []
-    for name, own in group_by(table, lambda cell: cell.rung.name).items():
-        sources, rung = list(dict.fromkeys(cell.claim.source for cell in own)), own[0].rung
+    for name, cells in group_by(table, lambda cell: cell.rung.name).items():
+        sources, rung = list(dict.fromkeys(cell.claim.source for cell in cells)), cells[0].rung
         settings = ", ".join(f"{name} {value}" for name, value in rung.settings.items())
-        rows = [_line(cell, sources.index(cell.claim.source) + 1) for cell in own]
+        rows = [_line(cell, sources.index(cell.claim.source) + 1) for cell in cells]
         block = RUNG.format(
             name=html.escape(name),
             policy=html.escape(rung.policy),
@@ -419,8 +421,8 @@ def render_policy_tables(table: Sequence[LadderCell]) -> str:
             sources="".join(f"<li>{html.escape(source)}</li>" for source in sources),
         )
         blocks.append(block)
-    said = "The number after a guarantee refers to the list of sources below its table."
-    return f"<p class=caption>{said}</p>{''.join(blocks)}"
+    text = "The number after a guarantee refers to the list of sources below its table."
+    return f"<p class=caption>{text}</p>{''.join(blocks)}"
 
 
 def _line(cell: LadderCell, source: int) -> tuple[str, ...]:
@@ -455,10 +457,10 @@ def counterexamples(table: Sequence[LadderCell], manifest: Mapping[str, Any]) ->
     seeds.
     """
     blocks = []
-    for name, own in group_by(table, lambda cell: cell.rung.name).items():
+    for name, cells in group_by(table, lambda cell: cell.rung.name).items():
         items = []
         for level in LEVELS:
-            broken = [(cell, row) for cell in own if (row := cell.example(level)) is not None]
+            broken = [(cell, row) for cell in cells if (row := cell.example(level)) is not None]
             for cell, row in broken[:1]:
                 example = EXAMPLE.format(
                     level=level,

@@ -67,7 +67,7 @@ def count_reordered_writes(record: Record) -> int | None:
     if a replica held siblings or the updates commute, because the writes then have no total order.
     """
     keys = build_key_versions(record)
-    if keys is None or any(found.siblings or found.merges for found in keys.values()):
+    if keys is None or any(versions.siblings or versions.merges for versions in keys.values()):
         return None
     ordered = store_write_order(record)
     writes = [
@@ -188,24 +188,24 @@ class LadderCell(NamedTuple):
         """A phrase that compares the cell's result with the documented guarantee."""
         level, beside = self.claim.level, self.claim.beside or NONE
         if self.within is None:
-            said = (
+            phrase = (
                 "undecided, because a checker exhausted its budget or too few final reads succeeded"
             )
         elif not self.within:
             broken = "invalid" in (self.held.get(level), self.held.get(beside))
-            said = "VIOLATED" if broken else "acknowledged writes LOST"
+            phrase = "VIOLATED" if broken else "acknowledged writes LOST"
         elif level == NONE:
             weaker = (
                 "not linearizable" if self.sharp else "no violation of linearizability observed"
             )
-            said = f"no guarantee; {weaker}"
+            phrase = f"no guarantee; {weaker}"
         elif level == CHAIN[0]:
-            said = "as documented"
+            phrase = "as documented"
         elif self.sharp:
-            said = "as documented, and no stronger"
+            phrase = "as documented, and no stronger"
         else:
-            said = "as documented; no violation of linearizability observed"
-        return said + (
+            phrase = "as documented; no violation of linearizability observed"
+        return phrase + (
             f"; acknowledged writes lost in {self.loses} of {len(self.rows)} trials"
             if self.loses
             else ""
@@ -217,16 +217,16 @@ class LadderCell(NamedTuple):
         shares = [
             next(
                 (
-                    row[one]
-                    for one in ("availability_during", "availability")
-                    if row.get(one) is not None
+                    row[column]
+                    for column in ("availability_during", "availability")
+                    if row.get(column) is not None
                 ),
                 None,
             )
             for row in self.rows
         ]
-        known = [share for share in shares if share is not None]
-        return mean_of(known) if known else None
+        measured = [share for share in shares if share is not None]
+        return mean_of(measured) if measured else None
 
     def broken(self, level: str) -> int:
         """Count the trials that violated `level`."""

@@ -159,13 +159,13 @@ class RealMeasurement(NamedTuple):
         return f"{self.source}: {self.says}"
 
     def settings(self, of_client: bool) -> dict[str, Any]:
-        pairs = [one.split("=") for one in self.typed.split()]
+        pairs = [pair.split("=") for pair in self.typed.split()]
         return {name.lstrip("."): value for name, value in pairs if (name[0] == ".") == of_client}
 
 
 def _real(source: str, fault: str, typed: str, measured: str) -> RealMeasurement:
     kind, lasts = fault.split()
-    pairs = (one.split("=") for one in measured.split())
+    pairs = (pair.split("=") for pair in measured.split())
     typed = typed.removeprefix("-")
     return RealMeasurement(
         source, kind, float(lasts), typed, {name: float(value) for name, value in pairs}

@@ -156,7 +156,11 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
     def first(role: str, old: bool, since: int = began) -> float | None:
         roles = record.roles or []
-        times = [at for at, node, said in roles if (said, node == 0) == (role, old) and at >= since]
+        times = [
+            at
+            for at, node, new_role in roles
+            if (new_role, node == 0) == (role, old) and at >= since
+        ]
         return (times[0] - since) / SECOND if times else None
 
     writes = [op for op in record.history if op.f == "write"]
@@ -195,16 +199,16 @@ def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
 
 def _beside(real: RealMeasurement, measure: str, rows: list[Row]) -> Answer:
     """Check whether a real value lies in the simulated range, allowing for its precision."""
-    known = [float(row[measure]) for row in rows if row[measure] is not None]
+    values = [float(row[measure]) for row in rows if row[measure] is not None]
     published, source = real.measured[measure], SOURCES[real.source]
     slack = {"election": 0, "lost": source.exact_s * source.rate * bool(published)}
     exact = slack.get(measure, source.exact_s)
-    least, most = min(known, default=None), max(known, default=None)
-    within = bool(known) and min(known) - exact <= published <= max(known) + exact
+    least, most = min(values, default=None), max(values, default=None)
+    within = bool(values) and min(values) - exact <= published <= max(values) + exact
     why = None if within else WHY.get(f"{real.source} {real.fault}")
     about: dict[str, Any] = {"source": real.source, "least": least, "most": most, "why": why}
     return answer_from_summary(
-        measure, clamp_summary_interval(summarize(known)), real.name, published, within, **about
+        measure, clamp_summary_interval(summarize(values)), real.name, published, within, **about
     )
 
 
@@ -227,12 +231,12 @@ def tabulate_concerns(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence
     groups = group_by(rows, lambda row: str(row["label"]))
     lines: list[Sequence[str]] = []
     for choice in CHOICES:
-        if own := groups.get(choice.name):
-            shares = (percent(fmean(row[name] or 0 for row in own)) for name in SHARES)
-            lost = format_min_max([row["lost_writes"] for row in own], "{:,}".format)
-            truthful = sum(row["linearizable"] == "valid" for row in own)
-            truth = f"{truthful} of {len(own)} trials"
-            lines.append((choice.name, choice.verdict, truth, lost, *shares))
+        if trials := groups.get(choice.name):
+            shares = (percent(fmean(row[name] or 0 for row in trials)) for name in SHARES)
+            lost = format_min_max([row["lost_writes"] for row in trials], "{:,}".format)
+            linearizable = sum(row["linearizable"] == "valid" for row in trials)
+            linearizable_text = f"{linearizable} of {len(trials)} trials"
+            lines.append((choice.name, choice.verdict, linearizable_text, lost, *shares))
     return heads, lines
 
 
@@ -241,16 +245,16 @@ def tabulate_real_vs_simulated(
 ) -> tuple[Sequence[str], list[Sequence[str]]]:
     """Return the headings and rows that compare one source's measurements with the simulation."""
     lines: list[Sequence[str]] = []
-    for one in found:
-        if one.about.get("source") == source:
-            why = "" if one.within else one["why"] or "The cause is not known."
-            fault = one.place.partition(": ")[2]
+    for answer in found:
+        if answer.about.get("source") == source:
+            why = "" if answer.within else answer["why"] or "The cause is not known."
+            fault = answer.place.partition(": ")[2]
             lines.append(
                 (
                     fault,
-                    MEASURES[one.measure],
-                    f"{one.published:g}",
-                    format_simulated_range(one),
+                    MEASURES[answer.measure],
+                    f"{answer.published:g}",
+                    format_simulated_range(answer),
                     why,
                 )
             )
@@ -260,17 +264,17 @@ def tabulate_real_vs_simulated(
 def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     """Build the report: the table of concerns, followed by the comparisons with real servers."""
     gaps = [row["gap_write_us"] for row in rows if row.get("gap_write_us")]
-    said = []
+    sentences = []
     if gaps:
-        said.append(
+        sentences.append(
             "<b>It depends on two settings</b>: the write concern and the read concern. "
             "The primary and one secondary were partitioned from the other 3 nodes for "
             "60 s. The majority side acknowledged no write for "
             f"{format_min_max(gaps, format_duration)}, depending on the write concern and "
             "on the timing of the heartbeats."
         )
-    if within := [one.within for one in found if one.within is not None]:
-        said.append(
+    if within := [answer.within for answer in found if answer.within is not None]:
+        sentences.append(
             f"Of {len(within)} values measured on real servers, {sum(within)} lie within the "
             "range of the simulated trials."
         )
@@ -283,7 +287,7 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
         if lines:
             parts.append(Part(whose, f"<p>{escape(how)}.</p>{render_html_table(heads, lines)}"))
     drawn = render_html_table(*tabulate_concerns(rows)) if gaps else ""
-    return Page(answer=" ".join(said), drawn=drawn, parts=[*parts, all_answers_section(found)])
+    return Page(answer=" ".join(sentences), drawn=drawn, parts=[*parts, all_answers_section(found)])
 
 
 STUDY = Study(

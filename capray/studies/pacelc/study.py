@@ -95,13 +95,13 @@ LONGEST_US = 50_000
 def options(parser: ArgumentParser) -> None:
     """Add the options that select the configurations and the delays."""
     names = "; ".join(pattern.name for pattern in PATTERNS)
-    said = f"Run only these configurations. The default is all of them: {names}."
-    parser.add_argument("--policy", nargs="+", metavar="NAME", help=said)
-    said = (
+    help_text = f"Run only these configurations. The default is all of them: {names}."
+    parser.add_argument("--policy", nargs="+", metavar="NAME", help=help_text)
+    help_text = (
         "Two or more one-way delays with units, for example 1ms 10ms. The default depends on "
         "--scale."
     )
-    parser.add_argument("--delay", nargs="+", help=said)
+    parser.add_argument("--delay", nargs="+", help=help_text)
 
 
 def sweep_of(given: Namespace) -> Sweep:
@@ -164,34 +164,38 @@ def slope_figure(lines: Sequence[Slope]) -> go.Figure:
     aside = dict(zip(LOOKS, (-0.24, -0.08, 0.08, 0.24)))
     y = [names.index(line.pattern.name) + aside[line.kind, line.role] for line in lines]
     expected, bar = [line.expected for line in lines], LineStyle(INK, "line-ns-open", "")
-    drawn = go.Figure(
+    figure = go.Figure(
         make_scatter(
             "expected", expected, y, bar, 13, marker={"line": {"width": 2}}, hoverinfo="skip"
         )
     )
     for (kind, role), look in LOOKS.items():
-        own = [(line, at) for line, at in zip(lines, y) if (line.kind, line.role) == (kind, role)]
+        series = [
+            (line, at) for line, at in zip(lines, y) if (line.kind, line.role) == (kind, role)
+        ]
         marks = make_scatter(
             f"{kind}s at {'the leader' if role == 'leader' else 'other nodes'}",
-            [line.found[:3] for line, _ in own],
-            [at for _, at in own],
+            [line.found[:3] for line, _ in series],
+            [at for _, at in series],
             look,
-            customdata=[[line.pattern.name, line.expected, line.found.trials] for line, _ in own],
+            customdata=[
+                [line.pattern.name, line.expected, line.found.trials] for line, _ in series
+            ],
             hover="<b>%{customdata[0]}</b><br>slope %{x:.3f} d, expected %{customdata[1]} d"
             "<br>%{customdata[2]} seeds",
         )
-        drawn.add_trace(marks)
-    said = (
+        figure.add_trace(marks)
+    caption = (
         f"Black bars are the expected slopes. Points are means over {_seeds(lines)} seeds "
         "with 95% confidence intervals.<br>In a protocol without a leader, all nodes count "
         "as other nodes."
     )
     title = "Slope of the median latency against the one-way network delay"
-    apply_common_layout(drawn, title, said, 200 + 34 * len(names))
+    apply_common_layout(figure, title, caption, 200 + 34 * len(names))
     reach, places = [-0.3, max(expected, default=1) + 0.6], list(range(len(names)))
-    drawn.update_xaxes(title_text="slope (multiples of the one-way delay d)", dtick=1, range=reach)
-    drawn.update_yaxes(tickvals=places, ticktext=names, range=[len(names) - 0.5, -0.5])
-    return drawn.update_layout(margin={"l": 210, "b": 110})
+    figure.update_xaxes(title_text="slope (multiples of the one-way delay d)", dtick=1, range=reach)
+    figure.update_yaxes(tickvals=places, ticktext=names, range=[len(names) - 0.5, -0.5])
+    return figure.update_layout(margin={"l": 210, "b": 110})
 
 
 def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
@@ -204,29 +208,29 @@ def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
     down = -(-len(shown) // across) or 1
     titles = [pattern.name.replace(", ", ",<br>") for pattern in shown]
     room = {"horizontal_spacing": 0.1 / across, "vertical_spacing": 0.28 / (down + 1)}
-    drawn, at = make_panels(titles, across, shared_xaxes=True, shared_yaxes=True, **room)
+    figure, at = make_panels(titles, across, shared_xaxes=True, shared_yaxes=True, **room)
     lines = slopes(rows)
     for line in lines:
         if line.found.mean is not None:
             panel = at[shown.index(line.pattern)]
             for trace in _delays(pattern_rows(rows, line.pattern), line, panel == at[0]):
-                drawn.add_trace(trace, **panel)
-    said = (
+                figure.add_trace(trace, **panel)
+    caption = (
         f"Points are means over {_seeds(lines)} seeds. Lines are fitted for each seed and "
         "then averaged."
     )
     apply_common_layout(
-        drawn, "Median latency (ms) against the one-way delay", said, 160 + 190 * down
+        figure, "Median latency (ms) against the one-way delay", caption, 160 + 190 * down
     )
     for column in range(1, across + 1):  # Label the x axis of the lowest panel in each column.
         lowest = (len(shown) - column) // across + 1
-        drawn.update_xaxes(title_text="delay (ms)", showticklabels=True, row=lowest, col=column)
-    return drawn.update_layout(margin_b=90)
+        figure.update_xaxes(title_text="delay (ms)", showticklabels=True, row=lowest, col=column)
+    return figure.update_layout(margin_b=90)
 
 
-def _delays(own: Sequence[Row], line: Slope, legend: bool) -> tuple[go.Scatter, go.Scatter]:
+def _delays(rows: Sequence[Row], line: Slope, legend: bool) -> tuple[go.Scatter, go.Scatter]:
     """Return the traces of the median latencies and of the fitted line for one slope."""
-    by_delay = group_by(own, lambda row: row["delay_us"])
+    by_delay = group_by(rows, lambda row: row["delay_us"])
     delays, column = sorted(by_delay), f"latency_{line.kind}_{line.role}_us"
     medians = [summarize([row[column] for row in by_delay[delay]]).mean for delay in delays]
     name = f"{line.kind}s, {'leader' if line.role == 'leader' else 'others'}"
@@ -252,13 +256,13 @@ def plane_figure(plane: Sequence[PacelcPoint], across: int = 2) -> go.Figure:
     A marker is hollow if reads were stale or acknowledged writes were lost.
     """
     spacing = {"horizontal_spacing": 0.04, "vertical_spacing": 0.16}
-    drawn, at = make_panels(["reads", "writes"], across, shared_yaxes=True, **spacing)
+    figure, at = make_panels(["reads", "writes"], across, shared_yaxes=True, **spacing)
     for i, place in enumerate(plane):
         answered = (place.read_us, place.answered_read), (place.write_us, place.answered_write)
         for panel, (x, y) in zip(at, answered):
             if x.mean is not None and y.mean is not None:
-                drawn.add_trace(_mark(i, place, x, y, panel == at[0]), **panel)
-    said = (
+                figure.add_trace(_mark(i, place, x, y, panel == at[0]), **panel)
+    caption = (
         "Links take 10 ms + Exp(1 ms). A partition of 20 s puts the leader or node 0 in "
         "the minority. All nodes are counted.<br>Hollow markers had stale reads or lost "
         "writes. Points are means over "
@@ -266,14 +270,14 @@ def plane_figure(plane: Sequence[PacelcPoint], across: int = 2) -> go.Figure:
         "confidence intervals."
     )
     title = "PACELC: availability in a network partition against latency without a partition"
-    apply_common_layout(drawn, title, said, 640)
-    medians = [one.mean or 0 for place in plane for one in (place.read_us, place.write_us)]
+    apply_common_layout(figure, title, caption, 640)
+    medians = [latency.mean or 0 for place in plane for latency in (place.read_us, place.write_us)]
     longest = max(medians, default=1000) / 1000
     reach = [-0.04 * longest, 1.06 * longest]
-    drawn.update_xaxes(title_text="median latency without a partition (ms)", range=reach)
-    drawn.update_yaxes(range=[-0.04, 1.05])
-    drawn.update_yaxes(title_text="availability during the partition", row=1, col=1)
-    return drawn.update_layout(margin={"t": 120, "b": 160})
+    figure.update_xaxes(title_text="median latency without a partition (ms)", range=reach)
+    figure.update_yaxes(range=[-0.04, 1.05])
+    figure.update_yaxes(title_text="availability during the partition", row=1, col=1)
+    return figure.update_layout(margin={"t": 120, "b": 160})
 
 
 def _mark(i: int, place: PacelcPoint, x: Summary, y: Summary, legend: bool) -> go.Scatter:
@@ -338,14 +342,14 @@ partition.</p>"""
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     """Build the report of the PACELC study."""
     lines, plane = slopes(rows), build_pacelc_points(rows)
-    drawn = {"slopes": slope_figure(lines), "delay": delay_figure(rows)}
+    figures = {"slopes": slope_figure(lines), "delay": delay_figure(rows)}
     narrow = {"delay": delay_figure(rows, 2)}
     if plane:
-        drawn["plane"] = plane_figure(plane)
+        figures["plane"] = plane_figure(plane)
         narrow["plane"] = plane_figure(plane, 1).update_layout(height=960, margin_b=60)
     return Page(
         answer=summarize_pacelc(lines, plane),
-        figures=drawn,
+        figures=figures,
         narrow=narrow,
         parts=[
             Part("Slopes", slope_table(lines)),
@@ -363,30 +367,32 @@ def summarize_pacelc(lines: Sequence[Slope], plane: Sequence[PacelcPoint]) -> st
     longer = sorted({round(10 * delays) for delays in writes if delays >= 1})
     early = [place.pattern.name for place in plane if place.below_bound and place.broken]
     close = sum(line.within is True for line in lines)
-    said = EXACTLY.format(close=close, all=len(lines), tolerance=TOLERANCE)
+    finding = EXACTLY.format(close=close, all=len(lines), tolerance=TOLERANCE)
     if early:
-        said = NOT_WAITING.format(names=join_names([f"<b>{name}</b>" for name in early])) + said
+        finding = (
+            NOT_WAITING.format(names=join_names([f"<b>{name}</b>" for name in early])) + finding
+        )
     if longer:
         ends = dict.fromkeys((longer[0], longer[-1]))
-        said = WAITING.format(longer=" to ".join(map(str, ends))) + " " + said
-    return said
+        finding = WAITING.format(longer=" to ".join(map(str, ends))) + " " + finding
+    return finding
 
 
 def slope_table(lines: Sequence[Slope]) -> str:
     """Render a table of the measured slopes beside the slopes that the protocols imply."""
     rows = []
     for pattern in dict.fromkeys(line.pattern.name for line in lines):
-        own = {(line.kind, line.role): line for line in lines if line.pattern.name == pattern}
-        why = next(iter(own.values())).pattern.why
-        rows.append((pattern, *(_slope_cell(own.get(one)) for one in LOOKS), why))
+        by_column = {(line.kind, line.role): line for line in lines if line.pattern.name == pattern}
+        why = next(iter(by_column.values())).pattern.why
+        rows.append((pattern, *(_slope_cell(by_column.get(column)) for column in LOOKS), why))
     close = sum(line.within is True for line in lines)
     heads = ("configuration", "reads, leader", "reads, others", "writes, leader", "writes, others")
-    said = (
+    caption = (
         "Each cell gives the expected slope and then the measured slope with its 95% "
         f"confidence interval, in units of d. {close} of {len(lines)} slopes are within "
         f"{TOLERANCE} d of the expected slope."
     )
-    return f"{render_html_table([*heads, 'reason for the expected slope'], rows)}<p class=caption>{said}</p>"
+    return f"{render_html_table([*heads, 'reason for the expected slope'], rows)}<p class=caption>{caption}</p>"
 
 
 def _slope_cell(line: Slope | None) -> str:
@@ -412,8 +418,10 @@ def plane_table(plane: Sequence[PacelcPoint]) -> str:
         for place in plane
     ]
     below = [place for place in plane if place.below_bound]
-    said = BOUND.format(below=len(below), broken=sum(place.broken > 0 for place in below))
-    return render_html_table([*heads, *(head for *_, head, _, _ in MEASURED.values())], rows) + said
+    caption = BOUND.format(below=len(below), broken=sum(place.broken > 0 for place in below))
+    return (
+        render_html_table([*heads, *(head for *_, head, _, _ in MEASURED.values())], rows) + caption
+    )
 
 
 def _show(summary: Summary, scale: float, digits: int) -> str:

@@ -184,7 +184,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
     measures = measure(record)
     marked = [window for window in record.faults if window.kind == "pause"]
     leader = next((window.nodes[0] for window in marked if not window.note), None)
-    asked = [
+    requests = [
         op
         for op in record.history
         if op.intended is not None and op.intended > AT_US and not op.final
@@ -192,12 +192,12 @@ def row_of(scenario: Scenario, record: Record) -> Row:
     row: Row = {"record": record.digest(), "delay_us": scenario.lookahead_us}
     row |= {name: measures[name] for name in ("messages", "operations", "linearizable")}
     for kind in KINDS:
-        own = [op for op in asked if op.f == kind]
+        of_kind = [op for op in requests if op.f == kind]
         for percent in (50, 99):
-            row[f"latency_{kind}_p{percent}_us"] = quantile(own, percent)
+            row[f"latency_{kind}_p{percent}_us"] = quantile(of_kind, percent)
         for role in ROLES:
-            there = [op for op in own if (op.node == leader) == (role == "leader")]
-            row[f"latency_{kind}_{role}_us"] = quantile(there, 50)
+            at_role = [op for op in of_kind if (op.node == leader) == (role == "leader")]
+            row[f"latency_{kind}_{role}_us"] = quantile(at_role, 50)
         row[f"availability_during_{kind}"] = measures.get(f"availability_during_{kind}")
     return {**row, **{name: measures.get(name) for name in KEPT}}
 
@@ -243,8 +243,8 @@ def pattern_rows(rows: Sequence[Row], pattern: MessagePattern, part: str = "") -
     if part:
         return [row for row in rows if row["label"] == pattern.under(part)]
     others = pattern.under(HEALTHY), pattern.under(CUT)
-    own = [row for row in rows if row["label"].startswith(pattern.under(""))]
-    return [row for row in own if row["label"] not in others]
+    matching = [row for row in rows if row["label"].startswith(pattern.under(""))]
+    return [row for row in matching if row["label"] not in others]
 
 
 def slopes(rows: Sequence[Row]) -> list[Slope]:
@@ -354,9 +354,12 @@ def build_pacelc_points(rows: Sequence[Row]) -> list[PacelcPoint]:
         parts = {part: pattern_rows(rows, pattern, part) for part in (HEALTHY, CUT)}
         if not all(parts.values()):
             continue
-        own = [line for line in lines if line.pattern is pattern]
+        pattern_slopes = [line for line in lines if line.pattern is pattern]
         longest = [
-            max((line.found.mean or 0.0 for line in own if line.kind == kind), default=None)
+            max(
+                (line.found.mean or 0.0 for line in pattern_slopes if line.kind == kind),
+                default=None,
+            )
             for kind in KINDS
         ]
         summaries = {
@@ -392,13 +395,13 @@ def answers(rows: Sequence[Row]) -> list[Answer]:
     for place in build_pacelc_points(rows):
         name, trials = place.pattern.name, place.worst.trials
         about: dict[str, Any] = {"place": name, "about": {"label": name, "trials": trials}}
-        known: dict[str, Any] = {"published": place.pattern.published, "within": place.within}
+        comparison: dict[str, Any] = {"published": place.pattern.published, "within": place.within}
         answers += [
-            Answer(measure="class", simulated=place.measured, **known, **about),
+            Answer(measure="class", simulated=place.measured, **comparison, **about),
             Answer(measure="read_and_write", simulated=place.together, **about),
             *(
-                answer_from_summary(one, getattr(place, one), name, label=name, trials=trials)
-                for one in MEASURED
+                answer_from_summary(metric, getattr(place, metric), name, label=name, trials=trials)
+                for metric in MEASURED
             ),
         ]
     return answers

@@ -102,7 +102,7 @@ def consistency_level_for(count: int, n: int, field: str) -> str:
     """
     named = {**LEVELS, majority(n): "QUORUM", n: "ALL"}
     if not 1 <= count <= n or count not in named:
-        counts = ", ".join(str(one) for one in sorted(named) if one <= n)
+        counts = ", ".join(str(number) for number in sorted(named) if number <= n)
         raise invalid_value(
             field,
             count,

@@ -81,19 +81,21 @@ def plot_freshness_curves(
     figure, places = make_panels(fits, across, shared_yaxes=True, **room)
     look, named = assign_line_styles(list(dict.fromkeys(pool.quorums for pool in drawn))), set()
     for fit, at in zip(fits, places):
-        own = [pool for pool in drawn if pool.fit == fit]
-        scale = SymlogScale(min(t for pool in own for t in pool.fresh if t), 2)
-        for pool in own:
+        fit_pools = [pool for pool in drawn if pool.fit == fit]
+        scale = SymlogScale(min(t for pool in fit_pools for t in pool.fresh if t), 2)
+        for pool in fit_pools:
             figure.add_traces(
                 _curve(pool, look[pool.quorums], scale, pool.quorums not in named),
                 rows=at["row"],
                 cols=at["col"],
             )
             named.add(pool.quorums)
-        labels = {pool.label for pool in own}
-        points = [one for one in anchors if one.label in labels and "fresh" in one.measure]
+        labels = {pool.label for pool in fit_pools}
+        points = [
+            anchor for anchor in anchors if anchor.label in labels and "fresh" in anchor.measure
+        ]
         figure.add_trace(_published(points, scale, fit == fits[0]), **at)
-        figure.update_xaxes(**_times(scale, own), **at)
+        figure.update_xaxes(**_times(scale, fit_pools), **at)
     figure.update_xaxes(title_text="time since the commit (roughly logarithmic)", title_standoff=6)
     total = sum(pool.samples for pool in drawn)
     apply_common_layout(
@@ -119,30 +121,37 @@ def _curve(
     interval.
     """
     shares = [(t, pool.fresh_at(t)) for t in sorted(pool.fresh)]
-    some = [(t, one) for t, one in shares if one.value < 1]
-    none = [(t, one) for t, one in shares if one.value == 1]
+    with_stale = [(t, estimate) for t, estimate in shares if estimate.value < 1]
+    all_fresh = [(t, estimate) for t, estimate in shares if estimate.value == 1]
     head = f"<b>{html.escape(pool.label)}</b><br>%{{customdata[0]}} after the commit<br>"
     return [
         make_scatter(
             pool.quorums,
-            [scale(t) for t, _ in some],
-            [(nines(one.value), nines(one.low), nines(one.high)) for _, one in some],
+            [scale(t) for t, _ in with_stale],
+            [
+                (nines(estimate.value), nines(estimate.low), nines(estimate.high))
+                for _, estimate in with_stale
+            ],
             look,
             7,
             legend=legend,
             line=1.6,
             customdata=[
-                [f"{t / 1000:g} ms", _with_interval(one, 5), one.samples] for t, one in some
+                [f"{t / 1000:g} ms", _with_interval(estimate, 5), estimate.samples]
+                for t, estimate in with_stale
             ],
             hover=f"{head}P(fresh): %{{customdata[1]}}<br>%{{customdata[2]}} reads",
         ),
         make_scatter(
             pool.quorums,
-            [scale(t) for t, _ in none],
-            [nines(one.low) for _, one in none],
+            [scale(t) for t, _ in all_fresh],
+            [nines(estimate.low) for _, estimate in all_fresh],
             look._replace(marker="triangle-up-open"),
             legend=False,
-            customdata=[[f"{t / 1000:g} ms", f"{one.low:.5f}", one.samples] for t, one in none],
+            customdata=[
+                [f"{t / 1000:g} ms", f"{estimate.low:.5f}", estimate.samples]
+                for t, estimate in all_fresh
+            ],
             hover=(
                 f"{head}None of %{{customdata[2]}} reads was stale, so P(fresh) is at least "
                 f"%{{customdata[1]}}."
@@ -154,20 +163,23 @@ def _curve(
 def _published(points: list[PublishedValue], scale: SymlogScale, legend: bool) -> go.Scatter:
     return make_scatter(
         "published",
-        [scale(one.at or 0) for one in points],
-        [nines(one.value) for one in points],
+        [scale(anchor.at or 0) for anchor in points],
+        [nines(anchor.value) for anchor in points],
         LineStyle(INK, "diamond-open", ""),
         15,
         legend=legend,
         marker={"line": {"width": 2}},
         legendrank=2000,
-        customdata=[[html.escape(one.label), one.value, html.escape(one.source)] for one in points],
+        customdata=[
+            [html.escape(anchor.label), anchor.value, html.escape(anchor.source)]
+            for anchor in points
+        ],
         hover="<b>%{customdata[0]}</b><br>published: %{customdata[1]}<br>%{customdata[2]}",
     )
 
 
-def _times(scale: SymlogScale, own: list[PooledBatches]) -> dict[str, Any]:
-    last = max(t for pool in own for t in pool.fresh)
+def _times(scale: SymlogScale, pools: list[PooledBatches]) -> dict[str, Any]:
+    last = max(t for pool in pools for t in pool.fresh)
     units = (unit * 10.0**power for power in range(8) for unit in (1, 3))
     ticks = [0.0, *(t for t in units if scale.unit <= t <= 1.2 * last)]
     texts = [f"{t / 1000:g} ms" if t else "0" for t in ticks]
@@ -194,17 +206,22 @@ def plot_tail_latencies(
     names = list(dict.fromkeys(name for name, *_ in lines))
     figure, furthest = go.Figure(), 0.0
     for i, (kind, look) in enumerate(assign_line_styles(["read", "write"]).items()):
-        own = [(name, one, published) for name, what, one, published in lines if what == kind]
-        off = [tuple(100 * (x / published - 1) for x in one[:3]) for _, one, published in own]
+        series = [
+            (name, estimate, published) for name, what, estimate, published in lines if what == kind
+        ]
+        off = [
+            tuple(100 * (x / published - 1) for x in estimate[:3])
+            for _, estimate, published in series
+        ]
         furthest = max([furthest, *(abs(middle) for middle, *_ in off)])
         marks = make_scatter(
             f"{kind}, 99.9th percentile",
             off,
-            [names.index(name) + 0.16 * (2 * i - 1) for name, *_ in own],
+            [names.index(name) + 0.16 * (2 * i - 1) for name, *_ in series],
             look,
             customdata=[
-                [name, f"{_with_interval(one, 2)} ms", f"{published:g} ms", one.samples]
-                for name, one, published in own
+                [name, f"{_with_interval(estimate, 2)} ms", f"{published:g} ms", estimate.samples]
+                for name, estimate, published in series
             ],
             hover=f"<b>%{{customdata[0]}}</b>, {kind}<br>simulated: %{{customdata[1]}}<br>published: %{{customdata[2]}}<br>"
             "%{customdata[3]} operations",
@@ -246,11 +263,12 @@ def plot_k_staleness(pools: list[PooledBatches]) -> go.Figure | None:
         marks = make_scatter(
             f"{name}, simulated",
             ks,
-            [one[:3] for one in shares],
+            [estimate[:3] for estimate in shares],
             look,
             legendgroup=name,
             customdata=[
-                [_with_interval(one, 4), closed, one.samples] for closed, one in zip(exact, shares)
+                [_with_interval(estimate, 4), closed, estimate.samples]
+                for closed, estimate in zip(exact, shares)
             ],
             hover=f"<b>{name}</b><br>within %{{x}} versions: %{{customdata[0]}}<br>closed form: %{{customdata[1]:.4f}}<br>"
             "%{customdata[2]} reads",
@@ -303,10 +321,10 @@ def describe_immediate_reads(answers: Sequence[Answer]) -> str:
         for answer in answers
         if answer.measure == "p_fresh_0" and (answer["n"], answer["r"], answer["w"]) == (3, 1, 1)
     ]
-    said = (
+    opening = (
         "With N=3 and R=W=1, the fraction of reads that are fresh immediately after the commit is"
     )
-    return f"{said} {', '.join(shares)}. " if shares else ""
+    return f"{opening} {', '.join(shares)}. " if shares else ""
 
 
 def draw(directory: Path) -> Path:
@@ -316,13 +334,16 @@ def draw(directory: Path) -> Path:
     """
     results, path = Results(directory), Path(directory) / "report.html"
     pooled, anchors = load_pools_and_published(results)
-    found, rows = [one for pool in pooled for one in answers_of(pool, anchors)], results.rows()
+    answers, rows = (
+        [row_answer for pool in pooled for row_answer in answers_of(pool, anchors)],
+        results.rows(),
+    )
     page = Page(
-        answer=describe_immediate_reads(found)
-        + describe_agreement(answer.within for answer in found),
+        answer=describe_immediate_reads(answers)
+        + describe_agreement(answer.within for answer in answers),
         figures=_figures(pooled, anchors),
         narrow={"curves": plot_freshness_curves(pooled, anchors, 1)},
-        parts=[all_answers_section(found)],
+        parts=[all_answers_section(answers)],
         reading=READING.format(batches=len(rows), messages=sum(row["messages"] for row in rows)),
         trials=False,
     )

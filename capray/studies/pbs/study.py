@@ -162,9 +162,9 @@ def run_study(
     and the sorted rows.
     """
     study.validate()
-    spec, known = msgspec.to_builtins(study), {"published": msgspec.to_builtins(anchors)}
+    spec, published = msgspec.to_builtins(study), {"published": msgspec.to_builtins(anchors)}
     manifest = new_manifest(
-        KIND, study.name, engine, command, spec, **known, **build_provenance(())
+        KIND, study.name, engine, command, spec, **published, **build_provenance(())
     )
     results, jobs = Results(directory), {key_of(job): job for job in study.jobs()}
     progress = progress or (lambda *_: None)
@@ -212,7 +212,7 @@ class PooledBatches:
         self.samples = sum(row["samples"] for row in rows)
         self.t_us: list[int] = first.get("t_us", [])
         self.fresh: dict[int, tuple[int, int]] = {}  # Fresh and total reads by time t.
-        for t, good, asked in (one for row in rows for one in row.get("fresh", [])):
+        for t, good, asked in (counts_at_t for row in rows for counts_at_t in row.get("fresh", [])):
             before = self.fresh.get(t, (0, 0))
             self.fresh[t] = (before[0] + good, before[1] + asked)
         self.behind: list[int] = list(map(sum, zip(*(row.get("behind", []) for row in rows))))
@@ -306,41 +306,45 @@ def answers_of(pool: PooledBatches, anchors: Iterable[PublishedValue]) -> Iterat
             )
             yield _answer(pool, form.measure, pool.within(k), form, k=k)
         return
-    known = {(one.measure, one.at): one for one in anchors if one.label == pool.label}
+    by_metric = {
+        (anchor.measure, anchor.at): anchor for anchor in anchors if anchor.label == pool.label
+    }
     for t in sorted(pool.fresh):
         measure = "p_fresh_0" if not t else "p_fresh_t" if t in pool.t_us else "p_fresh_curve"
-        published = known.get(("p_fresh_t", t) if t else ("p_fresh_0", None))
+        published = by_metric.get(("p_fresh_t", t) if t else ("p_fresh_0", None))
         yield _answer(pool, measure, pool.fresh_at(t), published, t_ms=t / 1000)
     for kind in ("read", "write"):
         for name, share in REPORTED:
             measure = f"{kind}_{name}_ms"
-            yield _answer(pool, measure, pool.latency_ms(kind, share), known.get((measure, None)))
+            yield _answer(
+                pool, measure, pool.latency_ms(kind, share), by_metric.get((measure, None))
+            )
 
 
 def _answer(
     pool: PooledBatches,
     measure: str,
-    found: SampledEstimate,
-    known: PublishedValue | None,
+    estimate: SampledEstimate,
+    anchor: PublishedValue | None,
     **at: float,
 ) -> Answer:
     return Answer(
         measure=measure,
-        published=known and known.value,
-        simulated=found.value,
-        low=found.low,
-        high=found.high,
+        published=anchor and anchor.value,
+        simulated=estimate.value,
+        low=estimate.low,
+        high=estimate.high,
         within=None
-        if known is None
-        else intervals_overlap(found.least, found.most, known.low, known.high),
+        if anchor is None
+        else intervals_overlap(estimate.least, estimate.most, anchor.low, anchor.high),
         place=pool.label + "".join(f", {name} {value:g}" for name, value in at.items()),
         about={
             "fit": pool.fit,
             **dict(zip("nrw", pool.shape)),
             **at,
-            "samples": found.samples,
-            "accepted": known and [round_significant(known.low), round_significant(known.high)],
-            "source": known and known.source,
+            "samples": estimate.samples,
+            "accepted": anchor and [round_significant(anchor.low), round_significant(anchor.high)],
+            "source": anchor and anchor.source,
         },
     )
 
@@ -442,9 +446,13 @@ def add_read_times(plain: Setup, anchors: list[PublishedValue], asked: Sequence[
     The times are `asked`, or else the published time at which P(fresh) reaches 0.999. The times of
     the curve are added unless almost every read is fresh from the start.
     """
-    own = [one for one in anchors if one.label == plain.label and one.value >= 0.999]
-    matter = tuple(asked or [one.at for one in own if one.at and one.value == 0.999])
-    sure = not matter and any(one.measure == "p_fresh_0" for one in own)
+    near_certain = [
+        anchor for anchor in anchors if anchor.label == plain.label and anchor.value >= 0.999
+    ]
+    matter = tuple(
+        asked or [anchor.at for anchor in near_certain if anchor.at and anchor.value == 0.999]
+    )
+    sure = not matter and any(anchor.measure == "p_fresh_0" for anchor in near_certain)
     curve = [round(t * 1000) for t in GRIDS.get(plain.fit, OTHER_GRID)]
     if sure or plain.r + plain.w > plain.n:
         curve = []
@@ -461,15 +469,17 @@ def setups(
     table = [Setup(fit=fit, r=r, w=w) for fit, (r, w) in product(FITS, TABLE_4)]
     table += [Setup(fit=fit, n=n) for fit, n, *_ in CURVES]
     table = [alone] if alone else list(dict.fromkeys(table))
-    setups = [add_read_times(one, anchors, asked) for one in table if one.fit != VERSIONS]
-    for one in dict.fromkeys(replace(one, fit=VERSIONS) for one in table if one.r + one.w <= one.n):
-        coordinators = comb(one.n, one.r) + comb(one.n, one.w)
+    setups = [add_read_times(setup, anchors, asked) for setup in table if setup.fit != VERSIONS]
+    for setup in dict.fromkeys(
+        replace(setup, fit=VERSIONS) for setup in table if setup.r + setup.w <= setup.n
+    ):
+        coordinators = comb(setup.n, setup.r) + comb(setup.n, setup.w)
         if coordinators <= MOST_COORDINATORS:
-            setups.append(one)
+            setups.append(setup)
         else:
-            said = f"it would need {coordinators} coordinators"
+            reason = f"it would need {coordinators} coordinators"
             print(
-                f"Skipping k-staleness for N={one.n} R={one.r} W={one.w}, because {said}.",
+                f"Skipping k-staleness for N={setup.n} R={setup.r} W={setup.w}, because {reason}.",
                 file=sys.stderr,
             )
     return setups
@@ -478,12 +488,12 @@ def setups(
 def options(parser: ArgumentParser) -> None:
     """Add the options that define a single setup and the number of samples."""
     add = parser.add_argument
-    said = (
+    help_text = (
         "Run a single setup with this latency distribution: lnkd-ssd, lnkd-disk, ymmr, wan, "
         "another link preset, or exp-M. With exp-M, writes take Exp(mean M ms) and other "
         "messages take Exp(mean 1 ms)."
     )
-    add("--fit", default=None, help=said)
+    add("--fit", default=None, help=help_text)
     add(
         "--n",
         type=int,
@@ -508,13 +518,13 @@ def options(parser: ArgumentParser) -> None:
             "default is 1."
         ),
     )
-    said = (
+    help_text = (
         "Read at this time after the commit, in ms or with a unit. Repeat the option for "
         "several times. The default is the published time."
     )
-    add("--t", action="append", default=[], help=said)
-    said = "The number of keys to sample per setup. The default depends on --scale."
-    add("--samples", type=int, default=None, help=said)
+    add("--t", action="append", default=[], help=help_text)
+    help_text = "The number of keys to sample per setup. The default depends on --scale."
+    add("--samples", type=int, default=None, help=help_text)
 
 
 def study_of(given: Namespace, anchors: list[PublishedValue]) -> tuple[Study, bool]:
@@ -523,11 +533,11 @@ def study_of(given: Namespace, anchors: list[PublishedValue]) -> tuple[Study, bo
     Raise InputError for invalid options.
     """
     scale, alone = given.scale, None
-    own = {name: getattr(given, name) for name in "nrw" if getattr(given, name) is not None}
+    quorums = {name: getattr(given, name) for name in "nrw" if getattr(given, name) is not None}
     if given.fit:
-        alone = Setup(fit=given.fit.lower(), **own)
+        alone = Setup(fit=given.fit.lower(), **quorums)
         scenario_of(alone)  # This raises InputError for an invalid setup.
-    elif own:
+    elif quorums:
         raise invalid_value(
             "fit", given.fit, "the name of a latency fit, because --n, --r and --w require one"
         )

@@ -117,27 +117,31 @@ def sweep_of(given: Namespace) -> Sweep:
     hosts = REAL if real != "not" else ()
     measured = [
         Variant(
-            label=MEASURED + one.name,
-            about={"real": one.name},
+            label=MEASURED + entry.name,
+            about={"real": entry.name},
             policy="patroni",
-            settings={**one.settings, **one.starts, "version": "3.0.2"},
-            shape=one.shape,
-            base={"faults": one.faults, **({"clients": OUTSIDE} if one.outside else {})},
+            settings={**entry.settings, **entry.starts, "version": "3.0.2"},
+            shape=entry.shape,
+            base={"faults": entry.faults, **({"clients": OUTSIDE} if entry.outside else {})},
         )
-        for one in hosts
+        for entry in hosts
     ]
     grids = (
-        (TOGETHER, cuts, [one.label for one in compared]),
-        (TOGETHER, (MINUTE,), [MEASURED + one.name for one in hosts if one.nodes == TOGETHER]),
-        (APART, (MINUTE,), [MEASURED + one.name for one in hosts if one.nodes == APART]),
+        (TOGETHER, cuts, [entry.label for entry in compared]),
+        (
+            TOGETHER,
+            (MINUTE,),
+            [MEASURED + entry.name for entry in hosts if entry.nodes == TOGETHER],
+        ),
+        (APART, (MINUTE,), [MEASURED + entry.name for entry in hosts if entry.nodes == APART]),
     )
     return Sweep(
         name="postgres-failover",
         variants=(*compared, *measured),
         grids=tuple(
-            Grid(nodes=(nodes,), durations=durations, labels=tuple(own))
-            for nodes, durations, own in grids
-            if own
+            Grid(nodes=(nodes,), durations=durations, labels=tuple(labels))
+            for nodes, durations, labels in grids
+            if labels
         ),
         at_us=AT_S * SECOND,
         after_us=60 * SECOND,
@@ -160,8 +164,8 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
     def gap(group: str) -> float:
         """Return the longest write outage of a group of clients since the fault, in seconds."""
-        own = [at for at, client, _ in answered if client == group]
-        return max(b - a for a, b in pairwise([*own, scenario.load_us]) if b > began) / SECOND
+        times = [at for at, client, _ in answered if client == group]
+        return max(b - a for a, b in pairwise([*times, scenario.load_us]) if b > began) / SECOND
 
     roles = record.roles or []
     now = {node: role for _, node, role in roles}
@@ -218,8 +222,8 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     The real runs were grouped by whether the old primary took the leader key back, so each real
     measurement is compared with the trials of the same kind, if there are any.
     """
-    answers, hosts = [], {one.name: one for one in REAL}
-    real_of = {one.label: hosts.get(one.about.get("real", "")) for one in sweep.variants}
+    answers, hosts = [], {entry.name: entry for entry in REAL}
+    real_of = {entry.label: hosts.get(entry.about.get("real", "")) for entry in sweep.variants}
     for (label, _), group in group_by(rows, lambda row: (row["label"], row["duration"])).items():
         real = real_of[label]
         if real is not None:
@@ -234,13 +238,13 @@ def _answer(measure: str, rows: list[Row], real: RealMeasurement | None) -> Answ
     """Summarize one metric of a group of trials, and compare it with the real median if there is
     one.
     """
-    known = [float(row[measure]) for row in rows if row[measure] is not None]
-    summary = clamp_summary_interval(summarize(known))
-    least, most = min(known, default=None), max(known, default=None)
+    values = [float(row[measure]) for row in rows if row[measure] is not None]
+    summary = clamp_summary_interval(summarize(values))
+    least, most = min(values, default=None), max(values, default=None)
     published = within = why = None
     if real is not None:  # Compare to a tenth of a second, the measurements' precision.
         published = real.ranges[measure][0]
-        within = bool(known) and round(min(known), 1) <= published <= round(max(known), 1)
+        within = bool(values) and round(min(values), 1) <= published <= round(max(values), 1)
         why = None if within else WHY.get((real.name, measure))
     label, cut = rows[0]["label"], rows[0]["duration"]
     place = label if real else f"{label}, {cut}"
@@ -276,20 +280,20 @@ SAID = {  # The sentence of the main finding for each configuration.
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which plots lost writes against the write outage for the longest partition."""
-    hosts = {one.label: one.about["real"] for one in sweep.variants if "real" in one.about}
-    compared = [one for one in answers if one["system"] not in hosts]
-    beside = [one for one in answers if one.within is not None]
+    hosts = {entry.label: entry.about["real"] for entry in sweep.variants if "real" in entry.about}
+    compared = [entry for entry in answers if entry["system"] not in hosts]
+    beside = [entry for entry in answers if entry.within is not None]
     parts = [*([mismatch_section(beside, hosts)] if beside else []), all_answers_section(answers)]
     if not compared:
-        within = sum(one.within is True for one in beside)
+        within = sum(entry.within is True for entry in beside)
         words = (
             f"Of {len(beside)} medians measured on real hosts, <b>{within}</b> lie within the "
             "range of the simulated trials."
         )
         return Page(answer=words, parts=parts)
-    cut = max({one["cut"] for one in compared}, key=duration_us)
-    marks = {(one["system"], one.measure): one for one in compared if one["cut"] == cut}
-    said = [
+    cut = max({entry["cut"] for entry in compared}, key=duration_us)
+    marks = {(entry["system"], entry.measure): entry for entry in compared if entry["cut"] == cut}
+    sentences = [
         words.format(
             silent=marks[system, "gap_majority"].simulated, lost=marks[system, "lost"].simulated
         )
@@ -297,7 +301,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
         if (system, "lost") in marks
     ]
     return Page(
-        answer=". ".join(said) + ".",
+        answer=". ".join(sentences) + ".",
         figures={"postgres_failover": figure(marks, cut)},
         parts=parts,
         reading=READING,
@@ -310,27 +314,27 @@ def mismatch_section(beside: list[Answer], hosts: Mapping[str, str] = {}) -> Par
     `hosts` maps the label of a variant to the name of its real measurement.
     """
 
-    def place(one: Answer) -> str:
-        return hosts.get(one["system"]) or str(one["system"]).removeprefix(MEASURED)
+    def place(answer: Answer) -> str:
+        return hosts.get(answer["system"]) or str(answer["system"]).removeprefix(MEASURED)
 
     return build_mismatch_section("real hosts", beside, MEASURES, place)
 
 
 def figure(marks: dict[tuple[str, str], Answer], cut: str) -> go.Figure:
     """Plot lost writes against the write outage, with one point per configuration."""
-    names = [one.label for one in SYSTEMS if (one.label, "lost") in marks]
+    names = [entry.label for entry in SYSTEMS if (entry.label, "lost") in marks]
     drawn = go.Figure()
     for name, look in assign_line_styles(names).items():
-        silent, gone = marks[name, "gap_majority"], marks[name, "lost"]
-        x, y = ([(one.simulated, one.low, one.high)] for one in (silent, gone))
+        outage, lost = marks[name, "gap_majority"], marks[name, "lost"]
+        x, y = ([(entry.simulated, entry.low, entry.high)] for entry in (outage, lost))
         drawn.add_trace(make_scatter(name, x, y, look, 13, cliponaxis=False))
     drawn.update_xaxes(title_text="write outage on the majority side (s)", rangemode="tozero")
     drawn.update_yaxes(title_text="lost acknowledged writes", rangemode="tozero")
-    said = describe_trial_count(one["trials"] for one in marks.values())
+    caption = describe_trial_count(entry["trials"] for entry in marks.values())
     return apply_common_layout(
         drawn,
         "Failover time and data loss when the PostgreSQL primary is partitioned",
-        f"partition of {cut}, 4 writes per second to the old primary; {said}",
+        f"partition of {cut}, 4 writes per second to the old primary; {caption}",
         560,
     )
 

@@ -116,8 +116,10 @@ NEVER = "never"
 def _medians(table: str) -> dict[str, dict[str, str]]:
     (_, measures), *lines = table_lines(table)
     return {
-        setting: {name: one for name, one in zip(measures.split(), told.split()) if one != "-"}
-        for setting, told in lines
+        setting: {
+            name: median for name, median in zip(measures.split(), cells.split()) if median != "-"
+        }
+        for setting, cells in lines
     }
 
 

@@ -92,15 +92,15 @@ def _silent(
             {"name": "other", "count": 2, "settings": {"retry": "refused", "tries": 99}},
             {"name": "blocker", "settings": {"pause_us": SILENT_AT_US + blocked_s * S}},
         ],
-        "requests": requests + [pays(BLOCKER, "0s", "b,d")] * bool(blocked_s),
-        "faults": [cut] * bool(cut_s),
+        "requests": requests + ([pays(BLOCKER, "0s", "b,d")] if blocked_s else []),
+        "faults": [cut] if cut_s else [],
     }
     return Setup("silence", dict(server), {**LOCAL, **scenario, **base}, WATCHED_S)
 
 
 def _keepalives(idle: int, interval: int, prefix: str = "tcp_") -> Plain:
-    given = {"idle": f"{idle}s", "interval": f"{interval}s", "count": 3}
-    return {f"{prefix}keepalives_{name}": value for name, value in given.items()}
+    values = {"idle": f"{idle}s", "interval": f"{interval}s", "count": 3}
+    return {f"{prefix}keepalives_{name}": value for name, value in values.items()}
 
 
 def _slow_commit(cut_s: int, **client: Any) -> Setup:
@@ -148,7 +148,7 @@ def _at_commit(to_cut_us: int, on_us: int, pause_us: int = 0) -> Setup:
             {
                 "shape": "unplug",
                 "nodes": [machine],
-                "at_us": at + cut - 4 * trip * (machine % 6 == 0),
+                "at_us": at + cut - (4 * trip if machine % 6 == 0 else 0),
                 "for": "3s",
             }
             for machine, at in enumerate(starts, 1)
@@ -212,7 +212,7 @@ def _failover(killed: bool = False, cancels: str = "0s", **settings: Any) -> Set
         "clients": [{**side, "count": 4} for side in sides[: 1 if killed else 2]],
         "faults": [{**fault, "at_us": FAILS_AT_US}],
     }
-    promoted = FAILS_AT_US + 100_000 * killed + 5_230_000
+    promoted = FAILS_AT_US + (100_000 if killed else 0) + 5_230_000
     settings |= {"standby": 1, "promote_at_us": promoted, "after_promotion": "alone"}
     return Setup("failover", settings, {**LOCAL, **scenario}, FAILS_AT_US / S + 24.4, 2)
 

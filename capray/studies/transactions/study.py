@@ -37,11 +37,11 @@ QUICK = ("silence",)  # The parts that run at scale ci.
 
 def options(parser: ArgumentParser) -> None:
     """Add the option that selects the parts of the study."""
-    said = (
+    help_text = (
         f"Run only these parts: {', '.join(PARTS)}. The default is all parts, or "
         f"{', '.join(QUICK)} at scale ci."
     )
-    parser.add_argument("--part", nargs="+", help=said)
+    parser.add_argument("--part", nargs="+", help=help_text)
 
 
 def sweep_of(given: Namespace) -> Sweep:
@@ -49,13 +49,13 @@ def sweep_of(given: Namespace) -> Sweep:
     parts = select_names(
         "part", given.part or (QUICK if given.scale == "ci" else None), list(PARTS)
     )
-    asked = {label: one for label, one in SETUPS.items() if one.part in parts}
+    selected = {label: setup for label, setup in SETUPS.items() if setup.part in parts}
     return Sweep(
         name="transactions",
-        variants=tuple(_variant(label, one) for label, one in asked.items()),
+        variants=tuple(_variant(label, setup) for label, setup in selected.items()),
         grids=tuple(
-            Grid(nodes=(one.nodes,), durations=(f"{one.seconds}s",), labels=(label,))
-            for label, one in asked.items()
+            Grid(nodes=(setup.nodes,), durations=(f"{setup.seconds}s",), labels=(label,))
+            for label, setup in selected.items()
         ),
         at_us=0,
         after_us=0,
@@ -81,30 +81,30 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
 
 def _answer(label: str, measure: str, real: str, trials: list[float | None]) -> Answer:
     digits = len(real.partition(".")[2])
-    known = [round(one, digits) for one in trials if one is not None]
-    least, most = min(known, default=None), max(known, default=None)
+    values = [round(value, digits) for value in trials if value is not None]
+    least, most = min(values, default=None), max(values, default=None)
     if real == NEVER:
         within = None in trials
     else:
-        within = bool(known) and min(known) <= float(real) <= max(known)
+        within = bool(values) and min(values) <= float(real) <= max(values)
     why = None if within else WHY.get((label, measure))
     about = {"setting": label, "least": least, "most": most, "trials": len(trials), "why": why}
     published = real if real == NEVER else float(real)
-    return answer_from_summary(measure, summarize(known), label, published, within, **about)
+    return answer_from_summary(measure, summarize(values), label, published, within, **about)
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which counts the matching medians and explains the others."""
-    within = sum(bool(one.within) for one in answers)
+    within = sum(bool(answer.within) for answer in answers)
     differs = build_mismatch_section(
-        "a real server", answers, MEASURES, lambda one: one["setting"], 4
+        "a real server", answers, MEASURES, lambda answer: answer["setting"], 4
     )
     return Page(
         answer=(
             f"Of {len(answers)} medians measured on a real PostgreSQL server, <b>{within}</b> "
             "lie within the range of the simulated trials."
         ),
-        parts=[*[differs] * (within < len(answers)), all_answers_section(answers)],
+        parts=[*([differs] if within < len(answers) else []), all_answers_section(answers)],
     )
 
 

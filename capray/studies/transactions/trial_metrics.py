@@ -33,20 +33,20 @@ def _percent(some: int, of: int) -> float | None:
 
 
 def _refused(tries: Sequence[Operation], code: str) -> int:
-    return sum((one.error or "").startswith(code) for one in tries)
+    return sum((attempt.error or "").startswith(code) for attempt in tries)
 
 
 def _done(tries: Sequence[Operation]) -> list[Operation]:
-    return [one for one in tries if one.type == "ok" and has_written(one)]
+    return [attempt for attempt in tries if attempt.type == "ok" and has_written(attempt)]
 
 
 def measure_bank(record: Record, tries: list[Operation]) -> Row:
     """Compute the outcomes, anomalies and lock waits of clients that transfer money."""
-    done, met, books = _done(tries), attempt_columns(tries), ledger_columns(record, tries)
+    done, contention, ledger = _done(tries), attempt_columns(tries), ledger_columns(record, tries)
     unseen = 0  # The number of writes that replaced a version which their transaction had not read.
-    for one in done:
-        read = {step[1]: step[3] for step in one.result if step[0] == "r"}
-        unseen += sum(step[0] == "w" and read.get(step[1]) != step[4] for step in one.result)
+    for attempt in done:
+        read = {step[1]: step[3] for step in attempt.result if step[0] == "r"}
+        unseen += sum(step[0] == "w" and read.get(step[1]) != step[4] for step in attempt.result)
     now, most_below = dict[str, int](), 0
     for version in record.versions or ():
         now[version.key] = version.value
@@ -54,14 +54,14 @@ def measure_bank(record: Record, tries: list[Operation]) -> Row:
     return {
         "done": _percent(len(done), len(tries)),
         "refused": _percent(_refused(tries, "40001"), len(tries)),
-        "poor": _percent(sum(one.type == "ok" for one in tries) - len(done), len(tries)),
-        "deadlocks": 1000 * met["deadlocks"] / len(tries),
+        "poor": _percent(sum(attempt.type == "ok" for attempt in tries) - len(done), len(tries)),
+        "deadlocks": 1000 * contention["deadlocks"] / len(tries),
         "lost_updates": 1000 * unseen / len(done),
-        "money": books["money_created"] - books["money_lost"],
+        "money": ledger["money_created"] - ledger["money_lost"],
         "below_zero": most_below,
         "lowest": min(version.value for version in record.versions or ()),
-        "waited_ms": met["waited_for_locks_us"] / 1000 / len(tries),
-        "longest_wait": met["waited_for_locks_max_us"] / S,
+        "waited_ms": contention["waited_for_locks_us"] / 1000 / len(tries),
+        "longest_wait": contention["waited_for_locks_max_us"] / S,
     }
 
 
@@ -76,22 +76,24 @@ def measure_on_call(record: Record, tries: list[Operation]) -> Row:
 
 def measure_unresponsive_client(record: Record, tries: list[Operation]) -> Row:
     """Compute how long an unresponsive client's row locks block two other clients."""
-    [own] = [one for one in tries if one.session == 0]
-    others = [one for one in tries if one.session in (1, 2)]
-    free = [one.invoke + one.value["waited_us"] for one in others if has_written(one)]
-    ended = own.value["ended_us"]
+    [holder] = [attempt for attempt in tries if attempt.session == 0]
+    others = [attempt for attempt in tries if attempt.session in (1, 2)]
+    free = [
+        attempt.invoke + attempt.value["waited_us"] for attempt in others if has_written(attempt)
+    ]
+    ended = holder.value["ended_us"]
     return {
         "others_go_on": (min(free) - SILENT_AT_US) / S if free else None,
         "client_hears": (ended - SILENT_AT_US) / S if ended < record.end else None,
         "others_refused": _refused(others, "55P03"),
-        "is_done": int(own.value["id"] in final_ledger(record).transactions),
+        "is_done": int(holder.value["id"] in final_ledger(record).transactions),
     }
 
 
 def measure_commit_retries(record: Record, tries: list[Operation]) -> Row:
     """Compute how often retrying an unanswered COMMIT pays twice or hits a lock timeout."""
-    unknown = {one.value["id"] for one in tries if one.type == "info"}
-    again = [one for one in tries if one.value["first_try"] in unknown]
+    unknown = {attempt.value["id"] for attempt in tries if attempt.type == "info"}
+    again = [attempt for attempt in tries if attempt.value["first_try"] in unknown]
     return {
         "paid_twice": _percent(ledger_columns(record, tries)["paid_twice"], len(unknown)),
         "retry_waits": _percent(_refused(again, "55P03"), len(unknown)),
@@ -100,30 +102,39 @@ def measure_commit_retries(record: Record, tries: list[Operation]) -> Row:
 
 def measure_long_fork(record: Record, tries: list[Operation]) -> Row:
     """Compute the rates of long forks between primary and standby, and of stale standby reads."""
-    checks = [one for one in tries if one.type == "ok" and one.value["do"] == "check"]
+    checks = [
+        attempt for attempt in tries if attempt.type == "ok" and attempt.value["do"] == "check"
+    ]
     states: list[list[tuple[int, ...]]] = [
-        sorted({tuple(step[2] for step in one.result) for one in checks if one.node == n}, key=sum)
+        sorted(
+            {tuple(step[2] for step in attempt.result) for attempt in checks if attempt.node == n},
+            key=sum,
+        )
         for n in (0, 1)
     ]
     pairs = set[tuple[tuple[int, int], ...]]()
-    for here in states[0]:
-        near = (bisect_left(states[1], sum(here) + by, key=sum) for by in (-NEAR, NEAR))
-        for there in states[1][slice(*near)]:
-            pairs.update(product(_only_in(here, there), _only_in(there, here)))
-    done = sorted((one.complete or 0, one.result[0][1]) for one in _done(tries))
-    told, at, missed = Counter[str](), 0, []
-    for one in (one for one in checks if one.node == 1):
-        while at < len(done) and done[at][0] <= one.invoke:
-            told[done[at][1]] += 1
+    for primary_state in states[0]:
+        near = (bisect_left(states[1], sum(primary_state) + by, key=sum) for by in (-NEAR, NEAR))
+        for standby_state in states[1][slice(*near)]:
+            pairs.update(
+                product(
+                    _only_in(primary_state, standby_state), _only_in(standby_state, primary_state)
+                )
+            )
+    done = sorted((attempt.complete or 0, attempt.result[0][1]) for attempt in _done(tries))
+    acknowledged, at, missed = Counter[str](), 0, []
+    for attempt in (attempt for attempt in checks if attempt.node == 1):
+        while at < len(done) and done[at][0] <= attempt.invoke:
+            acknowledged[done[at][1]] += 1
             at += 1
-        missed.append(any(step[2] < told[step[1]] for step in one.result))
+        missed.append(any(step[2] < acknowledged[step[1]] for step in attempt.result))
     forks = 1000 * len({frozenset(pair) for pair in pairs}) / len(done)
     return {"forks": forks, "missed": _percent(sum(missed), len(missed))}
 
 
-def _only_in(one: tuple[int, ...], other: tuple[int, ...]) -> list[tuple[int, int]]:
+def _only_in(state: tuple[int, ...], other: tuple[int, ...]) -> list[tuple[int, int]]:
     """Return the commits that the first state has and `other` lacks, as (counter, value) pairs."""
-    return [(i, n) for i, (a, b) in enumerate(zip(one, other)) for n in range(b + 1, a + 1)]
+    return [(i, n) for i, (a, b) in enumerate(zip(state, other)) for n in range(b + 1, a + 1)]
 
 
 def measure_failover(record: Record, tries: list[Operation]) -> Row:
@@ -131,18 +142,20 @@ def measure_failover(record: Record, tries: list[Operation]) -> Row:
     books, done = ledger_at(record, 1, record.end), _done(tries)
     gone = find_lost_transactions(tries, books.transactions)
     ledger = Counter[str]()
-    for one in tries:
-        if one.value["id"] in books.transactions:
-            ledger[one.value["rows"][0]] -= one.value["amount"]
-            ledger[one.value["rows"][1]] += one.value["amount"]
-    old = [at for one in done if one.node == 0 and (at := one.complete or 0) > FAILS_AT_US]
-    new_side = sorted(one.complete or 0 for one in done if (one.session or 0) < 4)
+    for attempt in tries:
+        if attempt.value["id"] in books.transactions:
+            ledger[attempt.value["rows"][0]] -= attempt.value["amount"]
+            ledger[attempt.value["rows"][1]] += attempt.value["amount"]
+    old = [
+        at for attempt in done if attempt.node == 0 and (at := attempt.complete or 0) > FAILS_AT_US
+    ]
+    new_side = sorted(attempt.complete or 0 for attempt in done if (attempt.session or 0) < 4)
     return {
         "gone": len(gone),
-        "gone_new_side": sum((one.session or 0) < 4 for one in gone),
+        "gone_new_side": sum((attempt.session or 0) < 4 for attempt in gone),
         "old_last": (max(old) - FAILS_AT_US) / S if old else None,
         "half_gone": sum(now - books.first[row] != ledger[row] for row, now in books.now.items()),
-        "unknown": sum(one.type == "info" for one in tries),
+        "unknown": sum(attempt.type == "info" for attempt in tries),
         "gap": max(b - a for a, b in pairwise(new_side)) / S,
     }
 
