@@ -93,8 +93,8 @@ def test_the_page_is_drawn_from_the_stored_rows(tmp_path: Path) -> None:
     for name in ("manifest.json", "trials.jsonl"):
         (tmp_path / name).write_bytes((STORED / name).read_bytes())
     text = draw(tmp_path).read_text()
-    assert text.count("the rule that decides") == 1 and "pre-vote takes that away" in text
-    assert "<b>Raft</b> changes leaders until heal under hanging followers: 11 times" in text
+    assert text.count("deciding rule") == 1 and "Pre-vote prevents" in text
+    assert "hanging followers topology, <b>Raft</b> changed leaders 11 times" in text
     assert "5 of 5 nodes" in format_outcome_cell(
         next(cell for cell in stored() if cell.policy == OMNI)
     )

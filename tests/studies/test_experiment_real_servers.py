@@ -335,7 +335,7 @@ def test_rows_as_json_and_a_directory_with_a_figure(
     assert [row["measure"] for row in rows] == list(script.COLUMNS)
     columns = {"measure", "published", "simulated", "low", "high", "within"}
     assert all(columns <= row.keys() for row in rows)
-    assert "behave as the real servers did?" in (tmp_path / "out" / "report.html").read_text()
+    assert "behave like real servers?" in (tmp_path / "out" / "report.html").read_text()
     assert (tmp_path / "out" / "figures" / "real_servers.figure.json").exists()
 
 

@@ -112,7 +112,7 @@ def test_the_published_values_are_those_of_the_index() -> None:
         (("--tick-time", "soon"), "tick-time: 'soon' is not accepted"),
         (
             ("--tick-time", "0s"),
-            "tick-time: '0s' is not accepted; it takes a tick longer than 0",
+            "tick-time: '0s' is not accepted; it takes a duration above 0",
         ),
         (("--sync-limit", "0"), "sync-limit: 0 is not accepted"),
     ],

@@ -18,4 +18,6 @@ def test_two_work_at_once_where_the_holder_stands_still(tmp_path):
         assert still.pop(f"PostgreSQL, {lock}") == 0  # and nobody else has it either
     assert all(15 < seconds < 23 for seconds in still.values())
     assert all(one.within is not False for one in found.answers)
-    assert "two clients worked at once" in found.page.answer and "locks" in found.page.figures
+    assert (
+        "two clients held the lock at once" in found.page.answer and "locks" in found.page.figures
+    )

@@ -67,6 +67,6 @@ def test_the_page_says_which_order_is_safe() -> None:
         for variant in sweep.variants
     ]
     said = page(sweep, rows, answers(sweep, rows))
-    assert "<b>etcd, unchecked</b> answered no write" in said.answer
-    assert said.parts[0].text.count("3 of 4 run, and 3 must") == 0
-    assert said.parts[0].text.count("2 of 4 run, and 3 must") == 1
+    assert "<b>etcd, unchecked</b> accepted no writes" in said.answer
+    assert said.parts[0].text.count("3 of 4 voters are running, and the quorum is 3") == 0
+    assert said.parts[0].text.count("2 of 4 voters are running, and the quorum is 3") == 1

@@ -30,7 +30,7 @@ def test_the_page_answers_with_what_the_trials_lost():
     told = [(row["lost_writes"] > 0, row["linearizable"]) for row in rows]
     assert told == [(True, "invalid"), (False, "valid")]
     shown = page(sweep, rows, answers(sweep, rows))
-    assert f"<td>0 of 1 runs</td><td>{rows[0]['lost_writes']}</td>" in shown.drawn
+    assert f"<td>0 of 1 trials</td><td>{rows[0]['lost_writes']}</td>" in shown.drawn
 
 
 def test_real_values_lie_among_the_trials_or_say_why_not():

@@ -53,8 +53,8 @@ def test_who_is_below_the_bound_of_lipton_and_sandberg_is_not_linearizable(done)
 
 
 def test_the_page_opens_with_what_waiting_costs_and_who_does_not_wait(done):
-    assert "costs every write <b>20 to 60 ms</b>" in done[1]
-    assert "With <b>cassandra ONE</b> and <b>crdt</b> no request waits" in done[1]
+    assert "adds <b>20 to 60 ms</b>" in done[1]
+    assert "With <b>cassandra ONE</b> and <b>crdt</b>, no request waits" in done[1]
 
 
 def test_that_no_healthy_trial_broke_a_promise_does_not_contradict_a_published_l(done):

@@ -167,7 +167,7 @@ def test_elections_that_cannot_end_are_tried_a_few_times(
     answers = study.answers(sweep, study.rows_with_label(rows, "150-150"))
     assert {(one.simulated, one["unfinished"]) for one in answers} == {(None, 4)}
     drawn = [line.name for line in figures(Results(tmp_path))["elections"].data]
-    assert drawn == ["150-150 ms (4 of 4 never ended)", "20-30 ms"]
+    assert drawn == ["150-150 ms (4 of 4 unfinished)", "20-30 ms"]
 
 
 def test_no_election_outlasts_2500_timeouts() -> None:
@@ -222,7 +222,7 @@ def test_the_script_prints_one_object_a_measure(
     assert all(row["low"] <= row["simulated"] <= row["high"] for row in rows)
     assert [row["published"] for row in rows[5:]] == [None] * 5 and rows[5]["within"] is None
     assert reproduce_directory(tmp_path / "a", "local", None, False) == 0
-    assert "Every answer" in (tmp_path / "a" / "report.html").read_text()
+    assert "All results" in (tmp_path / "a" / "report.html").read_text()
     assert len((tmp_path / "a" / "trials.jsonl").read_text().splitlines()) == 10
 
 
@@ -296,6 +296,6 @@ def test_results_of_an_earlier_version_open_and_go_on(tmp_path: Path) -> None:
     spec = {name: x for name, x in manifest["spec"].items() if name not in ("until", "study")}
     old = {**manifest, "kind": "elections", "spec": {**spec, "seeds": 40}}
     (tmp_path / "manifest.json").write_text(json.dumps(old))
-    assert len(rows) == 40 and "Half of the elections" in draw(tmp_path).read_text()
+    assert len(rows) == 40 and "The median time" in draw(tmp_path).read_text()
     assert reproduce_directory(tmp_path, "local", None, False) == 0
     assert run_sweep(sweep, tmp_path, "local")[0] == digest

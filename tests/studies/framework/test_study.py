@@ -68,11 +68,12 @@ def test_people_are_told_of_many_answers_what_is_not_as_published(
     """And of few all; programs get every one, as CSV too."""
     few = [Answer(measure="served", simulated=i, published=3, within=i == 3) for i in range(4)]
     print_answers(few, (), False)
-    assert capsys.readouterr().out.count("NOT as published: 3") == 3
+    assert capsys.readouterr().out.count("DIFFERS from published: 3") == 3
     many = few + [Answer(measure="served", simulated=3, published=3, within=True)] * 100
     print_answers(many, (), False)
     told = capsys.readouterr().out.splitlines()
-    assert len(told) == 4 and told[-1].startswith("104 answers. 101 of 104 published values")
+    assert len(told) == 4 and told[-1].startswith("The study has 104 results.")
+    assert "matches 101 of 104 published values" in told[-1]
     print_answers(many, ("simulated", "within"), True)
     lines = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     assert lines[:1] == [{"simulated": 0, "within": False}] and len(lines) == 104

@@ -97,4 +97,4 @@ def test_what_a_page_is_not_is_one_line(tmp_path: Path, typed: Typed) -> None:
     (tmp_path / "mine.py").write_text(STUDY.replace("answers=answers", f"answers=answers, {page}"))
     asked = ("experiment", "./mine.py", "--seeds", "1", "--engine", "local")
     status, answer = typed(tmp_path, *asked)
-    assert status == 2 and "page gave 'a page'; it takes a Page" in answer.splitlines()[-1]
+    assert status == 2 and "'a page', but it must return a Page" in answer.splitlines()[-1]
