@@ -1,8 +1,12 @@
-"""Checkers of any history, ours or foreign: a table of consistencies, one family a file.
+"""Consistency checkers for histories that capray simulated or that another tool recorded.
 
-May not know: scenarios, policies, engines, Ray. `CHECKERS` maps the name of a consistency to a
-function (operations, model, initial value, budget) -> Verdict; a new one is one file and one line
-here.
+Start with `check.py`, which chooses a checker for a history. `specs/` defines how each data type
+behaves sequentially. `linearizability/`, `weak/` and `transactions/` hold the algorithms, and
+`verdict.py` defines their result. The checkers see only operations, and know nothing about
+scenarios, policies or Ray.
+
+`CHECKERS` maps the name of a consistency level to a function `(operations, model, initial value,
+budget) -> Verdict`. To add a level, write such a function and add it to that table.
 """
 
 from __future__ import annotations

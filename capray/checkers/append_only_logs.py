@@ -1,21 +1,22 @@
-"""Logs, such as Kafka's partitions: what was acknowledged stays in them, once, and in order.
+"""Check append-only logs, such as Kafka's topic partitions, for lost, duplicate and reordered
+records.
 
-Decides: what is wrong with a history of `append` and `poll`; its verdict, the same at every
-consistency.
-May not know: files, budgets, words.
-Source: jepsen.tests.kafka, whose names for these faults stand beside them.
+A history consists of `append` and `poll` operations, and each key is one topic partition. The
+verdict is the same for every consistency level. The anomalies follow jepsen.tests.kafka.
 
-What is in a log say its last readings: polls with `final`, from the beginning to the end.
+The final reads define the content of a log. These are the polls marked `final`, which read the log
+from its beginning to its end:
 
-    the last reading   0:a  1:b  3:d   c is lost, if it was acknowledged before that
+    final read      0:a  1:b  3:d   c is lost if it was acknowledged before this read began
 
-Without them it is what was read last at each offset. There a record is lost only where a reader had
-one before it and one behind it, and nobody ever got it:
+Without final reads, the content is the record that was read last at each offset. A record then
+counts as lost only if it is absent and a consumer has read past its offset:
 
-    a reader had       0:a  1:b  3:d   c, acknowledged at 2, is lost
-    a reader had       0:a  1:b        nobody knows
+    consumer read   0:a  1:b  3:d   c, acknowledged at offset 2, is lost
+    consumer read   0:a  1:b        the outcome of c is unknown
 
-Readers may be late, read again, and leave records to others: that is no fault.
+A consumer may lag, read a record again, or leave records to other consumers. None of these is an
+anomaly.
 """
 
 from __future__ import annotations
@@ -31,25 +32,31 @@ from capray.checkers.value_equality import PLAIN, canonical
 from capray.checkers.verdict import NEVER_US, OFFSETS, Verdict, end_of, evidence_of, verdict_on
 from capray.record.record import Operation
 
-ONE_LOG = "one log"  # in place of a consistency
-# What can be wrong with a record, the worst first; behind it Jepsen's name.
-LOST = "lost"  # acknowledged, and not there: lost-write
-GONE = "gone"  # read, and not there; nobody was told that it had been written
-REFUSED = "refused"  # there, though its sender was told that it had failed: G1a
-UNSENT = "unsent"  # read, and nobody had sent it
-TWICE = "twice"  # there more often than it was sent: duplicate
-MOVED = "moved"  # its place is another one's: inconsistent-offsets
-ORDER = "order"  # before what had been acknowledged when it was sent: nonmonotonic-send, or -poll
+ONE_LOG = "one log"  # Verdicts on logs report this name instead of a consistency level.
+# The kinds of anomaly, the most severe first. Jepsen's name for each is in parentheses.
+LOST = "lost"  # The record was acknowledged but is not in the log (lost-write).
+GONE = "gone"  # The record was read but is not in the log, and it was never acknowledged.
+REFUSED = "refused"  # The record is in the log although its append failed (G1a).
+UNSENT = "unsent"  # The record was read although no producer had sent it.
+TWICE = "twice"  # The record is in the log more often than it was sent (duplicate).
+MOVED = "moved"  # Another record has the acknowledged offset (inconsistent-offsets).
+ORDER = "order"  # The record is out of order (nonmonotonic-send or nonmonotonic-poll).
 FAULTS = (LOST, GONE, REFUSED, UNSENT, TWICE, MOVED, ORDER)
-UNKNOWN = -1  # an offset that nobody was told
-NOBODY = -1  # in place of a poll
+UNKNOWN = -1  # Stands for an offset that no response reported.
+NOBODY = -1  # Stands for the poll of a record that no poll returned.
 Ops = Sequence[Operation]
 
 
 class LogAnomaly(NamedTuple):
-    """What is wrong with a record. `at`: its append; where that is not known, the poll that gave
-    it. `offset`: its place, or the one that it was told. `other`: the operation that contradicts
-    it, where that is known (else -1)."""
+    """An anomaly that concerns one record of a log.
+
+    Attributes:
+        how: The kind of anomaly, one of `FAULTS`.
+        at: The position in the history of the record's append, or else of the poll that returned
+            it.
+        offset: The record's offset in the log, or the offset that its acknowledgement reported.
+        other: The position of the operation that contradicts the record, or -1.
+    """
 
     how: str
     at: int
@@ -58,18 +65,21 @@ class LogAnomaly(NamedTuple):
 
 
 class PolledRecord(NamedTuple):
-    """A record as a poll gave it."""
+    """A record of a log, with its offset and the position of the poll that returned it."""
 
-    name: Hashable  # its value, as value_equality.py compares it
+    name: Hashable  # The record's value in the form that `canonical` returns.
     offset: int
     poll: int
 
 
 class Partition:
-    """What clients were told of one partition. `places`: of its operations in the history.
-    `held`: what is in it at the end, by offset, where that is known though nobody read it then.
+    """The appends and polls of one topic partition, and the anomalies that they show.
 
-    `records`: what is in it, by offset. `seen`: by value the first poll that gave it."""
+    `places` are the positions of the partition's operations in the history. `held` gives the final
+    content by offset if the caller knows it, and is used only if there is no final read. `records`
+    is the content of the log by offset, and `seen` maps each value to the first poll that returned
+    it.
+    """
 
     def __init__(
         self, ops: Ops, places: Sequence[int], held: Mapping[int, Any] | None = None
@@ -82,7 +92,7 @@ class Partition:
         polls = [i for i in places if ops[i].f == "poll" and ops[i].type == "ok"]
         self.polls = sorted(polls, key=lambda i: end_of(ops[i]))
         last = [i for i in polls if ops[i].final]
-        # what was answered later need not be in the last readings
+        # A record that was acknowledged after this time may be absent from the final reads.
         self.until = min([ops[i].invoke for i in last], default=NEVER_US)
         self.records: dict[int, PolledRecord] = {}
         self.seen: dict[Hashable, PolledRecord] = {}
@@ -96,7 +106,10 @@ class Partition:
             }
 
     def _read(self, i: int, counts: bool) -> None:
-        """Note the records of a poll. `counts`: they tell what is in the log."""
+        """Store the records that poll `i` returned, and note offsets that do not increase.
+
+        If `counts` is true, the records also define the content of the log.
+        """
         before, in_order = UNKNOWN, True
         for offset, value in self.ops[i].result or ():
             name = value if value.__class__ in PLAIN else canonical(value)
@@ -111,7 +124,7 @@ class Partition:
 
     @cached_property
     def faults(self) -> list[LogAnomaly]:
-        """All that is wrong."""
+        """Return all anomalies of this topic partition."""
         ops = self.ops
         left = Counter([one.name for one in self.records.values()])
         there = set(left)
@@ -129,10 +142,13 @@ class Partition:
             *self._out_of_order([i for i in self.appends if self.names[i] in there]),
         ]
 
-    # ---- lost ------------------------------------------------------------------------------------
+    # ---- lost records ----------------------------------------------------------------------------
     def _elsewhere(self, left: Counter[Hashable]) -> list[int]:
-        """The acknowledged appends, but those that are where their senders were told. These are
-        taken from what is `left`."""
+        """Return the acknowledged appends whose record is not at the acknowledged offset.
+
+        `left` counts the records of the log that no append accounts for yet. Each record that is at
+        its acknowledged offset is subtracted from `left`.
+        """
         others = []
         for i in self.appends:
             if self.ops[i].type == "ok":
@@ -144,8 +160,11 @@ class Partition:
         return others
 
     def _is_missing(self, i: int, left: Counter[Hashable]) -> bool:
-        """Whether an acknowledged record would have been read, and was not; else it is taken from
-        what is `left`."""
+        """Return whether the record of acknowledged append `i` is absent although a poll should
+        have returned it.
+
+        If the record is in the log at any offset, subtract it from the unmatched records in `left`.
+        """
         op, name = self.ops[i], self.names[i]
         if left[name] > 0:
             left[name] -= 1
@@ -155,21 +174,24 @@ class Partition:
         return self._was_passed(offset_of(op))
 
     def _was_passed(self, offset: int) -> bool:
-        """Whether some reader had a record before this offset, and one there or behind it."""
+        """Return whether `offset` lies within a range of offsets that consumers have read."""
         at = bisect_right(self._stretches, (offset, NEVER_US)) - 1
         return at >= 0 and offset <= self._stretches[at][1]
 
     @cached_property
     def _stretches(self) -> list[tuple[int, int]]:
-        """The offsets over which readers went without going back, from and to, joined where they
-        overlap."""
-        stands: dict[int, tuple[int, int]] = {}  # reader -> the stretch that it is on
+        """Return the ranges (first offset, last offset) that consumers read without seeking
+        backwards.
+
+        The ranges are sorted, and overlapping ranges are merged.
+        """
+        stands: dict[int, tuple[int, int]] = {}  # The current range of each consumer.
         walked = []
         for i in self.polls:
             op = self.ops[i]
             offsets = [offset for offset, _ in op.result or ()]
             begin, end = stands.get(client_of(op), (NEVER_US, UNKNOWN))
-            if op.value is not None:  # where it was told to read from
+            if op.value is not None:  # The poll names the offset to start from.
                 begin, end = op.value, op.value - 1
             if offsets:
                 begin = min(begin, offsets[0]) if offsets[0] > end else offsets[0]
@@ -184,9 +206,9 @@ class Partition:
                 joined.append((begin, end))
         return joined
 
-    # ---- too much --------------------------------------------------------------------------------
+    # ---- unexpected records ----------------------------------------------------------------------
     def _too_early(self) -> Iterator[LogAnomaly]:
-        """What was read before anybody sent it."""
+        """Yield an anomaly for each record that a poll returned before any append of it began."""
         began: dict[Hashable, int] = {}
         for i in self.appends:
             began[self.names[i]] = min(self.ops[i].invoke, began.get(self.names[i], NEVER_US))
@@ -195,13 +217,17 @@ class Partition:
                 yield LogAnomaly(UNSENT, i, offset)
 
     def _too_many(self, left: Counter[Hashable]) -> Iterator[LogAnomaly]:
-        """What is in the log, and no append explains. `left`: what no acknowledged one does."""
+        """Yield an anomaly for each record in the log that no append accounts for.
+
+        `left` counts the records that remain after the acknowledged appends have been matched.
+        """
         sent = {name: i for i, name in self.names.items()}
         for i in self.appends:
             if self.ops[i].type == "info" and left[self.names[i]] > 0:
                 left[self.names[i]] -= 1
         known = [offset for offset, one in self.records.items() if one.name in sent]
-        first = min(known, default=NEVER_US)  # what is before all that was sent was there at first
+        # Records below this offset were in the log before the history began.
+        first = min(known, default=NEVER_US)
         for name, offset, poll in self.records.values():
             if left[name] > 0:
                 left[name] -= 1
@@ -213,7 +239,7 @@ class Partition:
                     yield LogAnomaly(UNSENT, poll, offset)
 
     def _moved(self, kept: Iterable[int]) -> Iterator[LogAnomaly]:
-        """Records whose senders were told a place that another one has."""
+        """Yield an anomaly for each append whose acknowledged offset belongs to another record."""
         told = dict(self.records)
         for i in kept:
             offset = offset_of(self.ops[i])
@@ -224,8 +250,12 @@ class Partition:
 
     # ---- order -----------------------------------------------------------------------------------
     def _out_of_order(self, there: Sequence[int]) -> Iterator[LogAnomaly]:
-        """Records that stand before one that had been acknowledged, or that their own client had
-        sent, when they were sent. Equal ones stand wherever that is right."""
+        """Yield an anomaly for each record that precedes an earlier record in the log.
+
+        A record is earlier if it was acknowledged before this one was sent, or if the same client
+        sent it first. For a value that is in the log several times, the most favourable offset
+        counts.
+        """
         ops, names = self.ops, self.names
         first: dict[Hashable, int] = {}
         last: dict[Hashable, int] = {}
@@ -246,17 +276,17 @@ class Partition:
             own[client] = max(own[client], (first[names[i]], i))
 
     def has(self, offset: int, value: Any) -> bool:
-        """Whether this record is in the log, and there."""
+        """Return whether the log holds `value` at `offset`."""
         there = self.records.get(offset)
         return there is not None and there.name == canonical(value)
 
     # ---- evidence --------------------------------------------------------------------------------
     def was_read(self, append: int) -> bool:
-        """Whether some reader had the record."""
+        """Return whether any poll returned the record of the append at position `append`."""
         return self.names[append] in self.seen
 
     def proof(self, fault: LogAnomaly) -> list[int]:
-        """The operations that contradict each other."""
+        """Return the positions of the operations that demonstrate the anomaly `fault`."""
         if fault.how not in (LOST, GONE):
             return [fault.at] if fault.other < 0 else [fault.at, fault.other]
         behind = [offset for offset in self.records if offset >= fault.offset]
@@ -267,19 +297,26 @@ class Partition:
 
 
 def offset_of(op: Operation) -> int:
-    """The place that an append's sender was told; UNKNOWN where it was told none."""
+    """Return the offset that the acknowledgement of an append reported, or `UNKNOWN`."""
     return op.result if op.type == "ok" and op.result.__class__ is int else UNKNOWN
 
 
 def client_of(op: Operation) -> int:
-    """Who asked: a client may have several requests under way, each a process."""
+    """Return the client that sent `op`.
+
+    This is the session if there is one, because a client with concurrent requests appears as
+    several processes.
+    """
     return op.process if op.session is None else op.session
 
 
 def partitions(
     ops: Ops, held: Mapping[str | None, Mapping[int, Any]] = {}
 ) -> dict[str | None, Partition]:
-    """The partitions of a history, by their names. `held`: as a Partition has it."""
+    """Split a history into its topic partitions, by key.
+
+    `held` optionally gives each partition's final content by offset.
+    """
     places: dict[str | None, list[int]] = defaultdict(list)
     for i, op in enumerate(ops):
         places[op.key].append(i)
@@ -287,7 +324,7 @@ def partitions(
 
 
 # ---- the verdict ---------------------------------------------------------------------------------
-_SAID = {  # of one record, and of several
+_SAID = {  # The description of each anomaly, in the singular and the plural.
     LOST: ("an acknowledged record was lost", "{} acknowledged records were lost"),
     GONE: ("a record that had been read is gone", "{} records that had been read are gone"),
     REFUSED: ("a refused record was written", "{} refused records were written"),
@@ -299,8 +336,9 @@ _SAID = {  # of one record, and of several
 
 
 class LogViolation(NamedTuple):
-    """A log that did not keep what it should: how in words, and the worst fault, the first of its
-    kind."""
+    """A summary of all anomalies in some logs (`problem`), with the first anomaly of the most
+    severe kind.
+    """
 
     problem: str
     partition: Partition
@@ -308,7 +346,7 @@ class LogViolation(NamedTuple):
 
 
 def find_worst_violation(parts: Iterable[Partition]) -> LogViolation | None:
-    """What is wrong with some logs; None where nothing is."""
+    """Summarize the anomalies of some topic partitions, or return None if they have none."""
     found = [(part, fault) for part in parts for fault in part.faults]
     if not found:
         return None
@@ -323,7 +361,7 @@ def find_worst_violation(parts: Iterable[Partition]) -> LogViolation | None:
 
 
 def judge_log(ops: Ops, initial: Any = None, consistency: str = "") -> Verdict:
-    """The verdict on a whole history, the same whatever consistency is asked for."""
+    """Check a history of appends and polls. The verdict does not depend on `consistency`."""
     judged = find_worst_violation(partitions(ops).values())
     if judged is None:
         return verdict_on(ops, ONE_LOG, OFFSETS)
@@ -332,7 +370,9 @@ def judge_log(ops: Ops, initial: Any = None, consistency: str = "") -> Verdict:
 
 
 def _problem(call: Call) -> str:
-    """Why a poll is none: it gives pairs."""
+    """Return an error message if a poll has a malformed result or start offset, and ""
+    otherwise.
+    """
     if call.f == "poll" and call.known and not _are_records(call.result):
         return f"result: {call.result!r} is not accepted; a poll gives [offset, value] pairs"
     if call.f == "poll" and call.value.__class__ not in (int, type(None)):

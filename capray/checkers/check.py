@@ -1,7 +1,8 @@
-"""One history judged: its model, its initial value, the verdict and its evidence.
+"""Check one history against a consistency level.
 
-Decides: what is inferred where nobody says it.
-May not know: files, what is printed.
+This module implements `capray.check`, and `capray check` uses its parts. It infers the data type
+(the model) and the initial value if the caller does not give them, runs the checker for the level,
+and adds evidence and notes to the verdict.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ from capray.record.record import Operation
 
 LADDER = "ladder"
 CONSISTENCIES = (*CHECKERS, LADDER)
-TRANSACTION_MODELS = ("transactions", "rw-register")  # the second as Elle calls it
+TRANSACTION_MODELS = ("transactions", "rw-register")  # rw-register is Elle's name.
 _AS_LEVEL = {"linearizable": LEVELS[0], LADDER: LEVELS[0], "sequential": LEVELS[1]}
 
 
@@ -46,6 +47,10 @@ def _ask(
     budget: int,
     order: list[Any] | None,
 ) -> Verdict | Ladder:
+    """Run the checker for `consistency`, or the checkers of all levels if it is "ladder".
+
+    `order` is the database's own version order, which `check_sequential` tries first.
+    """
     if model.step is reject_every_call and model.judge is not None:
         return model.judge(ops, initial, consistency)
     if consistency == LADDER:
@@ -59,22 +64,28 @@ def _ask(
     if consistency == "linearizable" and verdict.status == "valid" and ties_in_a_process(ops):
         _keep_turns(verdict, check_sequential(ops, model, initial, budget // 4))
     if verdict.status != "valid" and consistency != "linearizable" and _returns(ops, initial):
-        # whose value was read, nobody can say; but what is linearizable keeps all weaker ones
+        # A read of the initial value does not identify its writer here, which the weak checkers
+        # rely on. A linearizable history satisfies every weaker level, so try that.
         whole = CHECKERS["linearizable"](ops, model, initial, budget)
         return replace(whole, consistency=consistency) if whole.status == "valid" else verdict
     return verdict
 
 
 def _returns(ops: Sequence[Operation], initial: Any) -> bool:
-    """Whether somebody writes what was there at first."""
+    """Return whether some write restores the initial value, unless that value is None."""
     return initial is not None and any(
         op.f == "write" and canonical(op.value) == canonical(initial) for op in ops
     )
 
 
 def _keep_turns(whole: Verdict, in_turn: Verdict) -> bool:
-    """Give up a `valid` where a process's own operations cannot have been in order. Real time calls
-    two that touch concurrent, and coarse clocks make many touch."""
+    """Mark a linearizable verdict (`whole`) invalid if the sequential verdict (`in_turn`) is
+    invalid.
+
+    The linearizability checker treats two operations as concurrent if one begins at the instant at
+    which the other completes, even within one process. Coarse clocks make such ties common, and
+    they can hide a violation of program order. Return whether `whole` was changed.
+    """
     if whole.status != "valid" or in_turn.status != "invalid":
         return False
     whole.status, whole.algorithm, whole.evidence = "invalid", PROGRAM_ORDER, in_turn.evidence
@@ -82,17 +93,21 @@ def _keep_turns(whole: Verdict, in_turn: Verdict) -> bool:
 
 
 def _summary(answer: Ladder) -> Verdict:
-    """The ladder as one verdict: valid where the history is linearizable; the evidence is against
-    that."""
+    """Return the linearizability verdict of a ladder, after setting its `states` to the total of
+    all levels.
+    """
     first = answer.levels[0]
     first.states = sum(level.states for level in answer.levels)
     return first
 
 
 def infer_initial(ops: Sequence[Operation], model: Model, real_time: bool = True) -> Any:
-    """The model's own initial value; for registers, unless that one is read, the one value seen
-    before anything that writes it began. Only linearizability knows what was before (`real_time`):
-    for other levels, and so for the ladder, it is a value that nothing writes."""
+    """Infer the value that each key held before the history began.
+
+    For registers, if exactly one value is observed before any write of that value began, it is the
+    initial value. Otherwise the model's default is used. Levels that ignore real time pass
+    `real_time=False`, and then only a value that is never written qualifies.
+    """
     seen = _unwritten(ops, real_time) if model.name in REGISTERS else []
     if len({canonical(op.result if op.f == "read" else op.value[0]) for op in seen}) != 1:
         return model.initial
@@ -101,13 +116,18 @@ def infer_initial(ops: Sequence[Operation], model: Model, real_time: bool = True
 
 
 def initial_for(ops: Sequence[Operation], model: Model, consistency: str) -> Any:
-    """What each key held at first, for a consistency."""
+    """Infer the initial value of the keys, using real time only if `consistency` is
+    linearizable.
+    """
     return infer_initial(ops, model, real_time=consistency == "linearizable")
 
 
 def _unwritten(ops: Sequence[Operation], real_time: bool) -> list[Operation]:
-    """The operations that found a value before anything that writes it to their key began (without
-    `real_time`: that nothing writes)."""
+    """Return the reads and successful compare-and-sets that observed a value before any write of it
+    to their key began.
+
+    If `real_time` is false, return only those that observed a value that is never written.
+    """
     begun: dict[Any, int] = {}
     for op in ops:
         if op.type != "fail" and op.f != "read":
@@ -125,8 +145,11 @@ def _unwritten(ops: Sequence[Operation], real_time: bool) -> list[Operation]:
 
 
 def _comes_from_elsewhere(ops: Sequence[Operation], seen: Sequence[Operation], value: Any) -> bool:
-    """Is a value that one key alone shows more likely another key's, that of a write which is told
-    to have failed, or a number of this key as text?"""
+    """Return whether a candidate for the initial value is more likely the result of a bug.
+
+    This is the case if only one key shows the value, and the value was written to another key,
+    belongs to a failed write, or differs from a written value only in type (7 and "7").
+    """
     keys = {op.key for op in seen}
     if len(keys) > 1:
         return False
@@ -145,7 +168,7 @@ def _is_pair(value: Any) -> bool:
 
 
 def validate_consistency_level(consistency: str, known: Collection[str]) -> None:
-    """Raise InputError for the name of a level that is none of these."""
+    """Raise InputError unless `consistency` is one of the level names in `known`."""
     if consistency == "repeatable-read":
         raise invalid_value(
             "consistency",
@@ -160,7 +183,9 @@ def validate_consistency_level(consistency: str, known: Collection[str]) -> None
 
 
 def are_transactions(ops: Sequence[Operation], model: str | None, consistency: str) -> bool:
-    """Whether a history is judged as one of transactions."""
+    """Return whether the history must be checked for transaction isolation rather than as
+    operations on single objects.
+    """
     if model in TRANSACTION_MODELS or consistency in ALL_LEVELS:
         return True
     functions = {op.f for op in ops}
@@ -168,7 +193,11 @@ def are_transactions(ops: Sequence[Operation], model: str | None, consistency: s
 
 
 def level_for(consistency: str) -> str:
-    """What a consistency is called among transactions. Raises InputError for one that they lack."""
+    """Return the isolation level that corresponds to `consistency`, such as strict-serializable for
+    linearizable.
+
+    Raise InputError if the level does not apply to transactions.
+    """
     level = _AS_LEVEL.get(consistency, consistency)
     if level not in ALL_LEVELS:
         raise invalid_value(
@@ -184,12 +213,36 @@ def check(
     initial: Any = None,
     budget: int = DEFAULT_BUDGET,
 ) -> Verdict:
-    """Does a history keep a consistency? `model` None: the one whose operations these are, also by
-    other names (`GET`, `Put`). Raises InputError for a name that is none.
+    """Check whether a history satisfies a consistency model or a transaction isolation level.
 
-    >>> history = simulate({"policy": "etcd", "nodes": 3, "duration": "2s"}).history
-    >>> check(history).status, check(history, "causal").status
-    ('valid', 'valid')
+    Args:
+        history: The operations, from a simulation or from a file that another tool recorded.
+        consistency: The level to check. For single objects it is `linearizable`, `sequential`,
+            `causal`, `causal-convergence`, `causal-consistency`, `read-your-writes`,
+            `monotonic-reads`, `monotonic-writes` or `writes-follow-reads`. For transactions it is
+            `strict-serializable`, `strong-session-serializable`, `serializable`,
+            `strong-session-snapshot-isolation`, `snapshot-isolation`, `read-committed` or
+            `read-uncommitted`.
+        model: The data type of each key, such as `register`, `counter`, `set` or `queue`, or
+            `package.module:name` for a model of your own. By default it is inferred from the
+            operations, and common synonyms such as `GET` and `Put` are recognized.
+        initial: The value of each key before the history began. By default it is inferred.
+        budget: The number of states that a search may explore before it gives up.
+
+    Returns:
+        A `Verdict` whose `status` is `valid`, `invalid` or `unknown`. An invalid verdict has
+        `evidence`. The status is `unknown` if the budget ran out or if the level cannot be decided
+        for this kind of history.
+
+    Raises:
+        InputError: The level or the model is unknown, no model fits the operations, or a
+            transaction is malformed.
+
+    Example:
+        >>> from capray import simulate
+        >>> history = simulate({"policy": "etcd", "nodes": 3, "duration": "2s"}).history
+        >>> check(history).status, check(history, "causal").status
+        ('valid', 'valid')
     """
     validate_consistency_level(consistency, CHECKERS)
     if are_transactions(history, model, consistency):

@@ -1,9 +1,9 @@
-"""The ladder of consistencies, and the strongest that a history reaches.
+"""Check a history against every consistency level and find the strongest one that holds.
 
-Decides: the order of the levels and what "the strongest that holds" means when some are unknown.
-May not know: files. Source of the order: Viotti and Vukolic, "Consistency in non-transactional
-distributed storage systems", ACM Computing Surveys 2016: linearizable > sequential > causal memory
-(CM) > causal consistency (CC) > the four session guarantees; CCv stands beside CM.
+The ordered list of levels is called the ladder: linearizable, sequential, causal memory (CM),
+causal consistency (CC) and the four session guarantees. Causal convergence (CCv) is neither
+stronger nor weaker than CM. The order is from Viotti and Vukolic, "Consistency in non-transactional
+distributed storage systems", ACM Computing Surveys 2016.
 """
 
 from __future__ import annotations
@@ -25,8 +25,11 @@ _CHAIN = ("linearizable", "sequential", "causal", "causal-consistency")
 
 
 class Ladder(msgspec.Struct):
-    """`strongest` names the strongest level shown to hold ("none" if no level does); `levels` all
-    verdicts, strongest first."""
+    """The verdicts of one history on all consistency levels.
+
+    `levels` lists the verdicts, the strongest level first. `strongest` names the strongest level
+    that was shown to hold, or is "none".
+    """
 
     strongest: str
     levels: list[Verdict]
@@ -42,8 +45,11 @@ def check_all_levels(
     budget: int = DEFAULT_BUDGET,
     order: Sequence[Any] | None = None,
 ) -> Ladder:
-    """Every level's verdict. Levels that are defined for distinct-value registers only are
-    `unknown`, saying so, for other histories."""
+    """Check a history against every consistency level that applies to its model.
+
+    The causal levels and the session guarantees are checked only for registers. If written values
+    repeat, these levels are `unknown` unless a stronger level implies them.
+    """
     levels = [check_linearizable(ops, model, initial, budget)]
     whole = check_sequential(ops, model, initial, budget, order)
     levels.append(whole)
@@ -82,8 +88,7 @@ def _sequential_by_key(
 
 
 def _imply(levels: list[Verdict]) -> None:
-    """What holds on a level holds on those below it: a level that could not be decided by itself
-    takes that."""
+    """Mark each undecided level as valid if a stronger level that implies it is valid."""
     held = ""
     for name in _CHAIN:
         for verdict in levels:
@@ -101,8 +106,11 @@ def _imply(levels: list[Verdict]) -> None:
 
 
 def strongest_valid_level(levels: Sequence[Verdict]) -> str:
-    """The strongest level that holds: one of the chain, else the session guarantees that do; "at
-    least" where a stronger one is undecided."""
+    """Return the name of the strongest consistency level that holds.
+
+    If no level from linearizable to causal consistency holds, list the other guarantees that do.
+    The name is prefixed with "at least" if a stronger level is undecided.
+    """
     unsure = ""
     for name in _CHAIN:
         for verdict in levels:

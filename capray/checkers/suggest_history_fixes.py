@@ -1,12 +1,12 @@
-"""Common mistakes in recorded histories: would an invalid one be valid without them?
+"""Find common recording mistakes that would explain why a history is invalid.
 
-Decides: which changes are tried, and the line that is said of each that helps.
-May not know: files, how a verdict is reached.
-Sources: Knossos' register models (a read of nil says nothing); jepsen.client (what timed out is
-`:info`; a `:fail` did not happen).
+Examples are a timeout recorded as a failure, a number logged as a string, clock skew between
+clients and a wrong initial value. Each correction is tried separately, first on the key with the
+violation and then on the whole history. A suggestion is made only if the corrected history is
+valid. Each suggestion is a clause that states the condition under which the history is valid.
 
-Each change is tried by itself, first on the key that was refuted, then on the whole. What is said
-is what was found, no guess: with that change the history is valid.
+Sources: Knossos' register models (a read of nil carries no information) and jepsen.client (a
+timeout is `:info`, and a `:fail` certainly had no effect).
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ from capray.errors import show_us
 from capray.record.record import Operation
 
 Ops = Sequence[Operation]
-Judge = Callable[[Ops, Any], bool]  # (operations, initial value): is it valid?
+# Takes the operations and the initial value, and returns whether the history is valid.
+Judge = Callable[[Ops, Any], bool]
 _CLOCKS_MS = (1, 2, 5, 10, 20, 50)
 _MOST_INITIAL = 4
 _MOST_FAILED = 12
@@ -45,8 +46,11 @@ _NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?")
 def suggest_history_fixes(
     ops: Ops, model: Model, initial: Any, key: str | None, judge: Judge, real_time: bool = True
 ) -> list[str]:
-    """A line for each change that makes the invalid `ops` valid. `key`: the one that was refuted.
-    `real_time`: the consistency that was asked for looks at the clock."""
+    """Return a line for each correction that makes the invalid history `ops` valid.
+
+    `key` is the key with the violation. `real_time` says whether the consistency level depends on
+    timestamps, in which case clock skew is tried too.
+    """
     if len(ops) > _MOST_OPERATIONS:
         return []
     one = [op for op in ops if op.key == key]
@@ -105,7 +109,7 @@ Helps = Callable[..., bool]
 
 
 def _as_numbers(ops: Ops, helps: Helps) -> Iterator[str]:
-    """Text that is a number's."""
+    """Yield a suggestion if the history is valid once numeric strings are converted to numbers."""
     written = {
         (_numeric(item), isinstance(item, str)): item for op in ops for item in _scalars(op.value)
     }
@@ -143,8 +147,10 @@ def _numbers(op: Operation) -> Operation:
 
 
 def _composed(ops: Ops, helps: Helps) -> Iterator[str]:
-    """Text whose accents stand apart from their letters, as some file systems and keyboards have
-    it."""
+    """Yield a suggestion if the history is valid after Unicode normalization of its strings.
+
+    Some file systems and keyboards encode an accent separately from its letter.
+    """
 
     def plain(value: Any) -> Any:
         if isinstance(value, (list, tuple)):
@@ -168,7 +174,7 @@ def _composed(ops: Ops, helps: Helps) -> Iterator[str]:
 
 
 def _happened(ops: Ops, model: Model, helps: Helps) -> Iterator[str]:
-    """Updates that are told to have failed, and may have timed out."""
+    """Yield a suggestion if the history is valid once failed updates are treated as timeouts."""
     failed = [op for op in ops if op.type == "fail" and _updates(op, model)]
     if not failed or not helps(lambda some: _unknown(some, None)):
         return
@@ -187,8 +193,12 @@ def _happened(ops: Ops, model: Model, helps: Helps) -> Iterator[str]:
 
 
 def _tried_again(ops: Ops, process: int, helps: Helps) -> Iterator[str]:
-    """An update that a client's library sent twice; those that took longest are tried. `process`:
-    one that has asked nothing."""
+    """Yield a suggestion if the history is valid once one update is applied twice, as after a
+    retry.
+
+    Only the slowest updates are tried. `process` is an unused process number for the second
+    attempt.
+    """
     updates = [op for op in ops if op.type == "ok" and op.f in _ADDING]
     for op in sorted(updates, key=lambda op: op.invoke - (op.complete or 0))[:_MOST_FAILED]:
         again = msgspec.structs.replace(op, process=process, result=None)
@@ -208,7 +218,9 @@ def _updates(op: Operation, model: Model) -> bool:
 
 
 def _unknown(ops: Ops, failed: Operation | None) -> Ops:
-    """The operations, with `failed` (None: all that failed) of unknown outcome."""
+    """Return `ops` with the operation `failed` changed to type info. None changes every failed
+    operation.
+    """
     return [
         msgspec.structs.replace(op, type="info", complete=None, result=None)
         if op.type == "fail" and (failed is None or failed is op)
@@ -218,7 +230,10 @@ def _unknown(ops: Ops, failed: Operation | None) -> Ops:
 
 
 def _clocks(ops: Ops, helps: Helps) -> Iterator[str]:
-    """Clocks that are a little apart, which is little beside the history's length."""
+    """Yield the smallest clock skew in `_CLOCKS_MS` that makes the history valid.
+
+    A skew of more than a quarter of the history's duration is not tried.
+    """
     span = max((op.complete or op.invoke for op in ops), default=0) - min(
         (op.invoke for op in ops), default=0
     )
@@ -231,8 +246,11 @@ def _clocks(ops: Ops, helps: Helps) -> Iterator[str]:
 
 
 def widen_intervals(ops: Ops, by_us: int) -> Ops:
-    """Each operation may have begun, and ended, so much earlier or later than told; those of one
-    process keep their order."""
+    """Return `ops` with each operation starting up to `by_us` microseconds earlier and ending as
+    much later.
+
+    The operations of one process keep their order.
+    """
     last: dict[int, int] = {}
     out = list(ops)
     for i in sorted(range(len(ops)), key=lambda i: (ops[i].invoke, ops[i].complete or 0)):
@@ -250,7 +268,9 @@ def widen_intervals(ops: Ops, by_us: int) -> Ops:
 
 
 def _initial(ops: Ops, initial: Any, helps: Helps) -> Iterator[str]:
-    """Values that were read before anything wrote them."""
+    """Yield a suggestion for each value that was read before it was written and makes the history
+    valid as the initial value.
+    """
     begun = {canonical(op.value): op.invoke for op in reversed(ops) if op.f == "write"}
     begun[canonical(initial)] = LONG_AGO_US
     reads = [op for op in ops if op.f == "read" and op.type == "ok"]
@@ -276,5 +296,5 @@ def _reads_nothing(op: Operation) -> bool:
 
 
 def without_nil(ops: Ops) -> list[Operation]:
-    """The operations but reads that answered nil."""
+    """Return `ops` without the successful reads that returned nil."""
     return [op for op in ops if not _reads_nothing(op)]

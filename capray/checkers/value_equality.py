@@ -1,8 +1,7 @@
-"""Equality of two values of a history.
+"""Define when the checkers consider two JSON values equal.
 
-Decides: identity of JSON values as checkers see it (1 and 1.0 are one value, true and "1" are two
-others; lists and maps by content).
-May not know: models.
+1 and 1.0 are the same value, whereas true and "1" are different values. Lists and maps are compared
+by their content.
 """
 
 from __future__ import annotations
@@ -10,14 +9,16 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Any
 
-# Values of these types stand for themselves; Python's 1 == 1.0 == True makes the others need a
-# wrapping.
+# Values of these types are already canonical. Booleans and floats must be converted, because 1 ==
+# 1.0 == True in Python.
 PLAIN = frozenset((int, str, type(None)))
 _TRUE, _FALSE = ("bool", "True"), ("bool", "False")
 
 
 def canonical(value: Any) -> Hashable:
-    """A hashable stand-in for `value`, equal for equal JSON values only."""
+    """Return a hashable form of a JSON value. Two forms are equal exactly if the values are
+    equal.
+    """
     kind = value.__class__
     if kind in PLAIN:
         return value  # type: ignore[no-any-return]

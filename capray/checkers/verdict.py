@@ -1,7 +1,7 @@
-"""The answer of a checker: valid, invalid with evidence, or unknown (budget spent).
+"""The result types that all checkers share.
 
-Decides: the shape of verdicts and of evidence.
-May not know: how a verdict was reached, files, figures.
+A `Verdict` is valid, invalid or unknown. An invalid verdict carries `Evidence`, which refers to
+operations by their positions in the history.
 """
 
 from __future__ import annotations
@@ -18,14 +18,18 @@ DISTINCT_ANSWERS = "distinct answers"
 PROGRAM_ORDER = "program order"
 PAIRS = "pairs of values"
 OFFSETS = "offsets"
-# the ends of time, as in capray/replica/monotonic_clock.py; what is pending ends at the later one
+# Times before and after every real time, as in capray/replica/monotonic_clock.py. An operation that
+# never completed ends at NEVER_US.
 LONG_AGO_US, NEVER_US = -(1 << 62), 1 << 62
-EXPLAINED = (DISTINCT_ANSWERS, PROGRAM_ORDER, PAIRS)  # algorithms whose evidence needs no window
+# These algorithms produce complete evidence, so `explain` need not search for a failing window.
+EXPLAINED = (DISTINCT_ANSWERS, PROGRAM_ORDER, PAIRS)
 
 
 class Link(NamedTuple):
-    """Why one transaction must come before another, by their positions: `ww`, `wr` or `rw` of a
-    key, `session` or `real time`."""
+    """A dependency that orders the transaction at position `before` ahead of the one at `after`.
+
+    `why` is `ww`, `wr` or `rw` for a dependency on `key`, or else `session` or `real time`.
+    """
 
     before: int
     after: int
@@ -34,13 +38,21 @@ class Link(NamedTuple):
 
 
 class Evidence(msgspec.Struct, kw_only=True, omit_defaults=True):
-    """Why a history is invalid.
+    """The explanation of why a history is invalid.
 
-    `problem` is one sentence. `operations` are the positions, in the history that was checked, of
-    what the reader needs to see; `offending` those that contradict each other. `start_us` and
-    `end_us` bound the smallest failing window found. `prefix` is the longest linearizable prefix:
-    the positions of the operations completed in it, by completion. Of transactions: the name of the
-    `anomaly`, and its `circle` or the `value` that it is about.
+    Operations are identified by their positions in the history that was checked.
+
+    Attributes:
+        problem: A short description of the violation.
+        key: The key on which the violation occurred, if there is a single one.
+        operations: The operations that a reader needs in order to follow the violation.
+        offending: The operations that contradict each other.
+        start_us: The start of the smallest failing time window that was found, in microseconds.
+        end_us: The end of that window, in microseconds.
+        prefix: The operations of the longest linearizable prefix, in order of completion.
+        anomaly: For transactions, the name of the anomaly, such as `write skew`.
+        circle: For transactions, the dependency cycle, if the anomaly has one.
+        value: For transactions, the value that an anomaly without a cycle concerns.
     """
 
     problem: str
@@ -56,11 +68,27 @@ class Evidence(msgspec.Struct, kw_only=True, omit_defaults=True):
 
 
 class Verdict(msgspec.Struct, kw_only=True, omit_defaults=True):
-    """The answer to one question about one history.
+    """The result of checking one history against one consistency level.
 
-    `states` counts configurations explored (0 where no search was needed). `by_key` says that it
-    was shown key by key: for linearizability this is exact (it composes), elsewhere it is weaker
-    than the whole. `note` says what a reader should know.
+    Compare `status` explicitly. Using a verdict as a bool raises TypeError, because the result may
+    be unknown.
+
+    Attributes:
+        status: `valid`, `invalid` or `unknown`.
+        consistency: The level that was checked.
+        algorithm: The name of the method that produced the result.
+        ops: The number of operations in the history.
+        keys: The number of keys in the history.
+        states: The number of states that a search explored, or 0 if no search was needed.
+        by_key: Whether each key was checked separately. This is exact for linearizability, but
+            weaker than a check of the whole history for other levels.
+        note: Remarks for the reader, such as the reason why the result is unknown.
+        evidence: The explanation of an invalid verdict.
+
+    Example:
+        >>> verdict = Verdict(status="unknown")
+        >>> verdict.status == "valid"
+        False
     """
 
     status: Status
@@ -85,8 +113,9 @@ def verdict_on(
     status: Status | None = None,
     note: str = "",
 ) -> Verdict:
-    """The answer about a whole history: without a `status` it is invalid where there is
-    evidence."""
+    """Build a verdict on the history `ops`. Without a `status`, it is invalid if there is evidence
+    and valid otherwise.
+    """
     return Verdict(
         status=status or ("valid" if evidence is None else "invalid"),
         consistency=consistency,
@@ -99,15 +128,17 @@ def verdict_on(
 
 
 def end_of(op: Operation) -> int:
-    """When an operation was completed; an `info` one never was."""
+    """Return the completion time of an operation, or `NEVER_US` if it never completed."""
     return NEVER_US if op.complete is None else op.complete
 
 
 def evidence_of(
     ops: Sequence[Operation], offending: Sequence[int], problem: str, beside: Iterable[int] = ()
 ) -> Evidence:
-    """Evidence that the operations at these positions contradict each other. `beside`: others that
-    the reader needs to see."""
+    """Build evidence that the operations at the positions `offending` contradict each other.
+
+    `beside` gives the positions of further operations to show as context.
+    """
     ends = [end for i in offending if (end := ops[i].complete) is not None]
     return Evidence(
         problem=problem,

@@ -1,8 +1,9 @@
-"""Linearizability of a history of many objects: by key, since it composes (Herlihy and Wing 1990),
-zones where they apply, queues by pairs of values, else the search.
+"""Check a history with any number of keys for linearizability.
 
-Decides: which algorithm each key gets and how the keys share the budget.
-May not know: files, evidence.
+A history is linearizable exactly if the operations on each key are (Herlihy and Wing 1990), so each
+key is checked separately. Registers with distinct written values use `zones.py`, and queues with
+distinct values use `queues.py`. Both take O(n log n) time. All other keys use the exponential
+search in `wing_gong.py` and share one budget of states.
 """
 
 from __future__ import annotations
@@ -18,16 +19,16 @@ from capray.checkers.specs.base import REGISTERS, Model
 from capray.checkers.verdict import PAIRS, Evidence, Verdict
 from capray.record.record import Operation
 
-# configurations; some ten seconds where a hundred operations are in flight, a few hundred megabytes
-# at most
+# The number of states that a search may explore. With 100 concurrent operations, this takes about
+# ten seconds and at most a few hundred megabytes.
 DEFAULT_BUDGET = 1_000_000
-MEMORY_BYTES = 512 << 20  # what memoised configurations may take, by the search's own account
+MEMORY_BYTES = 512 << 20  # The limit on the estimated memory of the cached states.
 _FIRST_SLICE = 256
 _by_invocation = attrgetter("invoke")
 
 
 def by_key(ops: Sequence[Operation]) -> dict[str | None, list[Operation]]:
-    """The operations of each key in order of invocation (ties as they came)."""
+    """Group operations by key, with each group stably sorted by invocation time."""
     times = [op.invoke for op in ops]
     ordered = ops if times == sorted(times) else sorted(ops, key=_by_invocation)
     keys: dict[str | None, list[Operation]] = {}
@@ -43,12 +44,12 @@ def by_key(ops: Sequence[Operation]) -> dict[str | None, list[Operation]]:
 def check_linearizable(
     ops: Sequence[Operation], model: Model, initial: Any = None, budget: int = DEFAULT_BUDGET
 ) -> Verdict:
-    """Is the history linearizable, every key being one object of `model` that is `initial` at
-    first?
+    """Check whether a history is linearizable if each key is an object of `model` that starts as
+    `initial`.
 
-    `budget` bounds the configurations explored over all keys; past it, or past MEMORY_BYTES, the
-    verdict is `unknown`. Where a search refuted it the evidence names the key only:
-    capray.checkers.linearizability.evidence.explain finds the window.
+    The verdict is `unknown` if the searches of all keys together exceed `budget` states or
+    `MEMORY_BYTES`. If a search finds a violation, the evidence names only the key. Call
+    `capray.checkers.linearizability.evidence.explain` to find the failing operations.
     """
     if model.judge is not None:
         return model.judge(ops, initial, "linearizable")
@@ -82,7 +83,9 @@ def check_linearizable(
 def _with_pairs(
     answer: Verdict, ops: Sequence[Operation], group: Sequence[Operation], evidence: Evidence
 ) -> Verdict:
-    """The answer, with evidence on one key's operations told by their places in the whole."""
+    """Mark `answer` invalid with the evidence on one queue, translating positions in `group` to
+    positions in `ops`.
+    """
     places = {id(op): i for i, op in enumerate(ops)}
     evidence.operations = [places[id(group[i])] for i in evidence.operations]
     evidence.offending = [places[id(group[i])] for i in evidence.offending]
@@ -103,8 +106,12 @@ def _about(key: str | None) -> str:
 
 
 def _share(searches: list[tuple[str | None, Search]], budget: int, answer: Verdict) -> None:
-    """Every undecided key gets the same, growing, slice of the budget, so that one quickly refuted
-    key ends the whole."""
+    """Run the searches of all keys in turn, and store the outcome in `answer`.
+
+    Each undecided key gets the same number of states per round, and that number doubles every
+    round. A hard key therefore cannot use up the budget before an easy violation on another key is
+    found.
+    """
     slice_, open_ = _FIRST_SLICE, searches
     while open_:
         undecided = []
@@ -134,11 +141,8 @@ def _share(searches: list[tuple[str | None, Search]], budget: int, answer: Verdi
 
 
 def linearizable_register(ops: Sequence[Operation], initial: Any = None) -> Verdict:
-    """Is a whole history of reads and writes linearizable, by key, each key holding `initial` at
-    first?
-
-    Zones where the written values are distinct; where they are not, the search of
-    capray.checkers.linearizability.check.
+    """Check whether a history of reads and writes on registers that start as `initial` is
+    linearizable.
     """
     by_value = build_value_clusters(ops, initial)
     if by_value is not None:

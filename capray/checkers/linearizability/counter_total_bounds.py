@@ -1,16 +1,16 @@
-"""Counters refuted by their totals alone: no sum of updates gives them.
+"""Prove consistency violations of counters from the totals that reads returned.
 
-Decides: of levels that a witness did not show, which are broken and which are left open; the words
-of evidence on commuting updates.
-May not know: where a witness comes from.
-Sources: Jepsen's checker `counter`; commuting.py beside this file has the levels.
+A total does not show which updates a read saw. `capray.checkers.weak.commuting` therefore uses a
+witness, which lists those updates for each read. A level that fails with that witness might hold
+with another one, so it counts as invalid only if one of these arguments applies:
 
-- `regular` and read-your-writes: the total must be the sum of what must be visible, plus the sum of
-  some of what may be.
-- Where nothing is subtracted: with monotonic reads totals never fall; in a sequential order they
-  grow for all processes together.
-- A total that breaks one of these breaks the levels that imply it, too. All other levels stay
-  unknown.
+- For `regular` and read-your-writes, a total must be the sum of all updates that must be visible
+  and a subset of those that may be visible (compare Jepsen's `counter` checker).
+- If no update is negative, monotonic reads requires that the totals of one process never fall.
+  Sequential consistency requires that they never fall in a single order of all operations.
+
+A violation of one of these levels also violates every stronger level. The other levels stay
+unknown.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ NOT_REFUTED = "not by what the replicas had included; the totals alone do not re
 
 
 def is_update(op: Operation) -> bool:
-    """An update that happened, or may have."""
+    """Return whether `op` is an update that took effect or may have taken effect."""
     return op.f != "read" and op.type != "fail"
 
 
@@ -49,8 +49,12 @@ def describe_commuting_op(op: Operation) -> str:
 def downgrade_unproven(
     ops: Sequence[Operation], found: Mapping[str, Verdict], budget: int
 ) -> dict[str, Verdict]:
-    """A counter's verdicts: what does not hold by a witness (`found`) is invalid only where the
-    totals prove it. `budget`: configurations for the search for a linearization."""
+    """Return a counter's verdicts, with each level that is not valid in `found` decided from the
+    totals alone.
+
+    Such a level is invalid if the totals prove a violation, and unknown otherwise. If
+    linearizability is still unknown, a search of up to `budget` states tries to decide it.
+    """
     grows = all(op.value >= 0 for op in ops if is_update(op))
     open_ = [name for name, verdict in found.items() if verdict.status != "valid"]
     proofs = {
@@ -72,8 +76,10 @@ def downgrade_unproven(
 
 
 def refute_by_totals(ops: Sequence[Operation], kept: Collection[str] = ()) -> Evidence | None:
-    """What the totals prove against linearizability, the first proof alone. `kept`: the levels that
-    a witness shows, against which there is none."""
+    """Return the first proof from a counter's totals that the history is not linearizable, or None.
+
+    The levels in `kept` are already known to hold, so their proofs are skipped.
+    """
     grows = all(op.value >= 0 for op in ops if is_update(op))
     for name in _IMPLIED["linearizable"]:
         if (grows or name in _SIGNED) and name not in kept and (proof := _PROOFS[name](ops)):
@@ -82,14 +88,18 @@ def refute_by_totals(ops: Sequence[Operation], kept: Collection[str] = ()) -> Ev
 
 
 def search_linearization(ops: Sequence[Operation], model: str, budget: int) -> Verdict:
-    """Whether there is a linearization, by search: `write` is the model's `add`."""
+    """Search for a linearization of a counter's or a set's history, treating each `write` as an
+    `add`.
+    """
     adds = [replace(op, f="add", result=None) if op.f == "write" else op for op in ops]
     return check_linearizable(adds, MODELS[model], None, budget)
 
 
 def _reachable(certain: int, possible: Iterable[int], total: int) -> bool:
-    """Is `total` what is certain and a part of what is possible? Sums as bits, shifted so that the
-    least is 0."""
+    """Return whether `total` equals `certain` plus the sum of some subset of `possible`.
+
+    The reachable sums are kept as bits of an integer, with bit 0 for the smallest sum.
+    """
     some = list(possible)
     least = sum(value for value in some if value < 0)
     sums = 1 << -least
@@ -100,9 +110,11 @@ def _reachable(certain: int, possible: Iterable[int], total: int) -> bool:
 
 
 def _sums(ops: Sequence[Operation], own: bool) -> Evidence | None:
-    """A read whose total is no sum of what it must have seen (with `own`: its process's
-    acknowledged updates; else all that were acknowledged before it began) and a part of what it may
-    have."""
+    """Return evidence of a counter read whose total no allowed set of updates produces, or None.
+
+    A read must include all updates that were acknowledged before it began, or only those of its own
+    process if `own` is true. It may include any other update that began before the read completed.
+    """
     updates = [op for op in ops if is_update(op)]
     for i, op in enumerate(ops):
         if op.f != "read" or op.type != "ok":
@@ -129,7 +141,9 @@ def _sums(ops: Sequence[Operation], own: bool) -> Evidence | None:
 
 
 def _falls(ops: Sequence[Operation]) -> Evidence | None:
-    """A process that read less than before, where nothing is subtracted."""
+    """Return evidence that a process read a smaller total than before, or None. No update may be
+    negative.
+    """
     most: dict[tuple[int, str | None], tuple[int, int]] = {}
     for i in positions_by_invocation(ops):
         op = ops[i]
@@ -146,9 +160,13 @@ def _falls(ops: Sequence[Operation]) -> Evidence | None:
 
 
 def _no_one_order(ops: Sequence[Operation]) -> Evidence | None:
-    """In one order totals only grow. So a read of v comes after what any process had added before
-    it read v or less, and before what any process added after it read v or more: where v is not
-    between the sums of the two there is no such order."""
+    """Return evidence that the totals of a grow-only counter are not sequentially consistent, or
+    None.
+
+    Totals never fall in a sequential order. A read of v therefore follows every update that a
+    process made before reading v or less, and precedes every update that a process made after
+    reading v or more. These two rules give a lower and an upper bound, and v must lie between them.
+    """
     lines: dict[str | None, dict[int, list[Operation]]] = {}
     for op in sorted(ops, key=lambda op: (op.invoke, end_of(op))):
         if is_update(op) or op.f == "read" and op.type == "ok":
@@ -168,7 +186,9 @@ def _no_one_order(ops: Sequence[Operation]) -> Evidence | None:
 
 
 def _bounds(line: Sequence[Operation], total: int) -> tuple[int, int]:
-    """What of a process's updates is before every read of `total`, and what may be."""
+    """Return the least and the most that one process's updates (in `line`) can contribute to a read
+    of `total`.
+    """
     low = most = done = 0
     full = False
     for op in line:
@@ -187,7 +207,7 @@ _PROOFS: Mapping[str, Callable[[Sequence[Operation]], Evidence | None]] = {
     "monotonic-reads": _falls,
     "sequential": _no_one_order,
 }
-_SIGNED = ("regular", "read-your-writes")  # proofs that hold where something is subtracted, too
+_SIGNED = ("regular", "read-your-writes")  # These proofs also hold if updates are negative.
 _SESSION = ("read-your-writes", "monotonic-reads")
 _IMPLIED = {
     "linearizable": ("regular", "sequential", *_SESSION),

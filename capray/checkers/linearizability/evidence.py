@@ -1,14 +1,13 @@
-"""The evidence that a history is not linearizable, as text: the smallest window that fails.
+"""Find and format a small time window that shows why a history is not linearizable.
 
-Decides: the window.
-May not know: files, the command line.
+The window ends at the earliest completion at which the history so far is not linearizable. Every
+prefix of a linearizable history is linearizable, so a binary search finds that time. The operations
+that completed earlier form the longest linearizable prefix.
 
-The end: the earliest completion by which the history so far cannot be linearized (linearizability
-is prefix-closed, so this is searched for by halving); what was completed before it is the longest
-linearizable prefix. The start: the latest invocation from which the rest fails whatever state the
-object was in then; an operation that began before and was completed after that may have happened on
-either side, so within the window it is optional and its answer says nothing. A window that fails so
-proves that the whole history does.
+The window starts at the latest invocation from which the remaining operations fail, whatever the
+state of the object was at that time. An operation that spans the start may have taken effect on
+either side, so it is treated as having an unknown outcome. A window that fails under these rules
+proves that the whole history fails.
 """
 
 from __future__ import annotations
@@ -27,19 +26,24 @@ from capray.checkers.verdict import EXPLAINED, NEVER_US, Evidence, Verdict, end_
 from capray.record.importers.jepsen_events import ASK_NOTHING
 from capray.record.record import Operation
 
-# states for each question asked here; a question left open widens the window, it never falsifies it
+# The number of states for each search in this module. If a search runs out of states, the window
+# becomes wider but remains correct.
 _BUDGET = 200_000
 _MOST_STATES = 48
 _MOST_SHOWN = 60
-Names = Mapping[int, str]  # of processes
+Names = Mapping[int, str]  # The display name of each process number.
 NO_NAMES: Names = {}
 
 
 def explain(
     ops: Sequence[Operation], model: Model, initial: Any, verdict: Verdict
 ) -> Evidence | None:
-    """The evidence for an `invalid` verdict on linearizability (None for others); fills it into the
-    verdict too."""
+    """Find the failing window of a history that is not linearizable, store it in `verdict`, and
+    return it.
+
+    Return None if the verdict is not invalid. Evidence that is already complete, or that concerns
+    another consistency level, is returned unchanged.
+    """
     if verdict.status != "invalid" or verdict.evidence is None:
         return None
     if verdict.consistency != "linearizable" or verdict.algorithm in EXPLAINED:
@@ -67,8 +71,11 @@ def explain(
 
 
 def _corrected(ops: Sequence[Operation], evidence: Evidence) -> str:
-    """What is wrong, where it was looked for in a part of the history: a value that nothing wrote
-    there may have been written later, or to another key."""
+    """Return the evidence's description, corrected if it says that a value was never written.
+
+    The evidence was computed from a prefix of one key's operations, so the value may have been
+    written later or to another key.
+    """
     if not evidence.problem.endswith(NOTHING_WROTE):
         return evidence.problem
     read = canonical(ops[evidence.offending[0]].result)
@@ -82,22 +89,25 @@ def _corrected(ops: Sequence[Operation], evidence: Evidence) -> str:
 
 
 def _matters(op: Operation, model: Model) -> bool:
-    """A failed operation did not happen, and one that changes nothing and has no answer says
-    nothing."""
+    """Return whether `op` can affect linearizability. Failed operations and reads without a
+    response cannot.
+    """
     return op.type == "ok" or (
         op.type == "info" and not model.pure(model.prepare(Call(op.f, op.value, None, False)))
     )
 
 
 def _upto(op: Operation, end: int) -> Operation:
-    """The operation as it was known at `end`."""
+    """Return `op` as it was known at time `end`. An operation that completed later gets the type
+    info.
+    """
     if end_of(op) <= end:
         return op
     return msgspec.structs.replace(op, type="info", complete=None, result=None)
 
 
 def _fails(ops: Sequence[Operation], model: Model, initial: Any) -> bool:
-    """Shown not to be linearizable, within the budget."""
+    """Return whether one key's operations can be proved not linearizable within the budget."""
     if model.name in REGISTERS:
         by_value = build_value_clusters(ops, initial)
         if by_value is not None:
@@ -106,7 +116,9 @@ def _fails(ops: Sequence[Operation], model: Model, initial: Any) -> bool:
 
 
 def _end(ops: Sequence[Operation], positions: list[int], model: Model, initial: Any) -> int:
-    """The earliest completion by which the history has failed."""
+    """Return the earliest completion time at which the operations at `positions` are provably not
+    linearizable.
+    """
     times = sorted({end_of(ops[i]) for i in positions} - {NEVER_US})
     low, high = -1, len(times) - 1
     while high - low > 1:
@@ -119,7 +131,11 @@ def _end(ops: Sequence[Operation], positions: list[int], model: Model, initial: 
 def _searched(
     known: list[Operation], inside: list[int], model: Model, initial: Any, end: int
 ) -> Evidence:
-    """The window before `end` that fails by a search; `known` stand at the positions `inside`."""
+    """Use the general search to build evidence for the failing window that ends at time `end`.
+
+    `known` holds the operations as they were known at `end`, and `inside` their positions in the
+    history.
+    """
     search = Search(known, model, initial)
     search.run(_BUDGET)
     start = _start(known, search.classes.model, search.classes.states)
@@ -140,7 +156,11 @@ def _searched(
 
 
 def _start(known: list[Operation], model: Model, states: list[State]) -> int:
-    """The latest invocation from which the rest fails from every state that the search met."""
+    """Return the latest invocation time from which the remaining operations fail from every one of
+    `states`.
+
+    If there are too many states to try, return the first invocation time.
+    """
     times = sorted({op.invoke for op in known})
     if len(states) > _MOST_STATES:
         return times[0]
@@ -162,11 +182,11 @@ def _from(op: Operation, start: int) -> Operation:
     )
 
 
-# ---- for the reader ------------------------------------------------------------------------------
+# ---- formatting ----------------------------------------------------------------------------------
 
 
 def substitute_process_names(line: str, names: Names) -> str:
-    """Processes that have names by those."""
+    """Replace the number in each "process N" in `line` with the process's name, if it has one."""
     return re.sub(r"(?<=\bprocess )\d+", lambda number: names.get(int(number[0]), number[0]), line)
 
 
@@ -181,8 +201,11 @@ def format_operation(op: Operation, names: Names) -> str:
 
 
 def shown_operations(ops: Sequence[Operation], evidence: Evidence) -> list[int]:
-    """The window's operations, the offending ones and those nearest its end if there are too
-    many."""
+    """Return the positions of the operations to display as evidence, in order of invocation.
+
+    At most `_MOST_SHOWN` offending operations are shown, and as many of the latest other
+    operations.
+    """
     rest = [i for i in evidence.operations if i not in set(evidence.offending)]
     rest.sort(key=lambda i: -ops[i].invoke)
     return sorted(
@@ -193,8 +216,12 @@ def shown_operations(ops: Sequence[Operation], evidence: Evidence) -> list[int]:
 def format_evidence(
     ops: Sequence[Operation], evidence: Evidence, width: int = 48, names: Names = NO_NAMES
 ) -> str:
-    """The problem in a sentence, then the window: a line an operation, `>` before the offending
-    ones, `...` where the outcome is unknown. `names`: what processes are called."""
+    """Format evidence for the terminal as a description followed by a timeline with one operation
+    per line.
+
+    `>` marks the offending operations, and a dotted bar marks an unknown outcome. `names` maps
+    process numbers to display names.
+    """
     problem = substitute_process_names(evidence.problem, names)
     lines = [("" if evidence.key is None else f"key {evidence.key}: ") + problem]
     shown = shown_operations(ops, evidence)
@@ -223,6 +250,3 @@ def format_evidence(
             f"time {evidence.end_us} ({len(evidence.prefix)} in all)."
         )
     return "\n".join(lines)
-
-
-# the timeline's place once: capray.report.figures.violation

@@ -1,28 +1,25 @@
-"""Queues into which no value was put twice: linearizable or not, by pairs of values, without a
-search.
+"""Check a FIFO queue with distinct values for linearizability in O(n log n) time.
 
-Decides: one queue's verdict in O(n log n).
-May not know: keys, files, budgets.
-Source: Henzinger, Sezgin and Vafeiadis, "Aspect-oriented linearizability proofs", CONCUR 2013,
-theorem 1: a history of a queue is linearizable unless it has one of four things.
+By theorem 1 of Henzinger, Sezgin and Vafeiadis, "Aspect-oriented linearizability proofs", CONCUR
+2013, such a history is linearizable unless it contains one of four violations:
 
-- Fresh: a dequeue gave what had not been enqueued.
-- Repeat: two dequeues gave the same.
-- Order: b was enqueued after a, and came out before a, or a never came out.
-- Witness: a dequeue found nothing, and at each moment of it something was in the queue.
+- Fresh: a dequeue returned a value that had not been enqueued.
+- Repeat: two dequeues returned the same value.
+- Order: a was enqueued before b, but b was dequeued before a, or b was dequeued and a never was.
+- Witness: a dequeue found the queue empty, although it held some value throughout that dequeue.
 
-"Before" means that one had ended when the other began. A value is surely in the queue from the end
-of its enqueue to the beginning of its dequeue:
+"Before" means that one operation completed before the other began. A value is certainly in the
+queue from the completion of its enqueue to the invocation of its dequeue:
 
     enqueue a |---|                |-----| dequeue a
                   .................           a is in the queue
-                         enqueue b |--|            |----| dequeue b
-    dequeue: empty          |-----|   .............   invalid: a was there all the time
+    dequeue: empty      |-----|               invalid, because a was there throughout
 
-An enqueue of unknown outcome ends never, or did not happen where nobody got its value. A dequeue of
-unknown outcome may have taken what never came out: each value that must have left is given the
-first that began in time. Only where this leaves a dequeue that found nothing unexplained is it
-open.
+An enqueue with an unknown outcome never completes, and it is dropped if no dequeue returned its
+value. A dequeue with an unknown outcome may have removed a value that no other dequeue returned.
+Each value that must have left the queue is matched with the earliest such dequeue that began in
+time. If a Witness violation remains in a history with such dequeues, the result is unknown and the
+caller runs the general search.
 """
 
 from __future__ import annotations
@@ -37,7 +34,11 @@ from capray.record.record import Operation
 
 
 class _Stay(NamedTuple):
-    """A value's enqueue and dequeue: when they began and ended, and their positions (-1: none)."""
+    """The time that one value spent in a queue.
+
+    Its enqueue ran from `entered` to `inside`, and its dequeue from `leaving` to `left`. `enqueue`
+    and `dequeue` are the positions of these operations, or -1 if there is no such operation.
+    """
 
     entered: int
     inside: int
@@ -48,7 +49,12 @@ class _Stay(NamedTuple):
 
 
 def judge_queue(ops: Sequence[Operation], initial: Any = None) -> tuple[str, Evidence | None]:
-    """`valid`, `invalid` with evidence, or `unknown` where it takes a search."""
+    """Check one queue for linearizability, and return the status with the evidence of any
+    violation.
+
+    The status is `unknown` if the general search is needed, for example because a value is enqueued
+    twice.
+    """
     enqueued: dict[Any, int] = {}
     for i, op in enumerate(ops):
         if op.f == "enqueue" and op.type != "fail":
@@ -87,11 +93,14 @@ def judge_queue(ops: Sequence[Operation], initial: Any = None) -> tuple[str, Evi
 
 class _Refuted(NamedTuple):
     evidence: Evidence
-    note: bool  # a dequeue of unknown outcome might explain it after all
+    note: bool  # Whether a dequeue with an unknown outcome might still explain the violation.
 
 
 def _stay(ops: Sequence[Operation], enqueue: int, dequeue: int, before: int) -> _Stay:
-    """`before`: the place of what was there at first, below all times."""
+    """Build the `_Stay` of a value from the positions of its enqueue and dequeue.
+
+    A value of the initial queue has no enqueue, and uses the negative time `before` instead.
+    """
     began, ended = (before, before) if enqueue < 0 else (ops[enqueue].invoke, end_of(ops[enqueue]))
     if dequeue < 0:
         return _Stay(began, ended, NEVER_US, NEVER_US, enqueue, -1)
@@ -101,11 +110,15 @@ def _stay(ops: Sequence[Operation], enqueue: int, dequeue: int, before: int) -> 
 def _take_out(
     ops: Sequence[Operation], stays: list[_Stay], unknown: Sequence[int]
 ) -> _Refuted | None:
-    """Order: what must have left before something later did. Dequeues of unknown outcome (when they
-    began) take what never came out otherwise."""
+    """Return a violation of FIFO order, or None.
+
+    `unknown` lists the invocation times of dequeues with an unknown outcome. They are matched with
+    values that must have left the queue but were never returned, and `stays` is updated
+    accordingly.
+    """
     out = sorted((stay for stay in stays if stay.dequeue >= 0), key=lambda stay: stay.entered)
     begins = [stay.entered for stay in out]
-    # of what entered from here on, the first that had left
+    # soonest[i] is the value in out[i:] whose dequeue completed first.
     soonest: list[_Stay] = out[-1:]
     for stay in reversed(out[:-1]):
         soonest.append(min(stay, soonest[-1], key=lambda one: one.left))
@@ -126,8 +139,11 @@ def _take_out(
 
 
 def _found_empty(ops: Sequence[Operation], stays: Sequence[_Stay]) -> _Refuted | None:
-    """Witness: a dequeue that found nothing while there was always something."""
-    spans: list[tuple[int, int, list[int]]] = []  # in which the queue is never empty, and by whom
+    """Return a violation in which a dequeue found the queue empty although it never was, or
+    None.
+    """
+    # The intervals in which the queue is never empty, each with the enqueues that cover it.
+    spans: list[tuple[int, int, list[int]]] = []
     for stay in sorted(stays, key=lambda one: one.inside):
         if stay.inside >= stay.leaving:
             continue
@@ -151,7 +167,9 @@ def _found_empty(ops: Sequence[Operation], stays: Sequence[_Stay]) -> _Refuted |
 
 
 def _overtaken(ops: Sequence[Operation], first: _Stay, second: _Stay) -> Evidence:
-    """The evidence that `second` came out before `first`, which had been there before it."""
+    """Build evidence that the value `second` left the queue ahead of `first`, which was enqueued
+    earlier.
+    """
     name = "what was there at first" if first.enqueue < 0 else repr(ops[first.enqueue].value)
     late = "came out after it" if first.dequeue >= 0 else "never came out"
     told = f"{_show(ops[second.dequeue])}; {name}, enqueued before that was, {late}"

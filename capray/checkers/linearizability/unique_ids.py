@@ -1,8 +1,7 @@
-"""Identifiers that must be given once: no answer comes twice, in any order.
+"""Check that an ID generator never returns the same ID twice.
 
-Decides: the verdict on a history of `generate`, the same at every consistency.
-May not know: files, budgets.
-Source: Jepsen's checker `unique-ids`, which Maelstrom's workload of that name uses.
+The order of the operations is irrelevant, so the verdict is the same for every consistency level.
+The source is Jepsen's `unique-ids` checker, which Maelstrom's workload of that name uses.
 """
 
 from __future__ import annotations
@@ -18,8 +17,10 @@ from capray.record.record import Operation
 def check_unique_ids(
     ops: Sequence[Operation], given: Any = None, consistency: str = "linearizable"
 ) -> Verdict:
-    """The verdict; evidence is the first answer that had been given before. `given`: identifiers
-    that were taken before the history began."""
+    """Check that no ID is returned twice for one key, and report the first duplicate as evidence.
+
+    `given` lists the IDs that were issued before the history began.
+    """
     taken = frozenset(map(canonical, given or ()))
     first: dict[tuple[str | None, Hashable], int] = {}
     answered = [i for i, op in enumerate(ops) if op.type == "ok"]

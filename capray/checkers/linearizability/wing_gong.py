@@ -1,34 +1,50 @@
-"""Linearizability of one object under any model: depth-first search after Wing, Gong and Lowe,
-resumable, within a budget of states.
+"""Search for a linearization of one object's operations, for any model.
 
-Decides: whether some order of the operations that keeps real time is legal.
-May not know: keys, files, evidence.
-Sources: Wing and Gong 1993; Lowe, "Testing for linearizability" 2017 (memoised configurations);
-Gibbons and Korach 1997 (NP-complete, hence the budget).
+This is the depth-first search that Knossos and Porcupine also use. It builds a linearization by
+placing one operation after another, and backtracks if no operation is legal. The search can be
+paused and resumed, so that several keys can share a budget.
 
-A configuration is what has been placed so far and the state. Completed operations are numbered in
-the order they were completed; `p` is the first that is not placed, `mask` has bit k for the placed
-operation p + k, `used` has a bit for each placed `info` operation. Whatever was invoked before p
-was completed (`opens[p]`) may be placed next. Calls that do the same in every state share a class;
-rows[state][class] is the next state or -1. The search is pruned by what can be proved by changing a
-witness into another:
+Sources: Wing and Gong 1993; Lowe, "Testing for linearizability", 2017 (caching of visited
+configurations); Gibbons and Korach 1997 (the problem is NP-complete, which is why there is a
+budget).
 
-(a) A pure call that is enabled and legal is placed at once: moved to the front of a witness it
-    changes nothing for the others. (Not so "a write of the value that is there already": it may be
-    needed later, to bring that value back.)
-(b) Of enabled calls of one class only that completed first is tried: exchange the two in a witness.
-    An `info` one comes last of all.
-(c) The search ends when the completed calls are placed.
-(d) Fewer `info` calls are better: a configuration with the same p, mask and state, and a superset
-    of `used`, is not explored again.
-(e) An `info` call is placed only if it changes what the next call does: else leave it out of the
-    witness.
-(f) A call that needs one certain state fails at once if the state is another and nothing enabled
-    leads there.
-(g) Where a model says that a pure call is lost (Model.lost) and nothing that revives it can come
-    before it, the branch ends.
-(b), (d) and (e) hold together because each keeps a witness with the fewest `info` calls one with
-the fewest.
+A configuration consists of the calls placed so far and the object's state. Completed calls are
+numbered in order of completion, and the code uses these short names:
+
+- `p` is the first completed call that is not placed yet.
+- `mask` has bit k set if call p + k is placed.
+- `used` has a bit for each placed `info` call (a call with an unknown outcome).
+- `s` is the number of the current state. `prev` is the previous state if the last placed call was
+  an `info` call, and -1 otherwise.
+- `c` is a class, which is a group of calls that behave identically in every state. `rows[s][c]` is
+  the next state, or -1 if the class is illegal in state `s`.
+- `opens[p]` is the bit mask of the enabled calls, which were invoked by the time p completed. Only
+  an enabled call may be placed next. `clean` masks hold pure calls, which never change the state,
+  and `dirty` masks hold the other calls.
+
+Seven reductions prune the search. Each is safe because, if any linearization exists, one exists
+that the reduction keeps:
+
+(a) An enabled pure call that is legal is placed at once, because it cannot affect other calls. This
+does not apply to a write of the current value, which may be needed later to restore that value.
+
+(b) Among the enabled calls of one class, only the call that completed first is tried, because the
+calls can be swapped in a linearization. `info` calls come last.
+
+(c) The search succeeds as soon as all completed calls are placed.
+
+(d) A configuration is skipped if one with the same `p`, `mask` and state and a subset of its `used`
+calls has been visited.
+
+(e) An `info` call is placed only if it changes the outcome of the next call.
+
+(f) A branch ends if call p needs a particular state and no enabled call produces that state.
+
+(g) A branch ends if a pure call can no longer become legal (`Model.lost`) and no call that could
+revive it can be placed before it.
+
+Reductions (b), (d) and (e) can be combined because each preserves a linearization with the fewest
+`info` calls.
 """
 
 from __future__ import annotations
@@ -52,25 +68,26 @@ from capray.checkers.verdict import LONG_AGO_US, Status
 from capray.record.record import Operation
 
 _Timed = tuple[int, int | None, int]  # invocation, completion or None, class
-_ANYTHING = -1  # the class of a reset that is not looked at: it revives everything
-_NEAR = 8  # reads looked at for one that is ripe
-# sets of placed `info` calls that (d) compares with at one place and state; of further ones it
-# knows only equal ones again
+_ANYTHING = -1  # A pseudo-class for resets that are not examined. It revives every call.
+_NEAR = 8  # The number of upcoming reads that reduction (g) considers.
+# The number of `used` masks per position and state that reduction (d) tests for subsets. Further
+# masks are recognized only if they recur exactly.
 _MOST_COMPARED = 48
-_MOST_MASKED = 20_000  # calls of one object for which a bit mask of each class is kept
-_MOST_PAIRS = 4_000_000  # reads times resets that are compared
-_FEW = 64  # up to so many classes, a row of transitions is a list and known at once
-# rest only?, p, mask, state, used, state before an info call (or -1)
+_MOST_MASKED = 20_000  # Above this number of calls, no bit masks per class are built.
+_MOST_PAIRS = 4_000_000  # The limit on completed calls times resets that reduction (g) compares.
+_FEW = 64  # Up to this number of classes, transitions are precomputed as lists.
+# An entry of the search stack: (whether only the alternatives to call p remain to be tried, p,
+# mask, s, used, prev).
 Config = tuple[bool, int, int, int, int, int]
 
 
 def search_without_reductions(ops: Sequence[Operation], model: Model, initial: Any) -> Status:
-    """The search without its reductions: what Search answers, in as few lines as it takes to say
-    what linearizable means. For small histories, and to hold Search to.
+    """Decide linearizability by a plain exhaustive search, as a reference for testing `Search` on
+    small histories.
 
-    Place one operation after another. The next one may be any that began before the first of those
-    left had ended, if it is legal in the state that the others have led to. What has an answer must
-    be placed; what is of unknown outcome may be.
+    The next operation may be any that is legal in the current state and began no later than the
+    earliest completion among the remaining operations. Completed operations must be placed, and
+    operations with an unknown outcome may be placed.
     """
     calls = [
         (op.invoke, op.complete, model.prepare(Call(op.f, op.value, answer, op.type == "ok")))
@@ -97,7 +114,9 @@ def search_without_reductions(ops: Sequence[Operation], model: Model, initial: A
 
 
 class TransitionRow(dict[int, int]):
-    """One state's transitions, asked of the model one by one."""
+    """A map from call class to next state for one state, which asks the model for each entry on
+    first use.
+    """
 
     __slots__ = ("classes", "state")
 
@@ -114,8 +133,9 @@ class TransitionRow(dict[int, int]):
 
 
 class TransitionTable:
-    """The calls of one object by what they do, and its states by number; transitions are computed
-    once."""
+    """A cache of a model's transitions, which numbers the states and the classes of equivalent
+    calls.
+    """
 
     def __init__(self, model: Model) -> None:
         self.model = model
@@ -134,7 +154,9 @@ class TransitionTable:
         self.losses: dict[tuple[int, int], bool] = {}
 
     def of(self, f: str, value: Any, result: Any, known: bool, key: Any) -> int:
-        """The class of a call met for the first time under `key`."""
+        """Return the class number of a call, creating the class if necessary, and cache it under
+        `key`.
+        """
         call = self.model.prepare(Call(f, value, result, known))
         identity = (
             call
@@ -154,8 +176,12 @@ class TransitionTable:
         return number
 
     def number(self, state: State) -> int:
-        """The number of a state; a new one gets its row of transitions, at once where few shapes
-        tell them all, else filled as asked."""
+        """Return the number of a model state, and create its row of transitions if the state is
+        new.
+
+        The row is precomputed if there are few classes and each has a `CallTransition`. Otherwise
+        it is filled on demand.
+        """
         number_of = self.numbers.get(state)
         if number_of is not None:
             return number_of
@@ -201,11 +227,16 @@ class TransitionTable:
 
 
 class Search:
-    """One object's search. `run` explores some more configurations; `spent` counts them,
-    `held_bytes` is what the memory of them takes."""
+    """A resumable search for a linearization of one object's operations.
+
+    Call `run` repeatedly until the status is decided. `spent` counts the configurations explored,
+    and `held_bytes` estimates the memory that the cache of visited configurations takes.
+    """
 
     def __init__(self, ops: Sequence[Operation], model: Model, initial: Any) -> None:
-        """`ops`: one object's operations in order of invocation; `fail` ones are left out here."""
+        """Prepare the search for `ops`, which must be sorted by invocation. Failed operations are
+        ignored.
+        """
         model = model.packed() if model.packed else model
         self.classes = classes = TransitionTable(model)
         self.status: Status = "unknown"
@@ -225,7 +256,10 @@ class Search:
         self.stack: list[Config] = [(False, 0, 0, first, 0, -1)]
 
     def _lay_out(self, calls: list[_Timed]) -> list[tuple[int, int]]:
-        """What may be placed at each p, from one sweep over the completions."""
+        """Precompute the bit masks of the enabled calls for every position p.
+
+        Return (completion time, index in `calls`) for the completed calls, in order of completion.
+        """
         pure = self.classes.pure
         completed = sorted(
             [(complete, i) for i, (_, complete, _) in enumerate(calls) if complete is not None]
@@ -263,9 +297,12 @@ class Search:
         return completed
 
     def _look_ahead(self, calls: list[_Timed], completed: list[tuple[int, int]]) -> None:
-        """For rule (g). ripe[k]: from this p on, no call that could revive the pure call k can
-        still be placed before it; target[p]: a pure call that begins only after p is completed and
-        is ripe at p, -1 if there is none among the next few."""
+        """Precompute the tables `ripe` and `target` for reduction (g).
+
+        From position `ripe[k]` on, no call that could revive the pure call k can still be placed
+        before k. `target[p]` is the class of a pure call that begins after call p completes and is
+        ripe at p, or -1 if none of the next few is.
+        """
         pure, classes = self.classes.pure, self.classes
         resets = self._resets(calls, completed)
         reads = []
@@ -296,8 +333,12 @@ class Search:
     def _resets(
         self, calls: list[_Timed], completed: list[tuple[int, int]]
     ) -> list[tuple[int, int, int]]:
-        """(invocation, rank, class) of each resetting call; a pending one has a rank beyond all,
-        and so has one of too many to look at."""
+        """Return (invocation time, completion rank, class) for each call that is a reset in the
+        model.
+
+        A call that never completed ranks after all others. If there are too many resets, return a
+        single entry that revives everything, which disables reduction (g).
+        """
         classes = self.classes
         is_reset = [classes.model.reset(call) for call in classes.calls]
         resets = [
@@ -317,8 +358,9 @@ class Search:
         )
 
     def run(self, states: int) -> Status:
-        """Explore up to `states` more configurations; the status is `unknown` until the search is
-        decided."""
+        """Explore about `states` more configurations, and return the status, which is `unknown`
+        until the search is decided.
+        """
         stack, spent = self.stack, 0
         while stack and spent < states:
             rest, p, mask, s, used, prev = stack.pop()
@@ -332,9 +374,12 @@ class Search:
         return self.status
 
     def _descend(self, p: int, mask: int, s: int, used: int, prev: int) -> int:
-        """Place call after call, in order of completion, until one cannot be, or all are: then the
-        search is over. What else could be tried on the way is pushed. Returns the number of
-        configurations met."""
+        """Place calls greedily in order of completion until all are placed or the next one is
+        illegal.
+
+        Push the alternatives on the stack for backtracking, and return the number of configurations
+        visited.
+        """
         classes, call, opens, pures, infos = (
             self.classes,
             self.call,
@@ -387,8 +432,11 @@ class Search:
             prev = -1
 
     def _place_pure(self, p: int, clean: int, s: int, row: Any) -> int:
-        """Reductions (a) and (g): the pure calls among `clean` that are legal, or -1 if one of the
-        others is lost."""
+        """Return the bit mask of the pure calls in `clean` that are legal in state `s` (reduction
+        (a)).
+
+        Return -1 if one of the other calls can never become legal (reduction (g)).
+        """
         classes, call, placed = self.classes, self.call, 0
         if self._is_wide(clean):
             for c, members in enumerate(self.by_class):
@@ -408,7 +456,11 @@ class Search:
         return placed
 
     def _is_wide(self, window: int) -> bool:
-        """Is it less work to go through the classes than through the calls of this window?"""
+        """Return whether iterating over the classes is cheaper than iterating over the calls in the
+        bit mask `window`.
+
+        The bit mask of each class is built on first need.
+        """
         if window < self.wide_from:
             return False
         if not self.by_class:
@@ -418,8 +470,9 @@ class Search:
         return window.bit_count() > 2 * len(self.by_class)
 
     def _first_of_each(self, p: int, window: int) -> list[tuple[int, int]]:
-        """(bit, class) of the call of each class in the window that was completed first, in order
-        of completion."""
+        """Return (bit, class) for the first call of each class in the bit mask `window`, in order
+        of completion.
+        """
         first = []
         if self._is_wide(window):
             for c, members in enumerate(self.by_class):
@@ -439,8 +492,11 @@ class Search:
         return first
 
     def _known(self, p: int, mask: int, s: int, used: int, prev: int) -> bool:
-        """Reduction (d): has this configuration, or one with fewer `info` calls, been met? If not,
-        remember it."""
+        """Return whether this configuration was already visited with the same `info` calls or a
+        subset of them.
+
+        Otherwise record the configuration as visited. This is reduction (d).
+        """
         seen = self.seen
         key = (p, mask, s)
         before = seen.get(key)
@@ -468,15 +524,19 @@ class Search:
         return False
 
     def _within_reach(self, c: int, p: int, dirty: int, free: int) -> bool:
-        """Reduction (f)."""
+        """Return whether an enabled call can produce the state that class `c` needs (reduction
+        (f)).
+        """
         need, gives = self.classes.needs[c], self.classes.gives
         if need is ANY or any(gives[k] == need for _, k in self._first_of_each(p, dirty)):
             return True
         return any(members & free and gives[k] == need for k, members in self.info_classes)
 
     def _rest(self, p: int, mask: int, s: int, used: int, prev: int) -> None:
-        """Push what may be placed at a configuration beside the call p, in order of completion, the
-        `info` calls last (reductions (b), (e))."""
+        """Push the configurations that result from placing an enabled call other than call p.
+
+        They are tried in order of completion, with `info` calls last. Reductions (b) and (e) apply.
+        """
         classes, call = self.classes, self.call
         row, rest = classes.rows[s], []
         without = classes.rows[prev] if prev >= 0 else None
@@ -503,7 +563,9 @@ class Search:
 
 
 def _calls(ops: Sequence[Operation], classes: TransitionTable) -> list[_Timed]:
-    """(invocation, completion or None, class) of every operation that may have happened."""
+    """Return (invocation time, completion time or None, class) for every operation that did not
+    fail.
+    """
     ids, of, calls = classes.ids, classes.of, []
     for op in ops:
         kind = op.type

@@ -1,20 +1,22 @@
-"""Linearizability of registers whose written values are distinct, by zones: exact, O(n log n).
+"""Check registers with distinct written values for linearizability in O(n log n) time.
 
-Decides: the verdict, and between which two values the contradiction is.
-May not know: models, searches, files.
-Source: Gibbons and Korach, "Testing shared memories", SIAM J. Comput. 26 (1997), section 4.1.
+The algorithm is from Gibbons and Korach, "Testing shared memories", SIAM J. Comput. 26 (1997),
+section 4.1. It is exact and needs no search.
 
-The operations on one value form a cluster: its write and the reads that returned it. In a
-linearization clusters are contiguous, so cluster b must come before cluster a as soon as one
-operation of b is completed before one of a begins: first_complete(b) < last_start(a). A history is
-linearizable iff every read has a write that does not begin after the read is completed, and no two
-clusters must each come before the other. A cluster with first_complete < last_start is a forward
-zone, else a backward one; two forward zones conflict iff they overlap, a backward one conflicts
-with a forward one iff it lies inside.
+The write of a value and the reads that returned it form a cluster. The operations of a cluster are
+contiguous in any linearization. Cluster b must therefore precede cluster a if some operation of b
+completes before some operation of a begins, that is, if first_complete(b) < last_start(a). A
+history is linearizable exactly if every read has a write that began by the time the read completed,
+and no two clusters must each precede the other.
 
-The initial value is a write that was completed before all else. An `info` write is completed at
-infinity; unread, it binds nothing. Intervals are closed: a completion and an invocation at one
-instant are concurrent (all comparisons are strict).
+The interval between a cluster's first_complete and last_start is its zone. In a forward zone
+(first_complete < last_start), the register must hold the value throughout. In a backward zone, all
+operations of the cluster overlap, so any single instant in the zone is enough. Two forward zones
+conflict if they overlap, and a backward zone conflicts with a forward zone that contains it.
+
+The initial value is a write that completed before everything else. A write with an unknown outcome
+completes at infinity, so it constrains nothing unless it is read. A completion and an invocation at
+the same instant count as concurrent.
 """
 
 from __future__ import annotations
@@ -30,13 +32,17 @@ from capray.checkers.value_equality import PLAIN, canonical
 from capray.checkers.verdict import Evidence, Verdict, evidence_of
 from capray.record.record import Operation
 
-FOREVER = 1 << 61  # half of NEVER_US: two such differ by what 64 bits hold
+FOREVER = 1 << 61  # Half of NEVER_US, so that the difference of two times fits in 64 bits.
 NOTHING_WROTE = "nothing wrote that value"
 Times = npt.NDArray[np.int64]
 
 
 class ClusterArrays(NamedTuple):
-    """What ValueClusters has, as arrays; of its reads the position and the cluster of each."""
+    """The fields of `ValueClusters` as NumPy arrays.
+
+    `position` and `cluster` have one entry per read, and give its position in the history and its
+    cluster.
+    """
 
     first: Times
     last: Times
@@ -48,9 +54,19 @@ class ClusterArrays(NamedTuple):
 
 
 class ValueClusters:
-    """The clusters of a history, all keys together. `first` and `last` are first_complete and
-    last_start; `begin` the write's invocation; `write` its position (-1 for an initial value);
-    `key` a number for each key."""
+    """The clusters (a write and the reads of its value) of all keys of a history, as parallel
+    lists.
+
+    Attributes:
+        first: The earliest completion time in each cluster.
+        last: The latest invocation time in each cluster.
+        begin: The invocation time of each cluster's write.
+        write: The position of each cluster's write, or -1 for an initial value.
+        key: The index in `names` of each cluster's key.
+        reads: (position, cluster) for each read that has a cluster.
+        early: (position, cluster) for reads that completed before their write began.
+        thin: The positions of reads of values that were never written (thin-air reads).
+    """
 
     def __init__(self) -> None:
         self.first: list[int] = []
@@ -67,7 +83,9 @@ class ValueClusters:
 
     @property
     def columns(self) -> ClusterArrays:
-        """The clusters as arrays, once they are whole."""
+        """Return the clusters as arrays. The result is cached, so all clusters must have been
+        added.
+        """
         if self._columns is None:
             reads = np.fromiter(chain.from_iterable(self.reads), np.int64, 2 * len(self.reads))
             self._columns = ClusterArrays(
@@ -82,8 +100,9 @@ class ValueClusters:
         return self._columns
 
     def table(self, key: str | None, initial: Hashable) -> dict[Hashable, int]:
-        """Values to clusters of a key met for the first time, with the cluster of its initial
-        value."""
+        """Register a new key with a cluster for its initial value, and return its map from value to
+        cluster.
+        """
         number = len(self.names)
         self.names.append(key)
         table: dict[Hashable, int] = {initial: len(self.first)}
@@ -100,8 +119,11 @@ class ValueClusters:
 
 
 def build_value_clusters(ops: Sequence[Operation], initial: Any = None) -> ValueClusters | None:
-    """The clusters of `ops`; None if they are not reads and writes of distinct values (a rewritten
-    initial value counts as not distinct)."""
+    """Group each write of a register history with the reads that returned its value.
+
+    Return None if there are other operations than reads and writes, if a value is written twice to
+    one key, or if the initial value is written.
+    """
     groups = ValueClusters()
     tables, start = groups.tables, canonical(initial)
     first, last, begin, write, owner = (
@@ -145,8 +167,11 @@ def build_value_clusters(ops: Sequence[Operation], initial: Any = None) -> Value
 def _place_reads(
     clusters: ValueClusters, reads: list[tuple[int, Operation]], start: Hashable
 ) -> None:
-    """Each ok read into its value's cluster; those of values never written, or written only later,
-    are remembered."""
+    """Add each successful read to the cluster of its value.
+
+    Record reads of values that were never written in `thin`, and reads that precede their write in
+    `early`.
+    """
     tables, first, last, begin, placed = (
         clusters.tables,
         clusters.first,
@@ -171,18 +196,20 @@ def _place_reads(
             first[cluster] = complete
             if complete < begin[cluster]:
                 clusters.early.append((i, cluster))
-        if op.invoke > last[cluster]:  # noqa: PLR1730 (hot: a call to max is not free)
+        if op.invoke > last[cluster]:  # noqa: PLR1730  # (a call to max is too slow here)
             last[cluster] = op.invoke
 
 
 def find_zone_conflict(first: Times, last: Times, key: Times) -> tuple[int, int] | None:
-    """Two clusters of one key each of which must come before the other, those with the smallest
-    window; None if there are none."""
+    """Return two clusters of one key that must each precede the other, or None if there are none.
+
+    Among the conflicts that are found, the pair that spans the shortest time is returned.
+    """
     count = len(first)
     if not count:
         return None
-    # Dense ranks keep equal times equal and make room to lift each key above the one before it, so
-    # that all keys are one line.
+    # Replace times with dense ranks, which preserve ties. Then shift each key's ranks above those
+    # of the previous key, so that one pass handles all keys.
     ranks = np.unique(np.concatenate((first, last)), return_inverse=True)[1].astype(np.int64)
     lift = key * (2 * count + 1)
     low, high = ranks[:count] + lift, ranks[count:] + lift
@@ -206,7 +233,9 @@ def find_zone_conflict(first: Times, last: Times, key: Times) -> tuple[int, int]
 
 
 def check_zones(ops: Sequence[Operation], found: ValueClusters) -> Verdict:
-    """The verdict over clusters already built."""
+    """Check a register history for linearizability, given the clusters that `build_value_clusters`
+    found.
+    """
     answer = Verdict(
         status="valid", algorithm="zones", ops=len(ops), keys=len(found.names), by_key=True
     )
@@ -253,7 +282,9 @@ def _members(clusters: ValueClusters, cluster: int) -> list[int]:
 
 
 def _contradiction(ops: Sequence[Operation], clusters: ValueClusters, a: int, b: int) -> Evidence:
-    """Which operations force a before b, and which b before a."""
+    """Build evidence from the operations that force cluster `a` before cluster `b` and `b` before
+    `a`.
+    """
     parts, offending = [], []
     members = {a: _members(clusters, a), b: _members(clusters, b)}
     for before, after in ((a, b), (b, a)):

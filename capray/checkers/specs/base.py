@@ -1,13 +1,10 @@
-"""The form of a sequential model: one object's behaviour, one operation at a time, as pure
-functions.
+"""Define `Model`, the sequential specification of a data type.
 
-Decides: what a model may say about itself, and what a search may take for granted.
-May not know: time, concurrency, processes, how a search uses them.
-Source: the form after Porcupine's model.go.
+A model uses pure functions to describe how one object behaves if operations run one at a time. The
+checkers handle concurrency. The design follows Porcupine's model.go.
 
-A model of one's own needs `name`, `functions`, `initial` and `step` only. The other fields tell a
-search what it may take for granted; each must follow from `step` (the tests hold every built-in one
-to that, by trying).
+A custom model needs only `name`, `functions`, `initial` and `step`. Most other fields let the
+search skip work, and they must agree with `step`. The tests verify this for every built-in model.
 """
 
 from __future__ import annotations
@@ -20,12 +17,12 @@ import msgspec
 from capray.checkers.verdict import Verdict
 from capray.record.record import Operation
 
-State = Any  # hashable
-REGISTERS = ("register", "cas-register")  # models that have algorithms of their own
+State = Any  # A state must be hashable.
+REGISTERS = ("register", "cas-register")  # These models have specialized algorithms.
 
 
 class _Word:
-    """A value that no history can contain."""
+    """A sentinel that differs from every value that a history can contain."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -34,14 +31,17 @@ class _Word:
         return self.name
 
 
-ILLEGAL: Any = _Word("ILLEGAL")  # the operation cannot happen in that state with that result
-ANY: Any = _Word("ANY")  # Shape.needs: legal in every state
-SAME: Any = _Word("SAME")  # Shape.gives: leaves every state in which it is legal as it is
+ILLEGAL: Any = _Word("ILLEGAL")  # The call cannot return its result in this state.
+ANY: Any = _Word("ANY")  # As CallTransition.needs: the call is legal in every state.
+SAME: Any = _Word("SAME")  # As CallTransition.gives: the call leaves the state unchanged.
 
 
 class Call(msgspec.Struct, frozen=True, gc=False):
-    """What a model sees of an operation: hashable where its values are. `known` is false for an
-    `info` operation: its result is unknown (and `result` None)."""
+    """An operation as a model sees it, without its process, key and times.
+
+    For an operation with an unknown outcome (type info), `known` is false and `result` is None. A
+    call is hashable if its values are.
+    """
 
     f: str
     value: Any
@@ -50,8 +50,11 @@ class Call(msgspec.Struct, frozen=True, gc=False):
 
 
 class CallTransition(msgspec.Struct, frozen=True, gc=False):
-    """A call that is legal in exactly one state (`needs`) or ANY, and leads to exactly one
-    (`gives`) or the SAME."""
+    """The effect of a call that requires one particular state and produces one particular state.
+
+    `needs` may be `ANY` if the call is always legal, and `gives` may be `SAME` if it changes
+    nothing.
+    """
 
     needs: Any
     gives: Any
@@ -82,7 +85,9 @@ def _always(reset: Call, call: Call) -> bool:
 
 
 def reject_every_call(state: State, call: Call) -> State:
-    """The step of a model whose `judge` decides alone, the same at every consistency."""
+    """Return `ILLEGAL`. This is the `step` of a model that is checked only by its `judge`
+    function.
+    """
     return ILLEGAL
 
 
@@ -91,19 +96,33 @@ def never_lost(state: State, call: Call) -> bool:
 
 
 class Model(NamedTuple):
-    """One object's sequential behaviour.
+    """The sequential specification of one object, such as a register or a queue.
 
-    `start(initial)` is the first state (by default the initial value itself); `step(state, call)`
-    the next one or ILLEGAL; states are hashable. For an unknown call `step` gives the state if it
-    takes effect (ILLEGAL where taking effect would change nothing: then it may as well never
-    happen). `prepare` drops from a call what `step` does not look at, so that equal calls are seen
-    to be equal, and makes its values canonical (hashable). `pure(call)`: it can never change any
-    state. `shape(call)`: see CallTransition. `lost(state, call)`: from `state`, this pure call can
-    become legal only after some `reset(other)` with `revives(other, call)`. `problem(call)` says
-    why a call, as it was recorded, is none of this model's ("" where it is): a read of a list that
-    answers a number, say. `packed()`: a model that behaves alike, with smaller states, for one
-    search. `judge(operations, initial, consistency)`: the verdict on a whole history, where that
-    takes no search.
+    Attributes:
+        name: The name that `--model` accepts.
+        functions: The names of the operations that the object supports.
+        initial: The default initial value.
+        step: `step(state, call)` returns the next state, which must be hashable, or `ILLEGAL`. For
+            a call with an unknown outcome, it returns the state after the call takes effect. It may
+            return `ILLEGAL` if such a call would change nothing, because the call need not have
+            happened.
+        start: `start(initial)` returns the first state. By default this is the initial value
+            itself.
+        prepare: `prepare(call)` makes the values hashable and drops whatever `step` ignores, so
+            that equivalent calls compare equal.
+        pure: `pure(call)` returns whether the call never changes the state, as for a read.
+        shape: `shape(call)` returns the call's `CallTransition`, or None if it has none.
+        lost: `lost(state, call)` returns whether a pure call is illegal in `state` and stays
+            illegal until a reset revives it. For example, a counter that is already at 5 cannot be
+            read as 3.
+        reset: `reset(call)` returns whether the call can make a lost call legal, as a decrement
+            can.
+        revives: `revives(reset, call)` returns whether this reset can help this particular call.
+        problem: `problem(call)` returns an error message if a recorded call is malformed for this
+            model, and "" otherwise.
+        packed: `packed()` returns an equivalent model with smaller states, for use in a single
+            search.
+        judge: `judge(operations, initial, consistency)` checks a whole history without a search.
     """
 
     name: str

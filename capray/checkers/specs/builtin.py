@@ -1,10 +1,11 @@
-"""The table of models: registers, key-value pairs, counters, sets, lists, queues.
+"""The built-in models of registers, key-value stores, counters, sets, lists and queues.
 
-Decides: legality and next state.
-May not know: time, concurrency, processes, how a search uses them.
-Sources: functions' names after Jepsen's workloads (register, cas-register, counter, set, queue,
-list-append on one object) and Porcupine's key-value test model (get / put / append, "" where
-nothing was put). The form of a model is base.py's.
+`MODELS` lists all built-in models by name. The functions here are the fields of those models, and
+`Model` in `base.py` explains each field.
+
+The operation names follow Jepsen's workloads (register, cas-register, counter, set, queue and
+list-append on one object) and Porcupine's key-value test model (get, put and append, where a
+missing key reads as "").
 """
 
 from __future__ import annotations
@@ -24,8 +25,11 @@ from capray.errors import invalid_value
 
 
 def _register_prepare(call: Call) -> Call:
-    """A compare-and-set that compared and did not set (`result` false) is a check that the state
-    differs; else it needs its old value. A delete is a write of null."""
+    """Normalize a call on a register. A delete becomes a write of null.
+
+    The `result` of a normalized compare-and-set is true if the comparison failed, which asserts
+    that the register did not hold the expected value.
+    """
     if call.f == "read":
         return Call("read", None, canonical(call.result), call.known)
     if call.f == "delete":
@@ -75,7 +79,7 @@ def _register_problem(call: Call) -> str:
 
 
 def _text(value: Any) -> Any:
-    """A missing key reads as the empty string; what is put need not be text."""
+    """Return the canonical form of a key-value store's value, with "" for a missing key."""
     return "" if value is None else canonical(value)
 
 
@@ -92,7 +96,7 @@ def _kv_step(state: Any, call: Call) -> State:
 
 
 def _kv_lost(state: State, call: Call) -> bool:
-    """Appends only lengthen."""
+    """Return whether no appends can turn `state` into the string that a get returned."""
     return state != call.result and not str(call.result).startswith(str(state))
 
 
@@ -105,12 +109,14 @@ def _kv_problem(call: Call) -> str:
 # ---- counter -------------------------------------------------------------------------------------
 
 _SIGN = {"add": 1, "increment": 1, "decrement": -1}
-_CLOSE = Fraction(1, 10**9)  # stores add up floating-point numbers, each in an order of its own
+# The relative tolerance for totals, because a sum of floats depends on the order of addition.
+_CLOSE = Fraction(1, 10**9)
 
 
 def _number(value: Any) -> int | Fraction:
-    """Whole numbers as they are, others exactly as they are written: sums must not depend on their
-    order. Nothing is 0."""
+    """Convert a counter's value to an exact int or Fraction, so that sums do not depend on their
+    order. None becomes 0.
+    """
     if isinstance(value, float):
         return int(value) if value.is_integer() else Fraction(repr(value))
     return 0 if value is None else value
@@ -140,7 +146,7 @@ def _counter_step(state: Any, call: Call) -> State:
 
 
 def _counter_lost(state: Any, call: Call) -> bool:
-    """Additions of what is not negative never lower it."""
+    """Return whether the counter already exceeds the total that a read returned."""
     return bool(state > call.result) and not _is_total(state, call.result)
 
 
@@ -159,7 +165,9 @@ def _members(value: Any) -> frozenset[Hashable]:
 
 
 def _set_prepare(call: Call) -> Call:
-    """An answer that names a member twice (here: None) is no set's answer."""
+    """Normalize a call on a set. A read that lists an element twice gets the result None, which is
+    never legal.
+    """
     if call.f == "read":
         members = _members(call.result)
         return Call(
@@ -179,19 +187,24 @@ def _set_step(state: Any, call: Call) -> State:
 
 
 def _set_lost(state: Any, call: Call) -> bool:
-    """Additions never take a member away."""
+    """Return whether the set holds an element that the read did not find, so that further adds
+    cannot make the read legal.
+    """
     if call.f == "contains":
         return call.value in state and not call.result
     return call.result is None or not state <= call.result
 
 
-_LOW = 64  # bits of a packed set's state below those of its elements
+_LOW = 64  # The number of checksum bits at the low end of a packed set's state.
 
 
 def _packed_set() -> Model:
-    """A set whose states are whole numbers, a bit an element: of ten thousand elements it takes a
-    kilobyte, not a megabyte. The lowest bits are a checksum of the elements, since Python's hash of
-    2**n - 1 has 61 values only."""
+    """Return a model of a set whose state is an integer with one bit per element.
+
+    A state with 10,000 elements then takes about a kilobyte instead of a megabyte. The lowest bits
+    hold a checksum of the elements to avoid hash collisions, because Python's hash of 2**n - 1
+    takes only 61 different values.
+    """
     number: dict[Hashable, int] = {}
 
     def word(n: int) -> int:
@@ -243,7 +256,9 @@ def _packed_set() -> Model:
 
 
 def _list_problem(call: Call) -> str:
-    """Sets and lists are read whole."""
+    """Return an error message if a read of a set or a list did not return a list, and ""
+    otherwise.
+    """
     if call.f != "read" or isinstance(call.result, (list, tuple, type(None))):
         return ""
     return (
@@ -269,7 +284,9 @@ def _list_step(state: Any, call: Call) -> State:
 
 
 def _list_lost(state: Any, call: Call) -> bool:
-    """Appends only lengthen."""
+    """Return whether `state` is not a prefix of the list that a read returned, so that no appends
+    can make the read legal.
+    """
     return bool(call.result[: len(state)] != state)
 
 
@@ -280,7 +297,9 @@ def _queue_prepare(call: Call) -> Call:
 
 
 def _queue_step(state: Any, call: Call) -> State:
-    """First in, first out; a dequeue that answers null found it empty."""
+    """Apply a call to a FIFO queue. A dequeue that returned null is legal only if the queue is
+    empty.
+    """
     if call.f == "enqueue":
         return (*state, call.value)
     if not state:
@@ -301,7 +320,9 @@ def _puts(call: Call) -> bool:
 
 
 def _put_revives(put: Call, get: Call) -> bool:
-    """What is read after a put begins with what was put."""
+    """Return whether a get's result begins with the value of `put`, so that the put could explain
+    it.
+    """
     return str(get.result).startswith(str(put.value))
 
 
@@ -314,7 +335,7 @@ def _removes(call: Call) -> bool:
 
 
 def _remove_revives(remove: Call, call: Call) -> bool:
-    """What must go is what the answer does not have."""
+    """Return whether `remove` deletes an element that the read `call` did not find."""
     if call.f == "contains":
         return bool(remove.value == call.value)
     return call.result is None or remove.value not in call.result
@@ -345,7 +366,7 @@ _KV = Model(
     problem=_kv_problem,
 )
 
-# The table of models: a new one is a record and a line here.
+# The built-in models by name. Add a new model to this table.
 MODELS: Mapping[str, Model] = {
     model.name: model
     for model in (
@@ -402,12 +423,14 @@ MODELS: Mapping[str, Model] = {
 }
 
 
-_ALSO = {"mutex": "lock"}  # as Knossos calls it
+_ALSO = {"mutex": "lock"}  # mutex is Knossos' name.
 
 
 def model_named(name: str) -> Model:
-    """A built-in model, or a user's own as `package.module:name`. Raises InputError naming what is
-    accepted."""
+    """Return the built-in model `name`, or import a custom model given as `package.module:name`.
+
+    Raise InputError, listing the accepted names, if there is no such model.
+    """
     name = _ALSO.get(name, name)
     if name in MODELS:
         return MODELS[name]

@@ -1,7 +1,8 @@
-"""The model of a history, guessed from the names and the values of its operations.
+"""Infer the model of a history from the names and values of its operations.
 
-Decides: what is inferred where nobody names a model; which workloads no model judges.
-May not know: files, checkers.
+The inference runs if the user names no model. It also recognizes well-known workloads that no
+built-in model can check, and rejects them with an explanation.
+
 Sources: the workloads of jepsen.tests (adya, bank, causal, causal-reverse, cycle.append, cycle.wr,
 kafka, linearizable-register, long-fork), of jepsen.etcd (versioned registers) and of Maelstrom
 (broadcast, echo, g-counter, g-set, kafka, lin-kv, pn-counter, txn-*, unique-ids).
@@ -17,7 +18,7 @@ from capray.checkers.specs.jepsen import balances
 from capray.errors import InputError
 from capray.record.record import Operation
 
-# What a model has that those before it do not: one of these in a history tells it from them.
+# The models in the order in which they are tried, each with the operations that distinguish it.
 _TELLING: tuple[tuple[str, set[str]], ...] = (
     ("register", {"read", "write"}),
     ("cas-register", {"cas"}),
@@ -32,7 +33,7 @@ _TELLING: tuple[tuple[str, set[str]], ...] = (
     ("unique-ids", {"generate"}),
 )
 
-# An operation that only these workloads have, and what no model says of them.
+# Operations that identify a workload that no built-in model checks, with its description.
 _UNJUDGED: Mapping[str, str] = {
     "range": (
         "the reports of etcd's robustness tests, whose range and txn operations are "
@@ -54,8 +55,11 @@ _UNJUDGED: Mapping[str, str] = {
 
 
 def infer_model(ops: Sequence[Operation], file: str = "history") -> str:
-    """The built-in model whose functions these are. Raises InputError where no model, or more than
-    one, has them all, and where the values are those of another workload."""
+    """Return the name of the built-in model that fits the operations of a history.
+
+    Raise InputError if no model supports all the operations, or if the history comes from a known
+    workload that no model checks. `file` names the history in the error message.
+    """
     functions = {op.f for op in ops}
     for f, workload in _UNJUDGED.items():
         if f in functions:
@@ -97,7 +101,7 @@ def _accepted() -> str:
     )
 
 
-# ---- by values -----------------------------------------------------------------------------------
+# ---- inference from values -----------------------------------------------------------------------
 
 
 def _answers(ops: Sequence[Operation]) -> list[Any]:
@@ -105,12 +109,12 @@ def _answers(ops: Sequence[Operation]) -> list[Any]:
 
 
 def _are_balances(answer: Any) -> bool:
-    """Whether an answer has a number for each of several accounts."""
+    """Return whether a read's result maps two or more accounts to numbers."""
     return isinstance(answer, dict) and len(answer) > 1 and balances(answer) is not None
 
 
 def _are_offsets(answers: Sequence[Any]) -> bool:
-    """Whether appends were told where their records are: a log that nobody read."""
+    """Return whether all results of appends are integers, which suggests offsets in a log."""
     return bool(answers) and {type(answer) for answer in answers} == {int}
 
 
@@ -130,7 +134,7 @@ def _is_micro_operation(item: Any) -> bool:
 
 
 def _has_micro_operations(ops: Sequence[Operation]) -> bool:
-    """Are all values lists of `[:w key value]` and `[:r key value]`?"""
+    """Return whether every value is a list of transaction steps such as `[:w key value]`."""
     values = [op.result if op.f == "read" and op.type == "ok" else op.value for op in ops]
     return bool(values) and all(
         isinstance(value, list) and value and all(map(_is_micro_operation, value))
@@ -139,7 +143,7 @@ def _has_micro_operations(ops: Sequence[Operation]) -> bool:
 
 
 def _reads_all_writes(ops: Sequence[Operation]) -> bool:
-    """Are single values written, and lists of them read?"""
+    """Return whether writes have scalar values and every read returns a list of written values."""
     answers = [answer for answer in _answers(ops) if answer is not None]
     written = [op.value for op in ops if op.f == "write"]
     known = set(map(repr, written))
@@ -167,7 +171,9 @@ _SHAPES: tuple[tuple[Callable[[Sequence[Operation]], bool], str], ...] = (
 
 
 def _counts_versions(ops: Sequence[Operation]) -> bool:
-    """Is every value a pair [version, value], its version unknown before the answer?"""
+    """Return whether every value is a pair [version, value] and every update has a null version in
+    its request.
+    """
     asked = [op.value for op in ops if op.f != "read"]
     pairs = [*asked, *(answer for answer in _answers(ops) if answer is not None)]
     return (

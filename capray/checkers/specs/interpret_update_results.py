@@ -1,12 +1,13 @@
-"""The meaning of an update's answer: a refused one did not happen, an increment may give the total.
+"""Interpret the results that updates returned, before a history is checked.
 
-Decides: which answers count as no, which are totals, and what is left unjudged.
-May not know: files, how a history is judged.
-Sources: Redis' commands (SADD, SREM, SETNX answer 0 or 1; INCRBY gives the new total, and so does
-HINCRBY), Java's atomic classes (getAndIncrement gives the old total, offer and tryLock a Boolean).
+An update that returned false or "no" changed nothing, so it is treated as failed. A compare-and-set
+and an `acquire` are exceptions, because their negative result is an observation: the register held
+another value, or the lock was held. An increment may return the counter's total, which is then
+checked too. Results that no model checks are reported in a note.
 
-A compare-and-set and an `acquire` that were answered no tell something: the value was another one,
-the lock was held. Of any other update no tells that it changed nothing.
+Sources: Redis' commands (SADD, SREM and SETNX return 0 or 1, and INCRBY and HINCRBY return the new
+total) and Java's concurrency classes (getAndIncrement returns the old total, and offer and tryLock
+return a Boolean).
 """
 
 from __future__ import annotations
@@ -38,15 +39,20 @@ _MAY_REFUSE = frozenset(
     ("write", "delete", "put", "append", "enqueue", "add", "remove", "increment", "decrement",
      "release", "transfer")
 )  # fmt: skip
-_MAY_COUNT = frozenset(("add", "remove", "enqueue", "release", "delete"))  # 0 and 1 are no and yes
+# For these updates, a result of 0 means no and 1 means yes.
+_MAY_COUNT = frozenset(("add", "remove", "enqueue", "release", "delete"))
 _WORDS = {"true": True, "false": False, "yes": True, "no": False}
 _SAID = frozenset(("ok", "queued", "success", "done", "stored", "ack", "acked"))
 ADDS = ("add", "increment", "decrement")
 
 
 def interpret_update_results(ops: Sequence[Operation], model: Model) -> list[Operation]:
-    """The operations, with answers of no as what they mean to the built-in models. Positions
-    stay."""
+    """Return `ops`, in the same order, with each update that returned a negative result marked as
+    failed.
+
+    A compare-and-set or an acquire gets a Boolean result instead. Nothing changes for a custom
+    model.
+    """
     out = list(ops)
     if MODELS.get(model.name) is not model:
         return out
@@ -78,7 +84,7 @@ def _is_update(f: str) -> bool:
 
 
 def _plain(answer: Any) -> Any:
-    """Answers to look up: true is not 1."""
+    """Convert a result to a dictionary key that ignores case and distinguishes true from 1."""
     if isinstance(answer, bool):
         return ("bool", answer)
     return (
@@ -87,7 +93,9 @@ def _plain(answer: Any) -> Any:
 
 
 def _yes_and_no(ops: Sequence[Operation], f: str) -> dict[Any, bool]:
-    """Which answers to `f` are yes and no."""
+    """Return a table that maps the results of the update `f` to True (applied) or False
+    (rejected).
+    """
     if f not in _MAY_REFUSE and f not in _LOOKED_AT:
         return {}
     meanings: dict[Any, bool] = {("bool", True): True, ("bool", False): False, **_WORDS}
@@ -101,8 +109,11 @@ def _yes_and_no(ops: Sequence[Operation], f: str) -> dict[Any, bool]:
 
 
 def model_with_totals(ops: Sequence[Operation], model: Model, start: Any) -> Model:
-    """The counter's model, with the totals that its updates were answered, if they were. All
-    answers alike (1, say) are no totals: so many rows were changed."""
+    """Return a counter model that also checks the totals that updates returned, or else `model`
+    unchanged.
+
+    If all updates returned the same number, such as 1, that number is a row count and not a total.
+    """
     if model is not MODELS["counter"]:
         return model
     updates = [op for op in ops if op.f in ADDS and op.type == "ok" and _is_number(op.result)]
@@ -110,7 +121,8 @@ def model_with_totals(ops: Sequence[Operation], model: Model, start: Any) -> Mod
     if len(answers) < 2:
         return model
     falls = any((op.value or 1) < 0 or op.f == "decrement" for op in ops if op.f in ADDS)
-    if start in answers:  # the old total: the first update found what was there
+    # The first update returned the initial value, so the results are the totals before each update.
+    if start in answers:
         return model if falls else _telling(model, False)
     return _telling(model, True)
 

@@ -1,10 +1,10 @@
-"""Models of further workloads of Jepsen's and Maelstrom's: locks, banks, identifiers that are given
-once, registers that count their versions.
+"""The models of locks, banks, unique IDs and versioned registers, as Jepsen and Maelstrom test
+them.
 
-Decides: legality and next state.
-May not know: time, concurrency, processes, how a search uses them.
-Sources: knossos.model (mutex), jepsen.tests.bank, jepsen.checker (unique-ids), jepsen.etcd.register
-(versioned register). The form of a model is base.py's.
+`Model` in `base.py` explains the role of each function.
+
+Sources: knossos.model (mutex), jepsen.tests.bank, jepsen.checker (unique-ids) and
+jepsen.etcd.register (versioned register).
 """
 
 from __future__ import annotations
@@ -19,14 +19,19 @@ from capray.checkers.value_equality import canonical
 
 
 def _lock_prepare(call: Call) -> Call:
-    """Who asks, and which token is answered, is not looked at; but an acquire that was answered
-    false found it held."""
+    """Normalize a call on a lock, ignoring its owner and token.
+
+    The new `result` is true if the call was an acquire that returned false because the lock was
+    held.
+    """
     refused = call.f == "acquire" and call.known and call.result is False
     return Call(call.f, None, refused, True)
 
 
 def _lock_step(held: Any, call: Call) -> State:
-    """Only a free lock is acquired, only a held one released."""
+    """Apply a call to a lock. Only a free lock can be acquired, and only a held lock can be
+    released.
+    """
     if call.result:
         return held if held else ILLEGAL
     return (not held) if held is (call.f == "release") else ILLEGAL
@@ -55,7 +60,9 @@ LOCK = Model(
 
 
 def balances(answer: Any) -> dict[str, Any] | None:
-    """What a read of a bank found, by account; None where it is no such answer."""
+    """Return the balance of each account in the result of a bank read, or None if the result is
+    malformed.
+    """
     if isinstance(answer, list):
         answer = dict(enumerate(answer))
     if not isinstance(answer, dict) or not all(
@@ -75,12 +82,12 @@ def _transfer(value: Any) -> dict[str, Any]:
 
 
 def _held(amounts: dict[str, Any]) -> frozenset[tuple[str, Any]]:
-    """An account that holds nothing need not be named."""
+    """Convert balances to a hashable state that omits the empty accounts."""
     return frozenset((name, amount) for name, amount in amounts.items() if amount)
 
 
 def _bank_start(initial: Any) -> State:
-    """The balances, or None where nobody has told them yet."""
+    """Return the initial balances of a bank as a state, or None if they are unknown."""
     return _held(balances(initial) or {}) if initial else None
 
 
@@ -99,7 +106,11 @@ def _bank_prepare(call: Call) -> Call:
 
 
 def _bank_step(held: Any, call: Call) -> State:
-    """The first read tells what the accounts hold; no read finds a negative balance."""
+    """Apply a read or a transfer to a bank's balances.
+
+    If the balances are unknown, the first read defines them. A read of a negative balance is
+    illegal.
+    """
     if call.f == "read":
         legal = call.known and call.result is not None and held in (None, call.result)
         return call.result if legal else ILLEGAL
@@ -145,7 +156,7 @@ def _ids_prepare(call: Call) -> Call:
 
 
 def _ids_step(given: Any, call: Call) -> State:
-    """An identifier that is answered was never answered before."""
+    """Add a generated ID to the set of issued IDs, or return `ILLEGAL` if it was issued before."""
     return given | {call.result} if call.known and call.result not in given else ILLEGAL
 
 
@@ -163,12 +174,15 @@ UNIQUE_IDS = Model(
 
 
 def _pair(value: Any) -> tuple[Any, Any]:
-    """[version, value]; both unknown where nothing was said."""
+    """Split a value into (version, value), or return (None, None) if it is not a pair."""
     return tuple(value) if isinstance(value, (list, tuple)) and len(value) == 2 else (None, None)
 
 
 def _versioned_prepare(call: Call) -> Call:
-    """A call by the version that it says it led to, or found."""
+    """Normalize a call on a versioned register.
+
+    The new `value` is the version that the call read or produced, and the new `result` is its data.
+    """
     version = canonical(_pair(call.result)[0]) if call.known else None
     if call.f == "read":
         return Call("read", version, canonical(_pair(call.result)[1]), call.known)
@@ -177,7 +191,10 @@ def _versioned_prepare(call: Call) -> Call:
 
 
 def _versioned_step(state: Any, call: Call) -> State:
-    """Each update counts the version up by one. What an answer leaves out it does not say."""
+    """Apply a call to a versioned register. Each update increments the version.
+
+    A null version, or a null value in a read, matches anything.
+    """
     version, value = state
     if call.f == "read":
         fits = call.value in (None, version) and call.result in (None, value)
