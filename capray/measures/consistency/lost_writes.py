@@ -20,10 +20,11 @@ lost_writes: The number of acknowledged writes that were lost, which means that 
     state of the replicas is unknown. [Jepsen]
 lost_writes_during: The number of lost writes that were scheduled during the faults, overall and by
     side. It is null if no write was scheduled there or `lost_writes` is null.
-lost_write_time: The length of time whose acknowledged writes were lost (the achieved RPO), in
-    microseconds. It runs from the start of the first lost write to the acknowledgement of the last,
-    and is summed over the periods between the starts of faults. It can exceed the length of a
-    partition if the old leader keeps acknowledging writes after the partition heals. It is null if
+lost_write_time: The length of time in which writes were acknowledged and then lost (the achieved
+    RPO), in microseconds. It runs from the start of the first lost write to the acknowledgement of
+    the last. The time between two lost writes is excluded if a new fault started or the affected
+    nodes stopped acknowledging writes in between. The value can exceed the length of a partition,
+    because an old leader may keep acknowledging writes after the partition heals. It is null if
     `lost_writes` is null.
 never_visible_writes: The number of acknowledged writes that were stored but could never be read,
     because they were ordered before an existing value, for example by a slow clock. It is null if
@@ -71,17 +72,33 @@ def measure(seen: TrialData) -> Row:
 
 
 def lost_write_time_us(seen: TrialData, lost: Sequence[int]) -> int:
-    """Return the length of time whose writes were lost. `lost` holds their positions in the history.
+    """Return the length of time in which writes were acknowledged and then lost.
 
-    Each fault starts a new period, so that the healthy time between two failovers does not count."""
-    starts = sorted(fault.at for fault in seen.calendar.faults)
-    spans: dict[int, tuple[int, int]] = {}
-    for position in lost:
+    `lost` holds the positions of the lost writes in the history. The time between two consecutive
+    lost writes counts unless a fault started or a write outage occurred in between. An outage shows
+    as an unacknowledged write to a node and key that also lost a write. Failures elsewhere, such as
+    on the other side of a partition, do not interrupt the loss.
+    """
+    if not lost:
+        return 0
+    writes = sorted((seen.history[position] for position in lost), key=lambda op: op.invoke)
+    # A remote client that reaches no server records no node.
+    targets = {(node, op.key) for op in writes for node in (op.node, None)}
+    interruptions = [fault.at for fault in seen.calendar.faults]
+    for position in np.flatnonzero(seen.history.of["write"] & ~seen.history.said_ok).tolist():
         op = seen.history[position]
-        period = bisect_right(starts, op.invoke)
-        first, last = spans.get(period, (op.invoke, op.invoke))
-        spans[period] = min(first, op.invoke), max(last, op.complete or op.invoke)
-    return sum(last - first for first, last in spans.values())
+        if (op.node, op.key) in targets:
+            interruptions.append(op.invoke)
+    interruptions.sort()
+    total = counted_until = 0
+    previous_period = -1
+    for op in writes:
+        period = bisect_right(interruptions, op.invoke)
+        start = counted_until if period == previous_period else max(op.invoke, counted_until)
+        counted_until = max(start, op.complete or op.invoke)
+        total += counted_until - start
+        previous_period = period
+    return total
 
 
 def measure_acknowledged_writes(

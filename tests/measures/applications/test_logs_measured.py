@@ -77,6 +77,17 @@ def test_the_time_between_two_faults_does_not_count_as_seconds_of_writes_lost() 
     assert measure_history(history(), [CUT, second])["lost_write_time_us"] == 2000
 
 
+@pytest.mark.parametrize(("node", "expected_us"), [(0, 2000), (1, S + 1000)])
+def test_a_write_outage_does_not_count_as_seconds_of_writes_lost(
+    node: int, expected_us: int
+) -> None:
+    """Node 0 loses the writes at 3 s and 4 s, so only a failure on node 0 interrupts the loss."""
+    at = int(3.5 * S)
+    rejected = operation(7, "append", at, at + 1000, value=7, type="fail", node=node)
+    row = measure_history([*history(), rejected], [CUT])
+    assert (row["lost_writes"], row["lost_write_time_us"]) == (2, expected_us)
+
+
 def test_a_measure_of_other_keys_is_null() -> None:
     """A log has no values that replace one another, a register no records."""
     log = measure_history(history(), [CUT])
