@@ -381,7 +381,7 @@ def test_a_policy_that_breaks_the_contract_is_told_so() -> None:
     link.wait(write)
     with pytest.raises(ContractError, match="twice"):
         act(link, 0, "reply", write, "ok")
-    with pytest.raises(ContractError, match="not asked"):
+    with pytest.raises(ContractError, match="never received"):
         act(link, 1, "reply", write, "ok")
     with pytest.raises(ContractError, match="does not survive"):
         act(link, 0, "send", 1, Answer(("a", "tuple")))

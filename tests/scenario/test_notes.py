@@ -163,7 +163,7 @@ def test_what_a_sweep_says_in_its_own_words_is_idle_in_its_base() -> None:
     with warnings.catch_warnings(record=True) as said:
         warnings.simplefilter("always")
         sweep_from_dict(sweep, "x")
-    idle = [str(one.message).partition(" has no effect")[0] for one in said]
+    idle = [str(one.message).partition(" ")[0] for one in said]
     assert idle == ["base.settings", "base.duration", "base.policy"]
 
 

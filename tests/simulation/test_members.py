@@ -181,7 +181,7 @@ def test_what_a_change_takes(fault: dict[str, Any], says: str) -> None:
 
 def test_a_policy_without_such_changes_refuses_them_by_name() -> None:
     fault = {"kind": "add", "at": "1s", "nodes": [2]}
-    with pytest.raises(InputError, match="'add' is not accepted.*that write-all has: wipe"):
+    with pytest.raises(InputError, match="'add' is not accepted.*that write-all supports: wipe"):
         from_dict({"policy": "write-all", "nodes": 3, "faults": [fault]})
     with pytest.raises(InputError, match="members: 4 is not accepted"):
         from_dict({"policy": "write-all", "nodes": 3, "members": 4})

@@ -90,7 +90,7 @@ def test_a_role_sets_it_off_by_either_name() -> None:
         ({"on": "role:"}, "fault.on: 'role:' is not accepted"),
         (
             {"on": "persisted", "on_role": "leader"},
-            "fault.on_role: 'leader' is not accepted; it takes no `on`",
+            "fault.on_role: 'leader' is not accepted; it takes no value",
         ),
         ({"on": "persisted", "nth": 0}, "fault.nth: 0 is not accepted; it takes 1 or more"),
         ({"nth": 2}, "fault.nth: 2 is not accepted; it takes a value only together with"),

@@ -103,8 +103,7 @@ class Transport(Wire):
         self.dead = 0  # A bit mask of the nodes whose host is down.
         self.unplugged: dict[int, tuple[int, ...]] = {}  # The unplugged nodes of each fault.
         self.cleared: list[Lane] = []  # The lanes marked as clear since the last change.
-        # Whether all messages take the slow path, because links are lossy or degraded, or because a
-        # fault waits for a message.
+        # Loss, degraded links and message triggers force all messages onto the slow path.
         self.all_careful = self.lossy
         # The same applies before this time.
         self.traced_until = scenario.trace_us[1] if scenario.trace_us else 0
@@ -116,10 +115,8 @@ class Transport(Wire):
         # The directed links that each fault blocks.
         self.cuts: dict[int, frozenset[tuple[int, int]]] = {}
         self.cut_by: dict[tuple[int, int], int] = {}  # The newest fault that blocks each link.
-        self.worse: dict[
-            tuple[int, int], list[LinkDegradation]
-        ] = {}  # The active degradations of each link.
-        self.worsened: dict[tuple[int, int], int] = {}  # How many faults have degraded each link.
+        self.worse: dict[tuple[int, int], list[LinkDegradation]] = {}
+        self.worsened: dict[tuple[int, int], int] = {}  # The number of degradations so far.
         self.messages = 0
         self.bytes = 0
         self.cut_messages = 0

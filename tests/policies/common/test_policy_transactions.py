@@ -373,7 +373,7 @@ def test_every_engine_leaves_the_same_bytes() -> None:
         ("1s ann checks a", {"cut_mode": "drop"}, "tcp or hold"),
         ("1s ann checks a", {"transactions": {"style": "quick"}}, "in_place"),
         ("1s ann checks a", {"transactions": {"think": "-1s"}}, "think"),
-        ("1s read x at A", {"transactions": {"think": 0}}, r"\[\[clients\]\] beside it"),
+        ("1s read x at A", {"transactions": {"think": 0}}, r"\[\[clients\]\] table as well"),
         (
             "",
             {"transactions": {"think": 0}, "clients": [{}], "workload": {"keys": 1}},

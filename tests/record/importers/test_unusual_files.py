@@ -191,7 +191,7 @@ def test_an_operation_of_another_name_can_be_told(tmp_path: Path) -> None:
     ("text", "says"),
     [
         (b"\xff\xd8\xff\xe0JFIF", "a picture (JPEG)"),
-        (b"ab\0\0\xf3\xff", "no text"),
+        (b"ab\0\0\xf3\xff", "not text"),
         ("<!DOCTYPE html>\n<p>a, b</p>\n", "a web page"),
         ('nodes = 5\npolicy = "abd"\n', "`capray run`"),
         ("{:perf {:valid? true}, :time 3, :valid? true}\n", "history.edn in the same directory"),

@@ -174,7 +174,10 @@ def test_a_region_and_the_leader_are_nodes_of_every_fault():
     "fault, says",
     [
         ({"loss": 1.0}, "fault.loss: 1.0 is not accepted; it takes a fraction"),
-        ({"reordering": 0.5, "loss": 0.1}, "fault.reordering: 0.5 is not accepted; it takes a del"),
+        (
+            {"reordering": 0.5, "loss": 0.1},
+            "fault.reordering: 0.5 is not accepted; it takes a value only",
+        ),
         ({}, "fault: 'link' is not accepted; it takes one or more of loss, delay"),
         ({"delay": "1ms", "shape": "ring"}, "fault.shape: 'ring' is not accepted; it takes links"),
         ({"bandwidth": "fast"}, "faults.bandwidth: 'fast' is not accepted; it takes bits or bytes"),
