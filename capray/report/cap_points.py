@@ -1,13 +1,12 @@
-"""Where a policy stands between consistency and availability, measured.
+"""Compute the position of a configuration in the plane of consistency and availability.
 
-Decides: the two coordinates of the plane, and which trials count for each.
-May not know: policies, how a place is drawn.
-Sources: docs/measures.md; Gilbert and Lynch 2002 (no store is both available to every node and
-linearizable while cut).
+The x coordinate is the fraction of reads that were not stale, and the y coordinate is the
+availability at the worst node. The healthy point uses the trials without a partition. The
+partitioned point uses all trials whose partition lasted longer than the clients' timeout. The
+trials of each seed are averaged first, and the confidence interval is computed over the seeds.
 
-x = 1 - share of stale reads, y = availability of the worst-served node. Healthy: trials without a
-cut. Partitioned: trials whose cut is longer than the clients' deadline, of every such length and
-shape; each seed's trials are averaged first, then mean and interval over seeds.
+Sources: docs/measures.md; Gilbert and Lynch 2002 (during a partition, no database is both
+linearizable and available at every node).
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ from capray.report.plot_series import (
 )
 
 WORST = ("availability_worst_node_during", "availability_worst_node")
-STALE = (  # by the store's own order of writes, where that is known
+STALE = (  # The database's own order of writes is preferred if it is known.
     "stale_share_ordered_during",
     "stale_share_during",
     "stale_share_ordered",
@@ -42,8 +41,9 @@ LARGEST = ("availability_during_largest", "availability_during_majority")
 
 
 class CapPoint(NamedTuple):
-    """A policy in the plane: x and y with their intervals, and the share of trials that were
-    linearizable."""
+    """The coordinates of a configuration in the CAP plane, and its fraction of linearizable
+    trials.
+    """
 
     x: Estimate
     y: Estimate
@@ -51,13 +51,15 @@ class CapPoint(NamedTuple):
 
     @property
     def filled(self) -> bool:
-        """Whether every trial with a verdict was linearizable."""
+        """Whether the marker is filled, which means that every checked trial was linearizable."""
         return self.linearizable is not None and self.linearizable.mean == 1
 
 
 def estimate_cap_point(rows: Sequence[Row], before: bool = False) -> CapPoint | None:
-    """Where these trials of one policy stand, or stood before their cut, of which no verdict is
-    known; None where a coordinate was not measured."""
+    """Return the position of these trials in the CAP plane, or None if a coordinate is missing.
+
+    With `before`, only the time before the partition counts, which has no linearizability verdict.
+    """
     stale = first_measured_column(rows, *(BEFORE if before else STALE))
     worst = WORST_BEFORE if before else first_measured_column(rows, *WORST)
     x = estimate_over_seeds(
@@ -71,9 +73,11 @@ def estimate_cap_point(rows: Sequence[Row], before: bool = False) -> CapPoint | 
 
 
 def counterexamples(rows: Sequence[Row], deadline_us: int) -> list[str]:
-    """The policies that would contradict the theorem: (1, 1) in the plane while cut, and every
-    trial linearizable. A policy whose cuts touched nothing would be one; empty is what the theorem
-    says."""
+    """Return the configurations whose results appear to contradict the CAP theorem.
+
+    Such a configuration was fully available and linearizable, without stale reads, in all trials
+    with a partition. This can happen if the partition blocked no message that mattered.
+    """
     cut: dict[tuple[str, int], list[Row]] = {}
     for row in partitioned_rows(rows, deadline_us):
         cut.setdefault((row["label"], row["nodes"]), []).append(row)
@@ -88,8 +92,10 @@ def counterexamples(rows: Sequence[Row], deadline_us: int) -> list[str]:
 def estimate_cap_pair(
     own: Sequence[Row], deadline_us: int
 ) -> tuple[CapPoint | None, CapPoint | None]:
-    """Healthy and partitioned. Without trials that were never cut, healthy is what the others were
-    before their cut."""
+    """Return the healthy and the partitioned position of one configuration in the CAP plane.
+
+    If every trial had a partition, the healthy position is measured before the partition.
+    """
     during = estimate_cap_point(partitioned_rows(own, deadline_us))
     return estimate_cap_point(healthy_rows(own)) or (
         during and estimate_cap_point(own, before=True)

@@ -1,10 +1,9 @@
-"""Rows of a sweep -> lines, points and intervals: what every figure and table of the report is
-drawn from.
+"""Group the result rows of a sweep into lines and points, and estimate their metrics.
 
-Decides: which rows make a point, and what a column means in a trial without a cut.
-May not know: how a point is drawn, how a measure is defined. A row is one trial: its coordinates
-(`label`, `nodes`, `duration`, `duration_us`, `shape`, `seed`) and the measures of docs/measures.md.
-Intervals are over seeds only (docs/measures.md, "Statistics"): rows of one seed are averaged first.
+All figures and tables of the report use these functions. A row is one trial. It holds the grid
+coordinates (`label`, `nodes`, `duration`, `duration_us`, `shape`, `seed`) and the metrics of
+docs/measures.md. Confidence intervals are computed over seeds only, so the rows of one seed are
+averaged first.
 """
 
 from __future__ import annotations
@@ -21,29 +20,28 @@ from capray.sweep.stats import mean_interval, wilson_interval
 from capray.sweep.user_measures import GRID, is_user_measure
 
 Row = dict[str, Any]
-OF_RESULT = "of result"  # where two results are laid over one another: the column with a row's own
+OF_RESULT = "of result"  # the column that names a row's result in a comparison
 WORKLOAD = "workload in words"  # The column that describes a point's workload for captions.
-BROKE = "what broke"  # the column with a point's faults beside its cut, in words
-MINUTE_US = 60_000_000  # the length of the cut that is shown first: by then all have a new leader
-SHOWN_US = 20_000_000  # where there is no such cut, the nearest to this one
+BROKE = "what broke"  # the column that describes a point's faults other than the partition
+MINUTE_US = 60_000_000  # the default partition duration, which is long enough for failover
+SHOWN_US = 20_000_000  # Without a 60 s partition, the duration nearest to this is shown.
 DEFAULT_DEADLINE_US = 1_000_000  # capray.scenario.workload.Workload.deadline_us
-FOR_ALL_SIZES = {  # what a name says instead of the number of machines
+FOR_ALL_SIZES = {  # replacements for the node count in a name that covers several sizes
     "all {}": "all",
     "{} machines must": "most machines must",
     " of {},": " machines,",
     "{}": "n",
 }
 _SERVED = "^(availability|stale_share|stale_share_ordered|operations|lost_writes)"
-MEMBERS = re.compile(
-    _SERVED + r"_during_(n\d+)+"
-)  # who was served on sides named by their machines
+MEMBERS = re.compile(_SERVED + r"_during_(n\d+)+")
 _WHO_WAS_SERVED = re.compile(_SERVED + "(_worst_node)?_(before|during)")
 _NARROWED = re.compile(r"_during(?=_|$)(_(majority|minority|largest))?")
 
 
 class Estimate(NamedTuple):
-    """A mean over seeds with its 95 % interval (None with one seed), and the number of trials
-    behind it."""
+    """A mean over seeds, its 95% confidence interval (None for one seed) and its number of
+    trials.
+    """
 
     mean: float
     low: float | None
@@ -52,8 +50,11 @@ class Estimate(NamedTuple):
 
 
 class Point(NamedTuple):
-    """One point of a line: `duration` as the sweep writes it (`10s`, or a named distribution), its
-    mean length, and its trials."""
+    """The trials of one configuration at one partition duration.
+
+    `duration` is the sweep's text, such as `10s` or the name of a distribution. `duration_us` is
+    the mean duration over the trials.
+    """
 
     duration: str
     duration_us: float
@@ -61,8 +62,10 @@ class Point(NamedTuple):
 
 
 def sort_rows(rows: Iterable[Row], names: Sequence[str] = ()) -> list[Row]:
-    """The rows in a fixed order, whatever order they were finished in: labels as in `names` (the
-    sweep's variants), others by name; then size, duration, seed."""
+    """Sort result rows by label, cluster size, partition duration and seed.
+
+    The labels in `names` come first and in that order. Other labels follow alphabetically.
+    """
     place = {name: i for i, name in enumerate(names)}
     return sorted(
         rows,
@@ -78,8 +81,11 @@ def sort_rows(rows: Iterable[Row], names: Sequence[str] = ()) -> list[Row]:
 
 
 def normalize_rows(rows: Iterable[Row]) -> list[Row]:
-    """The rows with every coordinate filled in. Where one label was cut in several shapes, the
-    shape joins the label, and a trial without a cut stands for each of them."""
+    """Return the result rows with defaults for any missing grid coordinates.
+
+    If a configuration ran with several partition topologies, the topology is appended to its label.
+    Its trials without a partition are then repeated for each topology.
+    """
     rows = [_filled(row) for row in rows]
     shapes: dict[str, list[str]] = {}
     for row in rows:
@@ -115,17 +121,19 @@ def _filled(row: Row) -> Row:
         "seed": row.get("seed", 0),
     }
     whole = all(name in row and row[name] == value for name, value in filled.items())
-    return row if whole else {**row, **filled}  # a sweep's rows are whole, and may be many
+    return row if whole else {**row, **filled}  # A complete row is not copied.
 
 
 def labels(rows: Iterable[Row]) -> list[str]:
-    """The lines, in the order of their first row."""
+    """Return the distinct labels of the rows, in order of first appearance."""
     return list(dict.fromkeys(row["label"] for row in rows))
 
 
 def names_by_label(rows: Iterable[Row]) -> dict[str, str]:
-    """What each label is called where people read: its plain name, or itself. A name that says how
-    many machines there are says it for all sizes where the rows are of several."""
+    """Map each label to the configuration's display name, or to the label if there is no name.
+
+    Names that differ only in the node count are merged into one name for all cluster sizes.
+    """
     names: dict[str, dict[str, None]] = {}
     for row in rows:
         names.setdefault(row["label"], {})[_name(row)] = None
@@ -133,12 +141,12 @@ def names_by_label(rows: Iterable[Row]) -> dict[str, str]:
 
 
 def result_by_label(rows: Iterable[Row]) -> dict[str, str]:
-    """The result that each label's rows are of, where two are compared; else nothing."""
+    """Map each label to the result that it belongs to. The map is empty outside a comparison."""
     return {row["label"]: row[OF_RESULT] for row in rows if OF_RESULT in row}
 
 
 def merge_names_across_sizes(names: Sequence[str]) -> str:
-    """One name for a store that is called otherwise at each size.
+    """Return one name for a configuration whose display name depends on the cluster size.
 
     >>> merge_names_across_sizes(["writing to all 3 machines", "writing to all 5 machines"])
     'writing to all machines'
@@ -153,20 +161,24 @@ def merge_names_across_sizes(names: Sequence[str]) -> str:
 
 
 def sizes(rows: Iterable[Row]) -> list[int]:
-    """The numbers of nodes, ascending."""
+    """Return the distinct cluster sizes of the rows, in ascending order."""
     return sorted({row["nodes"] for row in rows})
 
 
 def main_size(rows: Iterable[Row]) -> int:
-    """The cluster size that figures open with; 0 without rows."""
+    """Return the cluster size that the figures show by default, or 0 if there are no rows."""
     places = [(row["nodes"], row["duration"], row["duration_us"]) for row in rows]
     return pick_size_and_duration(places)[0] if places else 0
 
 
 def pick_size_and_duration(places: Iterable[tuple[int, str, float]]) -> tuple[int, str]:
-    """The cluster size and the length of the cut that a page opens with, of all that there are
-    (nodes, length, microseconds): the size with most lengths, of those the nearest to five
-    machines; a minute, or else the length nearest to 20 s, of two the longer one."""
+    """Choose the default cluster size and partition duration of a report.
+
+    Each of `places` is a node count, a duration as text and that duration in microseconds. The size
+    with the most durations wins, and a tie goes to the size nearest to five nodes. The duration is
+    60 s if it exists, and otherwise the duration nearest to 20 s, where a tie goes to the longer
+    duration.
+    """
     lengths: dict[int, dict[str, float]] = {}
     for nodes, text, us in places:
         lengths.setdefault(nodes, {})[text] = us
@@ -177,7 +189,9 @@ def pick_size_and_duration(places: Iterable[tuple[int, str, float]]) -> tuple[in
 
 
 def build_series(rows: Iterable[Row], label: str, nodes: int) -> list[Point]:
-    """The points of one line by duration, shortest first."""
+    """Return the points of one configuration at one cluster size, by ascending partition
+    duration.
+    """
     by_duration: dict[str, list[Row]] = {}
     for row in rows:
         if row["label"] == label and row["nodes"] == nodes:
@@ -190,8 +204,11 @@ def build_series(rows: Iterable[Row], label: str, nodes: int) -> list[Point]:
 
 
 def measure_value(row: Row, column: str) -> float | None:
-    """A measure of one trial. In a trial without a cut there is no `during` and there are no sides:
-    the same measure over the whole trial."""
+    """Return the value of a numeric metric in one trial, or None if it was not measured.
+
+    A trial without a partition has no `during` phase and no sides, so the same metric over the
+    whole trial is returned instead.
+    """
     value = row.get(column)
     if value is None and not row["duration_us"]:
         value = row.get(_NARROWED.sub("", column))
@@ -199,13 +216,16 @@ def measure_value(row: Row, column: str) -> float | None:
 
 
 def project_columns(rows: Iterable[Row], columns: Iterable[str]) -> list[Row]:
-    """The rows with these columns alone (and, for a trial without a cut, what stands for them): a
-    row of all measures takes some 30 kB. Who was served, on any side, is kept too."""
+    """Reduce result rows to `columns` to save memory, because a full row takes about 30 kB.
+
+    The rows also keep the availability and anomaly columns of every side, custom metrics, swept
+    settings, and the whole-trial columns that `measure_value` falls back to.
+    """
     kept = list(
         dict.fromkeys(one for column in columns for one in (column, _NARROWED.sub("", column)))
     )
-    named: dict[tuple[str, ...], list[str]] = {}  # by the columns that a row has: few kinds of them
-    seen: dict[Any, Any] = {}  # equal values are one: most are 0, 1 or null
+    named: dict[tuple[str, ...], list[str]] = {}  # the columns to keep, cached by a row's columns
+    seen: dict[Any, Any] = {}  # Equal values share one object, because most are 0 or 1.
     out = []
     for row in rows:
         there = tuple(row)
@@ -228,7 +248,7 @@ def project_columns(rows: Iterable[Row], columns: Iterable[str]) -> list[Row]:
 
 
 def by_seed(rows: Iterable[Row], of: Callable[[Row], float | None]) -> dict[int, list[float]]:
-    """The values that are known, by seed."""
+    """Group the values `of(row)` by the rows' seeds, and skip values that are None."""
     out: dict[int, list[float]] = {}
     for row in rows:
         known = of(row)
@@ -238,16 +258,19 @@ def by_seed(rows: Iterable[Row], of: Callable[[Row], float | None]) -> dict[int,
 
 
 def estimate(rows: Iterable[Row], column: str) -> Estimate | None:
-    """Mean and interval of a column over seeds; None where no trial has it. The interval ends where
-    the measure does."""
+    """Return a metric's mean over seeds with its confidence interval, or None if no trial has it.
+
+    The interval is clipped to the metric's possible range.
+    """
     estimated = estimate_over_seeds(by_seed(rows, lambda row: measure_value(row, column)))
     return estimated if estimated is None else clamp_interval(estimated, *measure_bounds(column))
 
 
 @cache
 def measure_bounds(column: str) -> tuple[float, float]:
-    """Between which values a measure can be: a share from 0 to 1, one of the user's own
-    anywhere."""
+    """Return the lowest and the highest possible value of a metric. A custom metric is
+    unbounded.
+    """
     definition = definition_of(column)
     if definition is None:
         return -math.inf, math.inf
@@ -255,23 +278,30 @@ def measure_bounds(column: str) -> tuple[float, float]:
 
 
 def clamp_interval(estimate: Estimate, least: float = 0.0, most: float = 1.0) -> Estimate:
-    """An estimate whose interval stays where its measure can be."""
+    """Return `estimate` with its confidence interval clipped to the range from `least` to
+    `most`.
+    """
     low, high = (None if x is None else min(max(x, least), most) for x in estimate[1:3])
     return estimate._replace(low=low, high=high)
 
 
 def best_estimate(rows: Sequence[Row], column: str) -> Estimate | None:
-    """The same; where nobody knows a store's order of writes, by what its history alone shows."""
+    """Estimate a metric over seeds, or its history-only variant if the order of writes is
+    unknown.
+    """
     return estimate(rows, column) or estimate(rows, history_only_column(column))
 
 
 def history_only_column(column: str) -> str:
-    """The column that asks the same of a history alone."""
+    """Return the name of the metric's variant that does not need the database's order of writes."""
     return column.replace("_ordered", "")
 
 
 def estimate_over_seeds(seeds: dict[int, list[float]]) -> Estimate | None:
-    """Mean and interval over seeds, each seed's trials averaged first; None without any."""
+    """Average the values of each seed, and return the mean of these averages with its interval.
+
+    Return None if there are no seeds.
+    """
     if not seeds:
         return None
     mean, low, high = mean_interval([sum(values) / len(values) for values in seeds.values()])
@@ -279,8 +309,10 @@ def estimate_over_seeds(seeds: dict[int, list[float]]) -> Estimate | None:
 
 
 def share_linearizable(rows: Sequence[Row]) -> Estimate | None:
-    """The share of trials with verdict `valid` among those with a verdict, with Wilson's interval;
-    None where there is none."""
+    """Return the fraction of checked trials that were linearizable, with its Wilson interval.
+
+    Return None if no trial has a verdict.
+    """
     verdicts = [
         row["linearizable"] for row in rows if row.get("linearizable") in ("valid", "invalid")
     ]
@@ -292,7 +324,7 @@ def share_linearizable(rows: Sequence[Row]) -> Estimate | None:
 
 
 def first_measured_column(rows: Sequence[Row], *columns: str) -> str:
-    """The first of the columns that any row has a value in; the last where none has."""
+    """Return the first of `columns` that has a value in any row, or else the last of `columns`."""
     return next(
         (column for column in columns if any(row.get(column) is not None for row in rows)),
         columns[-1],
@@ -300,18 +332,17 @@ def first_measured_column(rows: Sequence[Row], *columns: str) -> str:
 
 
 def healthy_rows(rows: Iterable[Row]) -> list[Row]:
-    """The trials without a cut."""
+    """Return the trials without a network partition."""
     return [row for row in rows if not row["duration_us"]]
 
 
 def partitioned_rows(rows: Iterable[Row], deadline_us: int) -> list[Row]:
-    """The trials whose cut was longer than the clients' deadline."""
+    """Return the trials whose network partition lasted longer than the clients' timeout."""
     return [row for row in rows if row["duration_us"] > deadline_us]
 
 
 def deadline_of(manifest: Mapping[str, Any]) -> int:
-    """The clients' deadline that the manifest's scenario sets, microseconds; the default where it
-    sets none."""
+    """Return the clients' timeout in microseconds from a result's manifest, or else the default."""
     spec = manifest.get("spec") or {}
     for holder in (spec.get("base"), spec.get("scenario")):
         workload = (holder or {}).get("workload") or {}
@@ -322,8 +353,7 @@ def deadline_of(manifest: Mapping[str, Any]) -> int:
 
 
 class SymlogScale(NamedTuple):
-    """A log-like scale that also shows 0: straight from 0 to `unit` (one step), then one step for
-    each factor of `base`."""
+    """A log scale that includes 0. It is linear up to `unit`, and logarithmic above `unit`."""
 
     unit: float
     base: float
@@ -335,13 +365,12 @@ class SymlogScale(NamedTuple):
 
     @classmethod
     def of_durations(cls, durations_us: Iterable[float]) -> SymlogScale:
-        """Doublings from the shortest cut on."""
+        """Return a base-2 scale whose unit is the shortest positive duration."""
         return cls(min((us for us in durations_us if us > 0), default=1_000_000), 2)
 
     @classmethod
     def of_values(cls, values: Iterable[float], decades: int = 6) -> SymlogScale:
-        """Decades from the power of ten at or below the smallest value, at most so many below the
-        largest."""
+        """Return a base-10 scale for `values` that spans about `decades` powers of ten at most."""
         known = [x for x in values if x > 0]
         if not known:
             return cls(1, 10)
@@ -349,7 +378,7 @@ class SymlogScale(NamedTuple):
         return cls(10 ** math.floor(math.log10(lowest)), 10)
 
     def decades(self, top: float) -> list[float]:
-        """0, the unit and its multiples by ten, to the first at or above `top`."""
+        """Return the ticks 0, `unit`, 10 * `unit` and so on, up to the first that reaches `top`."""
         ticks = [0.0, self.unit]
         while ticks[-1] < top:
             ticks.append(ticks[-1] * 10)

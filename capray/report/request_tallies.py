@@ -1,12 +1,8 @@
-"""What clients met in a trial, as rows of numbers: while something was broken, on each side, after
-it.
+"""Count the outcomes of a trial's requests before, during and after a fault, and on each side.
 
-Decides: which rows there are, and what is counted in them. The sentence takes its numbers from
-them.
-May not know: how rows are printed or drawn.
-
-Two shares, always of the same: *answered* of all requests, *out of date* of the reads that were
-answered. They are those of the measures (`availability`, `stale_share_ordered`).
+The terminal's table and the summary sentence of a trial both use these counts. Availability is a
+fraction of all requests, and staleness is a fraction of the successful reads, as in the metrics
+`availability` and `stale_share_ordered`.
 """
 
 from __future__ import annotations
@@ -18,12 +14,17 @@ from capray.measures.service.availability import quantile, share
 
 
 class RequestOutcome(NamedTuple):
-    """A request that was due: when (seconds), at which machine, `read` or `write`, and what became
-    of it: `answered`, `stale`, `lost` or `missing`.
+    """One request of a trial's workload and its outcome.
 
-    `wait_us`: how long an answer took; None where it waits for something new, as a poll does.
-    `unread`: it was an update that somebody wrote over without having read it. `group`: its
-    client's, where clients know several machines."""
+    Attributes:
+        at: The time at which the request was due, in seconds.
+        node: The node that received the request.
+        kind: `read` or `write`.
+        mark: `answered` (successful), `stale`, `lost` or `missing` (rejected or timed out).
+        wait_us: The latency, or None for a poll, which waits for new records by design.
+        unread: Whether another client overwrote this update without having read it.
+        group: The group of the remote client that sent the request, if any.
+    """
 
     at: float
     node: int
@@ -35,36 +36,36 @@ class RequestOutcome(NamedTuple):
 
 
 class OutcomeRow(NamedTuple):
-    """What became of some requests, under a name."""
+    """The counts of outcomes for a group of requests. `answered` counts the successful requests."""
 
     label: str
     asked: int
     answered: int
-    reads: int  # that were answered
+    reads: int  # successful reads
     stale: int
     lost: int
-    unread: int  # updates that were written over unread
-    by_kind: dict[str, tuple[int, int, int]]  # kind -> asked, answered, of these wrong
-    waits_us: tuple[int | None, int | None]  # typical, slowest 1%
+    unread: int  # updates that another client overwrote without reading them
+    by_kind: dict[str, tuple[int, int, int]]  # kind -> sent, successful, anomalous
+    waits_us: tuple[int | None, int | None]  # the median and the p99 latency
 
     @property
     def share(self) -> float | None:
-        """Of all requests those that were answered."""
+        """The fraction of requests that succeeded, or None if there were no requests."""
         return share(self.answered, self.asked)
 
     @property
     def old(self) -> float | None:
-        """Of the reads that were answered those that were out of date."""
+        """The fraction of successful reads that were stale, or None if no read succeeded."""
         return share(self.stale, self.reads)
 
     @property
     def wrong(self) -> bool:
-        """Whether any answer was."""
+        """Whether the requests include a stale read, a lost write or a lost update."""
         return bool(self.stale or self.lost or self.unread)
 
 
 def tally_requests(label: str, requests: Sequence[RequestOutcome]) -> OutcomeRow:
-    """Count some requests."""
+    """Count the outcomes of `requests`, and compute their median and p99 latency."""
     answered = [one for one in requests if one.mark != "missing"]
     waits = sorted([one.wait_us for one in answered if one.wait_us is not None])
     marks = [one.mark for one in requests]
@@ -87,7 +88,11 @@ def tally_requests(label: str, requests: Sequence[RequestOutcome]) -> OutcomeRow
 
 
 class TrialRows(NamedTuple):
-    """A trial's rows. `main`: the one that the sentence is about; `sides`: its parts."""
+    """A trial's request counts before, during (`main`) and after its faults.
+
+    `sides` divides `main` by side of the partition or by group of clients. Without faults, `main`
+    covers the whole trial.
+    """
 
     before: OutcomeRow
     main: OutcomeRow
@@ -95,6 +100,6 @@ class TrialRows(NamedTuple):
     after: OutcomeRow
 
     def shown(self) -> list[OutcomeRow]:
-        """Those that a table has: *before* only where it was not well, or waits grew."""
+        """Return the rows that have any requests, in the order of the terminal's table."""
         rows = [self.main, *self.sides, self.after]
         return [row for row in [self.before, *rows] if row.asked]

@@ -27,9 +27,9 @@ from capray.report.plot_series import (
 from capray.report.prose.policy_explanations import PartitionFacts, explain_behaviour
 from capray.sweep.partition_side_sizes import puts_leader_in_minority, side_sizes
 
-ALL = 0.95  # a side of which so many were answered counts as answered
-SEEN = 0.01  # a smaller difference between two measures of staleness is none
-MEMBERS = re.compile(r"availability_during_((?:n\d+)+)$")  # a side named by its machines
+ALL = 0.95  # A side counts as available if at least this fraction of its requests succeeded.
+SEEN = 0.01  # A smaller fraction of stale reads, or difference between two, is negligible.
+MEMBERS = re.compile(r"availability_during_((?:n\d+)+)$")  # a side that is named by its nodes
 GROUPS = LOST, TWO, ONE, BOTH = (  # The headings in the dot figure and in the terminal.
     "Lost acknowledged writes",
     "Served stale or inconsistent reads",
@@ -40,17 +40,19 @@ NONE_DID, THEOREM = "no configuration.", "The CAP theorem predicts this."
 
 
 class OutcomeShares(NamedTuple):
-    """What became of requests of one kind. Shares of all that were asked; `wrong`: answered, but
-    out of date or lost, and contained in `answered`."""
+    """The outcomes of the reads or the writes, as fractions of all such requests.
+
+    `answered` is the fraction that succeeded. It includes `wrong`, the fraction that was stale or
+    lost.
+    """
 
     answered: float
     wrong: float = 0.0
-    asked: bool = True  # whether there was any
+    asked: bool = True  # whether any such request was sent
 
 
 class SideSummary(NamedTuple):
-    """The machines on one side of the cut, and what became of what was asked there; `measured`: the
-    share that was answered."""
+    """One side of a partition: its node count, its availability (`measured`) and its outcomes."""
 
     machines: int
     measured: Estimate | None
@@ -59,7 +61,7 @@ class SideSummary(NamedTuple):
 
     @property
     def answered(self) -> float | None:
-        """The share that was answered, mean over seeds; None where it was not measured."""
+        """The mean availability of this side, or None if it was not measured."""
         return None if self.measured is None else self.measured.mean
 
 
@@ -93,17 +95,17 @@ class DatabaseSummary(NamedTuple):
 
     @property
     def stale(self) -> float:
-        """The share of its reads that were out of date, mean over seeds."""
+        """The mean fraction of successful reads that were stale."""
         return 0.0 if self.old is None else self.old.mean
 
     @property
     def answers_all(self) -> bool:
-        """Whether every side was answered."""
+        """Whether at least 95% of requests succeeded on every side of the partition."""
         return min(side.answered or 0.0 for side in self.sides) >= ALL
 
     @property
     def group(self) -> str:
-        """The heading that it stands below: the first of GROUPS that fits."""
+        """The heading from `GROUPS` under which the configuration is listed."""
         if self.truth is False:
             return LOST if self.lost or self.lost_writes else TWO
         return BOTH if self.answers_all else ONE
@@ -116,8 +118,11 @@ class DatabaseSummary(NamedTuple):
 
 
 class PartitionSummary(NamedTuple):
-    """All stores at one size and one length of the cut, in the order of the figure; `length`:
-    empty where nothing was cut; `forced`: the cut was longer than a client waits."""
+    """The results of all configurations at one cluster size and one partition duration.
+
+    `stores` is in display order. `length` is empty if there was no partition. `forced` says whether
+    the partition outlasted the clients' timeout.
+    """
 
     nodes: int
     length: str
@@ -134,13 +139,13 @@ class PartitionSummary(NamedTuple):
 
     @property
     def sides(self) -> tuple[int, ...]:
-        """The machines on each side, where the cut was the same for all stores; else nothing."""
+        """The node count of each side, or an empty tuple if the configurations' sides differ."""
         sizes = {tuple(side.machines for side in store.sides) for store in self.stores}
         return sizes.pop() if len(sizes) == 1 else ()
 
     @property
     def broke(self) -> str:
-        """What broke beside the cut, in words that follow "with"; empty where nothing did."""
+        """The faults other than the partition as a phrase that follows "with", or "" for none."""
         own = {store.broke for store in self.stores}
         return own.pop() if len(own) == 1 else f"faults of their own among {self.nodes} nodes"
 
@@ -161,7 +166,7 @@ def summarize_partition(
     length: str,
     deadline_us: int,
 ) -> PartitionSummary:
-    """The stores of that size under cuts of that length."""
+    """Summarize every configuration's trials with `nodes` nodes and a partition of `length`."""
     own = [row for row in rows if row["nodes"] == nodes and row["duration"] == length]
     lasted = max(float(row["duration_us"]) for row in own)
     stores = [
@@ -187,14 +192,16 @@ def _place(store: DatabaseSummary) -> tuple[int, float, float, str]:
 def summarize_each_size(
     rows: Sequence[Row], length: str, deadline_us: int
 ) -> list[PartitionSummary]:
-    """The stores under cuts of that length, in clusters of each size that had one."""
+    """Return a summary for each cluster size that has trials with a partition of `length`."""
     sizes = sorted({row["nodes"] for row in rows if row["duration"] == length})
     return [summarize_partition(rows, nodes, length, deadline_us) for nodes in sizes]
 
 
 def durations_by_size(rows: Iterable[Row]) -> dict[int, list[str]]:
-    """The lengths of the cuts at each cluster size, the shortest first; `no cut` stands alone where
-    nothing was cut at that size."""
+    """Map each cluster size to its partition durations, in ascending order.
+
+    The duration zero is included only if the size has no trials with a partition.
+    """
     lengths_of: dict[int, dict[str, float]] = {}
     for row in rows:
         lengths_of.setdefault(row["nodes"], {})[row["duration"]] = float(row["duration_us"])
@@ -206,8 +213,11 @@ def durations_by_size(rows: Iterable[Row]) -> dict[int, list[str]]:
 
 
 def default_size_and_duration(manifest: Mapping[str, Any], rows: Iterable[Row]) -> tuple[int, str]:
-    """The cluster size and the length of the cut that a page speaks of, while its sweep runs
-    too."""
+    """Return the cluster size and the partition duration that a sweep's report opens with.
+
+    The planned grid is preferred to the finished rows, so that the choice is stable while the sweep
+    runs.
+    """
     there = {(row["nodes"], row["duration"]): float(row.get("duration_us") or 0) for row in rows}
     grids = (manifest.get("spec") or {}).get("grids") or ()
     asked = [
@@ -215,7 +225,7 @@ def default_size_and_duration(manifest: Mapping[str, Any], rows: Iterable[Row]) 
         for grid in grids
         for nodes in grid["nodes"]
         for length in grid["durations"]
-        if length[:1].isdigit()  # others are drawn from the field, for each seed anew
+        if length[:1].isdigit()  # A named distribution gives each seed another duration.
     ]
     opened = pick_size_and_duration(asked) if asked else (0, "")
     if opened in there or not there:
@@ -223,9 +233,9 @@ def default_size_and_duration(manifest: Mapping[str, Any], rows: Iterable[Row]) 
     return pick_size_and_duration([(nodes, length, us) for (nodes, length), us in there.items()])
 
 
-# ---- one store -----------------------------------------------------------------------------------
+# ---- one configuration ---------------------------------------------------------------------------
 def _store(rows: Sequence[Row], name: str) -> DatabaseSummary:
-    """`rows`: its trials at one size and one length."""
+    """Summarize the trials of one configuration at one cluster size and one partition duration."""
     old = _known(rows, "stale_share_ordered_during", "stale_share_during")
     verdicts = [row["linearizable"] for row in rows if row.get("linearizable")]
     before = _mean(rows, "availability_before")
@@ -269,7 +279,7 @@ def _is_leader_in_minority(rows: Sequence[Row]) -> bool | None:
 
 
 def _why(rows: Sequence[Row], sides: Sequence[SideSummary], truth: bool | None, lost: float) -> str:
-    """Why a store did so while the network was cut in parts."""
+    """Return a short explanation of a configuration's behaviour during the partition, or ""."""
     facts = PartitionFacts(
         truth=truth,
         smaller=sides[0].answered or 0.0,
@@ -283,7 +293,7 @@ def _why(rows: Sequence[Row], sides: Sequence[SideSummary], truth: bool | None, 
 
 
 def _known(rows: Sequence[Row], *columns: str) -> Estimate | None:
-    """The first of the columns that has values, over seeds."""
+    """Return the estimate over seeds for the first of `columns` that has values, or None."""
     estimates = (estimate(rows, column) for column in columns)
     return next((one for one in estimates if one is not None), None)
 
@@ -294,7 +304,7 @@ def _mean(rows: Sequence[Row], *columns: str) -> float | None:
 
 
 def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
-    """Each side's name in the table's columns, and its machines; the largest comes last."""
+    """Return the column suffix and the node count of each side of the partition, smallest first."""
     nodes, sizes = int(rows[0]["nodes"]), side_sizes(str(rows[0]["shape"]), rows[0]["nodes"])
     if not rows[0]["duration_us"] or not sizes:
         return [("", nodes)]
@@ -311,17 +321,18 @@ def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
 
 
 def _machines_asked(rows: Sequence[Row], nodes: int) -> int:
-    """The machines of the smaller side by its share of all requests, as every machine is asked as
-    often as another."""
+    """Estimate the minority's node count from its fraction of requests, which all nodes share
+    evenly.
+    """
     few, every = (_mean(rows, f"operations_during{side}") or 0.0 for side in ("_minority", ""))
     return min(nodes - 1, max(1, round(nodes * few / every))) if every else (nodes - 1) // 2
 
 
 def _side(rows: Sequence[Row], side: str, machines: int, of_all: Estimate | None) -> SideSummary:
-    """`of_all`: the share of all reads that were out of date, by the best measure there is."""
+    """Summarize one side of the partition. `of_all` is the fraction of stale reads on all sides."""
     where = f"during_{side}" if side else "during"
     old = _mean(rows, f"stale_share_ordered_{where}")
-    if old is None and of_all is not None:  # stored before that was measured
+    if old is None and of_all is not None:  # Older results lack this column.
         history = _mean(rows, "stale_share_during") or 0.0
         near = abs(of_all.mean - history) < SEEN
         old = _mean(rows, f"stale_share_{where}") if near else of_all.mean
@@ -336,7 +347,7 @@ def _side(rows: Sequence[Row], side: str, machines: int, of_all: Estimate | None
 
 
 def _lost_of_confirmed(rows: Sequence[Row]) -> float:
-    """The share of the writes answered ok while cut that were lost."""
+    """Return the fraction of the writes acknowledged during the partition that were later lost."""
     lost = sum(measure_value(row, "lost_writes_during") or 0.0 for row in rows)
     confirmed = sum(
         (measure_value(row, "operations_during_write") or 0.0)
@@ -347,7 +358,9 @@ def _lost_of_confirmed(rows: Sequence[Row]) -> float:
 
 
 def _lost(rows: Sequence[Row], side: str) -> float:
-    """The share of the writes asked there while cut that were answered ok, and lost."""
+    """Return the fraction of a side's writes during the partition that were acknowledged but
+    lost.
+    """
     where = f"during_{side}" if side else "during"
     lost, asked = _mean(rows, f"lost_writes_{where}"), _mean(rows, f"operations_{where}_write")
     return lost / asked if lost and asked else 0.0

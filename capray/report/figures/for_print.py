@@ -1,7 +1,6 @@
-"""The figures of a sweep on paper: the same as on its page, each with the numbers that it shows.
+"""Build the figures of a sweep for export, each with a CSV table of the numbers that it shows.
 
-Decides: which figures there are, in which forms, and what stands in their tables.
-May not know: how a figure becomes a file.
+These are the same figures as in the HTML report. `files.py` writes them to disk.
 """
 
 from __future__ import annotations
@@ -40,9 +39,9 @@ from capray.report.summary_by_database import (
 from capray.text_files import format_csv
 from capray.theme import DARK, LIGHT
 
-NARROW_PX = 500  # a figure that has less room takes its narrow form
+NARROW_PX = 500  # Below this width, a figure uses its narrow layout.
 HEAD = ("database", "label", "machines", "cut", "measure", "mean", "low", "high", "trials")
-DOTS = tuple(  # what the dots stand for
+DOTS = tuple(  # the result columns behind the dot figure
     f"{measure}_during{side}{kind}"
     for side in ("", "_minority", "_majority")
     for measure, kinds in (
@@ -64,9 +63,11 @@ COLUMNS = {name: one.columns for name, one in CAPTIONS.items()}
 def build_print_figures(
     rows: Sequence[Row], manifest: Mapping[str, Any], width: int = 0
 ) -> tuple[dict[str, Any], dict[str, str]]:
-    """The figures by name (plotly's, or SVG), and by the same names what they show as CSV. `width`:
-    pixels that there are for each; without it the headline comes light and dark, wide and
-    narrow."""
+    """Return a sweep's figures (plotly or SVG) by name, and their data as CSV by the same names.
+
+    `width` is the available width in pixels. Without a width, the dot figure is returned in four
+    versions: light and dark, each wide and narrow.
+    """
     deadline_us, names = deadline_of(manifest), variants_of(manifest)
     tidied = normalize_rows(add_display_names(sort_rows(rows, names), manifest))
     nodes, length = default_size_and_duration(manifest, tidied)
@@ -77,7 +78,7 @@ def build_print_figures(
             "headline", lambda *look: draw_headline_dots(cut, *look)
         ).items()
     }
-    if width:  # a paper says the sentence in its caption
+    if width:  # In a paper, the caption replaces the headline.
         looks = {"headline": draw_headline_dots(cut, width >= NARROW_PX, titled=False)}
     drawn: dict[str, Any] = plot_sweep_figures(tidied, deadline_us, names, width)
     lengths = durations_by_size(tidied)[nodes]
@@ -110,8 +111,10 @@ def _curves_versions(curves: Curves, width: int) -> dict[str, str]:
 
 
 def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
-    """A line for each store, size, length of the cut and measure: its mean over seeds, its 95%
-    interval, and how many trials that is."""
+    """Return CSV with one line for each configuration, cluster size, partition duration and metric.
+
+    Each line has the mean over seeds, its 95% confidence interval and the number of trials.
+    """
     table: list[Sequence[object]] = [HEAD]
     for nodes in sizes(rows):
         stores = names_by_label(row for row in rows if row["nodes"] == nodes)

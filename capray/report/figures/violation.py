@@ -1,10 +1,8 @@
-"""An invalid history as a figure: who asked what when, and what contradicts the rest.
+"""Draw the operations that prove a history inconsistent.
 
-Decides: colours, marks, the axis. `draw_violation` is what `capray check --figure` writes, a row
-for each request: left to right stands what came first, and not how long it took, so that a
-millisecond and a minute can be read side by side. `timeline` has the formal window on an axis of
-seconds.
-May not know: how the window was found (checkers/linearizability/evidence.py), the command line.
+`draw_violation` draws the SVG of `capray check --figure`, with one row for each operation. Its time
+axis shows only the order of events, so that a millisecond and a minute are both legible. `timeline`
+plots the checker's evidence (`capray.checkers.linearizability.evidence`) to scale with plotly.
 """
 
 from __future__ import annotations
@@ -40,9 +38,9 @@ from capray.report.prose.violation import NarratedRequest, RequestLine, narrate_
 from capray.theme import LIGHT, css
 
 REGISTER = MODELS["cas-register"]
-QUICK = 100_000  # states for what one copy might have said
+QUICK = 100_000  # the limit on search states when an alternative result is checked
 
-_LOOKS = {  # what the legend says of the operations of a kind, and their colour
+_LOOKS = {  # the legend text and the colour of each kind of operation
     "prefix": ("in the longest linearizable prefix", "#56B4E9"),
     "offending": ("contradicts the other operations", "#D55E00"),
     "other": ("completed later", "#999999"),
@@ -50,7 +48,7 @@ _LOOKS = {  # what the legend says of the operations of a kind, and their colour
 }
 
 
-LEFT, RIGHT = 340, 640  # where the strokes begin and end, in a wide picture
+LEFT, RIGHT = 340, 640  # the horizontal extent of the bars in the wide layout, in pixels
 NARROW_LEFT, NARROW_RIGHT = 12, 216
 
 
@@ -58,8 +56,11 @@ _DOTTED = 'stroke-dasharray="2 4"'
 
 
 def write_violation_figure(told: NarratedRequest, file: str, count: int, path: Path) -> None:
-    """Write the figure as its file's name says: a page has one for a telephone too, light and dark.
-    `count`: the requests of the whole history. Raises InputError."""
+    """Write the figure of a violation as HTML, SVG, PNG or PDF, depending on the file's extension.
+
+    `count` is the number of operations in the history. An HTML page also has a phone layout and a
+    dark theme. Raise InputError if the file cannot be written.
+    """
     draw = draw_transaction_cycle if told.requests[0].parts else draw_violation
     if path.suffix.lower() in (".png", ".pdf"):
         if problem := write_pictures({path: draw(told, file, count)}):
@@ -92,7 +93,7 @@ def draw_violation(
     is_wide: bool = True,
     colours: Mapping[str, str] = LIGHT,
 ) -> str:
-    """Why a history is not one truth, as SVG; `count`: the requests of the whole history."""
+    """Return a consistency violation as SVG. `count` is the number of operations in the history."""
     figure = Drawing(840 if is_wide else 372, dict(colours))
     figure.parts.append(
         f'<path d="M0 0h{figure.width:g}v9999h-{figure.width:g}z" fill="{colours["paper"]}"/>'
@@ -104,7 +105,7 @@ def draw_violation(
     figure.y += 20
     top, places = figure.y, _places(told, is_wide)
     words = f"from here on, {told.since[1]}" if told.since else ""
-    is_said = is_wide  # between two rows, where there is no room for a line through all
+    is_said = is_wide  # The narrow layout writes the note between two rows instead.
     for number, request in enumerate(told.requests):
         if told.since and not is_said and request.begin > told.since[0]:
             figure.text(12, words, 13, "said", 600, down=18)
@@ -124,7 +125,7 @@ def draw_violation(
 
 
 def _places(told: NarratedRequest, is_wide: bool) -> dict[int, float]:
-    """Where each instant stands: they follow one another at one distance."""
+    """Map the start and end times of the shown requests to evenly spaced x coordinates."""
     left, right = (LEFT, RIGHT) if is_wide else (NARROW_LEFT, NARROW_RIGHT)
     times = {at for one in told.requests for at in (one.begin, one.end) if at is not None}
     instants = sorted(times | ({told.since[0]} if told.since else set()))
@@ -139,7 +140,7 @@ def _draw_request(
     places: Mapping[int, float],
     is_wide: bool,
 ) -> None:
-    """A row: when, who asked what, the stroke from the question to the answer, the answer."""
+    """Draw a request's row: its time, its description, a bar for its duration, and its result."""
     high = 40 if is_wide else 58
     top, width, colours = figure.y, figure.width, figure.colours
     if is_guilty:
@@ -175,13 +176,15 @@ def _draw_request(
 
 
 def _cut(text: str, most: float) -> str:
-    """A text that fits into so many letters."""
+    """Truncate a text to `most` characters with an ellipsis."""
     return text if len(text) <= most else text[: int(most) - 1] + "\u2026"
 
 
 def explain_record_violation(record: Record) -> tuple[NarratedRequest, str] | None:
-    """Why a record's history is not one truth, in words, and the formal evidence as text; None for
-    one that is, or that cannot be decided."""
+    """Return an explanation of why a trial is not linearizable, and the checker's evidence as text.
+
+    Return None if the history is linearizable or cannot be decided.
+    """
     evidence = _evidence(record)
     if evidence is None:
         return None
@@ -195,7 +198,7 @@ def explain_record_violation(record: Record) -> tuple[NarratedRequest, str] | No
 
 
 def _evidence(record: Record) -> Evidence | None:
-    """The smallest window that fails."""
+    """Return the checker's evidence that a register history is not linearizable, or None."""
     if not {op.f for op in record.history} <= set(REGISTER.functions):
         return None
     initial = infer_initial(record.history, REGISTER)
@@ -204,8 +207,10 @@ def _evidence(record: Record) -> Evidence | None:
 
 
 def plot_record_violation(record: Record, title: str) -> tuple[Any, str] | None:
-    """(figure, text) for a record whose history is not linearizable; None for one that is, or that
-    cannot be decided."""
+    """Return a plotly figure and a text that show why a trial is not linearizable.
+
+    Return None if the history is linearizable or cannot be decided.
+    """
     evidence = _evidence(record)
     if evidence is None:
         return None
@@ -226,9 +231,10 @@ def plot_record_violation(record: Record, title: str) -> tuple[Any, str] | None:
 def timeline(
     ops: Sequence[Operation], evidence: Evidence, title: str = "", names: Names = NO_NAMES
 ) -> Any:
-    """A plotly Figure: the window's operations as bars by process (one too short to see is a mark),
-    what each asked and got beside it, offending ones marked, the longest linearizable prefix
-    shaded. The axis is in seconds."""
+    """Plot the operations of a linearizability violation as bars by process, on an axis of seconds.
+
+    The offending operations are highlighted, and the longest linearizable prefix is shaded.
+    """
     shown = shown_operations(ops, evidence)
     ends = [end for i in shown if (end := ops[i].complete) is not None]
     high = max([ops[i].invoke for i in shown] + ends, default=1)
@@ -264,8 +270,11 @@ def _bars(
     span: tuple[int, int],
     names: Names,
 ) -> list[Any]:
-    """The operations of one kind: strokes from invocation to completion (to the end of `span` where
-    there was none), and a mark with its words at each beginning, on the side that has more room."""
+    """Return two plotly traces for the operations in `group`: their bars and their labelled
+    markers.
+
+    The bar of an operation that never completed extends to the end of `span`.
+    """
     lane = [substitute_process_names(f"process {ops[i].process}", names) for i in group]
     begin = [ops[i].invoke / 1e6 for i in group]
     end = [(span[1] if ops[i].complete is None else end_of(ops[i])) / 1e6 for i in group]

@@ -1,12 +1,11 @@
-"""capray's signature: the plane of measured consistency and availability, each policy healthy and
-partitioned.
+"""Draw the CAP plane, which plots the measured availability against the measured consistency.
 
-Decides: how the plane is drawn: a numbered mark for each policy, its name beside it.
-May not know: how a policy's place is measured (report/cap_points.py), policies.
-Source: docs/measures.md, "The main figure".
+Each configuration has a small marker for the healthy network and a large numbered marker for the
+partition. `capray.report.cap_points` computes the positions (see also docs/measures.md).
 
-It is drawn for a known size, since names can be kept apart only in pixels; a page holds one for
-wide windows and one for telephones, where the marks' numbers stand for the names.
+The figure has a fixed size, because overlaps between labels can only be avoided in pixel
+coordinates. The report contains a wide version, and a version for phones with a legend instead of
+labels.
 """
 
 from __future__ import annotations
@@ -55,7 +54,7 @@ from capray.report.plot_series import (
 )
 from capray.theme import LINES
 
-MARK = 21  # pixels across
+MARK = 21  # the diameter of a large marker, in pixels
 TITLE = "Consistency and availability during a network partition"
 IMPOSSIBLE = "linearizable and available: impossible in a partition"
 COLOURS = tuple(INK if one == LINES["black"] else one for one in style.COLOURS)
@@ -75,23 +74,23 @@ class Frame(NamedTuple):
 
     @property
     def narrow(self) -> bool:
-        """Whether there is no room for names beside the marks: then they stand in a key."""
+        """Whether the figure is too narrow for labels beside the markers, and needs a legend."""
         return self.width < 500
 
     @property
     def plot(self) -> Box:
-        """The plot in its own pixels."""
+        """The plot area in pixels, with the origin at its top left corner."""
         across, down = self.width - self.left - self.right, self.height - self.top - self.bottom
         return Box(0.0, 0.0, float(across), float(down))
 
     def pixel(self, x: float, y: float) -> tuple[float, float]:
-        """Where a place of the plane is."""
+        """Convert coordinates of the CAP plane to pixels of the plot area."""
         across = (x - self.x[0]) / (self.x[1] - self.x[0])
         up = (y - self.y[0]) / (self.y[1] - self.y[0])
         return across * self.plot.right, (1 - up) * self.plot.bottom
 
     def place(self, x: float, y: float) -> tuple[float, float]:
-        """What place of the plane a pixel is."""
+        """Convert pixels of the plot area to coordinates of the CAP plane."""
         across, down = x / self.plot.right, y / self.plot.bottom
         left, low = self.x[0], self.y[0]
         return left + across * (self.x[1] - left), low + (1 - down) * (self.y[1] - low)
@@ -99,20 +98,23 @@ class Frame(NamedTuple):
 
 WIDE = Frame(760, 640, left=66, right=14, top=56, bottom=56)
 NARROW = Frame(372, 400, left=64, right=6, top=80, bottom=52)
-STILL = Frame(680, 580, left=66, right=14, top=86, bottom=56)  # read at 560 pixels too
-KEY = 19  # pixels: a line of the key to the numbers, where names do not fit beside the marks
+STILL = Frame(680, 580, left=66, right=14, top=86, bottom=56)  # also legible at 560 pixels
+KEY = 19  # the height of a legend entry in the narrow layout, in pixels
 
 
 def frame_of(width: int) -> Frame:
-    """The frame of a figure that is so wide."""
+    """Return the frame for a CAP plane that is `width` pixels wide."""
     frame = NARROW if width < 500 else STILL
     high = frame.plot.bottom * width / frame.width
     return frame._replace(width=width, height=round(high) + frame.top + frame.bottom)
 
 
 def plot_cap_plane(rows: Sequence[Row], deadline_us: int, frame: Frame = STILL) -> go.Figure | None:
-    """Healthy -> partitioned for every policy; hollow where a trial was not linearizable. A menu
-    chooses the cluster size."""
+    """Plot how each configuration moves in the CAP plane when the network is partitioned.
+
+    A marker is hollow unless every checked trial was linearizable. A menu selects the cluster size.
+    Return None if there is nothing to plot.
+    """
     drawn = build_cap_plane_dict(rows, deadline_us, frame, TITLE)
     return None if drawn is None else go.Figure(drawn).update_layout(width=frame.width)
 
@@ -120,7 +122,7 @@ def plot_cap_plane(rows: Sequence[Row], deadline_us: int, frame: Frame = STILL) 
 def build_cap_plane_dict(
     rows: Sequence[Row], deadline_us: int, frame: Frame = WIDE, title: str = ""
 ) -> dict[str, Any] | None:
-    """The same as plotly.js reads it."""
+    """Return the CAP plane as a dictionary for plotly.js, or None if there is nothing to plot."""
     if not rows:
         return None
     names = labels(rows)
@@ -161,10 +163,10 @@ def build_cap_plane_dict(
 
 
 def _showing(places: Sequence[CapPoint | None], frame: Frame) -> Frame:
-    """The frame with the part of the plane that holds all of these places."""
+    """Return `frame` with axis ranges that include all of these points."""
     lowest = min([0.9, *(at.x.mean if at.x.low is None else at.x.low for at in places if at)])
     left = max(-0.04, lowest - 0.04)
-    most = 2 * MARK / frame.plot.right  # room for marks that stand side by side at 1
+    most = 2 * MARK / frame.plot.right  # Leave room for markers that are spread out at x = 1.
     return frame._replace(x=(left, 1 + most * (1 - left) / (1 - most)), y=(-0.07, 1.09))
 
 
@@ -203,10 +205,14 @@ def _drawn_from(used: Sequence[Row], nodes: int, deadline_us: int, frame: Frame)
     )
 
 
-# ---- the policies --------------------------------------------------------------------------------
+# ---- markers -------------------------------------------------------------------------------------
 class Mark(NamedTuple):
-    """A policy in the plane: its number and its names, where it stands (and stood before the cut,
-    where both are known), and the pixel of its mark."""
+    """The marker of one configuration in the CAP plane.
+
+    `at` is the measured position, and `before` is the healthy position if `at` belongs to a
+    partition. `spot` is the pixel at which the marker is drawn, which is shifted sideways if
+    markers would overlap.
+    """
 
     number: int
     label: str
@@ -219,7 +225,7 @@ class Mark(NamedTuple):
 
     @property
     def colour(self) -> str:
-        """The same for a policy in every plane."""
+        """The colour of the configuration, which is the same at every cluster size."""
         return self.line_colour or colour_of(self.number - 1)
 
 
@@ -229,7 +235,7 @@ def _marks(
     stores: Mapping[str, str],
     frame: Frame,
 ) -> list[Mark]:
-    """The policies of one cluster size; marks that would touch stand side by side."""
+    """Return the markers for one cluster size, with overlapping markers moved side by side."""
     marks = []
     for number, (label, (before, during)) in enumerate(zip(names, pairs), 1):
         if at := during or before:
@@ -244,13 +250,16 @@ def _marks(
 
 
 def colour_of(number: int) -> str:
-    """The colour of the policy in that place."""
+    """Return the palette's colour with this index. The palette repeats."""
     return COLOURS[number % len(COLOURS)]
 
 
 def _traces(mark: Mark, nodes: int, frame: Frame) -> list[dict[str, Any]]:
-    """A large mark; where it is known what was before the cut, a small one and the way from
-    there."""
+    """Return the plotly traces of one configuration in the CAP plane.
+
+    These are the large marker and, if the healthy position is known, a small marker and a line
+    between the two.
+    """
     at, colour, (x, y) = mark.at, mark.colour, frame.place(*mark.spot)
     filled = at.filled or (at.linearizable is None and mark.state == "healthy")
     look = {"symbol": "circle", "size": MARK - 3, "color": colour if filled else "white"}
@@ -281,7 +290,7 @@ def _traces(mark: Mark, nodes: int, frame: Frame) -> list[dict[str, Any]]:
 
 
 def _on_hover(mark: Mark, nodes: int, state: str, at: CapPoint) -> dict[str, Any]:
-    """What a mark says when it is pointed at, and which trials a click on it shows."""
+    """Return a marker's tooltip, and the data by which a click on the marker finds its trials."""
     verdicts, name = at.linearizable, escape_for_plotly(mark.label)
     linear = (
         "not checked"
@@ -308,9 +317,9 @@ def _on_hover(mark: Mark, nodes: int, state: str, at: CapPoint) -> dict[str, Any
     }
 
 
-# ---- their names ---------------------------------------------------------------------------------
+# ---- labels --------------------------------------------------------------------------------------
 def _names(marks: Sequence[Mark], frame: Frame) -> list[dict[str, Any]]:
-    """A text beside each group of marks; where they are several, a line for each."""
+    """Return a label for each group of adjacent markers, with one line for each configuration."""
     x, y = frame.pixel(1, 1)
     taken = [box_around(*mark.spot, MARK + 2) for mark in marks]
     taken.append(Box(x - 7 * len(IMPOSSIBLE), y - 30, x + 14, y + 12))
@@ -323,7 +332,7 @@ def _names(marks: Sequence[Mark], frame: Frame) -> list[dict[str, Any]]:
         own = [marks[i] for i in group]
         whole = bounding_box([box_around(*mark.spot, MARK) for mark in own])
         lines = [mark.name for mark in own]
-        if len(group) > 1:  # which of them is which
+        if len(group) > 1:  # The numbers match the names to the markers.
             lines = [f"{mark.number} {mark.name}" for mark in own]
         spot = place_label(whole, lines, frame.plot, taken, faint)
         taken.append(spot.box)
@@ -333,7 +342,7 @@ def _names(marks: Sequence[Mark], frame: Frame) -> list[dict[str, Any]]:
         )
         text |= {"ax": spot.dx, "ay": spot.dy, "xanchor": spot.xanchor, "yanchor": spot.yanchor}
         text["align"] = "right" if spot.xanchor == "right" else "left"
-        # plotly sets a text aside from its point by an arrow alone
+        # The label is offset from its point by an arrow, which is usually invisible.
         text |= {"showarrow": True, "arrowhead": 0, "arrowwidth": 1, "standoff": MARK // 2}
         text["arrowcolor"] = GRID if spot.led else "rgba(0,0,0,0)"
         out.append(text)
@@ -341,7 +350,7 @@ def _names(marks: Sequence[Mark], frame: Frame) -> list[dict[str, Any]]:
 
 
 def _crossed(at: CapPoint, frame: Frame) -> list[Box]:
-    """The bars of a mark, and steps of the way to it, which a text had better not cover."""
+    """Return the areas that labels should avoid: a marker's error bars and its line to (1, 1)."""
     x, y = frame.pixel(at.x.mean, at.y.mean)
     x1, y1 = frame.pixel(1, 1)
     steps = [(x + (x1 - x) * i / 9, y + (y1 - y) * i / 9) for i in range(9)]

@@ -1,8 +1,8 @@
-"""Names beside their points: where a text stands so that it covers nothing.
+"""Place text labels beside the markers of a plot so that they cover as little as possible.
 
-Decides: which points stand together, and where their names go.
-May not know: what a point means. All lengths are pixels of the plot, y downwards; what a text takes
-is estimated from its number of letters, as no font is known here.
+Overlapping markers are grouped and spread out horizontally. Each label then takes the best of a
+fixed set of candidate positions. All lengths are pixels, and y grows downwards. The size of a label
+is estimated from its number of characters, because the font is not known here.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ from collections.abc import Iterator, Sequence
 from itertools import combinations
 from typing import NamedTuple
 
-LETTER, LINE = 7.0, 16.0  # of a text of 12 pixels
+LETTER, LINE = 7.0, 16.0  # the character width and the line height of a 12-pixel font
 GAPS = (5.0, 20.0, 38.0, 60.0, 90.0, 130.0)
-LED_FROM = 30.0  # a text farther away has a line to its point
+LED_FROM = 30.0  # A label beyond this distance gets a line to its marker.
 
 
 class Box(NamedTuple):
-    """A part of the plot."""
+    """A rectangle in the plot area, in pixels."""
 
     left: float
     top: float
@@ -25,7 +25,7 @@ class Box(NamedTuple):
     bottom: float
 
     def shared(self, other: Box) -> float:
-        """The area that two have in common."""
+        """Return the area in which this rectangle overlaps `other`."""
         left, top, right, bottom = self
         if other[0] >= right or other[2] <= left or other[1] >= bottom or other[3] <= top:
             return 0.0
@@ -34,13 +34,16 @@ class Box(NamedTuple):
 
     @property
     def area(self) -> float:
-        """Its area."""
         return (self.right - self.left) * (self.bottom - self.top)
 
 
 class LabelPosition(NamedTuple):
-    """Where a text stands: its anchor's distance from the middle of its points, and which of its
-    sides the anchor is on."""
+    """A candidate position for a label in a plot.
+
+    `dx` and `dy` lead from the centre of the markers to the label's anchor, and `xanchor` and
+    `yanchor` name the anchored side of the label. `led` says whether the label needs a line to its
+    markers.
+    """
 
     dx: float
     dy: float
@@ -51,13 +54,15 @@ class LabelPosition(NamedTuple):
 
 
 def box_around(x: float, y: float, size: float) -> Box:
-    """A mark of that size."""
+    """Return the square with the side `size` that is centred on (x, y)."""
     return Box(x - size / 2, y - size / 2, x + size / 2, y + size / 2)
 
 
 def group_overlapping_marks(places: Sequence[tuple[float, float]], size: float) -> list[list[int]]:
-    """The points whose marks of that size would touch, together; each set of them in its order.
-    Marks of a group stand side by side, so a group is as wide as its marks are."""
+    """Group the points whose markers would overlap, and return the sorted indices of each group.
+
+    The markers of a group are drawn side by side, so a growing group can absorb further points.
+    """
     groups = [[i] for i in range(len(places))]
 
     def touch(one: list[int], other: list[int]) -> bool:
@@ -73,7 +78,9 @@ def group_overlapping_marks(places: Sequence[tuple[float, float]], size: float) 
 def spread_marks(
     places: Sequence[tuple[float, float]], group: Sequence[int], size: float
 ) -> dict[int, tuple[float, float]]:
-    """Where the marks of a group stand: each at its own height, one beside the other."""
+    """Return positions that put the markers of a group side by side, each at its original
+    height.
+    """
     middle = sum(places[i][0] for i in group) / len(group)
     return {
         i: (middle + (at - (len(group) - 1) / 2) * size, places[i][1]) for at, i in enumerate(group)
@@ -87,7 +94,7 @@ def _extent(places: Sequence[tuple[float, float]], group: Sequence[int], size: f
 
 
 def bounding_box(boxes: Sequence[Box]) -> Box:
-    """The smallest one that holds all of these."""
+    """Return the smallest rectangle that contains all of `boxes`."""
     return Box(
         min(box.left for box in boxes),
         min(box.top for box in boxes),
@@ -99,8 +106,11 @@ def bounding_box(boxes: Sequence[Box]) -> Box:
 def place_label(
     mark: Box, lines: Sequence[str], plot: Box, taken: Sequence[Box], faint: Sequence[Box]
 ) -> LabelPosition:
-    """The best place for a text beside its mark: inside the plot, on nothing that is `taken`, on as
-    little as can be of what is `faint`, and near."""
+    """Return the best position for a label beside the marker `mark`.
+
+    In order of importance, the label should lie inside `plot`, avoid the `taken` areas, avoid the
+    `faint` areas, and be close to the marker.
+    """
     wide, high = LETTER * max(map(len, lines)) + 6, LINE * len(lines) + 2
 
     def cost(spot: LabelPosition) -> float:

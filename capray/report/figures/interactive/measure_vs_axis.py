@@ -1,8 +1,8 @@
-"""Any measure against what was swept: the length of the cut, the size of the cluster, a setting.
+"""Plot any metric against a swept parameter: partition duration, cluster size or a setting.
 
-Decides: what is drawn against what, and how the axes are divided.
-May not know: which measures there are, where rows come from. A point is a mean over seeds with its
-95 % interval; a click on it in a page shows its trials (`customdata`: label, nodes, duration).
+The figure has one line for each configuration, and a menu that selects the metric. Each point is a
+mean over seeds with its 95% confidence interval. A point's `customdata` begins with its label,
+cluster size and duration, which the report uses to list the trials when the point is clicked.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ from capray.report.plot_series import (
 )
 
 Plain = dict[str, Any]
-HIGH, TOP = 380, 56  # pixels: of the plot, and above it for the menu
+HIGH, TOP = 380, 56  # pixels: the height of the plot, and the space above it for the menu
 
 
 class Axis(NamedTuple):
-    """What was swept: its name, its values in order, and which of them a row has.
+    """A swept parameter: its title, its values in order, and a function that gives a row's value.
 
     `positions` places the values to scale. Without positions, the values are evenly spaced.
     """
@@ -61,7 +61,10 @@ class Axis(NamedTuple):
 def plot_measures_vs_axis(
     rows: Sequence[Row], axis: Axis, measures: Sequence[MeasureColumn]
 ) -> Plain | None:
-    """One line a store; a menu chooses the measure. None where nothing was measured."""
+    """Plot each configuration against `axis`, with a menu that selects one of the `measures`.
+
+    Return None if none of the metrics has a value.
+    """
     stores = names_by_label(rows)
     policies = {row["label"]: str(row.get("policy", "")) for row in rows}
     styles = assign_configuration_styles(policies)
@@ -95,13 +98,13 @@ def plot_measures_vs_axis(
     for trace, label in zip(data, cycle(styles)):
         trace["visible"] = True if label in shown else "legendonly"
     figure = add_choice_menu({"data": data, "layout": layout}, choices, 0)
-    for menu in layout.get("updatemenus", ()):  # where the title of other figures stands
+    for menu in layout.get("updatemenus", ()):  # The menu takes the place of the title.
         menu |= {"x": 0, "xanchor": "left", "pad": {"b": 12}, "showactive": True}
     return figure
 
 
 def _values(rows: Sequence[Row], measure: MeasureColumn) -> list[float]:
-    """What single trials have of a measure, or of what stands for it."""
+    """Return a metric's value in each trial, falling back to the metric's history-only variant."""
     columns = (measure.column, history_only_column(measure.column))
     known = (
         next((v for name in columns if (v := row.get(name)) is not None), None) for row in rows
@@ -117,8 +120,10 @@ def _lines(
     measure: MeasureColumn,
     scale: SymlogScale | None,
 ) -> list[Plain]:
-    """A measure of each store. Shares stand as they are; durations and counts on a log-like scale
-    that shows 0."""
+    """Return one plotly trace of the metric for each configuration.
+
+    Fractions use a linear axis. Durations and counts use `scale`, a log scale that includes 0.
+    """
     out = []
     for label, look in styles.items():
         trials = [by_place.get((label, at), []) for at in axis.values]
@@ -145,7 +150,7 @@ def _lines(
 def _behind(
     trials: Sequence[Row], estimate: Estimate, at: str, measure: MeasureColumn
 ) -> list[Any]:
-    """What a point says, and by what its trials are found."""
+    """Return a point's `customdata`: the grid coordinates of its trials, then its tooltip texts."""
     first = trials[0]
     place = [first.get("variant") or first["label"], first["nodes"], first["duration"], at]
     return [*place, format_estimate(estimate, measure.how), format_trial_coverage(estimate, trials)]

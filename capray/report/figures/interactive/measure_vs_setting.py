@@ -1,8 +1,8 @@
-"""Any measure against a setting that was swept.
+"""Plot any metric against a setting that a sweep varies.
 
-Decides: what makes a line: a store, and the other settings that were swept with this one.
-May not know: what a setting does. The table says where on the grid a trial stands: `grid_label` is
-the store, `grid_rate` a value, and a time has a column in microseconds beside it.
+There is one line for each combination of a configuration and the values of the other swept
+settings. The `grid_` columns of a result row hold these: `grid_label` is the configuration, and
+`grid_rate` is the value of the setting `rate`. A duration also has a column in microseconds.
 """
 
 from __future__ import annotations
@@ -19,8 +19,10 @@ from capray.sweep.user_measures import GRID
 
 
 def plot_measures_vs_settings(rows: Sequence[Row]) -> dict[str, Plain]:
-    """A figure for each setting that was swept, by its name. `rows`: of one size and one length of
-    the cut."""
+    """Return a figure for each swept setting, keyed by the setting's name.
+
+    All `rows` must have the same cluster size and partition duration.
+    """
     names = swept_settings(rows)
     drawn = {}
     for name in names:
@@ -38,7 +40,7 @@ def plot_measures_vs_settings(rows: Sequence[Row]) -> dict[str, Plain]:
 
 
 def swept_settings(rows: Sequence[Row]) -> list[str]:
-    """The settings that the trials go over, by their names."""
+    """Return the names of the settings that a sweep varies, taken from its `grid_` columns."""
     columns = dict.fromkeys(name for row in rows for name in row if name.startswith(GRID))
     columns.pop(f"{GRID}label", None)
     times = {name for name in columns if name.endswith("_us") and name[:-3] in columns}
@@ -46,7 +48,11 @@ def swept_settings(rows: Sequence[Row]) -> list[str]:
 
 
 def _on_line(row: Row, others: Sequence[str]) -> Row:
-    """The row on the line that it belongs to; `variant` is what the table of trials calls it."""
+    """Relabel a row with its configuration and the values of the settings `others`.
+
+    The original label moves to `variant`, because a click looks for that label in the table of
+    trials.
+    """
     said = [f"{name.replace('_', ' ')} {row[GRID + name]}" for name in others if GRID + name in row]
     line = ", ".join([str(row.get(f"{GRID}label") or row["label"]), *said])
     return {**row, "label": line, "name": line, "variant": row["label"]}
@@ -57,6 +63,6 @@ def _value(row: Row, name: str) -> str:
 
 
 def _in_order(row: Row, name: str) -> tuple[float, Any]:
-    """What a value is sorted by: its time, its number, or itself."""
+    """Return the sort key of a setting's value: durations and numbers first, then text."""
     value = row.get(f"{GRID}{name}_us", row[GRID + name])
     return (float(value), "") if isinstance(value, int | float) else (float("inf"), str(value))

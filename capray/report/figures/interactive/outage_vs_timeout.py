@@ -1,9 +1,7 @@
-"""How long a cut was felt, for each variant of a sweep over time-outs: the first answer after the
-cut, and the longest time without one.
+"""Plot the failover time and the longest outage for a sweep over timeout settings.
 
-Decides: when a sweep asks this, and how it is drawn.
-May not know: policies, what a setting does.
-Source: docs/measures.md (failover, gap).
+The report shows this figure if the configurations differ only in their timeouts. The metrics
+`failover` and `gap` are defined in docs/measures.md.
 """
 
 from __future__ import annotations
@@ -31,7 +29,7 @@ TIMED = re.compile(r"_us$|timeout|interval|limit|delay|lag|period|after|tick")
 
 
 class Series(NamedTuple):
-    """One measure: a mark in the row of each variant."""
+    """A metric and its marker. `aside` is the marker's vertical offset in a configuration's row."""
 
     name: str
     column: str
@@ -48,11 +46,14 @@ SERIES = (
 )
 
 
-ROW, LEFT, TOP, BELOW = 74, 210, 60, 110  # pixels: a variant's row, and the room around all
+ROW, LEFT, TOP, BELOW = 74, 210, 60, 110  # pixels: the height of a row, then three margins
 
 
 def is_timeout_sweep(manifest: Mapping[str, Any]) -> bool:
-    """Whether a sweep's variants are one policy under one cut that differ in time-outs alone."""
+    """Return whether the configurations of a sweep differ only in timing settings.
+
+    The configurations must share one policy and one partition topology.
+    """
     variants = (manifest.get("spec") or {}).get("variants") or ()
     if len(variants) < 2 or len({(one["policy"], one.get("shape")) for one in variants}) > 1:
         return False
@@ -69,8 +70,11 @@ def is_timeout_sweep(manifest: Mapping[str, Any]) -> bool:
 def plot_outage_vs_timeout(
     rows: Sequence[Row], deadline_us: int, form: Any = None, title: str = ""
 ) -> dict[str, Any] | None:
-    """A row for each variant, over the longest cut on the main cluster size; None where nothing was
-    cut for longer than the deadline. `form`: of a narrow figure once."""
+    """Plot each configuration's failover times and outages during the sweep's longest partition.
+
+    Only the report's default cluster size is shown. Return None if no partition outlasted the
+    clients' timeout. `form` is unused, and is accepted for compatibility.
+    """
     nodes = main_size(rows)
     cut = partitioned_rows([row for row in rows if row["nodes"] == nodes], deadline_us)
     if not cut:
@@ -104,7 +108,7 @@ def plot_outage_vs_timeout(
 def _marks(
     cut: Sequence[Row], names: Sequence[str], nodes: int, length: str, series: Series
 ) -> dict[str, Any]:
-    """One measure of every variant; the value stands beside its mark."""
+    """Return the plotly trace that shows one metric for every configuration."""
     marks = [
         (i, name, one)
         for i, name in enumerate(names)

@@ -1,5 +1,9 @@
-"""Messages between nodes, drawn in space and time: who sent what to whom, when it came, and what
-the network dropped."""
+"""Draw the messages of a trial as a space-time diagram.
+
+Each node has a horizontal line, and each message is an arrow from its sender to its receiver.
+Dropped and delayed messages are short stubs. The messages come from `Record.trace`, which covers
+only the time window that the scenario asked to trace.
+"""
 
 from __future__ import annotations
 
@@ -46,13 +50,23 @@ def spacetime(
     title: str = "",
     names: Sequence[str] = (),
 ) -> go.Figure:
-    """Messages between the nodes' lifelines in a window (from, to) of microseconds, dropped ones
-    with their reason.
+    """Plot the messages between the nodes of a trial as a space-time diagram.
 
-    Without a window it opens on the first messages that were dropped or held up; all that were
-    traced (to MOST_MESSAGES) are there, beyond the window's edges. Raises InputError where the
-    record carries no trace there (`trace_us` of the scenario). With `names` for all machines it is
-    a story's, and `title` its sentence.
+    Dropped messages are marked with the reason, and faults are shaded. The figure contains at most
+    400 messages, which are those nearest to the start of the visible window.
+
+    Args:
+        record: The record of a trial whose scenario sets `trace`.
+        window: The start and the end of the time to show, in microseconds. By default, the figure
+            opens around a dropped or delayed message, and panning shows the other messages.
+        title: The title. The default names the policy, the cluster size and the seed.
+        names: A name for every node, as in a story. The default names are `n0`, `n1` and so on.
+
+    Returns:
+        A plotly figure.
+
+    Raises:
+        InputError: The record has no traced messages, or none within `window`.
 
     >>> traced = {"policy": "abd", "nodes": 3, "duration": "2s", "trace": ["0s", "1s"]}
     >>> spacetime(simulate(traced)).write_html("messages.html")
@@ -66,13 +80,13 @@ def build_spacetime_dict(
     title: str = "",
     names: Sequence[str] = (),
 ) -> dict[str, Any]:
-    """The same as plotly.js reads it."""
+    """Return the space-time diagram of `spacetime` as a dictionary for plotly.js."""
     view, sent = _window_and_messages(record, window)
     near = sorted(sent, key=lambda event: (abs(event.sent - view[0]), event.sent))[:MOST_MESSAGES]
     shown = sorted(near, key=lambda event: (event.sent, event.src, event.dst))
     nodes = lane_order(record)
     ends = {end for event in shown for end in (event.src, event.dst)}
-    clients = sorted(ends - set(nodes))  # those on machines of their own
+    clients = sorted(ends - set(nodes))  # remote clients
     order = [*nodes, *clients]
     start, end = min(view[0], shown[0].sent), max(view[1], shown[-1].sent)
     left, right = (start - view[0]) / 1000, (end - view[0]) / 1000
@@ -116,8 +130,9 @@ def build_spacetime_dict(
 def _window_and_messages(
     record: Record, window: tuple[int, int] | None
 ) -> tuple[tuple[int, int], Sequence[TraceEvent]]:
-    """The window on which the figure opens, and the messages that it has. Raises InputError where
-    there are none."""
+    """Return the diagram's initial time window and its messages. Raise InputError if it has
+    none.
+    """
     if not record.trace:
         accepts = "a window of time (from, to) in which the trial keeps its messages"
         raise invalid_value("trace_us", "(none)", accepts)
@@ -131,7 +146,9 @@ def _window_and_messages(
 
 
 def _shades(record: Record, zero: int, start: int, end: int) -> list[dict[str, Any]]:
-    """Each fault that was on between the first and the last message shown, or soon after."""
+    """Return a shaded band for each fault that is active during the shown messages or soon
+    after.
+    """
     out = []
     for fault in record.faults:
         left = max(fault.at, start)
@@ -142,7 +159,7 @@ def _shades(record: Record, zero: int, start: int, end: int) -> list[dict[str, A
 
 
 class Stroke(NamedTuple):
-    """How messages of one kind are drawn, and the mark at which each ends."""
+    """The line style and the end marker for one kind of message."""
 
     colour: str
     dash: str = "dot"
@@ -153,8 +170,10 @@ class Stroke(NamedTuple):
 def _messages(
     shown: Sequence[TraceEvent], held: int, order: Sequence[int], view: tuple[int, int]
 ) -> list[dict[str, Any]]:
-    """The messages that arrived by their class, those that were held up (as long as `held`), and
-    those that were dropped by their reason."""
+    """Return plotly traces for delivered messages by kind, delayed messages, and drops by reason.
+
+    A message counts as delayed if it took at least `held` microseconds.
+    """
     lane = {node: i for i, node in enumerate(order)}
     reach = (view[1] - view[0]) / 1000 * 0.012
     late = [event for event in shown if event.arrived and event.arrived - event.sent >= held]
@@ -178,16 +197,22 @@ def _messages(
 
 
 def _held_from(events: Sequence[TraceEvent]) -> int:
-    """A message that takes so long was held up, not just slow: 50 times the median flight, at least
-    100 ms (below TCP's first time-out)."""
+    """Return the latency in microseconds from which a message counts as delayed by a partition.
+
+    The threshold is 50 times the median latency, and at least 100 ms, which is below TCP's first
+    retransmission timeout.
+    """
     flights = sorted(event.arrived - event.sent for event in events if event.arrived is not None)
     return max(100_000, 50 * flights[len(flights) // 2]) if flights else 0
 
 
 def _interesting(trace: Sequence[TraceEvent]) -> tuple[int, int]:
-    """A window that begins a little before a message that was dropped or held up: of all such the
-    one with most messages; 40 median flights long, or so many times four as it takes to show 6
-    messages, and never wider than what was traced."""
+    """Choose the time window that the space-time diagram opens with.
+
+    The window starts shortly before a dropped or delayed message, and is the one with the most
+    messages. It is 40 median latencies long, and grows by factors of four until it holds six
+    messages or spans the whole trace.
+    """
     held = _held_from(trace)
     flights = sorted(
         event.arrived - event.sent
@@ -220,8 +245,11 @@ def _path(
     start: int,
     reach: float = 0.0,
 ) -> dict[str, Any]:
-    """Messages as one path of separate strokes, each from a dot to a mark: to the receiver, or only
-    a short way towards it (`reach`, in milliseconds) where they did not arrive."""
+    """Return one plotly trace that draws each of these messages as a separate line.
+
+    A line normally ends at the receiver. With `reach`, the line is a stub of that many milliseconds
+    that only points towards the receiver.
+    """
     x: list[float | None] = []
     y: list[float | None] = []
     text: list[str] = []
@@ -229,7 +257,7 @@ def _path(
         sent, a, b = (event.sent - start) / 1000, lane[event.src], lane[event.dst]
         end, height = ((event.arrived or 0) - start) / 1000, float(b)
         if reach:
-            step = min(0.2 + 0.13 * abs(b - a), 0.75)  # those to several peers end apart
+            step = min(0.2 + 0.13 * abs(b - a), 0.75)  # This separates the stubs of a broadcast.
             end, height = sent + reach, a + (step if b > a else -step)
         x += [sent, end, None]
         y += [a, height, None]

@@ -1,10 +1,7 @@
-"""How every figure looks: colours, markers, dashes, axes, titles, the menu that chooses a cluster
-size.
+"""Provide the colours, layout, menus and number formats that the plotly figures share.
 
-Decides: appearance only.
-May not know: what is drawn.
-Each line has a marker and a dash of its own beside its colour, so that no figure depends on colour
-alone. Colours are those of theme.toml.
+Most functions return plain dictionaries for plotly.js. Lines differ in marker and dash as well as
+in colour, so that the figures are readable without colour. The colours come from theme.toml.
 """
 
 from __future__ import annotations
@@ -27,7 +24,7 @@ MARKERS = (
 )
 DASHES = ("solid", "dash", "dot", "dashdot", "longdash")
 INK, FAINT, GRID = LIGHT["ink"], LIGHT["faint"], LIGHT["rule"]
-SHADE = f"{LIGHT['cut']}12"  # the time of a fault: its colour, hardly there
+SHADE = f"{LIGHT['cut']}12"  # the nearly transparent colour that shades a fault
 
 MENU = {  # at the upper right, outside the plot
     "type": "dropdown",
@@ -43,7 +40,7 @@ MENU = {  # at the upper right, outside the plot
 
 
 class LineStyle(NamedTuple):
-    """How one line is told from the others."""
+    """The colour, marker and dash that distinguish a line in a plot."""
 
     colour: str
     marker: str
@@ -53,10 +50,12 @@ class LineStyle(NamedTuple):
 def assign_line_styles(
     names: Sequence[str], results: Mapping[str, str] | None = None
 ) -> dict[str, LineStyle]:
-    """A look for each line, by its place; the same names in the same order look the same in every
-    figure. `results`: where two results are laid over one another, the one that each line is of.
-    Their lines (`label [first]`, `label [second]`) share colour and marker; dashes, and a dot in
-    the second's markers, tell the results apart."""
+    """Assign a style to each line by its position in `names`.
+
+    When two results are overlaid, `results` maps each line to its result. The lines `label [first]`
+    and `label [second]` then share a colour and a marker. They differ in their dash, and the second
+    line's markers have a dot.
+    """
     of = results or {}
     stem_of = {name: name.replace(f" [{of[name]}]", "") if name in of else name for name in names}
     stems, both = list(dict.fromkeys(stem_of.values())), list(dict.fromkeys(of.values()))
@@ -65,7 +64,7 @@ def assign_line_styles(
         i = stems.index(stem_of[name])
         marker = MARKERS[(i + i // len(COLOURS)) % len(MARKERS)]
         which = both.index(of[name]) if name in of else 0
-        # those two have no such form
+        # plotly has no dotted form of these two markers.
         dotted = "-dot" if which and marker not in ("bowtie", "hourglass") else ""
         out[name] = LineStyle(
             COLOURS[i % len(COLOURS)], marker + dotted, DASHES[(which if of else i) % len(DASHES)]
@@ -74,13 +73,12 @@ def assign_line_styles(
 
 
 def hollow_marker(marker: str) -> str:
-    """The open form of a marker."""
+    """Return plotly's name for the hollow form of `marker`."""
     return marker.removesuffix("-dot") + "-open" + ("-dot" if marker.endswith("-dot") else "")
 
 
 def page_layout(title: str, height: int, legend: bool = True) -> dict[str, Any]:
-    """The common layout as plotly.js reads it: the title above, the legend below the plot where it
-    covers nothing."""
+    """Return the common plotly.js layout, with the title above the plot and the legend below it."""
     axis = {
         "gridcolor": GRID,
         "linecolor": FAINT,
@@ -122,14 +120,14 @@ def page_layout(title: str, height: int, legend: bool = True) -> dict[str, Any]:
 
 
 def scatter(x: Sequence[Any], y: Sequence[Any], **fields: Any) -> dict[str, Any]:
-    """Points or lines; `fields`: what else plotly's traces take."""
+    """Return a plotly.js scatter trace. `fields` are further attributes of the trace."""
     return {"type": "scatter", "x": x, "y": y, **fields}
 
 
 def make_annotation(
     x: float, y: float, text: str, size: int = 11, colour: str = FAINT, **place: Any
 ) -> dict[str, Any]:
-    """A text in a figure; `place`: what else plotly's annotations take."""
+    """Return a plotly.js text annotation. `place` holds further attributes of the annotation."""
     font = {"size": size, "color": colour}
     return {"x": x, "y": y, "text": text, "font": font, "showarrow": False, **place}
 
@@ -137,13 +135,16 @@ def make_annotation(
 def make_line_shape(
     start: tuple[float, float], end: tuple[float, float], line: Mapping[str, Any], **place: Any
 ) -> dict[str, Any]:
-    """A line below all marks; `line`: its looks, `place`: what else plotly's shapes take."""
+    """Return a plotly.js shape for a straight line behind the data.
+
+    `line` is the line's style, and `place` holds further attributes of the shape.
+    """
     ends = dict(zip(("x0", "y0", "x1", "y1"), (*start, *end)))
     return {"type": "line", **ends, "line": line, "layer": "below", **place}
 
 
 def make_fault_band(left: float, right: float) -> dict[str, Any]:
-    """The time of a fault, over the whole height."""
+    """Return a plotly.js shape that shades the duration of a fault over the whole plot height."""
     place = {"x0": left, "x1": right, "yref": "paper", "y0": 0, "y1": 1}
     return {"type": "rect", **place, "fillcolor": SHADE, "line": {"width": 0}, "layer": "below"}
 
@@ -151,8 +152,7 @@ def make_fault_band(left: float, right: float) -> dict[str, Any]:
 def apply_common_layout(
     figure: go.Figure, title: str, subtitle: str, height: int, legend: bool = True
 ) -> go.Figure:
-    """Give a figure of any number of panels the common layout, with what it was drawn from below
-    its title."""
+    """Apply the common layout, a title and a subtitle to a plotly figure, and return the figure."""
     common = page_layout(format_figure_title(title, subtitle), height, legend)
     x, y = common.pop("xaxis"), common.pop("yaxis")
     figure.update_layout(width=None, template="none", **common)
@@ -163,15 +163,17 @@ def apply_common_layout(
 
 
 def legend_room(names: Sequence[str], width: int = 1000) -> int:
-    """The height in pixels that a legend of these names takes below a plot."""
+    """Estimate the height in pixels of a horizontal legend with these names."""
     longest = max((len(name) for name in names), default=0) * 7 + 60
     per_row = max(1, width // longest)
     return 24 + 20 * -(-len(names) // per_row)
 
 
 def value_ticks(scale: SymlogScale, top: float, unit: str) -> dict[str, Any]:
-    """A log-like value axis to `top`, 0 shown; `unit`: `us` writes durations, anything else plain
-    numbers."""
+    """Return the ticks and the range of a symmetric log axis from 0 to at least `top`.
+
+    If `unit` is `us`, the ticks are written as durations, and otherwise as plain numbers.
+    """
     ticks = scale.decades(top)
     texts = [show_us(int(tick)) if unit == "us" and tick else f"{tick:g}" for tick in ticks]
     return {
@@ -182,13 +184,15 @@ def value_ticks(scale: SymlogScale, top: float, unit: str) -> dict[str, Any]:
 
 
 def dodge(index: int, of: int) -> float:
-    """How far a line's points are set aside, in steps of the axis, so that lines that coincide stay
-    visible: 0.05 each, 0.4 in all at most."""
+    """Return a horizontal offset that keeps line `index` visible if `of` lines coincide.
+
+    Neighbouring lines are 0.05 axis steps apart, and all lines together span at most 0.4 steps.
+    """
     return 0.0 if of < 2 else (index / (of - 1) - 0.5) * min(0.4, 0.05 * (of - 1))
 
 
 def format_estimate(estimate: Estimate | None, how: str = "share") -> str:
-    """An estimate in words: mean [low, high]; `how`: share (in percent), us (a duration), count."""
+    """Format an estimate as `mean [low, high]`. `how` is `share`, `us` (a duration) or `count`."""
     if estimate is None:
         return "not measured"
     mean, low, high, _ = estimate
@@ -198,7 +202,7 @@ def format_estimate(estimate: Estimate | None, how: str = "share") -> str:
 
 
 def format_estimate_briefly(estimate: Estimate | None, how: str = "share") -> str:
-    """As `format_estimate`, without the interval where all seeds agree."""
+    """Format an estimate as `mean [low, high]`, but omit the interval if all seeds agree."""
     return format_estimate(
         estimate
         if estimate is None or not estimate.low == estimate.high == estimate.mean
@@ -208,8 +212,9 @@ def format_estimate_briefly(estimate: Estimate | None, how: str = "share") -> st
 
 
 def format_trial_coverage(estimate: Estimate, rows: Sequence[Mapping[str, Any]]) -> str:
-    """`8 trials`, or `3 of 8 trials` where the others have no value (never stale, never
-    converged)."""
+    """Say how many trials an estimate covers: `8 trials`, or `3 of 8 trials` if some lack a
+    value.
+    """
     return (
         f"{estimate.trials} trials"
         if estimate.trials == len(rows)
@@ -218,13 +223,12 @@ def format_trial_coverage(estimate: Estimate, rows: Sequence[Mapping[str, Any]])
 
 
 def format_trial_count(rows: Sequence[Mapping[str, Any]]) -> str:
-    """`1 trial`, `8 trials`."""
+    """Return the number of rows as `1 trial` or `8 trials`."""
     return f"{len(rows)} trial" + "s" * (len(rows) != 1)
 
 
 def show_value(x: float, how: str) -> str:
-    """One number: a share in percent, a duration in two digits with its unit, a count without
-    needless digits."""
+    """Format a metric's value as a percentage (`share`), a duration (`us`) or a rounded count."""
     if how == "us":
         if abs(x) >= 1000:
             return "-" * (x < 0) + format_duration(abs(x))
@@ -233,8 +237,7 @@ def show_value(x: float, how: str) -> str:
 
 
 class MenuChoice(NamedTuple):
-    """An entry of a figure's menu: its name, the traces that it shows, and what it changes of the
-    layout."""
+    """An entry in a figure's menu, with the traces that it shows and its changes to the layout."""
 
     name: str
     traces: Sequence[int]
@@ -244,10 +247,11 @@ class MenuChoice(NamedTuple):
 def add_choice_menu(
     figure: dict[str, Any], choices: Sequence[MenuChoice], active: int
 ) -> dict[str, Any]:
-    """Show the `active` choice; where there are several, a menu at the upper right, outside the
-    plot."""
+    """Apply the choice `active` to `figure` in place, and add a menu if there are several
+    choices.
+    """
     count, layout = len(figure["data"]), figure["layout"]
-    # A trace that waits in the legend keeps waiting there when its choice is selected.
+    # A trace that is shown only in the legend stays hidden when its choice is selected.
     states = [trace.get("visible") == "legendonly" and "legendonly" for trace in figure["data"]]
     shown = [
         [i in choice.traces and (states[i] or True) for i in range(count)] for choice in choices
@@ -271,25 +275,27 @@ def add_choice_menu(
 
 
 def escape_for_plotly(name: str) -> str:
-    """A name as plotly.js draws it letter by letter: it reads `<`, `>` and `&` of HTML, and no
-    other sign's name."""
+    """Escape `<`, `>` and `&` so that plotly.js shows a text literally.
+
+    Quotes are left alone, because plotly.js does not decode their HTML entities.
+    """
     return html.escape(name, quote=False)
 
 
 def with_opacity(colour: str, strength: float) -> str:
-    """A colour (#rrggbb) let through by so much."""
+    """Convert a `#rrggbb` colour to `rgba(...)` with the opacity `strength`."""
     red, green, blue = (int(colour[i : i + 2], 16) for i in (1, 3, 5))
     return f"rgba({red},{green},{blue},{strength})"
 
 
 def contrasting_text_colour(colour: str) -> str:
-    """What can be read on a colour: white, or black where it is light."""
+    """Return the text colour that is legible on the background `colour`: white or black."""
     red, green, blue = (int(colour[i : i + 2], 16) for i in (1, 3, 5))
     return "white" if 0.299 * red + 0.587 * green + 0.114 * blue < 140 else "black"
 
 
 def format_figure_title(title: str, subtitle: str) -> str:
-    """A title with its smaller second line, or that line alone."""
+    """Return plotly markup for a bold title above a smaller subtitle. The title may be empty."""
     first = f"<b>{title}</b><br>" if title else ""
     return f"{first}<span style='font-size:12px;color:{FAINT}'>{subtitle}</span>"
 
@@ -299,8 +305,10 @@ def make_error_bars(
     scale: SymlogScale | Callable[[float], float] | None = None,
     ceiling: float | None = None,
 ) -> dict[str, Any]:
-    """Plotly's asymmetric error bars for a list of estimates, through a scale, cut off at 0 and at
-    `ceiling` (a share ends at 1)."""
+    """Return plotly error bars for the confidence intervals of `estimates`.
+
+    The intervals are clipped at 0 and at `ceiling`, and are then transformed by `scale`.
+    """
     place, most = scale or float, math.inf if ceiling is None else ceiling
     ends: list[tuple[float | None, float | None]] = []
     for one in estimates:

@@ -1,9 +1,7 @@
-"""The figures behind the answer of a sweep: any measure against what was swept.
+"""Plot the detailed figures of a sweep: the CAP plane, and every metric by duration and by size.
 
-Decides: what was swept, and which measures are drawn against it.
-May not know: where rows come from, how a page is made. A point is a mean over seeds with its 95 %
-interval (capray.sweep.stats); a click on it in the report shows its trials: `customdata` begins
-with label, nodes and duration. Sources: docs/measures.md, "Statistics" and "The main figure".
+Each point is a mean over seeds with its 95% confidence interval (`capray.sweep.stats`). In the
+report, a click on a point lists its trials. docs/measures.md explains the statistics.
 """
 
 from __future__ import annotations
@@ -31,9 +29,11 @@ def plot_sweep_figures(
     names: Sequence[str] = (),
     width: int = 0,
 ) -> dict[str, go.Figure]:
-    """Every figure that these rows allow, by name: `signature lengths sizes`.
-    `names` is the order of the labels; without it, alphabetical. `width`: pixels that there are for
-    each."""
+    """Return the figures `signature` (the CAP plane), `lengths` and `sizes` of a sweep, by name.
+
+    A figure is omitted if the rows have no data for it. `names` orders the configurations, which
+    are otherwise sorted alphabetically. `width` is the width of the CAP plane in pixels.
+    """
     tidied = normalize_rows(sort_rows(rows, names))
     if not tidied:
         return {}
@@ -47,8 +47,7 @@ def plot_sweep_figures(
 
 
 class SweepFigures(dict[str, go.Figure]):
-    """A sweep's figures by name, with the rows and the client deadline that they were drawn
-    from."""
+    """A sweep's figures by name, with the rows and the client timeout that they were drawn from."""
 
     def __init__(self, drawn: dict[str, go.Figure], rows: Sequence[Row], deadline_us: int) -> None:
         super().__init__(drawn)
@@ -58,8 +57,10 @@ class SweepFigures(dict[str, go.Figure]):
 def plot_detail_figures(
     tidied: Sequence[Row], shown: tuple[int, str] | None = None
 ) -> dict[str, Plain]:
-    """Those that stand behind the answer, as plotly.js reads them. `shown`: the cluster size and
-    the length of the cut that a page speaks of."""
+    """Plot every metric by partition duration (`lengths`) and by cluster size (`sizes`).
+
+    `shown` is the cluster size and the partition duration to hold fixed.
+    """
     nodes, length = shown or pick_size_and_duration(
         (row["nodes"], row["duration"], row["duration_us"]) for row in tidied
     )
@@ -71,12 +72,12 @@ def plot_detail_figures(
 
 
 def plot_by_duration(rows: Sequence[Row]) -> Plain | None:
-    """Every measure against the length of the cut; None where there is one."""
+    """Plot every metric by partition duration, or return None if there is only one duration."""
     return _every_measure(rows, length_axis(rows))
 
 
 def length_axis(rows: Sequence[Row]) -> Axis:
-    """The lengths of the cut, the shortest first."""
+    """Return the axis of the partition durations in `rows`, in ascending order."""
     lengths = {row["duration"]: float(row["duration_us"]) for row in rows}
     said = {text: text if us else "no partition" for text, us in lengths.items()}
     ordered = sorted(lengths, key=lambda text: (lengths[text], text))
@@ -85,7 +86,7 @@ def length_axis(rows: Sequence[Row]) -> Axis:
 
 
 def plot_by_cluster_size(rows: Sequence[Row]) -> Plain | None:
-    """Every measure against the number of machines; None where there is one."""
+    """Plot every metric by cluster size, or return None if there is only one size."""
     counts = sizes(rows)
     axis = Axis("nodes", list(map(str, counts)), lambda row: str(row["nodes"]), counts)
     return _every_measure(rows, axis)

@@ -1,9 +1,8 @@
-"""One trial on paper: the timeline (what every node's clients got, and how far the replicas stood
-apart).
+"""Plot the timeline of one trial: the requests at each node, and the divergence of the replicas.
 
-Decides: how a record is drawn.
-May not know: what is out of date or divergent (capray.measures says so), rows, sweeps.
-Source: the timeline after Jepsen's timeline and latency plots.
+Each node has a lane, and each outcome has its own row within the lane. `capray.measures` decides
+which reads are stale and which writes are lost. The design follows Jepsen's timeline and latency
+plots.
 """
 
 from __future__ import annotations
@@ -41,7 +40,7 @@ S = 1_000_000
 
 
 class OutcomeStyle(NamedTuple):
-    """How one outcome is drawn in a node's lane: its own row beside its own colour."""
+    """The style of one request outcome. `row` is its vertical position in a lane, from 0 to 1."""
 
     name: str
     colour: str
@@ -60,15 +59,17 @@ TICKS = {
 
 
 def lane_order(record: Record) -> list[int]:
-    """The nodes from top to bottom, side by side as the first cut grouped them."""
+    """Return the nodes from top to bottom, grouped by their side of the trial's first partition."""
     groups = next((fault.groups for fault in record.faults if fault.groups), ())
     grouped = [node for group in groups for node in group]
     return [*dict.fromkeys(grouped), *(node for node in range(record.nodes) if node not in grouped)]
 
 
 def side_names_by_node(record: Record) -> dict[int, str]:
-    """The side of each node in the first cut: the larger, the smaller, or its group's number; empty
-    without a cut."""
+    """Map each node to its side of the first partition: `majority`, `minority` or `side N`.
+
+    The result is empty if the trial had no partition.
+    """
     groups = next((fault.groups for fault in record.faults if fault.groups), ())
     out: dict[int, str] = {}
     for i, group in enumerate(groups, 1):
@@ -82,7 +83,9 @@ def side_names_by_node(record: Record) -> dict[int, str]:
 def lane_names(
     record: Record, order: Sequence[int], names: Sequence[str] | None = None
 ) -> list[str]:
-    """`n3 minority`: what stands beside each lane; `names`: the nodes' own."""
+    """Return the label of each node's lane, such as `n3 minority`. `names` replaces `n0`,
+    `n1`...
+    """
     side = side_names_by_node(record)
     called = {
         node: f"n{node}" if names is None else escape_for_plotly(names[node]) for node in order
@@ -97,9 +100,20 @@ def lane_names(
 def timeline(
     record: Record, title: str = "", hover: bool = True, names: Sequence[str] | None = None
 ) -> go.Figure:
-    """Operations by node over virtual time, faults shaded; below, the share of (key, pair of
-    replicas) that differ (where versions are known). `hover`: say of each operation what it was
-    (most of the figure's bytes). `names`: of the nodes.
+    """Plot the requests of a trial at each node over time, with the faults shaded.
+
+    Stale reads, lost writes, rejections and timeouts each have their own row. If the record
+    contains the replicas' versions, a second panel shows the divergence, which is the fraction of
+    replica pairs that disagree on a key.
+
+    Args:
+        record: The record of a trial, as `simulate` returns it.
+        title: The title. The default names the policy, the cluster size and the seed.
+        hover: Whether each request gets a tooltip. The tooltips make up most of the file size.
+        names: A name for every node. The default names are `n0`, `n1` and so on.
+
+    Returns:
+        A plotly figure.
 
     >>> timeline(simulate({"policy": "abd", "nodes": 3, "duration": "2s"})).write_html("trial.html")
     """
@@ -115,7 +129,10 @@ def build_timeline_dict(
     hover: bool = True,
     wrong: Mapping[int, WrongAnswer] | None = None,
 ) -> dict[str, Any]:
-    """The same as plotly.js reads it. `wrong`: its wrong answers, where they are known."""
+    """Return the figure of `timeline` as a dictionary for plotly.js.
+
+    `wrong` holds the trial's stale reads and lost writes if the caller has already computed them.
+    """
     wrong = wrong_answers(record) if wrong is None else wrong
     order = lane_order(record)
     outcomes: dict[str, list[tuple[Operation, WrongAnswer | None]]] = {name: [] for name in TICKS}
@@ -133,7 +150,9 @@ def build_timeline_dict(
 def _timeline_layout(
     record: Record, order: Sequence[int], title: str, below: bool
 ) -> dict[str, Any]:
-    """Lanes above, and the curve of divergence below them where there is one."""
+    """Return the layout with one lane for each node and, with `below`, a panel for the
+    divergence.
+    """
     upper = max(110, 62 * record.nodes if record.nodes <= 9 else 34 * record.nodes)
     layout = page_layout(title, 190 + upper + (150 if below else 0))
     x, y = layout["xaxis"], layout["yaxis"]
@@ -173,8 +192,9 @@ def _ticks(
     order: Sequence[int],
     hover: bool,
 ) -> dict[str, Any]:
-    """One short upright stroke for each operation at its invocation: all of an outcome are one
-    path."""
+    """Return one plotly trace that draws each operation as a vertical tick at its invocation
+    time.
+    """
     lane = {node: i for i, node in enumerate(order)}
     x: list[float | None] = []
     y: list[float | None] = []
@@ -193,7 +213,7 @@ def _ticks(
 
 
 def _operation(op: Operation, wrong: WrongAnswer | None) -> str:
-    """`n2 read k3 -> 17, ok, 1.2ms`: one operation for hover."""
+    """Return the tooltip of an operation, such as `n2 read k3 -> 17, ok 1.2ms`."""
     said = f"n{op.node} {op.f} {op.key}"
     if op.f != "read":
         said += f" = {op.value}"
@@ -224,7 +244,9 @@ def _counted(record: Record, outcomes: Mapping[str, Sequence[object]]) -> str:
 
 
 def fault_name(fault: FaultWindow) -> str:
-    """`majority: 1,2 | 0,3,4`, or the kind and the nodes."""
+    """Name a fault by its topology and sides, as in `majority 1,2 | 0,3,4`, or by kind and
+    nodes.
+    """
     if fault.groups:
         sides = " | ".join(",".join(map(str, group)) for group in fault.groups)
         return f"{fault.shape or 'cut'} {sides}"
@@ -232,7 +254,7 @@ def fault_name(fault: FaultWindow) -> str:
 
 
 def _shades(record: Record, order: Sequence[int]) -> list[dict[str, Any]]:
-    """Each fault shaded over every row; a heavy line between the sides while they are cut."""
+    """Return a shaded band for each fault, and a thick line between the sides of each partition."""
     side, out = side_names_by_node(record), []
     for fault in record.faults:
         left, right = fault.at / S, (record.end if fault.until is None else fault.until) / S
@@ -251,8 +273,9 @@ def _fault_label(fault: FaultWindow) -> dict[str, Any]:
 
 
 def _curve(record: Record) -> dict[str, Any] | None:
-    """The share of (key, pair of replicas) that differ, as steps; None where no versions are
-    known."""
+    """Plot the fraction of replica pairs that disagree on a key, or return None without
+    versions.
+    """
     seen = [(one.at, one.differing / one.pairs) for one in divergence_curve(record) if one.pairs]
     steps = [next(same) for _, same in groupby(seen, lambda one: round(one[1], 4))]
     if not steps:

@@ -1,8 +1,8 @@
-"""Small panels, one a store: how it fares as cuts get longer, and what any protocol could do there.
+"""Draw one small SVG panel for each configuration, with the partition duration on the x axis.
 
-Decides: the panels' lines and scale, and how panels make one sheet.
-May not know: where numbers come from. A point says its interval and its trials when it is pointed
-at; a click shows them.
+One kind of panel shows availability and anomalies. The other kind compares the measured
+availability with the highest availability that the replica placement allows. In the report, each
+point has a tooltip with its confidence interval, and a click lists its trials.
 """
 
 from __future__ import annotations
@@ -20,15 +20,17 @@ from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 from capray.theme import LIGHT
 
 WIDTH, HEIGHT = 246.0, 162.0
-LEFT, RIGHT, TOP, HIGH = 36.0, 234.0, 44.0, 96.0  # of the plot, below the name
-LABEL = 34.0  # pixels between two lengths that are written out
-ACROSS = 3  # panels of a sheet
+LEFT, RIGHT, TOP, HIGH = 36.0, 234.0, 44.0, 96.0  # the plot area of a panel, in pixels
+LABEL = 34.0  # the least distance between two tick labels, in pixels
+ACROSS = 3  # panels per row in an exported figure
 DASHED = 'stroke-dasharray="4 3"'
 BOUND = 'stroke-opacity=".25"'
 
 
 class PanelLine(NamedTuple):
-    """A line of a panel: its look, what it shows, and its points by length of the cut."""
+    """A line in a panel. `said` is its tooltip text, and `points` is keyed by partition
+    duration.
+    """
 
     colour: str
     width: float
@@ -38,8 +40,7 @@ class PanelLine(NamedTuple):
 
 
 class PanelSubject(NamedTuple):
-    """What a panel is of: a store by its plain name and its label, and the lengths that were
-    cut."""
+    """The configuration, the cluster size and the partition durations that a panel shows."""
 
     name: str
     label: str
@@ -50,8 +51,10 @@ class PanelSubject(NamedTuple):
 def draw_duration_panels(
     cuts: Sequence[PartitionSummary], colours: Mapping[str, str] = PAGE
 ) -> list[str]:
-    """Who is answered, and what is out of date. `cuts`: the same stores at one size, the shortest
-    cut first."""
+    """Return an SVG panel of availability, stale reads and lost writes for each configuration.
+
+    `cuts` holds one summary for each partition duration at one cluster size, in ascending order.
+    """
     stores = {store.label: store for cut in cuts for store in cut.stores}
     lengths = [cut.length for cut in cuts]
     out = []
@@ -79,7 +82,9 @@ def draw_duration_panels(
 
 
 def _lost(store: DatabaseSummary) -> Estimate:
-    """Its share of lost writes, which is of all its trials together and has no interval."""
+    """Return the fraction of lost writes, which is pooled over all trials and so has no
+    interval.
+    """
     answered = store.sides[0].measured
     return Estimate(store.lost, None, None, answered.trials if answered else 0)
 
@@ -87,8 +92,11 @@ def _lost(store: DatabaseSummary) -> Estimate:
 def draw_bound_panels(
     rows: Sequence[Row], lengths: Sequence[str], colours: Mapping[str, str] = PAGE
 ) -> list[str]:
-    """For stores with fewer copies than machines: reads and writes as measured, and on thick lines
-    the most that ring and cut allow any protocol. `rows`: of one size."""
+    """Return SVG panels that compare the measured availability with the limit of any protocol.
+
+    The limit follows from the replica placement and the partition. Only configurations with fewer
+    replicas than nodes get a panel. All `rows` must have the same cluster size.
+    """
     out = []
     for label, name in names_by_label(rows).items():
         own = {
@@ -110,7 +118,7 @@ def draw_bound_panels(
 
 
 def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping[str, str]) -> str:
-    """One store's panel as SVG."""
+    """Return the SVG panel of one configuration, with `lines` plotted by partition duration."""
     figure = Drawing(WIDTH, dict(colours))
     for i, said in enumerate(wrap_evenly(place.name, 28)[:2]):
         figure.text(0, said, 13, weight=600, down=14 + 16 * i)
@@ -123,7 +131,7 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
     for line in lines:
         spots = [(places[length], length, one) for length, one in line.points.items()]
         way = "L".join(f"{x:.1f} {_height(one.mean):.1f}" for x, _, one in spots)
-        if len(spots) == 1:  # a dash, where a line would have no length
+        if len(spots) == 1:  # A single point is drawn as a short dash.
             way += "m-4 0h8"
         figure.path(
             f"M{way}" * bool(way), line.colour, line.width, f'stroke-linejoin="round" {line.look}'
@@ -142,7 +150,7 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
 
 
 def tile_panels(panels: Sequence[str], key: str) -> str:
-    """Panels side by side, as one picture; `key` says what the lines are."""
+    """Arrange SVG panels in a grid as one SVG, with the explanation `key` below them."""
     across = min(ACROSS, len(panels))
     whole = Drawing(across * (WIDTH + 16) - 16, LIGHT)
     for i, one in enumerate(panels):
@@ -161,7 +169,7 @@ def _height(share: float) -> float:
 
 
 def _spot(x: float, length: str, estimate: Estimate, place: PanelSubject, line: PanelLine) -> str:
-    """What a point says, and which trials it shows."""
+    """Return an invisible circle that gives a point its tooltip and its link to the trials."""
     wanted = {"pick": {"label": place.label, "nodes": str(place.nodes), "duration": length}}
     trials = f"{estimate.trials} trial{'s' * (estimate.trials != 1)}"
     said = f"{format_partition_duration(length)}: {format_estimate_briefly(estimate)} {line.said}, {trials}"

@@ -1,10 +1,8 @@
-"""Figures that need no script: SVG, drawn line by line from the top.
+"""Provide `Drawing`, a small SVG builder that the static figures fill from top to bottom.
 
-Decides: the colours and the type of the headline figure, a trial and the small panels.
-May not know: what is drawn.
-
-Blue, orange and empty stay apart in grey and for people who do not tell red from green. In a page
-the colours are its own, light or dark.
+A drawing looks its colours up by name. A figure inside a page uses the page's CSS variables
+(`PAGE`), so that it follows the light or dark theme. Outcomes are blue dots, orange dots and rings,
+which stay distinguishable in greyscale and for readers with red-green colour blindness.
 """
 
 from __future__ import annotations
@@ -15,11 +13,11 @@ from html import escape
 
 from capray.theme import DARK, FONT, LIGHT, make_units_nonbreaking
 
-PAGE = {name: f"var(--{name})" for name in LIGHT}  # as look.css() defines them
+PAGE = {name: f"var(--{name})" for name in LIGHT}  # `capray.theme.css` defines these variables.
 
 
 class Drawing:
-    """An SVG that grows downwards: `y` is where the next thing stands."""
+    """An SVG that grows downwards. `y` is the vertical position of the next element."""
 
     def __init__(self, width: float, colours: dict[str, str]) -> None:
         self.width, self.colours = width, colours
@@ -27,7 +25,7 @@ class Drawing:
         self.parts: list[str] = []
 
     def title(self, said: str, wide: bool) -> None:
-        """The bold sentence, in lines about as long as one another."""
+        """Write a bold title in lines of similar length, and move `y` below the title."""
         for line in wrap_evenly(said, 50 if wide else 32):
             self.y += 32 if wide else 24
             self.text(0, line, 26 if wide else 18, weight=700)
@@ -43,7 +41,7 @@ class Drawing:
         anchor: str = "start",
         down: float = 0.0,
     ) -> None:
-        """Write at the height of `y`, or `down` from there."""
+        """Write a text whose baseline is `down` pixels below `y`."""
         look = f'font-size="{size:g}" fill="{self.colours[colour]}"'
         look += f' font-weight="{weight}"' if weight != 400 else ""
         look += f' text-anchor="{anchor}"' if anchor != "start" else ""
@@ -51,18 +49,18 @@ class Drawing:
         self.parts.append(f"<text {place} {look}>{escape(said)}</text>")
 
     def go_on(self, said: str, colour: str) -> None:
-        """Write on behind the last text, in another colour."""
+        """Append words in another colour to the text that was written last."""
         more = f'<tspan fill="{self.colours[colour]}"> {escape(said)}</tspan></text>'
         self.parts[-1] = self.parts[-1].removesuffix("</text>") + more
 
     def path(self, way: str, colour: str, width: float, look: str = "") -> None:
-        """Stroke a path; nothing where it is empty."""
+        """Draw the SVG path `way` as a line, unless the path is empty."""
         if way:
             line = f'stroke="{self.colours[colour]}" stroke-width="{width:g}"'
             self.parts.append(f'<path d="{way}" fill="none" {line} {look}/>')
 
     def marks(self, mark: str, spots: list[tuple[float, float]], size: float) -> None:
-        """Dots of one kind as a single path: full ones, or rings."""
+        """Draw a dot at each of `spots`. The outcome `missing` is drawn as rings instead."""
         if mark != "missing":
             way = "".join(f"M{x:.4g} {y:.5g}h0" for x, y in spots)
             self.path(way, mark, size, 'stroke-linecap="round"')
@@ -73,12 +71,14 @@ class Drawing:
 
     @property
     def in_page(self) -> bool:
-        """Whether it stands in a page, whose script answers clicks."""
+        """Whether the drawing is embedded in an HTML page, whose script can handle clicks."""
         return self.colours["ink"].startswith("var(")
 
     def make_button(self, first: int, top: float, does: str, **data: str) -> None:
-        """Let a click on all that was drawn since the part `first`, and below `top`, do something;
-        `does` says what, `data` is what the page's script is told."""
+        """Turn the elements from index `first` on into a button that spans from `top` to `y`.
+
+        `does` is the tooltip, and `data` becomes `data-` attributes for the page's script.
+        """
         told = "".join(f' data-{name}="{escape(value)}"' for name, value in data.items())
         place = f'x="-6" y="{top:g}" width="{self.width + 6:g}" height="{self.y - top:g}"'
         self.parts[first:] = [
@@ -90,7 +90,7 @@ class Drawing:
         ]
 
     def svg(self, title: str) -> str:
-        """The whole drawing; `title` is what is read aloud."""
+        """Return the finished SVG. `title` is its description for screen readers."""
         size = f'viewBox="0 0 {self.width:g} {self.y:g}" width="{self.width:g}" height="{self.y:g}"'
         # An image cannot contain controls, so a drawing with buttons is a group.
         role = "group" if any('role="button"' in part for part in self.parts) else "img"
@@ -101,8 +101,10 @@ class Drawing:
 
 
 def wrap_evenly(said: str, most: int) -> list[str]:
-    """As few lines of so many letters as hold a text, about as long as one another. A number and
-    its unit stay together."""
+    """Wrap a text into the fewest lines of at most `most` characters, all of similar length.
+
+    A number is never separated from its unit.
+    """
     whole = make_units_nonbreaking(said)
     count = len(textwrap.wrap(whole, most))
     tried = (textwrap.wrap(whole, width) for width in range(len(said) // max(1, count), most + 1))
@@ -111,15 +113,17 @@ def wrap_evenly(said: str, most: int) -> list[str]:
 
 
 def render_responsive(draw: Callable[[bool], str]) -> str:
-    """A figure in a page: one for desks, another for telephones. `draw`: of whether it is wide."""
+    """Return HTML with a desktop and a phone version of a figure, which `draw(is_wide)` draws."""
     return f"<div class=desk>{draw(True)}</div><div class=phone>{draw(False)}</div>"
 
 
 def render_svg_versions(
     name: str, draw: Callable[[bool, Mapping[str, str]], str]
 ) -> dict[str, str]:
-    """A figure for wide and narrow places, light and dark, by the names of its files. `draw`: of
-    whether it is wide, and the colours."""
+    """Return the wide, narrow, light and dark versions of a figure, keyed by file name.
+
+    `draw(is_wide, colours)` draws one version.
+    """
     return {
         f"{name}{'' if wide else '-narrow'}{theme}.svg": draw(wide, colours)
         for wide in (True, False)

@@ -34,19 +34,20 @@ from capray.report.summary_by_database import (
 )
 from capray.theme import LIGHT, percent
 
-HALVES = (50, 48)  # dots of the writes, and of the reads: the first that parts evenly
+# dots for each kind of request; the first count that divides evenly among the sides is used
+HALVES = (50, 48)
 MANY = 14  # With more configurations than this, each gets half as many dots.
-FEW = 4  # stores on a telephone's first screen
-FITS = 35  # letters of a name in its usual size
-LETTER = 8.0  # pixels of a bold one
-GAP = 8.0  # between the dots and the cut
+FEW = 4  # configurations on the first screen of a phone
+FITS = 35  # characters of a name that fit at the normal font size
+LETTER = 8.0  # the width of a bold character, in pixels
+GAP = 8.0  # pixels between the dots and the partition line
 SAID = 104.0  # pixels that "available 100%" takes
 SHORT = "Available and consistent"
 TITLE = "Outcomes of requests during the network partition"
 
 
 class DotLayout(NamedTuple):
-    """Lengths in pixels: of the whole, from one dot to the next, and to the first one."""
+    """The dot figure's width, the spacing of its dots and its first dot's offset, in pixels."""
 
     width: int
     pitch: float
@@ -57,8 +58,11 @@ WIDE, NARROW = DotLayout(860, 11.2, 356.0), DotLayout(372, 12.6, 3.0)
 
 
 class DotBlock(NamedTuple):
-    """The dots of one side: where they begin and end, how many of each kind, and whether they are
-    counted from the right, where the cut is."""
+    """The dots of one side of the partition: their horizontal extent and their count.
+
+    `dots` counts one kind of request. With `leftwards`, the block is filled from right to left,
+    away from the partition line.
+    """
 
     left: float
     right: float
@@ -73,8 +77,11 @@ def draw_headline_dots(
     titled: bool = True,
     clicks: bool = True,
 ) -> str:
-    """The figure as SVG. `titled`: with its sentence, for a picture that stands alone; `clicks`: in
-    a page a click on a database shows one run of it."""
+    """Return the dot figure as SVG.
+
+    `titled` adds the headline, for a picture that is used alone. With `clicks`, a click on a
+    configuration in the report shows one of its trials.
+    """
     figure = DotsDrawing(cut, WIDE if wide else NARROW, colours)
     figure.clicks = clicks and figure.in_page
     if titled:
@@ -105,8 +112,11 @@ def draw_headline_dots(
 
 
 def draw_narrow(cut: PartitionSummary, colours: Mapping[str, str]) -> tuple[str, str]:
-    """The figure for a telephone's first screen, a few stores of each group, of different policies
-    if it can be; and that of all others, empty where there are none."""
+    """Split the dot figure for phones into a short figure and a figure with the remaining rows.
+
+    The short figure has up to two configurations of each group, from different policies if
+    possible. The second figure is "" if no configuration remains.
+    """
     first = list(cut.stores)
     if len(first) > FEW:
         first = []
@@ -125,13 +135,13 @@ def draw_narrow(cut: PartitionSummary, colours: Mapping[str, str]) -> tuple[str,
 
 
 class DotsDrawing(Drawing):
-    """The figure as it grows downwards."""
+    """A drawing of the dot figure, with one method for each of its parts."""
 
     def __init__(self, cut: PartitionSummary, form: DotLayout, colours: Mapping[str, str]) -> None:
         super().__init__(form.width, dict(colours))
         self.cut, self.form, self.wide = cut, form, form is WIDE
         self.clicks = False
-        # rows of dots for writes, and for reads
+        # The number of rows of dots for each kind of request.
         self.deep = 2 if self.wide and len(cut.stores) <= MANY else 1
         shapes = {tuple(side.machines for side in store.sides) for store in cut.stores}
         self.half = next(
@@ -141,18 +151,19 @@ class DotsDrawing(Drawing):
         half = HALVES[0]
         room = half // 2 * form.pitch + 2 * GAP
         parts = max(map(len, shapes))
-        columns = half // 2 + parts - 1  # one more where a side has no whole number of them
+        columns = half // 2 + parts - 1  # A side may need an extra, partly filled column.
         self.pitch = min(form.pitch, (room - 2 * GAP * (parts - 1)) / columns)
         if parts == 2 and all(_parts_evenly(self.half, self.deep, one) for one in shapes):
             self.pitch = form.pitch
         longest = max(len(store.name) for store in cut.stores)
-        self.named = round(max(11.0, min(14.0, 14.0 * FITS / longest)), 1)  # ends before the dots
-        self.common = self.blocks(cut.sides) if cut.sides else []  # where all were cut alike
+        # the font size of the names
+        self.named = round(max(11.0, min(14.0, 14.0 * FITS / longest)), 1)
+        self.common = self.blocks(cut.sides) if cut.sides else []  # empty if the sides differ
         self.cut_at = self.common[0].right + GAP if len(cut.sides) == 2 else 0.0
         self.right = max(block.right for shape in shapes for block in self.blocks(shape))
 
     def blocks(self, sides: tuple[int, ...]) -> list[DotBlock]:
-        """Where the dots of each side stand, in the order of the sides."""
+        """Return a block of dots for each side of the partition, sized by the side's node count."""
         every, nodes = self.half * self.deep // 2, sum(sides)
         ends = [round(every * machines / nodes) for machines in accumulate(sides)]
         out, left = [], self.form.left
@@ -162,7 +173,7 @@ class DotsDrawing(Drawing):
             left = right + 2 * GAP
         return out
 
-    # ---- what stands above the stores ------------------------------------------------------------
+    # ---- legend, caption and baseline ------------------------------------------------------------
 
     def legend(self) -> None:
         """Explain what a dot means."""
@@ -193,8 +204,11 @@ class DotsDrawing(Drawing):
         self.y += 4
 
     def before(self) -> None:
-        """Who stands on which side; and the first row, the worst store before the cut. A telephone
-        has room for that only where something was wrong."""
+        """Draw the column headings and the baseline row, which is the worst case before the
+        partition.
+
+        The narrow layout omits the baseline row unless it shows failures or stale reads.
+        """
         worst = OutcomeShares(
             min(one.before.answered for one in self.cut.stores),
             max(one.before.wrong for one in self.cut.stores),
@@ -227,10 +241,11 @@ class DotsDrawing(Drawing):
         self.y += 10
 
     def machines(self, blocks: list[DotBlock]) -> None:
-        """How many machines stand on each side."""
+        """Write the number of nodes above each side of the partition."""
         for block, count in zip(blocks, self.cut.sides or (self.cut.nodes,)):
             said = theme.format_count(count, "node")
-            if len(said) * LETTER > block.right - block.left:  # it would touch the next one's
+            # The text would overlap the next heading.
+            if len(said) * LETTER > block.right - block.left:
                 said = str(count)
             x, anchor = (block.right, "end") if block.leftwards else (block.left, "start")
             self.text(x, said, 13, weight=600, anchor=anchor)
@@ -238,9 +253,9 @@ class DotsDrawing(Drawing):
             self.text(self.form.left - 8, "available", 12, "answered", anchor="end")
             self.text(self.right + 8, "available", 12, "answered")
 
-    # ---- the stores ------------------------------------------------------------------------------
+    # ---- configurations --------------------------------------------------------------------------
     def stores(self) -> None:
-        """All of them below their headings."""
+        """Draw the rows of all configurations, grouped under headings by what they gave up."""
         for heading in GROUPS:
             own = [one for one in self.cut.stores if one.group == heading]
             if own:
@@ -251,9 +266,9 @@ class DotsDrawing(Drawing):
                 (self.row if self.wide else self.narrow_row)(store)
 
     def row(self, store: DatabaseSummary) -> None:
-        """A store's name, its dots, and its numbers beside them."""
+        """Draw one configuration in the wide layout: its name, its dots and its numbers."""
         thick, first, above = self.deep > 1, len(self.parts), self.y - 3
-        high = 29 if thick else 17  # where the row's numbers stand
+        high = 29 if thick else 17  # the baseline of the row's numbers
         self.text(0, _short(store.name), self.named, weight=600, down=high - 8 * thick)
         if thick:
             said = store.why or (store.label if store.label != store.name else "")
@@ -277,7 +292,9 @@ class DotsDrawing(Drawing):
         self.open_on_click(store, first, above)
 
     def open_on_click(self, store: DatabaseSummary, first: int, above: float) -> None:
-        """In a page a click on a database shows one run of it, second by second."""
+        """Make a configuration's row a button that shows one of its trials, if clicks are
+        enabled.
+        """
         if self.clicks:
             exact = f" ({store.label})" if store.label != store.name else ""
             self.make_button(
@@ -285,14 +302,14 @@ class DotsDrawing(Drawing):
             )
 
     def beside(self, blocks: list[DotBlock], store: DatabaseSummary, high: float) -> None:
-        """How many were answered, left and right of the dots."""
+        """Write the availability of each side next to that side's dots."""
         for block, side in zip(blocks, store.sides):
             x, anchor = (block.left - 8, "end") if block.leftwards else (block.right + 8, "start")
             if side.answered is not None:
                 self.text(x, percent(side.answered), 14, "answered", 700, anchor, high)
 
     def beneath(self, blocks: list[DotBlock], store: DatabaseSummary) -> None:
-        """How many were answered, below the dots."""
+        """Write the availability of each side below that side's dots."""
         self.y += 15
         for block, side in zip(blocks, store.sides):
             x, anchor = (block.right, "end") if block.leftwards else (block.left, "start")
@@ -318,7 +335,7 @@ class DotsDrawing(Drawing):
             self.text(x, what, 14, "said", 700, down=high)
 
     def narrow_row(self, store: DatabaseSummary) -> None:
-        """The same for a telephone: numbers stand below the dots."""
+        """Draw one configuration in the layout for phones, with its numbers below its dots."""
         first, above = len(self.parts), self.y
         self.y += 16
         self.text(0, _short(store.name), 14, weight=600)
@@ -341,7 +358,7 @@ class DotsDrawing(Drawing):
         self.open_on_click(store, first, above)
 
     def last_line(self) -> None:
-        """The group that stays empty: that is the point."""
+        """Write the closing line, which says that no configuration was available and consistent."""
         self.y += 32 if self.wide else 26
         self.text(0, f"{BOTH if self.wide else SHORT}:", 15, weight=700)
         self.go_on(f"{NONE_DID} {THEOREM}" if self.wide else NONE_DID, "cut")
@@ -349,7 +366,7 @@ class DotsDrawing(Drawing):
 
     # ---- dots and lines --------------------------------------------------------------------------
     def requests(self, blocks: list[DotBlock], sides: list[SideSummary]) -> None:
-        """The dots of each side, from here down."""
+        """Draw the dots for the writes and the reads of each side, and move `y` below them."""
         places: dict[str, list[tuple[float, float]]] = {"missing": [], "answered": [], "stale": []}
         for block, side in zip(blocks, sides):
             for first, served in ((0, side.writes), (self.deep, side.reads)):
@@ -363,12 +380,12 @@ class DotsDrawing(Drawing):
         self.y += 2 * self.deep * self.pitch + 2
 
     def lines(self, blocks: list[DotBlock], top: float) -> None:
-        """The cut between the sides of one row."""
+        """Draw a dashed partition line between neighbouring blocks of dots in one row."""
         for block in blocks[:-1]:
             self.line(block.right + GAP, top)
 
     def line(self, x: float, top: float) -> None:
-        """The cut, from there to here."""
+        """Draw a vertical dashed partition line at `x`, from `top` down to the current `y`."""
         self.path(f"M{x:g} {top:g}V{self.y:g}", "cut", 2, 'stroke-dasharray="5 4"')
 
 
@@ -385,17 +402,20 @@ def _describe_anomaly(store: DatabaseSummary) -> tuple[str, str]:
 
 
 def assign_dot_outcomes(served: OutcomeShares, dots: int) -> list[str]:
-    """What each of so many dots stands for, from the cut outwards."""
+    """Return the outcome that each dot represents, beginning at the partition line."""
     answered, stale, missing = theme.allocate_dots(dots, served.answered, served.wrong)
     return ["stale"] * stale + ["answered"] * answered + ["missing"] * missing
 
 
 def _parts_evenly(half: int, deep: int, sides: tuple[int, ...]) -> bool:
-    """Whether each side gets whole columns, as many for one machine as for another. `half`: dots of
-    the writes, in two rows; `deep`: the rows that there are."""
+    """Return whether the dots divide among the sides in whole columns, in proportion to their
+    nodes.
+
+    `half` is the number of dots that would fill two rows, and `deep` is the actual number of rows.
+    """
     return all(half * deep // 2 * machines % (sum(sides) * deep) == 0 for machines in sides)
 
 
 def _short(name: str, most: int = 46) -> str:
-    """A name that ends before the dots begin."""
+    """Truncate a name to `most` characters with an ellipsis, so that it ends before the dots."""
     return name if len(name) <= most else name[: most - 1].rstrip() + "\N{HORIZONTAL ELLIPSIS}"

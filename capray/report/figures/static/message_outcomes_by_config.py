@@ -1,9 +1,7 @@
-"""What became of a hundred messages, for each of some settings: they arrived, were lost, or had no
-answer.
+"""Draw the outcome of a hundred produced messages for each of several configurations.
 
-Decides: how that is drawn, for a wide and a narrow place, in any colours.
-May not know: which settings, where numbers come from.
-Dots and lengths are those of the headline figure (headline_dots.py).
+A message arrived, was acknowledged and then lost, or was never acknowledged. The figure uses the
+dots and the dimensions of `headline_dots.py`.
 """
 
 from __future__ import annotations
@@ -16,7 +14,7 @@ from capray.report.figures.static.canvas import Drawing
 from capray.report.figures.static.headline_dots import NARROW, WIDE
 from capray.theme import LIGHT, percent
 
-COUNT, DEEP = 100, 4  # dots of a setting, and the rows that they stand in
+COUNT, DEEP = 100, 4  # the dots of one configuration, and their number of rows
 LEGEND = (
     ("answered", "arrived", 76),
     ("stale", "acknowledged, then lost", 186),
@@ -25,8 +23,10 @@ LEGEND = (
 
 
 class MessageOutcomes(NamedTuple):
-    """What became of a setting's messages. `exact`: what a configuration calls it. Shares of all
-    that were sent; `lost`: they had been confirmed."""
+    """The fractions of a configuration's messages that arrived, or were acknowledged and then lost.
+
+    `name` describes the configuration, and `exact` gives its settings as an operator types them.
+    """
 
     name: str
     exact: str
@@ -41,8 +41,7 @@ def draw_messages(
     colours: Mapping[str, str] = LIGHT,
     titled: bool = True,
 ) -> str:
-    """The figure as SVG, a heading above each group. `titled`: with its sentence, for a picture that
-    stands alone."""
+    """Return the figure of message outcomes as SVG. `titled` adds `title` above the figure."""
     figure = MessagesDrawing(wide, colours)
     if titled:
         figure.title(title, wide)
@@ -57,7 +56,7 @@ def draw_messages(
 
 
 class MessagesDrawing(Drawing):
-    """The figure as it grows downwards."""
+    """A drawing of the message outcomes, with one method for each of its parts."""
 
     def __init__(self, wide: bool, colours: Mapping[str, str]) -> None:
         form = WIDE if wide else NARROW
@@ -66,7 +65,7 @@ class MessagesDrawing(Drawing):
         self.right = form.left + COUNT / DEEP * form.pitch
 
     def legend(self) -> None:
-        """What a dot means."""
+        """Draw the legend that explains the three kinds of dot."""
         self.y += 18
         self.text(0, f"Each dot is one of {COUNT} messages:", 13, "faint")
         x = 230.0 if self.wide else 0.0
@@ -77,7 +76,7 @@ class MessagesDrawing(Drawing):
             x += width
 
     def row(self, fate: MessageOutcomes) -> None:
-        """A setting's name, its dots, and its numbers."""
+        """Draw the name, the dots and the percentages of one configuration."""
         self.y += 0 if self.wide else 16
         self.text(0, fate.name, 14, weight=600, down=20 * self.wide)
         self.y += 0 if self.wide else 16
@@ -97,12 +96,14 @@ class MessagesDrawing(Drawing):
         self.y += DEEP * self.pitch + (14 if self.wide else 30)
 
     def _spot(self, number: int) -> tuple[float, float]:
-        """Where a dot stands: column by column."""
+        """Return the centre of the dot with this index. The dots fill one column after another."""
         column, row = divmod(number, DEEP)
         return self.left + (column + 0.5) * self.pitch, self.y + (row + 0.5) * self.pitch
 
     def numbers(self, fate: MessageOutcomes) -> None:
-        """How many arrived, and how many were lost: beside the dots, or below them."""
+        """Write the percentages of messages that arrived and were lost, beside or below the
+        dots.
+        """
         said = [(f"{percent(fate.arrived)} arrived", "answered")]
         said += [(f"{percent(fate.lost)} lost", "said")] * (fate.lost > 0)
         for i, (words, colour) in enumerate(said):

@@ -1,8 +1,8 @@
-"""One trial: every request as a stroke, on the side of the machine that was asked, when it was
-asked.
+"""Draw every request of one trial as a vertical line on a time axis.
 
-Decides: how that is drawn, for a wide and a narrow place, in any colours.
-May not know: what a sentence says, which answers were wrong.
+Each side of the partition has one strip for writes and one for reads. A line's colour shows the
+request's outcome, and labels above a strip name the periods of unavailability or staleness.
+`capray.report.prose.trial` provides the outcomes and the summary sentence.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ LOOKS = {
     "stale": ("stale", 2.2),
     "lost": ("stale", 2.2),
 }
-LETTER = 7.2  # pixels of a bold one
+LETTER = 7.2  # the width of a bold character, in pixels
 CUT = "network partition"
 
 
@@ -39,8 +39,11 @@ def draw_trial(
     colours: Mapping[str, str] = LIGHT,
     among: int = 1,
 ) -> str:
-    """The figure as SVG, with its name and what happened in words; without a `name` the page says
-    both. `among`: the runs of which it is one."""
+    """Return the request strips of a trial as SVG, headed by `name` and a summary sentence.
+
+    An empty `name` omits the heading. `among` is the number of trials with the same configuration,
+    cluster size and partition duration.
+    """
     figure = StripsDrawing(trial, wide, colours)
     words = f"This is one of {among} trials. " * (among > 1) + describe_trial(trial)
     if name:
@@ -53,7 +56,7 @@ def draw_trial(
 
 
 class StripsDrawing(Drawing):
-    """The figure as it grows downwards."""
+    """A drawing of a trial's request strips, with one method for each of its parts."""
 
     def __init__(self, trial: TrialSummary, wide: bool, colours: Mapping[str, str]) -> None:
         super().__init__(1000 if wide else 372, dict(colours))
@@ -61,7 +64,7 @@ class StripsDrawing(Drawing):
         self.left = 70.0 if wide else 54.0
 
     def heading(self, name: str, sentences: Sequence[str]) -> None:
-        """What the figure is of, and what came out."""
+        """Write the name of the configuration in bold, and the sentences below the name."""
         for line in wrap_evenly(name, 76 if self.wide else 34):
             self.y += 24
             self.text(0, line, 22 if self.wide else 17, weight=700)
@@ -73,11 +76,13 @@ class StripsDrawing(Drawing):
         self.y += 14
 
     def at(self, second: float) -> float:
-        """Where an instant stands."""
+        """Convert a time in seconds to an x coordinate."""
         return self.left + (self.width - self.left) * second / self.trial.end
 
     def sides(self) -> None:
-        """The strips of each side, the fault shaded behind them, the cut dashed between."""
+        """Draw the strips of each side, a dashed line between the sides, and shading for the
+        faults.
+        """
         trial, top, behind = self.trial, self.y, len(self.parts)
         since, until = (self.at(second) for second in trial.during)
         faults = sorted(filter(None, (trial.fault, *trial.others)), key=lambda fault: fault.at)
@@ -103,7 +108,7 @@ class StripsDrawing(Drawing):
             self.parts.insert(behind, f'<path d="{shade}" {look}/>')
 
     def words(self, faults: Sequence[FaultWindow]) -> None:
-        """Say above the strips what was broken from when on, where there is room."""
+        """Label the start and the end of each fault above the strips, if the label fits."""
         free = 0.0
         for number, fault in enumerate(faults):
             since, until = (self.at(second) for second in self.trial.lasted(fault))
@@ -122,7 +127,7 @@ class StripsDrawing(Drawing):
                 free = after + LETTER * len(over) + 6
 
     def strip(self, own: Sequence[RequestOutcome], name: str) -> None:
-        """One kind of requests on one side, with what they met above them."""
+        """Draw one strip of requests, and label its periods of failures or anomalies."""
         high, after = 24 if self.wide else 20, 0.0
         for one in find_outcome_phases(own, self.trial.during):
             x = max(self.at(one.since), after)
@@ -135,7 +140,7 @@ class StripsDrawing(Drawing):
             after = x + LETTER * len(said) + 8
         self.y += 17
         for mark, (colour, width) in LOOKS.items():
-            # strokes at one place are one
+            # Lines at the same position are drawn only once.
             places = dict.fromkeys(f"{self.at(one.at):.1f}" for one in own if one.mark == mark)
             way = "".join(f"M{x} {self.y:.0f}v{high}" for x in places)
             self.path(way, colour, width if self.wide else min(width, 1.2))
@@ -143,7 +148,7 @@ class StripsDrawing(Drawing):
         self.y += high + 3
 
     def seconds(self) -> None:
-        """The axis of time."""
+        """Write the tick labels of the time axis."""
         steps = (1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600)
         most = 10 if self.wide else 5
         step = next((one for one in steps if self.trial.end / one <= most), self.trial.end / most)
@@ -153,11 +158,11 @@ class StripsDrawing(Drawing):
         self.y += 46
 
     def legend(self) -> None:
-        """What a stroke means."""
+        """Draw the legend that explains the colours of the requests."""
         x = self.left if self.wide else 0.0
         said = {"answered": "succeeded", "stale": "stale", "missing": "rejected or timed out"}
         there = {one.mark for one in self.trial.requests}
-        if "lost" in there:  # they look alike
+        if "lost" in there:  # Lost writes have the same colour as stale reads.
             said["stale"] = "stale or lost" if "stale" in there else "lost"
         for mark in ("answered", "stale", "missing"):
             stroke = f"M{x + 3:g} {self.y - 11:.1f}v13"

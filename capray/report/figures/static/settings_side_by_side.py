@@ -1,10 +1,8 @@
-"""Settings side by side: what became of requests under each, and what each gives up.
+"""Draw a table that compares candidate settings and says what each of them gives up.
 
-Decides: how that is drawn, for a wide and a narrow place, in any colours.
-May not know: how settings were compared, what is said of them.
-
-While the network is cut each setting has its dots, as in the headline figure. Every other number
-has a bar beside those of the other settings: orange where it counts wrong answers.
+Each candidate has one row. If the trials had a partition, the row shows the dots of
+`headline_dots.py`. Every other metric is a number with a bar, which is orange if the metric counts
+anomalies.
 """
 
 from __future__ import annotations
@@ -19,16 +17,18 @@ from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 from capray.theme import LIGHT, make_units_nonbreaking, percent
 
 WIDE, PHONE = 1100, 372  # pixels
-NAMED, FITS = 306, 27  # for a name; letters of one in its usual size
-DOTTED = 470  # for the dots of a setting, with a share on either side
+NAMED, FITS = 306, 27  # pixels for a name, and the characters that fit at the normal font size
+DOTTED = 470  # pixels for a row's dots and the availability on either side
 GAP = 18
-LETTER = 7  # pixels of one in a column's head, at most
+LETTER = 7  # the greatest width of a character in a column heading, in pixels
 TITLE = "What each setting does, and what it gives up"
 
 
 class MeasureBars(NamedTuple):
-    """One number of each setting: what stands above it, how it is written, how long its bar is
-    (of the longest), and whether it counts wrong answers."""
+    """One column of the settings table: its heading, and a text and a bar for each candidate.
+
+    `bars` holds fractions of the longest bar. `wrong` says whether the metric counts anomalies.
+    """
 
     head: str
     cells: tuple[str, ...]
@@ -37,8 +37,12 @@ class MeasureBars(NamedTuple):
 
 
 class SettingsGrid(NamedTuple):
-    """What is drawn: a name and a sentence for each setting, and `cut`: what each did while the
-    network was cut, in their order; None where it was not. `named`: what stands above the names."""
+    """The contents of the table that compares candidate settings.
+
+    `named` is the heading above the `names`, and `gives_up` has a sentence for each candidate.
+    `cut` holds the candidates' results during the partition in the same order, or None without a
+    partition.
+    """
 
     named: str
     names: tuple[str, ...]
@@ -50,7 +54,7 @@ class SettingsGrid(NamedTuple):
 def draw_settings_grid(
     shown: SettingsGrid, wide: bool = True, colours: Mapping[str, str] = LIGHT
 ) -> str:
-    """The figure as SVG."""
+    """Return the table that compares candidate settings as SVG."""
     figure = SettingsGridDrawing(shown, wide, colours)
     figure.heads()
     for number in range(len(shown.names)):
@@ -59,7 +63,7 @@ def draw_settings_grid(
 
 
 class SettingsGridDrawing(Drawing):
-    """The figure as it grows downwards."""
+    """A drawing of the table of candidate settings, with one method for each of its parts."""
 
     def __init__(self, shown: SettingsGrid, wide: bool, colours: Mapping[str, str]) -> None:
         super().__init__(WIDE if wide else PHONE, dict(colours))
@@ -70,7 +74,7 @@ class SettingsGridDrawing(Drawing):
         self.places = [left + self.step * at for at in range(len(shown.columns))]
 
     def heads(self) -> None:
-        """What a dot means, and what stands in each column."""
+        """Draw the legend for the dots and the headings of the columns."""
         if self.shown.cut is not None:
             self.y += 16
             dots = DotsDrawing(self.shown.cut, NARROW, self.colours)
@@ -91,7 +95,7 @@ class SettingsGridDrawing(Drawing):
         self.y += 6
 
     def setting(self, number: int) -> None:
-        """A name with its dots and bars, and what it gives up."""
+        """Draw the row of one candidate: its name, its dots, its bars and what it gives up."""
         self.path(f"M0 {self.y + 4:g}H{self.width:g}", "rule", 1)
         self.y += 26
         size = max(10.0, min(15.0, 15.0 * FITS / max(map(len, self.shown.names))))
@@ -113,7 +117,7 @@ class SettingsGridDrawing(Drawing):
         self.y += 8
 
     def _dots(self, store: DatabaseSummary, cut: PartitionSummary) -> None:
-        """What became of a hundred requests on each side, and the shares beside them."""
+        """Draw a candidate's request outcomes as dots, with the availability of each side."""
         dots = DotsDrawing(cut._replace(stores=(store,)), NARROW, self.colours)
         blocks = dots.blocks(tuple(side.machines for side in store.sides))
         dots.requests(blocks, list(store.sides))
@@ -133,7 +137,9 @@ class SettingsGridDrawing(Drawing):
         self.y += 0 if self.wide else 16
 
     def _bars(self, number: int, top: float) -> float:
-        """Its numbers, each with its bar; returns where they end."""
+        """Draw a candidate's metrics as numbers with bars, and return the y coordinate below
+        them.
+        """
         for i, (x, column) in enumerate(zip(self.places, self.shown.columns)):
             y = top if self.wide else top + 20 * (i + 1)
             colour = "stale" if column.wrong else "missing"
@@ -150,6 +156,6 @@ class SettingsGridDrawing(Drawing):
         return top + (14 if self.wide else 20 * len(self.places) + 2)
 
     def _put(self, dots: DotsDrawing, x: float) -> None:
-        """Set another drawing in at this height."""
+        """Embed the drawing `dots` at `x` and the current `y`, and move `y` below it."""
         self.parts.append(f'<g transform="translate({x:g} {self.y:g})">{"".join(dots.parts)}</g>')
         self.y += dots.y

@@ -1,8 +1,8 @@
-"""Transactions that are not isolated, as a figure: a card for each, and an arrow to the one that
-must come after it. The last arrow leads back to the first card.
+"""Draw a transaction isolation anomaly as SVG, with one card for each transaction.
 
-Decides: where cards, arrows and words stand.
-May not know: how the circle was found, what its words are.
+If the anomaly is a dependency cycle, an arrow leads from each card to the transaction that must
+follow it, and the last arrow returns to the first card. `capray.report.prose.isolation_violation`
+provides the text.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from capray.report.figures.static.canvas import Drawing, wrap_evenly
 from capray.report.prose.requests import NarratedRequest, RequestLine
 from capray.theme import LIGHT
 
-_LEFT = 44  # of the cards: the arrow that leads back passes there
-_STEM = _LEFT + 28  # of the arrows between them
+_LEFT = 44  # the cards' left edge, which leaves room for the returning arrow
+_STEM = _LEFT + 28  # the x coordinate of the arrows between the cards
 _BACK = 12
 _LINE = 21
 
@@ -27,7 +27,7 @@ def draw_transaction_cycle(
     is_wide: bool = True,
     colours: Mapping[str, str] = LIGHT,
 ) -> str:
-    """The anomaly as SVG; `count`: the transactions of the whole history."""
+    """Return an isolation anomaly as SVG. `count` is the number of transactions in the history."""
     figure = Drawing(640 if is_wide else 372, dict(colours))
     figure.parts.append(f'<path d="M0 0h{figure.width:g}v9999H0z" fill="{colours["paper"]}"/>')
     for words, size, colour in ((told.problem, 23, "ink"), (told.one_copy, 18, "faint")):
@@ -53,7 +53,9 @@ def draw_transaction_cycle(
 
 
 def _card(figure: Drawing, request: RequestLine, letters: int) -> None:
-    """Who, when, and the steps, one a line."""
+    """Draw the card of a transaction, with its client, its start time and one line for each
+    step.
+    """
     name, *steps = request.parts
     lines = [line for step in steps for line in textwrap.wrap(step, letters)]
     top, high, colours = figure.y, 38 + _LINE * len(lines), figure.colours
@@ -76,7 +78,10 @@ def _card(figure: Drawing, request: RequestLine, letters: int) -> None:
 def _remark(
     figure: Drawing, request: RequestLine, letters: int, has_arrow: bool, is_last: bool, top: float
 ) -> None:
-    """What is said of a transaction, beside the arrow that leaves it. `top`: of the first card."""
+    """Write the explanation below a transaction's card, and draw the arrow to the next card.
+
+    The last arrow returns to the first card, whose upper edge is at `top`.
+    """
     begin, colour = figure.y, "stale" if request.wrong else "ink"
     figure.y += 8 if has_arrow else 0
     for line in textwrap.wrap(request.answer, letters):
