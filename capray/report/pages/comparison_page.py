@@ -94,7 +94,9 @@ def _count_differences(count: int) -> str:
 
 
 def comparison_section(told: NarratedComparison) -> str:
-    """What changed: both results as dots, and the changes with their ranges."""
+    """Return the HTML section with the dot figure of both results and the table of changed
+    metrics.
+    """
     drawn = ""
     if told.cut is not None:
         cut = told.cut._replace(forced=False)
@@ -122,7 +124,7 @@ def comparison_section(told: NarratedComparison) -> str:
 
 
 def _heading(table: Sequence[Mapping[str, Any]], apart: Sequence[Mapping[str, Any]]) -> str:
-    """Whether anything differs, as far as it can be told."""
+    """Return the comparison's headline, which says how many values differ significantly."""
     if apart:
         return f"Of {len(table):,} values, {_count_differences(len(apart))}."
     if table and all(line.get("low") is None for line in table):
@@ -131,7 +133,9 @@ def _heading(table: Sequence[Mapping[str, Any]], apart: Sequence[Mapping[str, An
 
 
 def _all(table: Sequence[Mapping[str, Any]]) -> str:
-    """The points that are told apart first; at most MOST_DIFFERENCES."""
+    """Return the table of compared values, significant ones first, up to `MOST_DIFFERENCES`
+    rows.
+    """
     lines = sorted(
         table, key=lambda line: (not line["told_apart"], str(line["label"]), line["nodes"])
     )

@@ -1,7 +1,7 @@
-"""A figure of plotly's under its title: the page says it, in lines that fit any window.
+"""Embed a plotly figure in a page, and adapt the figure's layout for phones.
 
-Decides: what stands in a figure and what beside it, and how it looks on a telephone.
-May not know: what is drawn.
+plotly does not wrap long titles. The title and the subtitle are therefore removed from the figure
+and written as HTML, which wraps to any window width.
 """
 
 from __future__ import annotations
@@ -16,20 +16,22 @@ from capray.report.figures.interactive.style import legend_room
 from capray.report.figures.static.canvas import wrap_evenly
 from capray.report.pages.html import embed_plot, figure_to_dict, height_of, page_text
 
-TITLE, LINE = 52, 44  # pixels that a title of two lines takes, and a legend of one
-WHOLE = 900  # a higher figure is not seen whole
+TITLE, LINE = 52, 44  # the heights of a two-line title and a one-line legend, in pixels
+WHOLE = 900  # A figure taller than this many pixels does not fit into a window.
 PHONE = 360
 
 
 def figure_to_standalone_html(figure: Any, narrow: Any = None) -> str:
-    """A figure as a page of its own that opens offline, on a telephone too."""
+    """Return an offline HTML page that shows `figure`, or the figure `narrow` on a phone."""
     title, drawn = figure_as_html("alone", figure, narrow)
     return page_text(title or "A figure", "", (), [drawn])
 
 
 def figure_as_html(name: str, figure: Any, narrow: Any = None) -> tuple[str, str]:
-    """A figure's title, which a heading says, and the figure in its box, with what stood below its
-    title as a caption. `narrow`: what stands in its place on a telephone."""
+    """Return a plotly figure's title, and HTML for the figure with its subtitle as a caption.
+
+    `narrow` replaces the figure on a phone.
+    """
     made, title, subtitle = split_off_title(figure)
     other = adapt_for_phone(made) if narrow is None else split_off_title(narrow, PHONE)[0]
     drawn = embed_plot(name, made, other, made["layout"].get("width", 0))
@@ -37,8 +39,11 @@ def figure_as_html(name: str, figure: Any, narrow: Any = None) -> tuple[str, str
 
 
 def adapt_for_phone(made: Mapping[str, Any]) -> dict[str, Any] | None:
-    """What a telephone changes of a figure without its title: the legend stands below the plot, an
-    entry a line, in lines that fit. None for one of several panels, which scrolls."""
+    """Return the parts of a plotly figure that change on a phone, or None if it cannot be adapted.
+
+    Long texts are wrapped, and the legend becomes a vertical list below the plot. A figure with
+    several panels or a fixed width is not adapted, and scrolls instead.
+    """
     layout = made["layout"]
     if "xaxis2" in layout or layout.get("width"):
         return None
@@ -51,10 +56,10 @@ def adapt_for_phone(made: Mapping[str, Any]) -> dict[str, Any] | None:
     entries = _legend_lines(data) if layout.get("showlegend") is not False else 0
     room = 60 + 20 * entries + 17 * (len(below or "-") - 1)
     high, left = layout["height"] - margin["t"] - margin.get("b", 80), 50
-    top = margin["t"] if "updatemenus" in layout else min(margin["t"], 36)  # no legend is there
+    top = margin["t"] if "updatemenus" in layout else min(margin["t"], 36)  # The legend has moved.
     if y.get("scaleanchor"):  # a drawing without axes
         high, left = min(high, 300), 8
-    # which side a machine stands on goes below its name
+    # The name of a node's side moves below the node's name.
     ticks = [str(text).replace(" <span", "<br><span") for text in y.get("ticktext") or ()]
     place = {"x": 0, "xanchor": "left", "xref": "paper", "y": 0, "yanchor": "bottom"}
     changed = {
@@ -69,12 +74,12 @@ def adapt_for_phone(made: Mapping[str, Any]) -> dict[str, Any] | None:
 
 
 def _in_lines(text: str, most: int) -> str:
-    """A name in lines of so many letters, unless it has lines of its own."""
+    """Wrap a text to `most` characters with `<br>`, unless the text already has line breaks."""
     return text if "<br>" in text else "<br>".join(wrap(text, most))
 
 
 def _legend_lines(data: Sequence[Mapping[str, Any]]) -> int:
-    """The lines of a legend with an entry a line; what is hidden or empty has none."""
+    """Count the lines of a vertical legend, leaving out hidden and empty traces."""
     return sum(
         1 + str(trace.get("name", "")).count("<br>")
         for trace in data
@@ -83,9 +88,11 @@ def _legend_lines(data: Sequence[Mapping[str, Any]]) -> int:
 
 
 def split_off_title(figure: Any, wide: int = 1000) -> tuple[dict[str, Any], str, str]:
-    """A figure as plotly.js reads it, without its title and the room for that. A legend of one
-    line, or of a figure that no window shows whole, stands above the plot, where it is seen before
-    the marks. Then both lines of the title, as plain text."""
+    """Remove a plotly figure's title, and return the figure, the title and the subtitle.
+
+    The legend moves above the plot if it has only one line, or if the figure is taller than a
+    window.
+    """
     made = figure_to_dict(figure)
     layout, high = dict(made["layout"]), height_of(made)
     text = str(layout.pop("title", {}).get("text") or "")
@@ -109,6 +116,6 @@ def split_off_title(figure: Any, wide: int = 1000) -> tuple[dict[str, Any], str,
 
 
 def strip_markup(text: str) -> str:
-    """The text of a figure's title without its marks, its lines apart."""
+    """Convert a plotly title to one line of plain text."""
     text = re.sub("(?<=[^;:,])<br>", "; ", text)
     return " ".join(html.unescape(re.sub("<[^>]+>", " ", text)).split())

@@ -25,7 +25,7 @@ from capray.report.summary_by_database import (
     summarize_partition,
 )
 
-MOST_CUTS = 60  # that a page holds drawn; of more, some lengths are left out of its menu
+MOST_CUTS = 60  # Beyond this many choices of size and duration, the menu omits some durations.
 FIRST = """
 <section id=answer class="first{layout}">{heading}
 <div class=column>{curves}<p class=lead id=proof>{proof}</p>
@@ -41,8 +41,11 @@ MENUS = """<p class=menus><label{uncut}>Partition of <select id=length>{lengths}
 
 
 class SweepOverview(NamedTuple):
-    """What a sweep says. `pieces`: for each size and length of the cut the HTML that stands in the
-    page, by the id of its place; `shown`: of which of them the page opens with."""
+    """The top of a sweep's report for every choice of cluster size and partition duration.
+
+    `cuts` holds the summary of each choice, and `pieces` holds its HTML by element id. `shown` is
+    the choice that the page opens with.
+    """
 
     cuts: Mapping[tuple[int, str], PartitionSummary]
     pieces: Mapping[tuple[int, str], Mapping[str, str]]
@@ -50,7 +53,7 @@ class SweepOverview(NamedTuple):
 
     @property
     def sentence(self) -> str:
-        """The answer in one sentence."""
+        """The headline for the default cluster size and partition duration."""
         return headline(self.cuts[self.shown])[0]
 
     def first(self, links: str, heads: bool, curves: str = "") -> str:
@@ -70,7 +73,7 @@ class SweepOverview(NamedTuple):
         )
 
     def numbers(self) -> str:
-        """The table of the chosen cut."""
+        """Return the folded section with the summary table for the default size and duration."""
         body = NUMBERS.format(numbers=self.pieces[self.shown]["numbers-at"])
         return collapsible_section("numbers", "Summary table", body)
 
@@ -92,7 +95,7 @@ class SweepOverview(NamedTuple):
         )
 
     def _data(self) -> str:
-        """What the menus put in place of what is shown."""
+        """Embed the HTML of every menu choice as JSON, so that the page's script can swap it in."""
         if len(self.cuts) < 2:
             return ""
         by_size: dict[int, dict[str, Any]] = {}
@@ -103,20 +106,20 @@ class SweepOverview(NamedTuple):
 
 
 def merge_durations(lists: Sequence[Sequence[str]]) -> list[str]:
-    """All lengths of the cut that some size has, the shortest first; named ones come last."""
+    """Merge lists of partition durations into one ascending list, with named distributions last."""
     lengths = dict.fromkeys(one for own in lists for one in own)
     measured = [one for one in lengths if one[:1].isdigit()]
     return [*sorted(measured, key=duration_us), *(one for one in lengths if one not in measured)]
 
 
 def _option(value: str, said: str, chosen: bool, missing: bool = False) -> str:
-    """`missing`: was not measured there, and cannot be chosen."""
+    """Return an HTML `<option>`, which is disabled if the choice is `missing` from the results."""
     state = " selected" * chosen + " disabled" * missing
     return f"<option value='{escape(value)}'{state}>{escape(said)}</option>"
 
 
 def build_sweep_overview(rows: Sequence[Row], manifest: Mapping[str, Any]) -> SweepOverview:
-    """The answer of a sweep at every length of the cut and every size. `rows`: tidied."""
+    """Summarize a sweep's normalized rows for each cluster size and partition duration."""
     shown = default_size_and_duration(manifest, rows)
     sizes, deadline_us, alone = (
         durations_by_size(rows),
@@ -140,7 +143,7 @@ def build_sweep_overview(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Sw
 
 
 def _pieces_of(cut: PartitionSummary, sizes: Sequence[PartitionSummary]) -> dict[str, str]:
-    """The sentence, its proof and the figure."""
+    """Return the HTML of the headline, its evidence and the dot figure, keyed by element id."""
     bold, proof = headline(cut, sizes)
     first, others = draw_narrow(cut, PAGE)
     return {

@@ -1,14 +1,11 @@
-"""One page that needs nothing else: its frame, style and script (page.html, page.css, page.js), and
-the data that stands in it.
+"""Assemble a self-contained HTML page from `page.html`, `page.css`, `page.js` and its sections.
 
-Decides: how a page opens and behaves. A figure, the single trials and the trials' table are made
-when they come near the view (all of them before the page is printed); a figure's box has its height
-beforehand; a click on a point shows its trials; the page of a sweep under way renews itself.
-May not know: what is in the sections.
+Sections embed their data with `embed_json`. `page_text` collects that data into lines of the form
+name, tab, JSON. The lines and plotly.js are stored deflated (RFC 1950) and base64-encoded, which
+takes about a third of the space. Browsers since 2023 unpack them with `DecompressionStream`.
 
-plotly.js and all data stand in the page packed: a line for each piece (name, tab, JSON), deflated
-(RFC 1950) and in base64, which every browser since 2023 unpacks by itself (DecompressionStream).
-That is a third of the size, and less for the browser to read than it takes to unpack.
+The page draws a figure only when the figure is about to scroll into view, or before printing. Each
+figure's box has its final height from the start, so that the layout does not shift.
 """
 
 from __future__ import annotations
@@ -28,8 +25,8 @@ from typing import Any, NamedTuple
 from capray import theme
 from capray.atomic_write import replace_file
 
-LESSON = "lesson.html"  # that of `capray play`, beside a sweep's page
-INSIDE = {  # of a section, in half a line: beside its folded heading, and below links to it
+LESSON = "lesson.html"  # the lesson of `capray play`, which is written beside a sweep's report
+INSIDE = {  # short descriptions of the sections, for folded headings and for links
     "times": "the time until requests succeed again",
     "by-0": "with a menu that chooses the metric",
     "single": "with the outcome of each request over time",
@@ -46,7 +43,7 @@ HERE = Path(__file__).parent
 CSS, JS, FRAME = (
     (HERE / name).read_text(encoding="utf-8") for name in ("page.css", "page.js", "page.html")
 )
-# What the browser is told to refuse: everything but what stands in the page itself.
+# This Content-Security-Policy blocks everything that is not embedded in the page.
 POLICY = (
     "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; "
     "img-src data: blob:; form-action 'none'"
@@ -54,10 +51,12 @@ POLICY = (
 
 
 def plotly_js() -> str:
-    """plotly.js, which browsers compile once in this form: a function in parentheses is compiled
-    when it is read, one that is an argument is skimmed then and compiled when it is called
-    (https://v8.dev/blog/preparser, "PIFEs"), and all of plotly.js is one function. A third less to
-    start it."""
+    """Return the source of plotly.js, changed so that browsers start it about a third faster.
+
+    All of plotly.js is one function that is passed as an argument, so browsers parse it twice: once
+    when they read it and again when it is called. A function in parentheses is compiled at once
+    (https://v8.dev/blog/preparser, "PIFEs").
+    """
     from plotly.offline import get_plotlyjs
 
     text = str(get_plotlyjs())
@@ -67,15 +66,17 @@ def plotly_js() -> str:
 
 
 class Status(NamedTuple):
-    """Where a sweep stands that is not complete: in words (HTML), and after how many seconds the
-    page should look for its next version; 0: no other one comes."""
+    """The progress message of an unfinished sweep as HTML, and the page's reload interval.
+
+    The page reloads itself after `renew_s` seconds, or never if `renew_s` is 0.
+    """
 
     said: str
     renew_s: float = 0.0
 
 
 def write_page(path: Path, *page: Any, **more: Any) -> None:
-    """Write one page that needs nothing else, of what `page_text` takes."""
+    """Write a self-contained HTML page atomically. The other arguments are those of `page_text`."""
     text = page_text(*page, **more)
     path.parent.mkdir(parents=True, exist_ok=True)
     replace_file(path, text)
@@ -90,9 +91,11 @@ def page_text(
     status: Status | None = None,
     subtitle: str = "",
 ) -> str:
-    """One page that needs nothing else: heading (the title, unless given), what it is about,
-    links to its sections (anchor, text), the sections, and all scripts. `subtitle` is a line of
-    plain text below the heading."""
+    """Return a self-contained HTML page with these sections, their data and all scripts.
+
+    `said` is a line of HTML above the heading, and `subtitle` is plain text below the heading.
+    `heading` defaults to `title`. `nav` lists links to sections as pairs of anchor and text.
+    """
     text = "\n".join(sections)
     lines = "\n".join(f"{name}\t{value}" for name, value in EMBEDDED.findall(text))
     renewed = status is not None and status.renew_s > 0
@@ -121,8 +124,10 @@ def _library() -> str:
 
 
 def embed_plot(name: str, figure: Any, narrow: Any = None, width: int = 0) -> str:
-    """A figure in its box; `narrow` is drawn in its place in a narrow window. Without it, a narrow
-    window scrolls."""
+    """Return the HTML box and the embedded data from which the page's script draws a plotly figure.
+
+    A narrow window shows the figure `narrow` instead, or scrolls sideways if there is none.
+    """
     made, kind, place = figure_to_dict(figure), "plot", f"data-figure='data-{name}'"
     style = f"--high:{height_of(made)}px" + (f";--wide:{width}px" if width else "")
     data = embed_json(f"data-{name}", made)
@@ -139,7 +144,7 @@ def embed_plot(name: str, figure: Any, narrow: Any = None, width: int = 0) -> st
 
 
 def figure_to_dict(figure: Any) -> Mapping[str, Any]:
-    """A figure (plotly's, its JSON, or plain data) as plotly.js reads it."""
+    """Convert a plotly figure, its JSON or a mapping to a mapping for plotly.js."""
     if isinstance(figure, Mapping):
         return figure
     data: dict[str, Any] = json.loads(figure if isinstance(figure, str) else figure.to_json())
@@ -147,7 +152,7 @@ def figure_to_dict(figure: Any) -> Mapping[str, Any]:
 
 
 def height_of(made: Mapping[str, Any]) -> int:
-    """Pixels; plotly's default where a figure sets none."""
+    """Return a figure's height in pixels, or plotly's default of 450 if the figure sets none."""
     return int(made["layout"].get("height") or 450)
 
 
@@ -157,8 +162,10 @@ FOLDED = """
 
 
 def collapsible_section(anchor: str, heading: str, body: str, inside: str = "") -> str:
-    """A section that opens when its heading is clicked, or when a link leads into it. `inside`:
-    what is in it, in half a line."""
+    """Return a folded HTML section that opens on a click or when a link points into the section.
+
+    `inside` is a short description of the contents, which is shown beside the heading.
+    """
     said = html.escape(inside or INSIDE.get(anchor, ""))
     return FOLDED.format(
         anchor=anchor,
@@ -172,26 +179,28 @@ EMBEDDED = re.compile(r"<script type='application/json' id='([^']+)'>([^<]*)</sc
 
 
 def embed_json(name: str, value: Any) -> str:
-    """A value as JSON in a section, safe inside a script element and without a line break;
-    `write_page` takes it out and packs it."""
+    """Return a script element that holds `value` as JSON. A string must already be JSON.
+
+    `page_text` later removes the element and adds its content to the page's compressed data.
+    """
     text = value if isinstance(value, str) else as_json(value)
     text = text.replace("<", "\\u003c")
     return f"<script type='application/json' id='{name}'>{text}</script>"
 
 
 def as_json(value: Any) -> str:
-    """A value as JSON, without spaces."""
+    """Serialize a value as compact JSON."""
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
 def embed_compressed(name: str, text: str) -> str:
-    """A text as an element that shows nothing."""
+    """Return an invisible HTML element that holds `text`, deflated and base64-encoded."""
     small = base64.b64encode(zlib.compress(text.encode(), 6)).decode()
     return f"<script type='text/plain' id='{name}'>{small}</script>"
 
 
 def extract_embedded_data(page: str) -> dict[str, Any]:
-    """What a page holds, by name: what `embed_json` put in."""
+    """Return the values that `embed_json` stored in a finished page, keyed by name."""
     match = re.search(r"<script type='text/plain' id='packed-data'>(.*?)</script>", page)
     lines = zlib.decompress(base64.b64decode(match[1])).decode().split("\n") if match else []
     return {name: json.loads(text) for name, _, text in (line.partition("\t") for line in lines)}

@@ -1,7 +1,6 @@
-"""Which measures a page shows, and by which words: in its table of numbers, below its figures.
+"""List the metrics that the report shows, with their titles and the captions of the figures.
 
-What a measure means stands beside it, in capray/measures/; the names here lead there.
-May not know: how anything is drawn.
+The metrics themselves are defined in `capray.measures`.
 """
 
 from __future__ import annotations
@@ -18,8 +17,7 @@ __all__ = ["DEFINITIONS", "Definition", "definition_of"]
 
 
 class MeasureColumn(NamedTuple):
-    """A column of the table by its name for readers; `how`: `share`, `us` (a duration) or
-    `count`."""
+    """A result column and its display title. `how` is `share`, `us` (a duration) or `count`."""
 
     title: str
     column: str
@@ -47,7 +45,8 @@ SUMMARY = tuple(
         ("time without a leader", "no_leader_us", "us"),
     )
 )
-# What a history alone says, and what says it by the store's own order: that stands in its place.
+# Maps a lower bound that needs only the history to the exact metric, which needs the database's
+# order of writes. The bound is hidden if the exact metric was measured.
 BOUNDS = {
     "stale_share_during": "stale_share_ordered_during",
     "staleness_max_us": "staleness_max_ordered_us",
@@ -55,7 +54,7 @@ BOUNDS = {
 
 
 def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureColumn]:
-    """The lines of SUMMARY that these trials have, and one for each measure of the user's own."""
+    """Return the metrics of `SUMMARY` that have values in these rows, then any custom metrics."""
     columns = dict.fromkeys(name for row in rows for name in row)
     own = [
         MeasureColumn(
@@ -72,7 +71,7 @@ def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureCol
 
 
 class Caption(NamedTuple):
-    """A figure: its heading, how to read it, and the columns of the table that it is drawn from."""
+    """The heading of a figure, its explanation, and the result columns that it plots."""
 
     heading: str
     text: str

@@ -7,14 +7,15 @@
   root.dataset.errors = 0; root.dataset.drawn = 0;
   if (!window.DecompressionStream) { $('old-browser').hidden = false; return; }
 
-  // ---- the page has not loaded before what is in view is drawn: who takes a picture of it, or prints it, when it has loaded wants the figures
+  // ---- An open iframe delays the load event until the visible figures are drawn,
+  // because screenshot and print tools wait only for that event.
   const held = document.createElement('iframe');
   held.hidden = true; document.body.append(held); held.contentDocument.open();
   const ready = () => {
     if (!root.dataset.ready) { root.dataset.ready = Math.round(performance.now()); held.contentDocument.close(); setTimeout(() => held.remove(), 0); }
   };
 
-  // ---- what stands in the page packed: plotly.js, and a line for each piece of data: its name, a tab, its JSON
+  // ---- plotly.js and the data are stored compressed. Each data line is a name, a tab and JSON.
   async function unpack(id) {
     const text = atob($(id).textContent), bytes = new Uint8Array(text.length);
     for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
@@ -23,7 +24,7 @@
   const lines = await unpack('packed-data');
   const texts = new Map(lines.split('\n').map(line => [line.slice(0, line.indexOf('\t')), line.slice(line.indexOf('\t') + 1)]));
   const read = name => JSON.parse(texts.get(name));
-  // plotly.js is read when the first of its figures comes near the view
+  // plotly.js is unpacked only once, when it is first needed.
   let library;
   function plotly() {
     return library ??= unpack('packed-plotly').then(text => {
@@ -34,7 +35,7 @@
   const config = {responsive: true, displaylogo: false, modeBarButtons: [['toImage', 'zoom2d', 'pan2d', 'resetScale2d']]};
   const el = (tag, props, ...kids) => { const e = Object.assign(document.createElement(tag), props || {}); e.append(...kids); return e; };
 
-  // ---- what is made when it comes near the view, one thing after another, so that the page can be read meanwhile
+  // ---- Figures are drawn one at a time as they approach the viewport, so the page stays responsive.
   const waiting = new Map(), line = [];
   let busy = false;
   const near = new IntersectionObserver(seen => {
@@ -51,7 +52,7 @@
   function next() {
     busy = line.length > 0;
     if (busy) Promise.resolve(now(line.shift())).then(() => setTimeout(next, 0));
-    else plotly().then(ready);  // so that all can be printed at once
+    else plotly().then(ready);  // Printing needs plotly.js to be loaded already.
   }
   window.addEventListener('beforeprint', () => {
     for (const fold of document.querySelectorAll('details')) fold.open = true;
@@ -80,9 +81,9 @@
   }
   for (const button of document.querySelectorAll('[data-line]')) button.onclick = () => toggleLine(button);
 
-  // ---- one length of the cut and one cluster size for the sentence, the figures and the numbers
+  // ---- The menus choose the partition duration and cluster size for the headline, dots and table.
   const length = $('length'), size = $('size');
-  let cuts, wanted = length && length.value;  // the length that was chosen last, at whatever size
+  let cuts, wanted = length && length.value;  // the duration that the user chose last
   function put(pieces) { for (const id in pieces) if ($(id)) $(id).innerHTML = pieces[id]; makeScrollersFocusable(); }
   // the keyboard can scroll a box only if the box can get the focus
   function makeScrollersFocusable() { for (const box of document.querySelectorAll('pre, :not(.curves) > .scroll')) box.tabIndex = 0; }
@@ -91,14 +92,14 @@
     const {lengths: own} = cuts[size.value], options = [...length.options];
     const place = name => options.findIndex(one => one.value === name), at = place(wanted);
     const chosen = Object.keys(own).reduce((near, name) => Math.abs(place(name) - at) < Math.abs(place(near) - at) ? name : near);
-    for (const one of options) one.disabled = !own[one.value];  // what was not measured cannot be chosen
+    for (const one of options) one.disabled = !own[one.value];  // This size has no such trials.
     length.value = chosen;
     $('instead').textContent = chosen === wanted ? '' : 'This cluster size has no trials with a partition of ' + options[at].textContent + '.';
     put(own[chosen].pieces);
     if (meta) { begin(); render(); }
   }
 
-  // ---- single trials, drawn when chosen
+  // ---- A single trial is drawn when the user selects it.
   const pick = $('trial-pick');
   async function showTrial() {
     const at = +pick.value;
@@ -119,7 +120,7 @@
     }
   }
 
-  // ---- a click on a database shows one run of it, second by second
+  // ---- A click on a configuration in the dot figure shows one of its trials.
   function showStore(name) {
     const bare = text => text.replace(/\d+/g, ''), options = pick ? [...pick.options] : [];
     const own = options.find(one => one.textContent === name) || options.find(one => bare(one.textContent) === bare(name));
@@ -130,7 +131,7 @@
   }
 
   // ---- the table of trials
-  let meta, count, columns;  // once it is made
+  let meta, count, columns;  // These are set when the table is first built.
   function at(name, i) {
     const c = columns[name];
     if (!c) return null;
@@ -210,7 +211,7 @@
     Object.assign(state, {pick: {}, cut: '', text: '', page: 0, sort: ''}, shown ? {shown: shown} : {});
     $('find').value = '';
   }
-  // the table begins with the runs that the page speaks of
+  // Filter the table to the cluster size and partition duration that the menus select.
   function begin() {
     if (length) Object.assign(state.pick, {nodes: size.value, duration: length.value});
     if (![...Array(count).keys()].some(matches)) state.pick = {};
@@ -236,7 +237,7 @@
     const link = event.target.closest('[data-rows]');
     if (inner || link) now($('trials'));
     if (inner) unfold($(inner.getAttribute('href').slice(1)));
-    if (!link || !meta) return;  // the page of a sweep under way has no table yet
+    if (!link || !meta) return;  // A running sweep's report has no table yet.
     const wanted = JSON.parse(link.dataset.rows);
     if (!inner) { unfold($('trials')); $('trials').scrollIntoView({behavior: 'smooth'}); }
     reset(wanted.columns ? meta.coordinates.concat(wanted.columns.filter(name => columns[name])) : meta.columns.slice());
@@ -269,7 +270,7 @@
     if (count) detail(Math.max(0, [...Array(count).keys()].findIndex(matches)));
   }
 
-  // ---- begin
+  // ---- event handlers and start-up
   makeScrollersFocusable();
   document.addEventListener('click', linked);
   document.addEventListener('click', event => {
@@ -303,7 +304,7 @@
   }
 })();
 
-// ---- the page of a sweep under way: it looks for its next version, but not under a hand that uses it
+// ---- The report of a running sweep reloads itself, but waits up to 30 s while the user interacts.
 (function () {
   const root = document.documentElement, every = 1000 * root.dataset.renew, written = 1000 * root.dataset.written;
   if (!every) return;

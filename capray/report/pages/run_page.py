@@ -1,7 +1,7 @@
-"""The page of a single run: what `capray run` says of it, every request, and all measures.
+"""Write the HTML report of a single trial for `capray run`.
 
-Decides: the order of the page's sections, and how its measures are listed.
-May not know: how a story is told, how a trial is drawn.
+The report has the terminal's headline, the timeline of a story if there is one, a figure of every
+request, a table of all metrics, and the command that reproduces the trial.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ MEASURED = """
 
 
 class StorySection(NamedTuple):
-    """A story's title, what happened in a sentence, and its steps in HTML."""
+    """A story's title, its one-sentence summary, and its steps as HTML."""
 
     title: str
     line: str
@@ -47,8 +47,12 @@ def write_run(
     story: StorySection | None = None,
     why: str = "",
 ) -> None:
-    """Write the page. `trial`: the database's name, and the record; `notes`: what must be known of
-    its faults, `asked`: what its scenario says of them; `why`: a section on why it ended badly."""
+    """Write the HTML report of one trial to `path`.
+
+    `trial` is the configuration's name and the trial's record. `notes` are warnings about the
+    faults, and `asked` holds fault details from the scenario. `why` is an HTML section on the cause
+    of a failure.
+    """
     name, record = trial
     said = make_units_nonbreaking(
         describe_trial_outcome(summarize_trial(record, asked), name, record)
@@ -72,7 +76,7 @@ def write_run(
 
 
 def _measures(row: Row) -> str:
-    """A line for each measure that has a value; of several with one meaning the first has it."""
+    """Return an HTML table of a trial's metrics. Columns that share a definition show it once."""
     lines, told = [], ""
     for column in sorted(row):
         definition, value = definition_of(column), row[column]

@@ -1,8 +1,7 @@
-"""The sections that every page of a sweep has: a figure with its words, what was run, and what each
-measure means.
+"""Build the HTML sections that several reports share.
 
-Decides: what stands around a figure.
-May not know: how figures are drawn, in which order sections stand.
+These are a figure with its caption, the instructions for reproducing the results, and the
+definitions of the metrics.
 """
 
 from __future__ import annotations
@@ -58,7 +57,7 @@ KINDS = {
 
 
 def figure_section(name: str, figure: Mapping[str, Any], fold: bool = False) -> str:
-    """A figure with its heading and caption, folded if asked for."""
+    """Return an HTML section with a figure, its heading and its caption. `fold` collapses it."""
     titled = figure["layout"]["title"]["text"]
     drawn = (
         figure_as_html(name, figure)[1]
@@ -73,7 +72,7 @@ def figure_section(name: str, figure: Mapping[str, Any], fold: bool = False) -> 
 
 
 def caption(name: str) -> str:
-    """How to read a figure, and where its numbers and their definitions are."""
+    """Return the HTML caption of the figure `name`, with links to its data and its definitions."""
     own = CAPTIONS[name]
     wanted = json.dumps({"columns": own.columns, "figure": f"fig-{name}"})
     defined = dict.fromkeys(one.measure for column in own.columns if (one := definition_of(column)))
@@ -85,7 +84,9 @@ def caption(name: str) -> str:
 
 
 def run_section(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
-    """What the manifest says, and which cuts there were."""
+    """Return the HTML section with the command, the manifest and the specification of the
+    results.
+    """
     first = ("name", "digest", "kind", "engine", "version")
     known = {name: manifest[name] for name in first if manifest.get(name)} | {"trials": len(rows)}
     for name, value in manifest.items():
@@ -122,7 +123,7 @@ def _describe_repetition(rows: Sequence[Row], manifest: Mapping[str, Any]) -> st
 
 
 def definitions_section() -> str:
-    """Every measure, folded."""
+    """Return the folded HTML section that defines every metric."""
     lines = "".join(
         f"<tr id='def-{one.measure}'><td><code>{one.measure}</code></td><td>{KINDS[one.of]}</td>"
         f"<td>{html.escape(one.text)}</td><td>{html.escape(one.source)}</td></tr>"

@@ -1,8 +1,7 @@
-"""The numbers of a sweep at one length of the cut and one size: a line a store. The main columns are
-seen; the other measures are folded below them.
+"""Render the summary table of a sweep's report, with one row for each configuration.
 
-Decides: which columns, and how numbers are written.
-May not know: figures, how anything is measured.
+The table covers one cluster size and one partition duration. The main metrics are visible, and the
+others are in a folded second table.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from capray.report.plot_series import Estimate, Row, best_estimate
 from capray.report.prose.headline import describe_conditions
 from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 
-SEEN = (  # of these columns, those that were measured
+SEEN = (  # the main metrics, which are shown if they were measured
     "availability_during",
     "unanswered_share_during",
     "stale_share_ordered_during",
@@ -40,7 +39,7 @@ OTHERS = "<details><summary>{count} more metrics</summary>{table}</details>"
 
 
 def render_summary_table(rows: Sequence[Row], cut: PartitionSummary) -> str:
-    """`rows`: the trials of that cut."""
+    """Return the summary table as HTML. `rows` are the trials that `cut` summarizes."""
     columns = select_measure_columns(rows)
     seen = [one for one in columns if one.column in SEEN]
     others = [one for one in columns if one not in seen]
@@ -55,7 +54,7 @@ def render_summary_table(rows: Sequence[Row], cut: PartitionSummary) -> str:
 def _table(
     rows: Sequence[Row], cut: PartitionSummary, columns: Sequence[MeasureColumn], truth: bool
 ) -> str:
-    """`truth`: with a column that says in how many runs one truth was told."""
+    """Return an HTML table of `columns` by configuration. `truth` adds the linearizable trials."""
     head = "".join(f"<th class=n>{_heading(one)}</th>" for one in columns)
     lines = []
     for store in cut.stores:
@@ -69,7 +68,7 @@ def _table(
 
 
 def _heading(one: MeasureColumn) -> str:
-    """What a column is called, with a link to its definition where it has one."""
+    """Return a column's title as HTML, linked to the metric's definition if there is one."""
     definition = definition_of(one.column)
     if definition is None:
         return escape(one.title)
@@ -77,7 +76,9 @@ def _heading(one: MeasureColumn) -> str:
 
 
 def _truth(store: DatabaseSummary, cut: PartitionSummary, own: Sequence[Row]) -> str:
-    """`8 of 8 trials`, with a link to them; of those that have a verdict."""
+    """Return how many checked trials were linearizable (`8 of 8 trials`), as a link to the
+    trials.
+    """
     verdicts = [row.get("linearizable") for row in own]
     told, known = verdicts.count("valid"), verdicts.count("valid") + verdicts.count("invalid")
     said = f"{told} of {known} trials" if known else "not checked"
@@ -87,8 +88,10 @@ def _truth(store: DatabaseSummary, cut: PartitionSummary, own: Sequence[Row]) ->
 
 
 def _estimated(estimate: Estimate | None, how: str, rows: Sequence[Row]) -> str:
-    """A mean, below it its interval (none where all seeds agree), and of how many trials it is
-    where others have no value."""
+    """Return a table cell with a mean, and below the mean its interval unless all seeds agree.
+
+    If some trials have no value, the cell also says how many trials the mean covers.
+    """
     if estimate is None:
         return "\N{EN DASH}"
     mean, _, interval = format_estimate_briefly(estimate, how).partition(" [")

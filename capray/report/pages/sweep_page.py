@@ -1,10 +1,12 @@
-"""A sweep's table and a few of its trials -> one page that opens offline: the answer first, then
-what it was made of.
+"""Write the HTML report of a sweep from its result rows and a few full trial records.
 
-Decides: the order of the page's sections, and how large it may be.
-May not know: how trials are run, how figures are drawn. The page stays under 10 MB: plotly.js once
-(2 MB as it is packed), the table within table.TABLE_BYTES (what does not fit is named, and is in
-table.parquet), single trials within single.TRIAL_BYTES; both packed to a third of that or less.
+The report opens with the headline and the main figures, and the details follow. This module orders
+the sections, which the other modules of this package build. `write_early_report` writes a shorter
+report while the sweep is running.
+
+The page stays below 10 MB. The compressed plotly.js takes 2 MB. The table of trials is limited to
+`trial_table.TABLE_BYTES` and the single trials to `trial_section.TRIAL_BYTES`, and both compress to
+a third or less.
 """
 
 from __future__ import annotations
@@ -69,7 +71,7 @@ from capray.sweep.grid import variant_display_names
 from capray.sweep.ran_on import describe_where_trials_ran
 from capray.theme import database_name
 
-DRAWN_FROM = (  # what figures, sentences and tables read of a row, beside who was served
+DRAWN_FROM = (  # the columns that the report needs, besides the per-side columns
     *("key", "policy", "record", "duration_us", "fault_touched_nothing", "linearizable"),
     *("real_server", "machine_busy"),
     *COORDINATES,
@@ -81,7 +83,7 @@ DRAWN_FROM = (  # what figures, sentences and tables read of a row, beside who w
 NEW = f"""<li><a href={LESSON}>New to the CAP theorem? Play the lesson</a>
 <span>an interactive introduction that takes two minutes</span>"""
 BY = "<p class=caption>The menu chooses the metric.</p>{drawn}"
-LINKS = {  # from the first screen to a section
+LINKS = {  # the links from the first screen to the sections
     "times": "Failover time by timeout",
     "single": "One trial, request by request",
     "theorem": "The CAP theorem",
@@ -104,12 +106,21 @@ def write_report(
     at_last: Callable[[], Mapping[str, Any]] | None = None,
     asked: Sequence[FaultDetails] = (),
 ) -> None:
-    """Write the page. `rows` is the sweep's table, `manifest` what its directory says about it,
-    `trials` single records to draw, with titles; `own` figures of the script that asked for the
-    sweep, by name, as plotly's JSON; `notes` what must be known of the faults in `trials`, `asked`
-    what the scenarios say of them;
-    `at_last` gives the manifest once more when all else is drawn, with the digest. Rows that are
-    many are read one by one (twice), and only what the figures are drawn from is kept of each."""
+    """Write the HTML report of a finished sweep.
+
+    If there are very many rows, they are streamed twice and only the necessary columns are kept.
+
+    Args:
+        rows: The result rows, one for each trial.
+        manifest: The manifest of the results directory.
+        trials: The records to draw request by request, each with a title.
+        path: The file to write.
+        own: A script's custom figures, as pairs of name and plotly JSON.
+        notes: Warnings about the faults in `trials`.
+        at_last: A function that returns the final manifest with the digest. It is called after the
+            figures are drawn.
+        asked: The fault details from the scenario of each of `trials`.
+    """
     deadline_us, names = deadline_of(manifest), variants_of(manifest)
     if len(rows) > MOST_ROWS:
         means = sort_rows(average_rows_by_point(rows, manifest), names)
@@ -147,7 +158,7 @@ def write_early_report(
     path: Path,
     status: Status,
 ) -> None:
-    """Write the page of a sweep that is not complete: the answer so far, cheap to draw."""
+    """Write the preliminary report of an unfinished sweep, without the expensive sections."""
     rows = sort_rows(rows, variants_of(manifest))
     tidied = normalize_rows(add_display_names(rows, manifest))
     answered = build_sweep_overview(tidied, manifest)
@@ -162,7 +173,7 @@ def write_early_report(
 
 
 def _among(rows: Sequence[Row]) -> dict[str, int]:
-    """How many runs the point of each trial has, by the digest of its record."""
+    """Map each trial's digest to the number of trials at the same grid point."""
     places = [(row.get("label"), row.get("nodes"), row.get("duration")) for row in rows]
     runs = Counter(places)
     return {str(row.get("record")): runs[place] for row, place in zip(rows, places)}
@@ -194,7 +205,7 @@ def _curves(tidied: Sequence[Row], manifest: Mapping[str, Any]) -> str:
 
 
 def _allowed(tidied: Sequence[Row], answered: SweepOverview) -> str:
-    """What ring and cut allow; empty where each machine has every copy."""
+    """Return the section on availability limits, or "" if every node has a replica of every key."""
     nodes, _ = answered.shown
     lengths = [length for size, length in answered.cuts if size == nodes]
     own = [row for row in tidied if row["nodes"] == nodes]
@@ -214,7 +225,10 @@ def _write(
     own: Sequence[tuple[str, str]],
     status: Status | None = None,
 ) -> None:
-    """`own`: where a script's figures answer, they stand first, under the first one's title."""
+    """Assemble the sections and write the report.
+
+    A script's custom figures (`own`) come first, and the first figure's title becomes the heading.
+    """
     drawn = [figure_as_html(f"own-{i}", text) for i, (_, text) in enumerate(own)]
     heading = drawn[0][0] if drawn else ""
     figures = "".join(figure for _, figure in drawn)
@@ -243,7 +257,9 @@ def _write(
 
 
 def _kicker(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
-    """`9 configurations of 4 databases, 1,224 trials`."""
+    """Return the line above the heading, such as `9 configurations of 4 databases, 1,224
+    trials`.
+    """
     setups = len(labels(normalize_rows(rows)))
     databases = len({row.get("policy", row.get("label")) for row in rows})
     counted = ((setups, "configuration"), (databases, "database"), (len(rows), "trial"))
@@ -258,14 +274,16 @@ def _kicker(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
 def summarize_default_partition(
     rows: Sequence[Row], manifest: Mapping[str, Any]
 ) -> PartitionSummary:
-    """The databases at the size and the length of the cut that a sweep's page opens with."""
+    """Summarize a sweep at the cluster size and partition duration that its report opens with."""
     return summarize_default_and_sizes(rows, manifest)[0]
 
 
 def summarize_default_and_sizes(
     rows: Iterable[Row], manifest: Mapping[str, Any]
 ) -> tuple[PartitionSummary, list[PartitionSummary]]:
-    """The same, and that cut in clusters of each size."""
+    """Summarize a sweep at its default partition duration: for the default size and for each
+    size.
+    """
     tidied = normalize_rows(
         add_display_names(
             sort_rows(project_columns(rows, DRAWN_FROM), variants_of(manifest)), manifest
@@ -277,8 +295,10 @@ def summarize_default_and_sizes(
 
 
 def add_display_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[Row]:
-    """The rows with what their stores are called in clusters of their size, where that tells them
-    apart; and with their workload and their faults other than the partition."""
+    """Add each row's display name, and descriptions of its workload and of its other faults.
+
+    A display name is left out if two configurations of the same cluster size would share it.
+    """
     names, broke = {}, describe_sweep_faults(manifest)
     workloads = describe_sweep_workloads(manifest)
     for nodes in {row.get("nodes") or 0 for row in rows}:
@@ -304,7 +324,7 @@ def add_display_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[
 
 
 def _names(manifest: Mapping[str, Any], nodes: int) -> dict[str, str]:
-    """What the stores of a sweep, or of a single run, are called in clusters of so many nodes."""
+    """Map the labels of a sweep or a single run to display names for clusters of `nodes` nodes."""
     ran = (manifest.get("spec") or {}).get("scenario") if manifest.get("kind") == "run" else None
     if not isinstance(ran, dict) or not isinstance(policy := ran.get("policy"), str):
         return variant_display_names({"kind": "", **manifest}, nodes)
@@ -314,13 +334,15 @@ def _names(manifest: Mapping[str, Any], nodes: int) -> dict[str, str]:
 def _named(
     trials: Sequence[tuple[str, Record]], manifest: Mapping[str, Any]
 ) -> list[tuple[str, Record]]:
-    """Single records with their stores' plain names as titles."""
+    """Replace the label of each record with its configuration's display name."""
     return [(_names(manifest, record.nodes).get(title, title), record) for title, record in trials]
 
 
 def variants_of(manifest: Mapping[str, Any]) -> list[str]:
-    """The labels of a sweep's variants, in its order; empty for anything else."""
+    """Return a sweep's configuration labels in the order of its specification, or [] for no
+    sweep.
+    """
     spec = manifest.get("spec") or {}
     if any(isinstance(one, dict) and one.get("over") for one in spec.get("grids") or ()):
-        return list(variant_display_names(dict(manifest), 0))  # a line for each value
+        return list(variant_display_names(dict(manifest), 0))  # one label for each swept value
     return [str(one.get("label")) for one in spec.get("variants") or () if isinstance(one, dict)]

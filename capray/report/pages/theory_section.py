@@ -1,9 +1,8 @@
-"""The theorem, held against what was measured: the plane of consistency and availability, and what
-theory expects of each store. A folded section of the page.
+"""Build the report's section on the CAP theorem.
 
-Decides: what is said of the theorem, and which measured numbers stand beside what was expected. The
-expectations themselves are the sweep's (a variant's `note`).
-May not know: how the figures are drawn.
+The section shows the CAP plane and says whether the results agree with the theorem. It then lists
+each configuration's expected behaviour, which is the `note` in the sweep specification, beside the
+measured values.
 """
 
 from __future__ import annotations
@@ -58,7 +57,7 @@ MEASURED = (
 def theorem_section(
     tidied: Sequence[Row], manifest: Mapping[str, Any], shown: tuple[int, str]
 ) -> str:
-    """`shown`: the cluster size and the length of the cut that the page speaks of."""
+    """Return the folded section on the CAP theorem, for the cluster size and duration `shown`."""
     nodes, length = shown
     deadline_us = deadline_of(manifest)
     of_size = [row for row in tidied if row["nodes"] == nodes]
@@ -75,7 +74,7 @@ def theorem_section(
 
 
 def render_theorem_verdict(tidied: Sequence[Row], deadline_us: int) -> str:
-    """What the theorem says, held against the rows."""
+    """Return an HTML paragraph that says whether the results agree with the CAP theorem."""
     cut = partitioned_rows(tidied, deadline_us)
     if not cut:
         return NOT_TESTED
@@ -86,8 +85,11 @@ def render_theorem_verdict(tidied: Sequence[Row], deadline_us: int) -> str:
 
 
 def render_expectations(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
-    """One paragraph a variant: what is expected and why, then its numbers. `rows`: of one size and
-    one length of the cut. Empty where no variant carries a note."""
+    """Return HTML that lists each configuration's expected behaviour beside its measurements.
+
+    All `rows` must have the same cluster size and partition duration. Return "" if no configuration
+    has a note or if there was no partition.
+    """
     spec = manifest.get("spec") or {}
     notes = [
         (str(one["label"]), str(one["note"])) for one in spec.get("variants", ()) if one.get("note")
@@ -116,13 +118,12 @@ def render_expectations(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str
 
 
 def format_coverage_note(value: Estimate, rows: Sequence[Row]) -> str:
-    """` (in 3 of 8 trials)` where the others have no value: a mean over the trials that got there,
-    and so said; else nothing."""
+    """Return a note such as ` (in 3 of 8 trials)` if some trials lack the metric, and else ""."""
     return "" if value.trials == len(rows) else f" (in {format_trial_coverage(value, rows)})"
 
 
 def _marked(note: str) -> str:
-    """A note with its two halves told apart: what theory says, how it came out."""
+    """Escape a configuration's note for HTML, and make the words that introduce its parts bold."""
     text = escape(note)
     for words in ("Theory", "As built", "So it is"):
         text = text.replace(words, f"<b>{words}</b>", 1)

@@ -1,8 +1,8 @@
-"""Single trials on the page: one database second by second, its messages, and why it was wrong.
+"""Build the report's section that shows single trials request by request.
 
-Decides: which trial is shown first, and how many fit (TRIAL_BYTES: what each operation was is left
-out first, then whole trials, and so said).
-May not know: how a trial is drawn.
+Each trial has its request strips, a timeline by node, a diagram of its messages, and the evidence
+if it was not linearizable. The trial with the most varied outcomes is shown first. To stay within
+`TRIAL_BYTES`, the section first drops the tooltips and then whole trials, which a note lists.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from capray.report.prose.trial import TrialSummary, summarize_trial
 from capray.report.prose.trial_faults import UNASKED, FaultDetails
 
 TRIAL_BYTES = 4_000_000
-KEPT = 32  # trials: the pages of a sweep under way show the same again and again
+KEPT = 32  # the number of cached trials, because a running sweep's report is redrawn often
 SECTION = """
 <section id=single><h2>{heading}</h2>{notes}
 <div class=controls{hidden}><label>Show <select id=trial-pick>{options}</select></label></div>
@@ -46,7 +46,7 @@ BOX = """
 <div class=scroll><p class=caption></p><div class='plot two' id={kind}
 style='--high:{high}px;--high-narrow:{low}px'></div></div>"""
 NOTE = "<p class='check bad'>{note}.</p>"
-EVIDENCE = {"evidence": True, "evidence-narrow": False}  # places in the page: are they wide?
+EVIDENCE = {"evidence": True, "evidence-narrow": False}  # element id -> is it the wide one?
 LEFT = "<p class=faint>These trials are left out to keep the page small: {titles}.</p>"
 WHY = """
 <details><summary>Why {title} was not linearizable, as text</summary><pre>{text}</pre></details>"""
@@ -54,9 +54,11 @@ WHY = """
 
 @dataclass(frozen=True)
 class DisplayedTrial:
-    """A trial that is shown: what was drawn of it once is known by its title and digest. `asked`:
-    what its scenario says of its fault; `alone`: the page's heading has its name and its words;
-    `among`: the runs of its point."""
+    """A trial in the report. It is hashable without its record, so that figures can be cached.
+
+    `asked` holds fault details from the scenario. `alone` means that the page's heading already
+    describes the trial. `among` is the number of trials at the same grid point.
+    """
 
     title: str
     digest: str
@@ -74,10 +76,16 @@ def trial_section(
     alone: bool = False,
     among: Mapping[str, int] = {},
 ) -> str:
-    """The section; empty without trials. `light`: only the one that tells most, without what is
-    behind it. `notes`: what must be known of their faults; `asked`: what their scenarios say of
-    them, a trial each. `alone`: it is the page's only trial, which its heading tells. `among`: how
-    many runs the point of a trial has, by the digest of its record."""
+    """Return the HTML section that shows single trials, or "" if there are none.
+
+    Args:
+        trials: The title and the record of each trial.
+        light: Whether to show only the request strips of the most varied trial.
+        notes: Warnings about the faults.
+        asked: The fault details from the scenario of each trial.
+        alone: Whether the page is about this one trial and describes it in its heading.
+        among: The number of trials at each trial's grid point, keyed by the record's digest.
+    """
     if not trials:
         return ""
     shown = [
@@ -108,8 +116,11 @@ def trial_section(
 
 
 class TrialPage(NamedTuple):
-    """What a page holds of one trial: the strips and why it was not one truth, by the id of their
-    places; the figures behind them (packed), and their heights; the formal evidence as text."""
+    """The rendered parts of one trial in the report.
+
+    `strips` maps element ids to SVG figures. `data` embeds the plotly figures, and `heights` has
+    their heights. `words` is the HTML with the checker's evidence.
+    """
 
     strips: dict[str, str]
     data: str
@@ -118,9 +129,11 @@ class TrialPage(NamedTuple):
 
 
 def _pages(shown: Sequence[DisplayedTrial], first: int, light: bool) -> dict[int, TrialPage]:
-    """As many trials as fit, by their number; the first one always."""
+    """Render as many trials as fit into `TRIAL_BYTES`, keyed by index. `first` is always
+    included.
+    """
     out: dict[int, TrialPage] = {}
-    spent, most = 0, TRIAL_BYTES // len(shown) // 110  # operations whose hover text fits
+    spent, most = 0, TRIAL_BYTES // len(shown) // 110  # the most operations with tooltips
     for i in sorted(range(len(shown)), key=lambda i: i != first):
         trial, strips = shown[i], draw_request_strips(shown[i])
         figures: dict[str, SerializedFigure] = {}
@@ -151,7 +164,7 @@ def _closer(page: TrialPage, words: str) -> str:
 
 
 class SerializedFigure(NamedTuple):
-    """A figure as it stands in the page."""
+    """A plotly figure as JSON, with its height in pixels."""
 
     json: str
     height: int
@@ -159,7 +172,7 @@ class SerializedFigure(NamedTuple):
 
 @lru_cache(maxsize=KEPT)
 def draw_request_strips(trial: DisplayedTrial) -> dict[str, str]:
-    """Every request of a trial as a stroke, by the id of the place in the page."""
+    """Return the wide and the narrow request strips of a trial as SVG, keyed by element id."""
     told, name = _told_trial(trial), "" if trial.alone else trial.title
     return {
         "strips": draw_trial(told, name, True, PAGE, trial.among),
@@ -169,7 +182,7 @@ def draw_request_strips(trial: DisplayedTrial) -> dict[str, str]:
 
 @lru_cache(maxsize=KEPT)
 def plot_trial_details(trial: DisplayedTrial, hover: bool) -> dict[str, SerializedFigure]:
-    """A trial's timeline and its messages, each for a narrow window too."""
+    """Return a trial's timeline and message diagram, each in a wide and a narrow version."""
     record, title = trial.record, trial.title
     drawn: dict[str, Any] = {
         "timeline": build_timeline_dict(record, title, hover, _told_trial(trial).wrong)
@@ -179,7 +192,7 @@ def plot_trial_details(trial: DisplayedTrial, hover: bool) -> dict[str, Serializ
     figures = {}
     for kind, figure in drawn.items():
         made, *said = split_off_title(figure)
-        made["layout"]["meta"] = ": ".join(said)  # the page writes it above, in lines that fit
+        made["layout"]["meta"] = ": ".join(said)  # The page shows this as a caption.
         for name, one in ((kind, made), (f"narrow-{kind}", adapt_for_phone(made) or made)):
             figures[name] = SerializedFigure(as_json(one), height_of(one))
     return figures
@@ -187,8 +200,10 @@ def plot_trial_details(trial: DisplayedTrial, hover: bool) -> dict[str, Serializ
 
 @lru_cache(maxsize=KEPT)
 def draw_trial_violation(trial: DisplayedTrial) -> tuple[dict[str, str], str]:
-    """Why a trial was not one truth: the requests that show it, as `capray check` draws them, by
-    the id of the place in the page; and as text. Empty where it was."""
+    """Return the figures, by element id, and the text that show why a trial is not linearizable.
+
+    All of them are empty if no violation was found.
+    """
     explained = explain_record_violation(trial.record)
     if explained is None:
         return dict.fromkeys(EVIDENCE, ""), ""
@@ -207,7 +222,9 @@ def _told_trial(trial: DisplayedTrial) -> TrialSummary:
 
 
 def outcome_entropy(trial: TrialSummary) -> float:
-    """How much there is to see of a fault: the entropy of what became of the requests due in it."""
+    """Return the entropy of the request outcomes during the fault, as a measure of their
+    variety.
+    """
     since, until = trial.during
     seen = Counter(one.mark for one in trial.requests if since <= one.at < until)
     total = seen.total()

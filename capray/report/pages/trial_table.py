@@ -1,8 +1,7 @@
-"""Every trial in the page: the rows as compact columns of JSON, which the page's script sorts,
-filters and pages through.
+"""Embed the table of all trials in the report.
 
-Decides: which columns a page holds, and how they are packed.
-May not know: figures, what a measure means.
+The rows are stored as compact JSON columns, which `page.js` sorts, filters and paginates. A sweep
+with more than `MOST_ROWS` trials is shown as one row of means for each grid point.
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ ESSENTIAL = (
     "divergence_area",
     "convergence_us",
 )
-FIRST = (  # the columns that come first, where not all fit
+FIRST = (  # the columns that have priority if not all columns fit
     *ESSENTIAL,
     *(name for one in CAPTIONS.values() for name in one.columns),
     *(name for one in DEFINITIONS for name in (one.measure, one.measure + "_us")),
@@ -58,8 +57,10 @@ FIRST = (  # the columns that come first, where not all fit
 def trials_table(
     rows: Sequence[Row], manifest: Mapping[str, Any], deadline_us: int, stand_for: int = 0
 ) -> str:
-    """The section.  `stand_for`: the trials that the rows are the means of, where they are
-    points."""
+    """Return the folded HTML section with the table of trials.
+
+    If the rows are means of grid points, `stand_for` is the total number of trials behind them.
+    """
     unit = f"points (each the mean over its trials, {stand_for} in all)" if stand_for else "trials"
     shown: list[Row] = [
         {
@@ -88,21 +89,21 @@ def trials_table(
 
 
 def _template(manifest: Mapping[str, Any], row: Row) -> str:
-    """The replay command with `{seed}` for the seed, so that the trials of a point share one
-    text."""
+    """Return a trial's replay command with `{seed}` in place of the seed, so that seeds share
+    it.
+    """
     command, seed = replay_command(manifest, row), f"--seed {row.get('seed')} "
     return command.replace(seed, "--seed {seed} ", 1) if command.count(seed) == 1 else command
 
 
 def average_rows_by_point(rows: Iterable[Row], manifest: Mapping[str, Any]) -> list[Row]:
-    """One row a point, for sweeps of more trials than a page should hold: of the columns that come
-    first. Rows of one point stand together."""
+    """Average the main metrics over the trials of each grid point, whose rows must be adjacent."""
     out = []
     for _, group in groupby(rows, key=lambda row: tuple(row.get(name) for name in PICKERS)):
         first = next(group)
         place = {name: first.get(name) for name in (*COORDINATES, "policy", "duration_us")}
         trials = 0
-        sums = {name: [0.0, 0] for name in FIRST if name not in place}  # of each, and of how many
+        sums = {name: [0.0, 0] for name in FIRST if name not in place}  # [sum, count]
         for trials, row in enumerate(chain([first], group), 1):
             for name, total in sums.items():
                 if isinstance(row.get(name), (int, float)):
@@ -114,9 +115,12 @@ def average_rows_by_point(rows: Iterable[Row], manifest: Mapping[str, Any]) -> l
 
 
 def packed_columns(rows: Sequence[Row]) -> tuple[dict[str, Any], int]:
-    """The rows as columns of JSON within TABLE_BYTES, the important ones first, and how many
-    columns did not fit. A column of words is a list of places in its vocabulary; one that repeats
-    an earlier column names it; one that is null everywhere is left out."""
+    """Encode rows as JSON columns within `TABLE_BYTES`, and count the columns that did not fit.
+
+    The important columns come first. A text column is stored as indices into a list of its distinct
+    values. A column that equals an earlier column refers to that column, and a column without any
+    value is omitted.
+    """
     names = list(dict.fromkeys(name for row in rows for name in row))
     first = dict.fromkeys((*COORDINATES, "policy", "duration_us", "replay", "trials", *FIRST))
     packed: dict[str, Any] = {}
@@ -154,8 +158,7 @@ def _packed(column: list[Any]) -> dict[str, Any]:
 
 
 def _rounded(column: list[Any]) -> list[Any]:
-    """A column's values as the page writes them; equal numbers, which are many, are rounded
-    once."""
+    """Round a column's floats to five significant digits, and serialize nested values as JSON."""
     kinds = set(map(type, column))
     if kinds & {dict, list}:
         column = [json.dumps(one) if isinstance(one, (dict, list)) else one for one in column]

@@ -40,8 +40,10 @@ _SIDES = ("availability_during_minority", "availability_during_majority")
 
 
 class Change(NamedTuple):
-    """A line of the table. `between`: the range that holds the change with 95 % certainty; "" for a
-    single trial."""
+    """One row in the table of changed metrics. `between` is the change's 95% confidence interval.
+
+    `between` is empty if there was only one trial.
+    """
 
     name: str
     first: str
@@ -51,9 +53,12 @@ class Change(NamedTuple):
 
 
 class NarratedComparison(NamedTuple):
-    """`names`: of the first result and the second; `cut`: both as stores of one figure, None where
-    their rows do not tell of requests; `same`: how many measures did not change there; `ran`: what
-    was run."""
+    """The description of a comparison at one grid point.
+
+    `names` names the two results, and `said` is the summary sentence. `cut` holds both results for
+    the dot figure, or is None if there is no figure. `same` counts the unchanged metrics, and `ran`
+    says what was compared.
+    """
 
     names: tuple[str, str]
     said: str
@@ -69,7 +74,7 @@ def narrate_comparison(
     folders: tuple[str, str],
     table: Sequence[Line],
 ) -> NarratedComparison:
-    """Two results in words. `table`: what `compare_rows` found of them."""
+    """Describe how two results differ. `table` is the output of `compare_rows` for them."""
     names = name_compared_results(manifests, folders)
     if not any(map(_is_seen, table)):
         return _nothing(rows, names, table)
@@ -89,13 +94,13 @@ def narrate_comparison(
 
 
 def _is_seen(line: Line) -> bool:
-    """Whether a line differs, in what people read of it too: 0.4 s is not less than 0.4 s."""
+    """Return whether a difference is significant and still visible after rounding for display."""
     first, second = (_value(line[which], line["measure"]) for which in ("first", "second"))
     return bool(line["told_apart"]) and first != second
 
 
 def _nothing(rows: Both, names: tuple[str, str], table: Sequence[Line]) -> NarratedComparison:
-    """Two results that are alike wherever both were measured."""
+    """Describe two results that have no visible significant difference at any grid point."""
     small = sum(line["told_apart"] is True for line in table)
     said = f"There is no significant difference between {names[0]} and {names[1]}."
     if small:
@@ -108,13 +113,16 @@ def _nothing(rows: Both, names: tuple[str, str], table: Sequence[Line]) -> Narra
     return NarratedComparison(names, said, None, [], len(table), ran)
 
 
-# ---- which point, and what it is called ----------------------------------------------------------
+# ---- choosing the grid point and the names -------------------------------------------------------
 def _place_of(line: Line) -> Place:
     return line["label"], line["nodes"], line["duration"]
 
 
 def _place(table: Sequence[Line], opened: tuple[int, str]) -> Place:
-    """The point that the main page opens with, if anything changed there; else where most did."""
+    """Choose the grid point to describe among those with changes.
+
+    The report's default size and duration (`opened`) are preferred, and then the most changes.
+    """
     apart = Counter(_place_of(line) for line in table if _is_seen(line))
     places = dict.fromkeys(map(_place_of, table))
     return max(places, key=lambda place: (bool(apart[place]), place[1:] == opened, apart[place]))
@@ -123,8 +131,9 @@ def _place(table: Sequence[Line], opened: tuple[int, str]) -> Place:
 def name_compared_results(
     manifests: tuple[Mapping[str, Any], Mapping[str, Any]], folders: tuple[str, str]
 ) -> tuple[str, str]:
-    """What the two are called: by their databases, by the setting in which they differ, else by
-    their folders."""
+    """Name two results by their databases, by the setting that differs, or else by their
+    folders.
+    """
     specs = [manifest.get("spec") or {} for manifest in manifests]
     own: list[Sequence[Any]] = [spec.get("variants") or [spec.get("scenario")] for spec in specs]
     if all(len(variants) == 1 and variants[0] for variants in own):
@@ -150,7 +159,7 @@ def _time(name: str, value: str) -> str:
 
 
 def _both(rows: Both, place: Place, names: tuple[str, str]) -> PartitionSummary | None:
-    """That point of both results as two stores of one cut, the first one first."""
+    """Summarize one grid point of both results as two rows of a dot figure, or return None."""
     stores = []
     for own, name in zip(rows, names):
         at = [row for row in own if (row["nodes"], row["duration"]) == place[1:]]
@@ -232,7 +241,7 @@ def _describe_change(line: Line) -> str:
 
 # ---- the table -----------------------------------------------------------------------------------
 def _is_part(line: Line, apart: Sequence[Line]) -> bool:
-    """Whether the sides of the cut say it better."""
+    """Return whether `line` is overall availability and a per-side change makes it redundant."""
     sided = any(one["measure"] in _SIDES for one in apart)
     return sided and line["measure"] in ("availability", "availability_during")
 
@@ -255,7 +264,7 @@ def _name(measure: str) -> str:
 
 
 def _value(value: float | None, measure: str, signed: bool = False) -> str:
-    """A number as people write it: shares in percent (`signed`: in percentage points), times with a unit."""
+    """Format a metric's value with its unit. A `signed` fraction is in percentage points."""
     if value is None:
         return DASH
     sign = ("+" if value > 0 else MINUS if value < 0 else "") if signed else ""

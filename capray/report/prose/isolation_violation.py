@@ -1,8 +1,8 @@
-"""Why transactions are not isolated, in words: who read and wrote what, and why each must come
-before the next.
+"""Explain a transaction isolation anomaly in words.
 
-Decides: which steps are shown, and what is said of each transaction.
-May not know: how a circle is found, how this is printed or drawn.
+The explanation lists the transactions involved with their relevant reads and writes. For a
+dependency cycle, it says why each transaction must precede the next. `capray check` prints the
+explanation, and `capray.report.figures.static.transaction_cycle` draws it.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ from capray.report.prose.requests import (
 )
 
 MOST_SHOWN = 8  # transactions
-_MOST_STEPS = 4  # of one
-_TAIL = 4  # elements of a list
+_MOST_STEPS = 4  # steps shown for each transaction
+_TAIL = 4  # elements shown of a list that was read
 _NUMERIC = re.compile(r"-?\d+(?:\.\d+)?")
 _BEFORE = {
     RW: "did not see {other}'s {write} {key}",
@@ -34,7 +34,7 @@ _BEFORE = {
     SESSION: "precedes {other} in the same session",
     REAL_TIME: "committed before {other} began",
 }
-# What is said of the guilty transaction, and of the other one.
+# For each anomaly: the remark on the offending transaction, and the remark on the other one.
 _FOUND = {
     "garbage read": ("no transaction wrote {value}", ""),
     "duplicate write": ("read {value} twice", "appended {value} once"),
@@ -58,8 +58,11 @@ def narrate_isolation_violation(
     names: Mapping[int, str] = {},
     timed: bool = True,
 ) -> NarratedRequest:
-    """An anomaly in words. `strongest`: the level that holds; `names`: of processes; `timed`:
-    whether the times are times."""
+    """Explain the isolation anomaly in `evidence`.
+
+    `strongest` is the strongest isolation level that the history satisfies. `names` maps process
+    numbers to names, and `timed` says whether the history has real timestamps.
+    """
     circle = evidence.circle
     places = [link.before for link in circle] or _taking_part(ops, evidence)
     labels = {at: f"T{number}" for number, at in enumerate(places, 1)}
@@ -88,7 +91,7 @@ def narrate_isolation_violation(
 
 
 def _taking_part(ops: Sequence[Operation], evidence: Evidence) -> list[int]:
-    """The guilty ones, and the latest of the others, in the order of time."""
+    """Return the indices of the offending transactions and the latest others, in order of time."""
     others = sorted({*evidence.operations} - {*evidence.offending}, key=lambda at: -ops[at].invoke)
     return sorted([*evidence.offending, *others][:MOST_SHOWN], key=lambda at: ops[at].invoke)
 
@@ -104,7 +107,7 @@ def _holds(strongest: str) -> str:
 
 
 def _before(ops: Sequence[Operation], link: Link, labels: Mapping[int, str]) -> str:
-    """Why a transaction comes before the next."""
+    """Explain one edge of a dependency cycle: why a transaction must precede the next."""
     steps = steps_of(ops[link.before if link.why == WR else link.after])
     appends = any(verb_of(step) == APPEND and canonical(step[1]) == link.key for step in steps)
     write = "append to" if appends else "write to"
@@ -112,7 +115,9 @@ def _before(ops: Sequence[Operation], link: Link, labels: Mapping[int, str]) -> 
 
 
 def _steps(op: Operation, keys: Collection[str], evidence: Evidence) -> list[str]:
-    """The steps that touch these keys; the first where none does."""
+    """Describe a transaction's first few steps on `keys`, or on any key if it has none on
+    `keys`.
+    """
     steps = [step for step in steps_of(op) if op.type == "ok" or verb_of(step) != READ]
     some = [step for step in steps if str(canonical(step[1])) in keys] or steps
     told = list(dict.fromkeys(_step(step, evidence.value) for step in some))
@@ -144,5 +149,7 @@ def _value(value: Any) -> str:
 
 
 def _key(key: Any) -> str:
-    """A key that is a number would be taken for a value."""
+    """Describe a key. A numeric key gets the prefix `key`, so that it is not mistaken for a
+    value.
+    """
     return "it" if key is None else f"key {key}" if isinstance(key, int) else describe_value(key)

@@ -1,7 +1,7 @@
-"""Why a log did not keep what it should, in words: which record, and what was said of its place.
+"""Explain in words how an append-only log lost, duplicated or reordered a record.
 
-Decides: which requests are shown, what is said of each.
-May not know: how a log is judged, how this is printed or drawn.
+`capray.checkers.append_only_logs` finds the worst violation. This module lists the appends and
+polls that prove the violation, and says what a correct log would contain.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from capray.report.prose.violation import (
     describe_value,
 )
 
-# what a log would have done that keeps what it is told
+# What a correct log would have done, for each kind of violation.
 _ONE_LOG = {
     LOST: "A correct log would contain {record}.",
     GONE: "A correct log would still contain {record}.",
@@ -54,8 +54,10 @@ _STANDARD_TERMS = {
 def narrate_log_violation(
     ops: Sequence[Operation], names: Mapping[int, str] = {}, timed: bool = True
 ) -> NarratedRequest:
-    """A log that did not keep what it should, in words. `names`: of processes; `timed`: whether the
-    times are times."""
+    """Explain the worst violation in the history of a log, which must have a violation.
+
+    `names` maps process numbers to names, and `timed` says whether the history has real timestamps.
+    """
     judged = find_worst_violation(partitions(ops).values())
     assert judged is not None, "nothing is wrong with this log"
     fault = judged.fault
@@ -73,12 +75,12 @@ def narrate_log_violation(
 
 
 def _at(poll: Operation, offset: int) -> object:
-    """What a poll gave at an offset."""
+    """Return the record that a poll returned at `offset`."""
     return dict(poll.result)[offset]
 
 
 def _answer(op: Operation, value: object, fault: LogAnomaly) -> str:
-    """What somebody was told, as far as it is about the record with the fault."""
+    """Describe the result of an append or a poll, as far as it concerns the affected record."""
     if op.f == "append":
         said = "ok" if op.type == "ok" else describe_response(op)
         where = f", at offset {offset_of(op)}" * (offset_of(op) != UNKNOWN)

@@ -42,6 +42,8 @@ def _named(record: Record, side: frozenset[int]) -> str:
 
 
 def _led_anew(record: Record, since: int, until: int) -> bool:
-    """Whether somebody else than at first began to lead in that time."""
+    """Return whether a node other than the first leader became leader between `since` and
+    `until`.
+    """
     first, *others = sorted(leadership_spans(record)) or [(0, 0, 0)]
     return any(node != first[2] and since <= begins <= until for begins, _, node in others)

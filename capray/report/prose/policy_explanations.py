@@ -1,9 +1,7 @@
-"""Why a database did what it did while the network was cut: one short line below its name.
+"""Explain in one short line why a database behaved as it did during a network partition.
 
-Decides: the words, by policy and by what was measured.
-May not know: columns of the table, how anything is drawn.
-
-The first line that fits is taken. A policy that stands in no line has no reason here.
+The dot figure shows the line below the configuration's name. `LINES` lists the explanations with
+their policies and a condition on the measurements, and the first match is used.
 """
 
 from __future__ import annotations
@@ -13,28 +11,28 @@ from typing import NamedTuple
 
 from capray.theme import format_duration
 
-ALL, NOBODY = 0.99, 0.02  # a share from which on, and up to which, that is said
+ALL, NOBODY = 0.99, 0.02  # the availabilities that count as "all" and as "none"
 MINUTE_US = 60_000_000  # longer than any lease
-LONG_US = 1_000_000  # a shorter time without a leader explains nothing
+LONG_US = 1_000_000  # A shorter outage or staleness is not worth mentioning.
 
 
 class PartitionFacts(NamedTuple):
-    """What was measured of a database while its network was cut, means over seeds."""
+    """The measurements of a configuration during a partition, as means over seeds."""
 
-    truth: bool | None  # could one copy have given all answers?
-    smaller: float  # share of the requests that was answered on the smallest side
-    reads: float  # share of the reads that was answered on the largest side
-    copies_apart: bool  # whether some rows have no copy on one of the sides
-    lost: float  # share of the writes that were answered ok and lost
+    truth: bool | None  # whether every trial was linearizable, or None if that is unknown
+    smaller: float  # availability on the smallest side
+    reads: float  # availability of reads on the largest side
+    copies_apart: bool  # whether some keys have no replica on one of the sides
+    lost: float  # the fraction of acknowledged writes that were lost
     no_leader_us: float
-    oldest_us: float  # by how much the oldest answer was out of date
+    oldest_us: float  # the maximum staleness of a read
 
 
 Line = tuple[str, Callable[[PartitionFacts], bool], str]
 
 
 def always(_: PartitionFacts) -> bool:
-    """For a policy's last line."""
+    """Return True. This is the condition of a policy's default explanation."""
     return True
 
 
@@ -68,7 +66,7 @@ LINES: tuple[Line, ...] = (
 
 
 def explain_behaviour(policy: str, facts: PartitionFacts) -> str:
-    """The line for a policy; empty where there is none."""
+    """Return the first explanation that matches the policy and its measurements, or ""."""
     for policies, fits, says in LINES:
         if policy in policies.split() and fits(facts):
             return says.format(

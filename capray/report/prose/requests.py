@@ -1,7 +1,7 @@
-"""Requests of a history as lines: when, who asked what, what they were told.
+"""Describe the operations of a history as lines with a time, a request and a result.
 
-Decides: the words for a request, a value and an instant.
-May not know: which requests are shown, and why.
+The explanations of consistency violations are built from these lines, both in the terminal and in
+the figures.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 
 from capray.record.record import Operation
 
-_KEYWORD = re.compile(r":[A-Za-z][\w.-]*")  # EDN's
-_LONGEST = 40  # signs of a value
-_ITEMS = 6  # of a list
+_KEYWORD = re.compile(r":[A-Za-z][\w.-]*")  # an EDN keyword
+_LONGEST = 40  # characters shown of a value
+_ITEMS = 6  # items shown of a list
 _HOUR_US = 3_600_000_000
 READS = ("read", "get")
 _ASKED = {
@@ -38,13 +38,15 @@ _ASKED = {
     "generate": "generates an id",
     "transfer": "transfers {value}",
 }
-_NAMELESS = {"dequeue": "the queue", "enqueue": "the queue"}  # where there is one object
+_NAMELESS = {"dequeue": "the queue", "enqueue": "the queue"}  # for histories without keys
 
 
 class RequestLine(NamedTuple):
-    """One line: when, who asks what, what they were told. `wrong`: they were told something that
-    does not fit. `end` is None where no answer came. `parts`: of a transaction, who asked and each
-    step."""
+    """One operation in the explanation of a violation: its time, its request and its result.
+
+    `end` is None if the operation never completed. `wrong` marks a result that contradicts the
+    history. For a transaction, `parts` holds its name followed by its steps.
+    """
 
     when: str
     asked: str
@@ -56,9 +58,16 @@ class RequestLine(NamedTuple):
 
 
 class NarratedRequest(NamedTuple):
-    """`one_copy`: what it would have said; "" where nobody knows. `guilty`: which of the requests
-    is marked. `since`: from when on what was known that the guilty answer lacks. `circle`: of how
-    many transactions each must come before the next."""
+    """The explanation of a consistency violation, with the operations that prove it.
+
+    Attributes:
+        problem: The violation, as a sentence.
+        one_copy: What a correct database would have done, or "" if that is unknown.
+        requests: The operations to show.
+        guilty: The index in `requests` of the highlighted operation.
+        since: A time, and a fact that held from then on and that the violation contradicts.
+        circle: The length of the dependency cycle, or 0 if there is none.
+    """
 
     problem: str
     one_copy: str
@@ -76,10 +85,12 @@ def build_request_lines(
     names: Mapping[int, str],
     timed: bool,
 ) -> list[RequestLine]:
-    """Some requests as lines. `answers`: what is said in place of what they were told; `wrong`:
-    those that do not fit."""
+    """Describe the operations at the indices `places` of a history.
+
+    `answers` overrides the result texts by index, and `wrong` holds the indices to highlight.
+    """
     times = [op.invoke for op in ops]
-    counted = not timed or max(times) <= 2 * len(ops)  # a clock that counts the events
+    counted = not timed or max(times) <= 2 * len(ops)  # The times only number the events.
     clocks = format_request_times([ops[i].invoke for i in places], min(times), not counted)
     return [
         RequestLine(
@@ -95,7 +106,7 @@ def build_request_lines(
 
 
 def describe_value(value: Any) -> str:
-    """A value as a person says it; one that is long is cut off."""
+    """Describe a value of a history for a reader, and truncate long texts and lists."""
     if value is None:
         return "nothing"
     if isinstance(value, dict):
@@ -111,12 +122,12 @@ def describe_value(value: Any) -> str:
 
 
 def quote_value(value: Any) -> str:
-    """The same at the beginning of a sentence."""
+    """Describe a value for the start of a sentence, with quotes if the value is a string."""
     return f'"{describe_value(value)}"' if isinstance(value, str) else describe_value(value)
 
 
 def describe_invocation(op: Operation) -> str:
-    """What somebody asked, behind their name: `writes x = 1`."""
+    """Describe a request as a phrase that follows the client's name, such as `writes x = 1`."""
     if isinstance(op.value, dict) and op.f == "transfer":
         parts = {str(name).lstrip(":"): describe_value(one) for name, one in op.value.items()}
         if parts.keys() == {"from", "to", "amount"}:
@@ -137,7 +148,9 @@ def describe_invocation(op: Operation) -> str:
 
 
 def describe_response(op: Operation) -> str:
-    """What somebody was told."""
+    """Describe the result of an operation: the returned value, `ok`, or how the operation
+    failed.
+    """
     if op.type == "info" or op.complete is None:
         return "outcome unknown"
     if op.type == "fail" or op.result is False:
@@ -154,8 +167,11 @@ def process_name(op: Operation, names: Mapping[int, str]) -> str:
 
 
 def format_request_times(times: Sequence[int], first: int, timed: bool) -> list[str]:
-    """When each request was made, exactly enough to tell them apart; since the history's beginning,
-    where its clock counts from long ago."""
+    """Format invocation times with enough decimals to distinguish them, but at most three.
+
+    If the history starts (`first`) more than an hour after 0, times count from its start. Unless
+    `timed` is set, the times are event numbers.
+    """
     if not timed and len(times) > 1 and not any(times):  # The history has no times at all.
         return [""] * len(times)
     if not timed:

@@ -1,8 +1,7 @@
-"""What a sweep breaks beside its cut, in words that follow "with": `2 of 5 nodes without power
-for 20 s`.
+"""Describe the faults that a sweep injects in addition to its network partition.
 
-Decides: those words. They are read from what was asked, since a row does not hold its faults.
-May not know: what clients met.
+A description is a phrase that follows "with", such as `2 of 5 nodes without power for 20 s`. The
+faults are read from the manifest, because result rows do not contain them.
 """
 
 from __future__ import annotations
@@ -18,11 +17,11 @@ from capray.sweep.partition_side_sizes import side_sizes
 from capray.sweep.planned_faults import planned_fault_windows
 from capray.theme import format_duration
 
-Place = tuple[str, int, str]  # label, nodes, length of the cut
+Place = tuple[str, int, str]  # label, cluster size, partition duration
 
 
 def describe_sweep_faults(manifest: Mapping[str, Any]) -> dict[Place, str]:
-    """The words for each point of a results directory that has such faults."""
+    """Map each grid point that has additional faults to a phrase that describes these faults."""
     return {
         place: describe_faults(faults, place[1]) for place, faults in _faults(manifest) if faults
     }
@@ -41,7 +40,10 @@ def _faults(manifest: Mapping[str, Any]) -> Iterator[tuple[Place, Sequence[Fault
 
 
 def describe_faults(faults: Sequence[FaultWindow], nodes: int) -> str:
-    """Faults of one kind by whom they strike, others by their number."""
+    """Describe faults in a phrase. Faults of one kind name the affected nodes and the duration.
+
+    Mixed kinds and repeated partitions are only counted.
+    """
     first, cuts = faults[0], any(fault.kind == "partition" for fault in faults)
     if len({fault.kind for fault in faults}) > 1 or (cuts and len(faults) > 1):
         return f"{len(faults):,} faults among {nodes} nodes"
@@ -61,14 +63,14 @@ def _who(faults: Sequence[FaultWindow], nodes: int) -> str:
     struck = {node for fault in faults for node in fault.nodes}
     if not struck:
         return f"some of {nodes} nodes"
-    if min(struck) < 0:  # whoever leads then
+    if min(struck) < 0:  # A negative number stands for a role at the time of the fault.
         others = f" and {len(struck) - 1} more" * (len(struck) > 1)
         return f"{'the leader' if -1 in struck else 'a follower'}{others} of {nodes} nodes"
     return f"all {nodes} nodes" if len(struck) == nodes else f"{len(struck)} of {nodes} nodes"
 
 
 def describe_partition(sides: Sequence[int], nodes: int) -> str:
-    """A cut: `2 of 5 nodes partitioned`. `sides`: as `side_sizes` has them."""
+    """Describe a partition by the node counts of its `sides`, as in `2 of 5 nodes partitioned`."""
     if len(sides) == 2:
         return f"{sides[0]} of {nodes} nodes partitioned"
     if not sides:

@@ -1,11 +1,11 @@
-"""What one trial's clients met, in one sentence, with the rows that it takes its numbers from.
+"""Summarize what the clients of one trial observed, as counts and as one sentence.
 
-Decides: what is said of a trial in the terminal, on its page and at the end of a story.
-May not know: how a trial is drawn, what a scenario asked for.
+`summarize_trial` classifies every request of a record, and counts the outcomes by phase and by side
+of the partition. The terminal, the request strips and the report all use this summary.
 
-The sentence has two parts: what broke, and what people met. Of the second the first that fits:
-wrong answers; beside machines that were down what the others answered; that everybody was served;
-who was not.
+`describe_trial` names the faults and then the most important effect on clients. Anomalies come
+first. Otherwise the sentence reports the availability of the surviving nodes, that requests
+succeeded everywhere, or which side was unavailable.
 """
 
 from __future__ import annotations
@@ -48,21 +48,24 @@ from capray.report.request_tallies import RequestOutcome as RequestOutcome  # no
 from capray.theme import format_duration, percent
 
 S = 1_000_000
-FEW = 0.03  # a smaller share of requests that fared otherwise is not told
-AROUND = 3  # requests before and after one that say with it how it went
-BRIEF = 3  # requests: a shorter phase is none, nor one of less than a fiftieth of the fault
-WELL = 0.95  # of requests: a side that answers so many is served
-NONE = 0.02  # of requests: one that answers no more answers nobody
+FEW = 0.03  # An outcome with a smaller fraction of requests is not mentioned.
+AROUND = 3  # the requests on each side of a request that are used for smoothing
+BRIEF = 3  # A period needs more than this many requests to be labelled.
+WELL = 0.95  # A side with at least this availability counts as available.
+NONE = 0.02  # A side with at most this availability counts as unavailable.
 MARKS = {OLD: "stale", LOST: "lost"}
-MOST_SHOWN = 6  # faults of a figure
-MOST_NAMED = 3  # machines in a row's name
+MOST_SHOWN = 6  # the most faults that a figure shows
+MOST_NAMED = 3  # the most nodes that a row's label names
 BAD = ("stale", "missing", "lost")
-DOWN = (*FAILED_KINDS, "disk-full")  # nobody expects an answer of a machine that has one of these
+DOWN = (*FAILED_KINDS, "disk-full")  # faults during which a node is not expected to serve requests
 
 
 class OutcomePhase(NamedTuple):
-    """What requests of one kind met on one side, from one second to another; `share`: of them, 1
-    where it was all, as far as a person would say."""
+    """A period, in seconds, in which requests of one kind on one side had the outcome `mark`.
+
+    `share` is the fraction of requests with that outcome, and is 1 if the outcome dominated the
+    period.
+    """
 
     mark: str
     since: float
@@ -71,7 +74,7 @@ class OutcomePhase(NamedTuple):
 
     @property
     def lasted(self) -> float:
-        """Seconds."""
+        """The length of the period in seconds."""
         return self.until - self.since
 
     def said(self, what: str) -> str:
@@ -82,43 +85,50 @@ class OutcomePhase(NamedTuple):
 
 
 class TrialSummary(NamedTuple):
-    """A record as its clients saw it. `groups`: the machines on each side of the first cut, the
-    smallest first, all in one where nothing was parted; `fault`: the one that is drawn, None for
-    none; `broke`: all that broke, in words; `truth`: whether one copy could have said all that
-    clients were told, null where nobody knows."""
+    """A trial as its clients observed it.
+
+    `groups` lists the nodes on each side of the first partition, smallest side first. It has a
+    single group if there was no partition or if there were too many sides. `fault` is the main
+    fault, and `broke` describes all faults. `end` is the end of the time axis in seconds. `truth`
+    says whether the trial was consistent, and is None if that is unknown.
+    """
 
     requests: list[RequestOutcome]
     groups: list[tuple[int, ...]]
     fault: FaultWindow | None
     end: float
-    wrong: Mapping[
-        int, WrongAnswer
-    ]  # answers that were ok and wrong, by their positions in the history
+    wrong: Mapping[int, WrongAnswer]  # stale reads and lost writes, by index in the history
     broke: str
     rows: TrialRows
     truth: bool | None
     others: tuple[FaultWindow, ...] = ()  # further faults, as many as a figure shows
-    harm: str = ""  # the worst that transactions did
+    harm: str = ""  # the worst violation of the bank workload's invariants
 
     @property
     def partial(self) -> bool:
-        """Whether machines of different sides still reach each other."""
-        fault = self.fault  # a real store's history does not name links
+        """Whether the partition was partial, so that some nodes on different sides could
+        communicate.
+        """
+        fault = self.fault  # An imported history does not list the blocked links.
         return fault is not None and bool(fault.blocked) and is_partial(fault)
 
     @property
     def during(self) -> tuple[float, float]:
-        """From when to when the fault lasted, seconds."""
+        """The start and the end of the main fault in seconds, or twice `end` if there is no
+        fault.
+        """
         return (self.end, self.end) if self.fault is None else self.lasted(self.fault)
 
     def lasted(self, fault: FaultWindow) -> tuple[float, float]:
-        """From when to when one of the faults lasted, seconds."""
+        """Return the start and the end of `fault` in seconds."""
         return fault.at / S, self.end if fault.until is None else fault.until / S
 
 
 def summarize_trial(record: Record, asked: FaultDetails = UNASKED) -> TrialSummary:
-    """What became of every request but the closing reads, and those that waited for the cluster to
-    boot."""
+    """Classify and count the requests of a trial.
+
+    The final reads and the requests that waited for the cluster to boot are left out.
+    """
     calendar = FaultTimeline(record.faults, record.nodes)
     seen = TrialData(record.history, calendar, record=record)
     wrong = wrong_answers(record, seen)
@@ -139,8 +149,10 @@ def summarize_trial(record: Record, asked: FaultDetails = UNASKED) -> TrialSumma
 def _requests(
     record: Record, seen: TrialData, wrong: Mapping[int, WrongAnswer]
 ) -> list[RequestOutcome]:
-    """Each request of the workload. One that reached no machine counts where its client was
-    answered last."""
+    """Return the outcome of each request of the workload.
+
+    A request that reached no node is attributed to the last node that its client used.
+    """
     booted = {id(op) for op in _booted(seen)}
     unread = {id(op) for op in lost_updates(seen)} if record.visitors else set()
     last_node: dict[int | None, int] = {}
@@ -152,7 +164,7 @@ def _requests(
         node = last_node.get(op.session, 0) if op.node is None else op.node
         last_node[op.session] = node
         waits = 0 if op.complete is None else op.complete - intended_start_us(op)
-        wait = None if op.f == "poll" else waits  # for what is new
+        wait = None if op.f == "poll" else waits  # A poll waits for new records by design.
         group = "" if op.session is None else record.visitors[op.session].group
         requests.append(
             RequestOutcome(
@@ -176,8 +188,9 @@ def _rows(
     requests: Sequence[RequestOutcome],
     nodes: tuple[int, ...],
 ) -> TrialRows:
-    """The requests before, during and after what broke; those of the time between count as
-    after."""
+    """Count the requests before, during and after the faults. Gaps between faults count as
+    after.
+    """
     phases: dict[str, list[RequestOutcome]] = {"": [], "before": [], "during": [], "after": []}
     for request in requests:
         phases[_phase(calendar, round(request.at * S))].append(request)
@@ -202,11 +215,15 @@ def _rows(
 def find_outcome_phases(
     own: Sequence[RequestOutcome], during: tuple[float, float]
 ) -> list[OutcomePhase]:
-    """One phase after the other; where they would be many, or none is clean, the share while the
-    fault lasted. `own`: the requests of one kind on one side."""
+    """Find the periods in which one strip of requests failed, was stale or was lost.
+
+    `own` holds the requests of one kind on one side, in order of time. Unless there are exactly one
+    or two clear periods, the result is the most frequent bad outcome `during` the fault with its
+    fraction, or nothing if that fraction is negligible.
+    """
     marks = [one.mark for one in own]
     near = [marks[max(0, i - AROUND) : i + AROUND + 1] for i in range(len(marks))]
-    # what most met of those around each: one that fared otherwise does not end a phase
+    # Take the most common outcome around each request, so that one outlier does not end a period.
     smooth = [max(sorted(set(seen)), key=seen.count) for seen in near]
     starts = [i for i in range(len(smooth)) if not i or smooth[i] != smooth[i - 1]] + [len(smooth)]
     phases = [
@@ -216,7 +233,7 @@ def find_outcome_phases(
     ]
     phases = [one for one in phases if one.lasted > (during[1] - during[0]) / 50]
     longest = {one.mark: one.lasted for one in sorted(phases, key=lambda one: one.lasted)}
-    # "no answer for 23 s, then no answer for 0.7 s" says too much
+    # Drop periods that are much shorter than the longest period with the same outcome.
     phases = [one for one in phases if one.lasted > longest[one.mark] / 10]
     if 1 <= len(phases) <= 2:
         return phases
@@ -224,19 +241,19 @@ def find_outcome_phases(
     worst = max(BAD, key=then.count)
     if len(then) <= BRIEF or then.count(worst) < FEW * len(then):
         return []
-    # as in the rows: no answer is a share of all, a wrong answer one of those that were answered
+    # Failures are a fraction of all requests, and anomalies are a fraction of successful requests.
     of = len(then) if worst == "missing" else len(then) - then.count("missing")
     return [OutcomePhase(worst, *during, then.count(worst) / of)]
 
 
 def _phase(calendar: FaultTimeline, at_us: int) -> str:
-    """`before`, `during` or `after` what broke; empty where nothing did."""
+    """Return whether a time is `before`, `during` or `after` the faults, or "" without faults."""
     phases = calendar.cells[bisect_right(calendar.edges, at_us)].phases
     return next((phase for phase in ("before", "during", "after") if phase in phases), "")
 
 
 def _groups(record: Record, requests: Sequence[RequestOutcome]) -> list[OutcomeRow]:
-    """A row for each group of clients that know several machines, where there are several."""
+    """Count the requests of each group of remote clients, if there are at least two groups."""
     names = dict.fromkeys(visitor.group for visitor in record.visitors)
     if len(names) < 2:
         return []
@@ -246,9 +263,11 @@ def _groups(record: Record, requests: Sequence[RequestOutcome]) -> list[OutcomeR
 def _sides(
     record: Record, requests: Sequence[RequestOutcome], nodes: tuple[int, ...]
 ) -> list[OutcomeRow]:
-    """A row for each side of a cut, or for the machines that a fault struck and the others. None
-    where clients ask several machines, for then a machine's side is not theirs. `nodes`: those that
-    the fault struck, where its window does not say it."""
+    """Count the requests on each side of a partition, or on the faulty and the other nodes.
+
+    Return no rows for several faults, or for remote clients, which are not tied to one node's side.
+    `nodes` names the affected nodes if the fault's record does not.
+    """
     fault = record.faults[0]
     if len(record.faults) > 1 or record.visitors:
         return []
@@ -294,7 +313,7 @@ def describe_trial(trial: TrialSummary) -> str:
 
 def _what_people_met(trial: TrialSummary) -> str:
     before, main, sides, after = trial.rows
-    if not main.asked:  # what broke was over at once
+    if not main.asked:  # The fault was instantaneous.
         main, sides = (after, []) if after.asked else (before, [])
     if not main.asked:
         return "clients sent no requests"
@@ -326,7 +345,9 @@ def _got(row: OutcomeRow) -> str:
 
 
 def _wrong(row: OutcomeRow) -> list[str]:
-    """What was wrong with the answers of a row."""
+    """Return a clause for each kind of anomaly in `row`: stale reads, lost writes and lost
+    updates.
+    """
     return _old(row) + _lost(row)
 
 
@@ -335,7 +356,7 @@ def _old(row: OutcomeRow) -> list[str]:
 
 
 def _lost(row: OutcomeRow) -> list[str]:
-    """How many writes were lost, and how many updates to others."""
+    """Return clauses that count the lost writes and the lost updates in `row`."""
     said = []
     for count, what in ((row.lost, "write{} lost"), (row.unread, "update{} overwritten unread")):
         if count:
@@ -344,7 +365,7 @@ def _lost(row: OutcomeRow) -> list[str]:
 
 
 def _nothing(trial: TrialSummary, main: OutcomeRow) -> str:
-    """That no answer was wrong, as far as that is known."""
+    """Return the clause on consistency for a trial without stale reads or lost writes."""
     if trial.truth is False:
         return trial.harm or "the responses contradicted each other"
     noun, wrong = ("read", "stale") if main.reads or not main.answered else ("write", "lost")
@@ -361,9 +382,11 @@ def _who_was_not_served(main: OutcomeRow, sides: Sequence[OutcomeRow]) -> str:
     return f"no request {'on the side with' if by_size else 'at'} {none.label}"
 
 
-# ---- one truth -----------------------------------------------------------------------------------
+# ---- linearizability -----------------------------------------------------------------------------
 def describe_linearizability(trial: TrialSummary) -> str:
-    """Whether all were told one truth: `Yes`, or `No: 1 write was lost`."""
+    """Say whether a trial was consistent: `Yes`, `Unknown`, or for example `No: 1 write was
+    lost`.
+    """
     if trial.truth is None:
         return "Unknown"
     if trial.truth:
@@ -374,7 +397,7 @@ def describe_linearizability(trial: TrialSummary) -> str:
 
 
 def _counted(requests: Sequence[RequestOutcome]) -> list[str]:
-    """What was wrong with some answers, counted."""
+    """Return clauses that count the stale reads, lost writes and lost updates among `requests`."""
     row = tally_requests("", requests)
     reads = f"{row.stale:,} read{' was' if row.stale == 1 else 's were'} stale"
     return [reads] * bool(row.stale) + _lost(row)

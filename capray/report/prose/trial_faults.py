@@ -1,7 +1,7 @@
-"""What broke in a trial, in words: how many machines, whether the leader was among them, how long.
+"""Describe the faults of one trial in a clause.
 
-Decides: the words for each kind of fault, and for the machines that it struck.
-May not know: what clients met.
+The clause says how many nodes were affected, whether the leader was among them, and how long the
+fault lasted. `WORDS` holds the wording for each kind of fault.
 """
 
 from __future__ import annotations
@@ -16,10 +16,16 @@ from capray.theme import format_duration
 
 
 class FaultWording(NamedTuple):
-    """Words for a kind of fault. `said`: `{who}` is `1 of 5 nodes, the leader,`, `{was}` is or
-    are in the past, `{its}` its or their, `{manner}` how it was worse, if nothing says more;
-    `during`: the time while it lasts; `struck`: a machine that it struck, beside the others;
-    `state`: what follows "with" in a sweep's sentence."""
+    """The phrases that describe one kind of fault.
+
+    Attributes:
+        said: The template of the clause. `{who}` names the nodes, `{was}` and `{its}` agree with
+            their number, and `{manner}` says how a link or a clock was degraded.
+        during: The label for the time in which the fault is active.
+        struck: The adjective for an affected node.
+        manner: The default for `{manner}`.
+        state: The template of the phrase that follows "with" in a sweep's headline.
+    """
 
     said: str
     during: str = "during the fault"
@@ -28,7 +34,7 @@ class FaultWording(NamedTuple):
     state: str = "{who} hit by {kind}"
 
 
-# kind of fault -> its words; of a kind of the user's own, OTHER
+# The wording of each built-in kind of fault. Custom kinds use OTHER.
 WORDS = {
     "partition": FaultWording("{who} {was} isolated", "during partition"),
     "crash-process": FaultWording("{who} crashed", "while down", "crashed", state="{who} crashed"),
@@ -61,13 +67,16 @@ WORDS = {
     ),
 }
 OTHER = FaultWording("The fault {kind} hit {who}")
-MOST_PARTS = 4  # of a cut, that are told apart
+MOST_PARTS = 4  # the most sides of a partition that are reported separately
 S = 1_000_000
 
 
 class FaultDetails(NamedTuple):
-    """What a scenario says of a trial's only fault, and its record does not hold: how much worse
-    links or a clock were (`took 50 ms longer`), and of which machines the links were."""
+    """Details of a trial's only fault that are in its scenario but not in its record.
+
+    `manner` says how links or a clock were degraded, as in `took 50 ms longer`. `nodes` lists the
+    nodes whose links were affected.
+    """
 
     manner: str = ""
     nodes: tuple[int, ...] = ()
@@ -77,7 +86,7 @@ UNASKED = FaultDetails()
 
 
 def fault_wording(fault: FaultWindow) -> FaultWording:
-    """The words for its kind."""
+    """Return the phrases for the kind of `fault`, or generic phrases for a custom kind."""
     return WORDS.get(fault.kind, OTHER)
 
 
@@ -93,7 +102,9 @@ def describe_server_stop(record: Record) -> str:
 
 
 def describe_trial_faults(record: Record, asked: FaultDetails = UNASKED) -> str:
-    """`2 of 5 nodes, including the leader, were isolated for 20 s`."""
+    """Describe a trial's faults, as in `2 of 5 nodes, including the leader, were isolated for 20
+    s`.
+    """
     faults = record.faults
     if not faults:
         if stop := describe_server_stop(record):
@@ -117,7 +128,9 @@ def _for(record: Record, fault: FaultWindow) -> str:
 
 
 def _several(record: Record) -> str:
-    """Several faults: how many, and within what time; of one kind, whom they struck."""
+    """Count several faults and give their time span. If each hit another node alike, name the
+    kind.
+    """
     faults = record.faults
     first = min(fault.at for fault in faults)
     last = max(record.end if fault.until is None else fault.until for fault in faults)
@@ -160,7 +173,7 @@ def _filled(fault: FaultWindow, who: str, many: bool, manner: str = "") -> str:
 
 
 def _machines(record: Record, fault: FaultWindow, struck: Sequence[int]) -> str:
-    """`1 of 5 nodes, the leader,`; without the leader `2 of 5 nodes`."""
+    """Name the nodes that a fault hit, as in `2 of 5 nodes` or `1 of 5 nodes, the leader,`."""
     if not struck:
         return "the cluster"
     if record.nodes == 1:

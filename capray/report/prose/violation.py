@@ -39,13 +39,17 @@ __all__ = [
 ]
 
 MOST_SHOWN = 8  # requests
-MOST_TRIED = 8  # answers that one copy might have given
-Judge = Callable[[Sequence[Operation]], bool]  # are these valid?
+MOST_TRIED = 8  # alternative results that are checked
+Judge = Callable[[Sequence[Operation]], bool]  # returns whether a history is valid
 
 
 class Explanation(NamedTuple):
-    """What a model's own words are. `answers`: by position, in place of what the request was told;
-    `beside`: further requests to show; `guilty`: another one than the answer that was looked at."""
+    """A model-specific explanation of a violation.
+
+    `problem`, `one_copy` and `since` are as in `NarratedRequest`. `answers` overrides result texts
+    by index in the history, and `beside` lists further operations to show. `guilty` highlights
+    another operation than the one that was examined.
+    """
 
     problem: str
     one_copy: str = ""
@@ -56,8 +60,11 @@ class Explanation(NamedTuple):
 
 
 class ViolationContext(NamedTuple):
-    """An answer that does not fit: the whole history, the places of what was asked of the same key
-    before that answer came, and the place of the answer. `start`: what the key held at first."""
+    """An operation whose result contradicts its history, with the context needed to explain it.
+
+    `at` is the operation's index in `ops`. `before` lists the operations on the same key that began
+    before it completed and did not fail. `start` is the key's initial value.
+    """
 
     ops: Sequence[Operation]
     before: Sequence[int]
@@ -71,16 +78,21 @@ class ViolationContext(NamedTuple):
         return self.ops[self.at]
 
     def done(self, *functions: str) -> list[int]:
-        """What was asked before and surely happened before the answer was asked for, in that
-        order."""
+        """Return the successful calls of `functions` that completed before the bad operation began.
+
+        The result holds indices into `ops`, in order of completion.
+        """
         ops, bad = self.ops, self.bad
         places = [i for i in self.before if ops[i].f in functions and ops[i].type == "ok"]
         ended = [i for i in places if (ops[i].complete or 0) < bad.invoke]
         return sorted(ended, key=lambda i: ops[i].complete or 0)
 
     def fits(self, answer: Any) -> bool:
-        """Whether one copy could have given another answer; of a conditional write, whether it
-        could have found that value."""
+        """Return whether the history would be valid so far if the bad operation had returned
+        `answer`.
+
+        A compare-and-set is checked as a read that found `answer`.
+        """
         bad, end = self.bad, self.bad.complete or 0
         known = [operation_as_of(self.ops[i], end) for i in self.before]
         if bad.f == "cas":
@@ -90,7 +102,9 @@ class ViolationContext(NamedTuple):
 
 
 def operation_as_of(op: Operation, end: int) -> Operation:
-    """An operation as it was known at an instant: one under way may take effect, or never."""
+    """Return `op` as it was known at time `end`, with an unknown outcome if it was still
+    pending.
+    """
     if op.complete is None or op.complete <= end:
         return op
     return replace(op, type="info", complete=None, result=None)
@@ -106,10 +120,18 @@ def narrate_violation(
     timed: bool = True,
     is_start_known: bool = False,
 ) -> NarratedRequest:
-    """An invalid history in words. `model`: its name, "" where another level than linearizability
-    was asked for; `start`: what a key holds at first; `names`: of processes; `timed`: whether the
-    times are times, and not the order in which requests were noted; `is_start_known`: somebody said
-    it, and it is no guess."""
+    """Explain why a history is invalid, and choose the operations to show.
+
+    Args:
+        ops: The history.
+        evidence: The checker's evidence for the violation.
+        model: The model's name, or "" if a weaker level than linearizability was checked.
+        start: The initial value of a key.
+        judge: A function that returns whether a modified history is valid.
+        names: The names of the processes, by number.
+        timed: Whether the history has real timestamps, and not only an order of events.
+        is_start_known: Whether `start` was specified rather than inferred.
+    """
     at = _guilty(ops, evidence)
     end = ops[at].complete or 0
     same = [i for i, op in enumerate(ops) if op.key == ops[at].key and i != at]
@@ -139,18 +161,24 @@ def narrate_violation(
 
 
 def _guilty(ops: Sequence[Operation], evidence: Evidence) -> int:
-    """The last answer that contradicts the others; one that tells something, if there is any."""
+    """Return the index of the offending operation that completed last, preferring observations.
+
+    An observation is a read, a dequeue, a lock acquisition or a membership test.
+    """
     offending = evidence.offending or evidence.operations
     telling = [i for i in offending if ops[i].f in (*READS, "dequeue", "acquire", "contains")]
     return max(telling or offending, key=lambda i: (ops[i].complete or 0, i))
 
 
-# ---- what is said of an answer, by model ---------------------------------------------------------
+# ---- explanations for each model -----------------------------------------------------------------
 
 
 def _as_proved(ops: Sequence[Operation], evidence: Evidence) -> Explanation:
-    """For other levels than linearizability: the checker's own words. Where its evidence has writes
-    alone, the reads of their values by one client tell their order."""
+    """Explain a violation of a level below linearizability from the checker's description.
+
+    If the evidence has only writes, the reads of one client that observed these writes are shown
+    too.
+    """
     places = evidence.operations or evidence.offending
     written = {(ops[i].key, canonical(_written(ops[i]))) for i in places}
     readers: dict[int, dict[Any, int]] = {}
@@ -162,7 +190,9 @@ def _as_proved(ops: Sequence[Operation], evidence: Evidence) -> Explanation:
 
 
 def _any_order(case: ViolationContext) -> Explanation:
-    """For all that has no words of its own."""
+    """Return the fallback explanation, which says whether removing the operation resolves the
+    conflict.
+    """
     end = case.bad.complete or 0
     known = sorted(
         (operation_as_of(case.ops[i], end) for i in case.before), key=lambda op: op.invoke
@@ -173,7 +203,9 @@ def _any_order(case: ViolationContext) -> Explanation:
 
 
 def _register(case: ViolationContext) -> Explanation | None:
-    """A read of what one write leaves."""
+    """Explain a wrong read or compare-and-set of a register, such as a stale read or a lost
+    write.
+    """
     ops, bad = case.ops, case.bad
     if bad.f not in (*READS, "cas"):
         return None
@@ -198,7 +230,7 @@ def _register(case: ViolationContext) -> Explanation | None:
     knew = [
         i for i in case.done(*READS, "write", "put", "cas", "delete") if _tells(ops[i], instead)
     ]
-    if old:  # what was known before is another story
+    if old:  # Ignore observations from before the stale value was written.
         knew = [i for i in knew if (ops[i].complete or 0) > ops[old[0]].invoke] or knew[-1:]
     is_sure = bool(knew) and len(fitting) == 1
     since = (
@@ -218,7 +250,7 @@ def _register(case: ViolationContext) -> Explanation | None:
         return Explanation(
             said, copy, {case.at: f"{describe_value(bad.result)} (stale)"}, knew[:1], since
         )
-    if not sources and bad.result is not None:  # it is taken for the value that was there at first
+    if not sources and bad.result is not None:  # The checker inferred this initial value.
         found = f"{describe_value(bad.result)}, which was never written"
         return Explanation(f"A read returned {found}.", copy, {case.at: found}, knew[:1], since)
     answer = {case.at: f"{describe_value(bad.result)} (stale)"}
@@ -227,7 +259,9 @@ def _register(case: ViolationContext) -> Explanation | None:
 
 
 def _of_another_type(case: ViolationContext, writes: Sequence[int]) -> Explanation | None:
-    """A read of the text "7" where the number 7 was written, or the other way round."""
+    """Explain a read that returned the string "7" after the number 7 was written, or the
+    reverse.
+    """
     found = case.bad.result
     alike = [i for i in writes if str(_written(case.ops[i])) == str(found)]
     if not alike or found is None or any(_writes(case.ops[i], found) for i in alike):
@@ -243,7 +277,7 @@ def _of_another_type(case: ViolationContext, writes: Sequence[int]) -> Explanati
 
 
 def _text(case: ViolationContext) -> Explanation | None:
-    """A read of a text that lacks what was appended to it."""
+    """Explain a read of a string that misses or repeats an appended part."""
     ops, bad = case.ops, case.bad
     appended = case.done("append")
     if bad.f != "get" or not appended:
@@ -269,7 +303,7 @@ def _text(case: ViolationContext) -> Explanation | None:
 def _twice(
     case: ViolationContext, appended: Sequence[int], answer: str | list[Any]
 ) -> Explanation | None:
-    """A read that has something more often than all that was written."""
+    """Explain a read that contains an element twice, although the element was appended once."""
     values = [case.ops[i].value for i in case.before if case.ops[i].f not in READS]
     written: Any = "\0".join(map(str, values)) if isinstance(answer, str) else values
     for i in appended[-MOST_TRIED:]:
@@ -281,7 +315,7 @@ def _twice(
 
 
 def _conditional(case: ViolationContext, fitting: Sequence[Any]) -> Explanation | None:
-    """A conditional write that went through, though the condition was not so."""
+    """Explain a compare-and-set that succeeded although the register held another value."""
     bad = case.bad
     if bad.result is False or not isinstance(bad.value, (list, tuple)):
         return None
@@ -296,7 +330,7 @@ def _conditional(case: ViolationContext, fitting: Sequence[Any]) -> Explanation 
 
 
 def _either(values: Sequence[Any]) -> str:
-    """`1`, `1 or 2`; of more the first."""
+    """Describe the possible values as `1` or `1 or 2`. Of more than two, name only the first."""
     if len(values) > 2:
         return f"another value, such as {describe_value(values[0])}"
     return " or ".join(map(describe_value, values))
@@ -307,27 +341,29 @@ def _key(op: Operation) -> str:
 
 
 def _written(op: Operation) -> Any:
-    """What a key holds after it."""
+    """Return the value that a write, a compare-and-set or a delete leaves in its key."""
     if op.f == "cas":
         return op.value[1] if isinstance(op.value, (list, tuple)) and len(op.value) == 2 else None
     return None if op.f == "delete" else op.value
 
 
 def _writes(op: Operation, value: Any) -> bool:
-    """Whether it leaves this value, if it happened."""
+    """Return whether `op` stores `value` if the operation takes effect."""
     writes = op.f in ("write", "put", "cas", "delete") and op.result is not False
     return writes and canonical(_written(op)) == canonical(value)
 
 
 def _tells(op: Operation, value: Any) -> bool:
-    """Whether who asked this knows that the key holds the value."""
+    """Return whether `op` shows that its key held `value`, by reading or by writing that value."""
     if op.f in READS:
         return canonical(op.result) == canonical(value)
     return _writes(op, value)
 
 
 def _out_of_nowhere(case: ViolationContext, sources: Sequence[int]) -> str:
-    """What is said of a value that was never written, refused, or written later; "" for others."""
+    """Describe a read of a value whose write is missing, failed or came later. Otherwise return
+    "".
+    """
     value = describe_value(case.bad.result)
     if canonical(case.bad.result) == canonical(case.start):
         return ""
@@ -343,7 +379,10 @@ def _out_of_nowhere(case: ViolationContext, sources: Sequence[int]) -> str:
 def _never_seen(
     case: ViolationContext, value: Any, knew: Sequence[int]
 ) -> tuple[int, list[int]] | None:
-    """The write of a value and the reads that missed it, two or more, if no read ever found it."""
+    """Find a lost write of `value`: no read returned the value, and at least two reads missed it.
+
+    Return the indices of the write and of these reads, or None.
+    """
     ops, key = case.ops, case.bad.key
     writes = [i for i in knew if ops[i].f in ("write", "put")]
     reads = [i for i, op in enumerate(ops) if op.key == key and op.f in READS and op.type == "ok"]
@@ -360,7 +399,7 @@ def _never_seen(
 
 
 def _lock(case: ViolationContext) -> Explanation | None:
-    """Who has a lock that somebody else has."""
+    """Explain a lock that was acquired while another client held it."""
     ops, bad = case.ops, case.bad
     held = case.done("acquire", "release")
     if bad.f != "acquire" or not held or ops[held[-1]].f != "acquire":
@@ -379,7 +418,9 @@ def _lock(case: ViolationContext) -> Explanation | None:
 
 
 def _queue(case: ViolationContext) -> Explanation | None:
-    """What came out of a queue, and should not have."""
+    """Explain a dequeue that found nothing, or returned a duplicate, unknown or misordered
+    element.
+    """
     ops, bad = case.ops, case.bad
     if bad.f != "dequeue":
         return None
@@ -414,7 +455,7 @@ def _queue(case: ViolationContext) -> Explanation | None:
 
 
 def _items(case: ViolationContext) -> Explanation | None:
-    """A read of a set or a list that lacks something, or has too much."""
+    """Explain a read of a set or a list that misses elements or has extra elements."""
     ops, bad = case.ops, case.bad
     if bad.f != "read" or not isinstance(bad.result, (list, type(None))):
         return None
@@ -455,7 +496,7 @@ def _items(case: ViolationContext) -> Explanation | None:
 
 
 def _counter(case: ViolationContext) -> Explanation | None:
-    """A read of a total that the updates before it do not make."""
+    """Explain a read of a counter that differs from the sum of the completed updates."""
     ops, bad = case.ops, case.bad
     if bad.f != "read":
         return None
@@ -475,7 +516,7 @@ def _counter(case: ViolationContext) -> Explanation | None:
 
 
 def _bank(case: ViolationContext) -> Explanation | None:
-    """Accounts that no order of transfers leaves."""
+    """Explain a read of bank accounts that has a negative balance or a changed total."""
     ops = case.ops
     reads = [i for i in (case.at, *reversed(case.before)) if isinstance(ops[i].result, dict)]
     for i in reads:
@@ -509,7 +550,7 @@ def _balances(accounts: Mapping[Any, Any]) -> Iterator[tuple[str, float]]:
 
 
 def _numbers(case: ViolationContext) -> Explanation | None:
-    """A number that was given out twice."""
+    """Explain an id that was generated twice."""
     same = [i for i in case.before if case.ops[i].result == case.bad.result]
     return (
         Explanation(
