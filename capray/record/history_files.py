@@ -1,11 +1,12 @@
-"""Histories in and out of files: JSON Lines (one operation a line), events as Jepsen writes them
-(EDN or JSON) and tables, plain or gzipped; what is malformed is refused with file and line.
+"""Read, validate and write history files.
 
-Decides: what a well-formed history is.
-May not know: models, checkers, engines.
-The way of a file: record/importers/read_any_format.py makes a table of it,
-record/importers/column_roles.py gives its columns our names, record/importers/jepsen_events.py
-makes operations of events. Lines that are written as ours are read at once.
+capray reads JSON Lines with one operation per line, Jepsen's events as EDN or JSON, tables, and the
+formats of Plume and dbcop, all plain or gzipped. Malformed input raises InputError with the file
+name and the line number.
+
+Files in capray's own format are decoded directly. Most other files take three steps in
+`capray.record.importers`: `read_any_format` parses the file into a table, `column_roles` maps the
+columns to capray's fields, and `jepsen_events` or `interval_rows` builds the operations.
 """
 
 from __future__ import annotations
@@ -61,8 +62,10 @@ from capray.text_files import coerce_integer, file_extension, read_text
 
 
 class _Sparse(Operation, kw_only=True):
-    """An operation as it is read: what is null may be left out. Defaults in Operation itself would
-    change what is written."""
+    """An operation whose null fields may be omitted in a file.
+
+    `Operation` itself cannot have these defaults, because they would change its serialized form.
+    """
 
     key: str | None = None
     value: Any = None
@@ -77,9 +80,16 @@ NO_COLUMNS: Mapping[str, str] = {}
 
 
 class HistoryFile(NamedTuple):
-    """A file's operations, the line on which each begins, the names of processes that have one, and
-    whether it tells the time. `open_line`: the last, where it is a table's and has no end.
-    `initial` is the value that every key starts with, if the file's format defines one."""
+    """A history that was read from a file, with the details that messages about the file need.
+
+    Attributes:
+        operations: The operations.
+        line: A function that maps an operation's index to the line on which it begins.
+        names: The original names of the processes that were not numbers.
+        timed: Whether the file has timestamps.
+        open_line: The number of the last line if that line may be incomplete, and otherwise 0.
+        initial: The value that every key starts with, if the file's format defines one.
+    """
 
     operations: list[Operation]
     line: Callable[[int], int]
@@ -90,13 +100,24 @@ class HistoryFile(NamedTuple):
 
 
 def read_history(path: str | Path, columns: Mapping[str, str] = NO_COLUMNS) -> list[Operation]:
-    """The operations of one file, in the file's order, validated.
+    """Read and validate a history of client operations from a file.
 
-    Events, in EDN or JSON, become operations in order of invocation. `columns` says what a table
-    calls our fields, where that is not one of the usual names: {"process": "who"}. Raises
-    InputError naming file, line number and what is wrong: unreadable or truncated files, forms that
-    are not read, missing fields, a completion before its invocation, two completions of one
-    invocation, an operation begun by a process whose former one is completed later.
+    The format is detected from the content. It can be JSON Lines, a JSON document, a table such as
+    CSV, Jepsen's EDN, or a format of Plume or dbcop. The file may be gzipped.
+
+    Args:
+        path: The file, or the directory of a Jepsen run that contains `history.edn`.
+        columns: The file's names for capray's fields if they are unusual, for example `{"process":
+            "who"}`.
+
+    Returns:
+        The operations. Rows that hold whole operations keep the file's order. Separate invocation
+        and completion events are paired and returned in order of invocation.
+
+    Raises:
+        InputError: The file cannot be read or the history is malformed. For example, a field is
+            missing, an operation completes before it begins, or two operations of one process
+            overlap. The message names the file and the line.
 
     >>> cluster = Cluster("etcd", nodes=3)
     >>> cluster.write(0, "x", 1).type
@@ -109,9 +130,9 @@ def read_history(path: str | Path, columns: Mapping[str, str] = NO_COLUMNS) -> l
 
 
 def read_file(path: str | Path, columns: Mapping[str, str] = NO_COLUMNS) -> HistoryFile:
-    """The same with what complaints and evidence need."""
+    """Read a history like `read_history`, and also return its line numbers and process names."""
     collects = gc.isenabled()
-    gc.disable()  # millions of rows are made, and all of them are kept
+    gc.disable()  # Reading creates millions of objects, and none of them is garbage.
     try:
         history = _read(path, columns)
     finally:
@@ -123,8 +144,11 @@ def read_file(path: str | Path, columns: Mapping[str, str] = NO_COLUMNS) -> Hist
 def read_merged_history(
     paths: Sequence[str | Path], columns: Mapping[str, str] = NO_COLUMNS
 ) -> HistoryFile:
-    """The logs of one run as one history, whose `line` counts on from file to file. Processes of
-    two files are two, whatever they are called. Raises InputError."""
+    """Read several log files of one run as a single history.
+
+    Processes in different files stay distinct even if they have the same name. Raise InputError if
+    a file is malformed or has no timestamps.
+    """
     ops: list[Operation] = []
     names: dict[int, str] = {}
     lines: list[int] = []
@@ -147,16 +171,22 @@ def read_merged_history(
 
 
 def line_of(path: str | Path, index: int) -> int:
-    """The line (from 1) on which operation `index` of `read_history(path)` begins."""
+    """Return the line, counted from 1, on which operation `index` of a history file begins."""
     return read_file(path).line(index)
 
 
 def write_history(path: str | Path, ops: Sequence[Operation]) -> None:
-    """Write `ops` so that `read_history` gives them back, field for field; the form follows the
-    file's name. The bytes depend on `ops` only.
+    """Write a history to a file, from which `read_history` restores every field.
+
+    The same operations always produce the same bytes.
+
+    Args:
+        path: The file to write. A name that ends in `.edn` selects Jepsen's EDN, and any other name
+            selects JSON Lines. A further `.gz` compresses the file.
+        ops: The operations, such as `record.history`.
 
     >>> history = simulate({"policy": "abd", "nodes": 3, "duration": "2s"}).history
-    >>> write_history("mine.edn", history)  # as Jepsen's; `mine.jsonl.gz`: JSON Lines, gzipped
+    >>> write_history("mine.edn", history)  # Jepsen's format
     >>> len(read_history("mine.edn")) == len(history)
     True
     """
@@ -170,8 +200,10 @@ def write_history(path: str | Path, ops: Sequence[Operation]) -> None:
 
 
 def validate(ops: Sequence[Operation], where: Where) -> None:
-    """Refuse what no client could have recorded; `where(i)` names the place of operation i in the
-    complaint."""
+    """Raise InputError if operations have impossible times, or overlap within one process.
+
+    `where(i)` gives the location of operation `i` for the error message.
+    """
     last: dict[int, int] = {}
     order: Sequence[int] = range(len(ops))
     if any(a.invoke > b.invoke for a, b in pairwise(ops)):
@@ -203,7 +235,10 @@ def validate(ops: Sequence[Operation], where: Where) -> None:
 
 
 def _take_turns(former: Operation, op: Operation, where: Where, before: int, i: int) -> None:
-    """One process, one operation at a time; an `info` ends its turn."""
+    """Raise InputError if `op` overlaps or duplicates `former`, its process's previous operation.
+
+    An operation of unknown outcome (`info`) does not block its process.
+    """
     ended = former.deadline if former.complete is None else former.complete
     if former.invoke == op.invoke and ended != op.invoke:
         raise InputError(
@@ -231,7 +266,7 @@ def _read(path: str | Path, columns: Mapping[str, str]) -> HistoryFile:
     ops = None if columns else _as_ours(text)
     if ops is None or has_begin_and_commit({op.f for op in ops}):
         require_enough_memory(text, path, BYTES_A_FOREIGN_LINE)
-        with warnings.catch_warnings(record=True) as notes:  # above a refusal they help nobody
+        with warnings.catch_warnings(record=True) as notes:  # Notes are dropped if reading fails.
             warnings.simplefilter("always")
             history = _read_foreign(text, str(path), columns)
         for one in notes:
@@ -249,7 +284,9 @@ def _read(path: str | Path, columns: Mapping[str, str]) -> HistoryFile:
 
 
 def _within(folder: Path) -> Path:
-    """The history in the folder of a Jepsen run. Raises InputError for another folder."""
+    """Return the history file in the directory of a Jepsen run, or raise InputError if it has
+    none.
+    """
     for name in _OF_A_RUN:
         for file in (folder / name, folder / f"{name}.gz"):
             if file.is_file():
@@ -260,7 +297,7 @@ def _within(folder: Path) -> Path:
 
 
 def _as_ours(text: str) -> list[Operation] | None:
-    """The operations of lines that are written as ours; None for others."""
+    """Decode JSON Lines in capray's own format, or return None if the text has another format."""
     with suppress(msgspec.MsgspecError):
         return _DECODER.decode_lines(text)
     try:
@@ -273,7 +310,7 @@ def _as_ours(text: str) -> list[Operation] | None:
     if '"result"' not in text:
         _note_no_results(ops)
     for op in ops:
-        op.__class__ = Operation  # which has the same fields
+        op.__class__ = Operation  # Both classes have the same fields.
     return ops
 
 
@@ -323,7 +360,7 @@ def _note_no_results(ops: Sequence[Operation]) -> None:
 
 
 def _refuse_single_times(table: ColumnTable, clock: str, file: str) -> None:
-    """Raise InputError where a line is a whole operation with one time, and no event."""
+    """Raise InputError if the rows are whole operations that have only one timestamp each."""
     if not {"time", "process", "f"} <= table.columns.keys():
         return
     if any(parse_outcome(kind) == "invoke" for kind in table.given("type")):
@@ -342,7 +379,9 @@ def _refuse_single_times(table: ColumnTable, clock: str, file: str) -> None:
 
 
 def _are_events(table: ColumnTable) -> bool:
-    """Whether a line is an invocation or a completion; else it is an operation, with both."""
+    """Return whether the rows are separate invocations and completions rather than whole
+    operations.
+    """
     there = table.columns.keys()
     return (
         not {"time", "type"}.isdisjoint(there) and "invoke" not in there and "complete" not in there
@@ -350,7 +389,7 @@ def _are_events(table: ColumnTable) -> bool:
 
 
 def _names(table: ColumnTable) -> dict[int, str]:
-    """The names of processes by the numbers that they got."""
+    """Map the numbers that named processes were given back to their names."""
     if table.numbers("process") is not None:
         return {}
     clients = [name for name in table.cells("process") if not is_nemesis(name)]
@@ -364,14 +403,18 @@ def _names(table: ColumnTable) -> dict[int, str]:
 
 
 def _written_lines(text: str, lines: list[int]) -> list[int]:
-    """Fill `lines` with the numbers of those that are not empty, when they are first asked for."""
+    """Append the numbers of the non-blank lines of `text` to the cache `lines`, and return the
+    cache.
+    """
     lines += [number for number, line in enumerate(text.split("\n"), 1) if line.strip()]
     return lines
 
 
 def _answers_in_place(ops: Sequence[Operation]) -> None:
-    """Move the answers of reads from `value`, where Jepsen has them, to `result`, if no read of the
-    file has one there."""
+    """Move the results of reads from `value`, where Jepsen stores them, to `result`.
+
+    Nothing changes if any successful read already has a `result`.
+    """
     answered = [op for op in ops if op.f in ASK_NOTHING and op.type == "ok"]
     if any(op.result is not None for op in answered):
         return
@@ -380,7 +423,9 @@ def _answers_in_place(ops: Sequence[Operation]) -> None:
 
 
 def _json_row(op: Operation) -> dict[str, Any]:
-    """The fields in the order of docs/histories.md; optional ones only where they are set."""
+    """Return an operation's fields in the order of docs/histories.md, without unset optional
+    fields.
+    """
     row: dict[str, Any] = {"process": op.process}
     if op.node is not None:
         row["node"] = op.node

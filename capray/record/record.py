@@ -1,11 +1,10 @@
-"""What a trial leaves: operations, versions, faults as they happened, counters; the vocabulary
-every later module reads.
+"""Define the record of a trial: client operations, replica versions, faults and counters.
 
-Decides: the shape of a history and its JSON Lines form.
-May not know: engines, policies, Ray.
-Times are integer microseconds of virtual time (for a foreign history: since its own start).
-Sources: history form after Jepsen's (invoke / ok / fail / info); versions as docs/measures.md needs
-them.
+Every engine produces a `Record`, and the metrics, checkers and reports read it. Times are integer
+microseconds of virtual time. An imported history keeps the origin of its own clock.
+
+Sources: operations follow Jepsen's histories (invoke, ok, fail, info). docs/measures.md describes
+how the metrics use the versions.
 """
 
 from __future__ import annotations
@@ -22,13 +21,29 @@ MAX_CPU_USAGE = 0.9  # Above this fraction, real servers often wait for a free c
 class Operation(
     msgspec.Struct, kw_only=True, omit_defaults=True, gc=False, forbid_unknown_fields=True
 ):
-    """One client operation, from its invocation to its completion.
+    """One client operation in a history, from its invocation to its completion.
 
-    `value` is what was asked (a write's value; a cas: [old, new]); `result` is what was answered (a
-    read's value). `type`: `ok` happened; `fail` did not happen; `info` unknown: it may take effect
-    at any time after `invoke`, or never. `complete` is null for `info`. `intended` is when the
-    open-loop client was due to ask; latency counts from there. `session`: which client asked, where
-    clients know several servers; `node` is the one that it asked last.
+    All times are in microseconds.
+
+    Attributes:
+        process: The number of the client process, which runs one operation at a time.
+        node: The node that received the request. If the client tried several, this is the last.
+        f: The name of the operation, such as `read`, `write` or `cas`.
+        key: The key, or None if the operation has no key.
+        value: The argument, such as the value to write, or `[old, new]` for a compare-and-set.
+        result: The response, such as the value that a read returned.
+        invoke: The time of the invocation.
+        complete: The time of the completion, or None if `type` is `info`.
+        type: `ok` if the operation took effect, and `fail` if it did not. `info` means that the
+            outcome is unknown, so the operation may take effect at any time after `invoke`, or
+            never.
+        intended: The time at which the open-loop workload scheduled the request. Latency counts
+            from this time.
+        deadline: The time at which the client stops waiting for a response.
+        error: The reason why the operation did not succeed.
+        final: Whether this is one of the final reads at the end of a trial.
+        session: The index of the remote client, if clients can connect to several servers.
+        ts: The timestamp that the database assigned to the operation, if any.
 
     >>> operation = Cluster("etcd", nodes=3).write(0, "x", 1)
     >>> operation.f, operation.key, operation.value, operation.type
@@ -53,18 +68,30 @@ class Operation(
 
 
 class Version(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One write's effect on one replica.
+    """The effect of one write on one replica.
 
-    kind: `apply` it became (one of) the newest on that replica; `late` it was ordered before what
-    the replica already held: part of the replica's order, never visible; `discard` the replica
-    dropped it with a branch of history (full resync, truncation); `merge` it was included beside
-    all that the replica holds (a counter's increment, a set's element): it replaces nothing, and
-    nothing replaces it; with value null it took `superseded` away, as a client asked; `purge` a
-    tombstone was forgotten, and with it all of the key up to its order. Else a null `value` is a
-    tombstone (a delete); two of one order are one. Without a key it says that the replica is back
-    and holds nothing but what it announces from then on; with `late`, that it holds what it held.
-    `order` is what the store itself orders by (zxid, (timestamp, value), log index): larger is
-    newer. `superseded` are the values that this one replaced as newest on that replica.
+    `kind` is one of the following:
+
+    - `apply`: The write became the newest version on the replica, or one of several newest
+      versions.
+    - `late`: The write was ordered before the replica's current version, so it never became
+      visible.
+    - `discard`: The replica dropped the write with a branch of its history, as in a full resync or
+      a log truncation.
+    - `merge`: The write was added to the replica's state without replacing anything, like an
+      increment or an element of a set. With the value None, it removed the elements in `superseded`
+      at a client's request.
+    - `purge`: The replica forgot a tombstone, and with it all versions of the key up to that
+      `order`.
+
+    In the other cases the value None is a tombstone, and two tombstones with the same `order` are
+    the same delete. An entry without a key means that the replica has restarted and holds only the
+    versions that it reports from then on. With the kind `late`, the restarted replica has kept its
+    data.
+
+    `order` is the database's own ordering, such as a zxid, a log index or a timestamp, and a larger
+    `order` is newer. `superseded` lists the values that this version replaced as the newest on the
+    replica.
     """
 
     at: int
@@ -77,10 +104,13 @@ class Version(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class FaultWindow(msgspec.Struct, kw_only=True):
-    """One fault as it happened. `groups` are the sides of a cut (empty where the fault is not a
-    partition); `blocked` the directed links it cut. `until` is null when it was never healed.
-    `touched` counts what the fault met: messages `dropped`, `delayed`, timers or requests `held`,
-    unsynced journal records `unsynced`. A fault whose counts are all 0 touched nothing."""
+    """One fault as it occurred in a trial, from `at` to `until`, which is None if it never ended.
+
+    For a network partition, `groups` lists the nodes on each side and `blocked` lists the directed
+    links that were blocked. `touched` counts the fault's effects: messages `dropped` or `delayed`,
+    timers or requests `held`, and journal records lost as `unsynced`. A fault whose counts are all
+    0 had no effect.
+    """
 
     kind: str
     at: int
@@ -98,8 +128,11 @@ class FaultWindow(msgspec.Struct, kw_only=True):
 
 
 class TraceEvent(msgspec.Struct, frozen=True, array_like=True):
-    """One message of a traced window: when and where it was sent, when it arrived, or why it did
-    not (`cut`, `loss`, `crashed`, `closed`)."""
+    """One traced message between two nodes.
+
+    If the message did not arrive, `arrived` is None and `dropped` gives the reason: `cut` (a
+    network partition), `loss`, `crashed` or `closed`.
+    """
 
     sent: int
     src: int
@@ -111,21 +144,26 @@ class TraceEvent(msgspec.Struct, frozen=True, array_like=True):
 
 
 class ClientPlacement(msgspec.Struct, frozen=True, array_like=True):
-    """A client that knows several servers: its group's name, and the node on whose side of a cut it
-    stands (-1: outside of every cut)."""
+    """A remote client's group, and the node whose side of any partition the client shares.
+
+    `beside` is -1 if no partition affects the client.
+    """
 
     group: str
     beside: int
 
 
 class MemberEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What one node says of the members. `what`:
+    """A node's report of an event in a cluster membership change.
 
-    - `counts`: from now on it goes by `voters`; `learners` hold the data and decide nothing;
-    - `taken`, `refused`: what it answers an administrator (`fault`: to which change; `why`);
-    - `caught up`: as a newcomer that votes in nothing it has all that the others have;
-    - `received`: so many `size` bytes of the others' data, since it lacked them as a whole;
-    - `exits`: its process ends by itself (`why`).
+    `what` is one of the following:
+
+    - `counts`: The node now uses the membership `voters`. The `learners` hold data but do not vote.
+    - `taken` or `refused`: The node accepted or rejected the administrator's change number `fault`,
+      for the reason `why`.
+    - `caught up`: The node has joined as a non-voter and now has all data.
+    - `received`: The node received a full copy of the data, which had `size` bytes.
+    - `exits`: The node's process exits by itself, for the reason `why`.
     """
 
     at: int
@@ -139,7 +177,7 @@ class MemberEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class NodeRecord(msgspec.Struct, kw_only=True):
-    """What one node leaves at the end of a trial, or has left so far."""
+    """One node's part of a trial's record, at the end of the trial or so far."""
 
     history: list[Operation]
     versions: list[Version]
@@ -173,14 +211,31 @@ class RealRun(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Record(msgspec.Struct, kw_only=True):
-    """All that a trial leaves. `placement` names the replicas of each key; null `versions` means
-    they are not known (a real store's history). `end` is the last instant of the trial.
+    """Everything that was recorded in one trial.
 
-    No part of the digest, since they show what the rest decides: `trace`; `roles`, who announced
-    what and when (null: the policy has no leaders); `whole`, when a cut that comes and goes let
-    everything through: number of the fault, from, until; `visitors`, the clients
-    that an operation's `session` numbers; `members`, what nodes said of who is a member; `regions`,
-    the names of the link's: node i stands in number i mod as many as they are.
+    `simulate` returns a record, and the metrics, checkers and figures take a record as their input.
+    All times are in microseconds.
+
+    Attributes:
+        policy: The name of the policy.
+        nodes: The number of nodes.
+        seed: The random seed.
+        scenario: The digest of the trial's scenario.
+        history: The operations of the clients.
+        faults: The faults as they occurred.
+        versions: The effect of each write on each replica, or None if that is unknown, as for a
+            real database.
+        placement: The nodes that hold a replica of each key.
+        counters: The trial's counters, such as the number of messages.
+        end: The time at which the trial ended.
+        trace: The messages in the time window that the scenario asked to trace.
+        roles: The role changes as (time, node, role), or None if the policy has no leaders.
+        whole: The periods in which a flapping partition let all messages through, as (index of the
+            fault, start, end).
+        visitors: The remote clients, indexed by `Operation.session`.
+        members: The nodes' reports of membership changes.
+        regions: The names of the regions. Node `i` is in region `i % len(regions)`.
+        real: The conditions of a trial on real servers, or None for a simulated trial.
 
     >>> trial = {"policy": "abd", "nodes": 3, "duration": "2s"}
     >>> record = simulate(trial, seed=1)
@@ -207,8 +262,14 @@ class Record(msgspec.Struct, kw_only=True):
     real: RealRun | None = None  # This is None for a simulated trial. The digest leaves it out.
 
     def digest(self) -> str:
-        """BLAKE2b-128 of the record's canonical MessagePack bytes, in hex; the same on every engine
-        and machine."""
+        """Return a hash of the record, which is the same on every simulation engine and machine.
+
+        The hash covers the fields from `policy` to `end`, and leaves out `trace` and the later
+        fields.
+
+        Returns:
+            The BLAKE2b-128 hash of the canonical MessagePack encoding, as 32 hexadecimal digits.
+        """
         body = (
             self.policy,
             self.nodes,

@@ -1,18 +1,15 @@
-"""A trial's trace in ShiViz's log format: every event with its host and its vector clock.
+"""Export a trial's message trace as a ShiViz log, in which every event has a vector clock.
 
-Decides: which events a host has, their clocks, the text of the file.
-May not know: engines, policies.
-Sources: ShiViz (Beschastnikh et al., "Debugging distributed systems", CACM 2016;
-bestchai.net/shiviz): the first line of a file is the regular expression that parses it, the second
-the delimiter of executions (none here), then the events; a host's n-th event has n in its own place
-of its clock, and a clock that holds another host's n says that its n-th event happened before.
-Vector clocks: Fidge 1988, Mattern 1989.
+The hosts are the nodes, plus a host named `faults` for the fault schedule. The events are sent and
+received messages, and the invocations and completions of client operations. A dropped message has
+only a send event, which gives the reason. Events of one node at the same time follow the engine's
+order: receives, invocations, sends, completions.
 
-Hosts are the nodes, and `faults` for the fault schedule. Events are messages sent (with the reason
-where one was dropped, so that it is received nowhere) and received, and clients' operations asked
-and answered. A message that arrives after the traced window is received all the same. At one
-instant a node's events stand in the order of the engine: what it received, what it was asked, what
-it sent, what it answered.
+The first line of the file is the regular expression that parses the events. The second line is the
+delimiter between executions, which is empty here.
+
+Sources: Beschastnikh et al., "Debugging distributed systems", CACM 2016 (bestchai.net/shiviz);
+vector clocks by Fidge 1988 and Mattern 1989.
 """
 
 from __future__ import annotations
@@ -29,7 +26,9 @@ FAULTS = "faults"
 
 
 class Event(NamedTuple):
-    """One event in the total order; `number` is the message's place in the trace, -1 for none."""
+    """One event of a ShiViz log. `number` is its message's index in the trace, or -1 for no
+    message.
+    """
 
     at: int
     turn: int
@@ -39,7 +38,7 @@ class Event(NamedTuple):
 
 
 def format_shiviz_log(record: Record) -> str:
-    """The file's text.  Raises InputError where the record carries no trace."""
+    """Return a trial's trace as a ShiViz log. Raise InputError if the record has no trace."""
     if not record.trace:
         raise invalid_value("trace", "(none)", "a window of time in which the trial sent messages")
     clocks: dict[str, dict[str, int]] = {}
@@ -59,8 +58,7 @@ def format_shiviz_log(record: Record) -> str:
 
 
 def events(record: Record) -> list[Event]:
-    """Every event of the trace's window, in the order in which a clock is reckoned: a message is
-    sent before it is received."""
+    """Return the events of the traced time window in order, so that a send precedes its receive."""
     first = record.trace[0].sent
     last = max(max(event.sent, event.arrived or 0) for event in record.trace)
     out = []

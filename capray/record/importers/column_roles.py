@@ -1,11 +1,8 @@
-"""Which of a file's columns are process, f, key, value, result, invoke, complete, type or time.
+"""Map the columns of an imported history to capray's fields, such as process, f, key and value.
 
-Decides: what others call our fields.
-May not know: what happened.
-
-Names are compared without capitals, signs and units: `Start time (ms)` is `starttime`. Some have
-two uses (`type: write`, `type: ok`): there the cells tell. A column that nobody took is said, and
-refused where it might change the verdict (reject_unused_columns.py).
+Names are compared without case, punctuation and units, so `Start time (ms)` is `starttime`. If a
+name is ambiguous, the cells decide: `type` may hold `write` or `ok`. Unused columns are listed in a
+note, and `reject_unused_columns.py` rejects those that might change the verdict.
 """
 
 from __future__ import annotations
@@ -49,7 +46,7 @@ _STEP_COLUMNS = ("txn", "transaction", "steps", "ops", "operations", "statements
 
 
 def parse_columns(text: str | None) -> dict[str, str]:
-    """`process=client,f=op` as a dict. Raises InputError."""
+    """Parse the option `--columns`, such as `process=client,f=op`, or raise InputError."""
     columns: dict[str, str] = {}
     for pair in text.split(",") if text else ():
         ours, equals, theirs = map(str.strip, pair.partition("="))
@@ -67,8 +64,11 @@ def parse_columns(text: str | None) -> dict[str, str]:
 def normalize_columns(
     table: ColumnTable, columns: Mapping[str, str], file: str
 ) -> tuple[ColumnTable, dict[str, str]]:
-    """The table by our names, and what the file calls them, where that is another name. `columns`:
-    those that were told. What is not looked at is said. Raises InputError."""
+    """Rename a table's columns to capray's fields. `columns` holds the user's explicit mappings.
+
+    Return the table, and the file's name for each field that was renamed. Print a note about
+    ignored columns, and raise InputError if one of them might change the verdict.
+    """
     there = table.columns
     if "valid?" in there:
         raise InputError(
@@ -103,7 +103,7 @@ def normalize_columns(
         changed["type"] = list(translate_outcome_codes(called["type"], table.cells("type")))
     if words:
         changed["f"] = [words.get(str(f).lstrip(":"), f) for f in table.cells("f")]
-    if "invoke" in fields and fields["invoke"] == fields.get("complete"):  # it took no time
+    if "invoke" in fields and fields["invoke"] == fields.get("complete"):  # instantaneous
         changed["invoke"], called["invoke"] = table.cells("complete"), fields["invoke"]
     return ColumnTable(table.lines, {**table.columns, **changed}), called
 
@@ -111,8 +111,10 @@ def normalize_columns(
 def _with_pairs(
     table: ColumnTable, ours: dict[str, str], others: Sequence[str]
 ) -> tuple[ColumnTable, tuple[str, ...]]:
-    """Where a compare-and-set has its old and its new value in two columns: the table with [old,
-    new] as its value, which `ours` then has, and the columns that went into it."""
+    """Merge separate old and new columns of compare-and-sets into values of the form `[old, new]`.
+
+    Return the new table and the names of the merged columns. The value column is added to `ours`.
+    """
     fields = {field: name for name, field in ours.items()}
     old, new = (
         next((name for word in words for name in others if bare_column_name(name) == word), "")
@@ -133,8 +135,9 @@ def _with_pairs(
 
 
 def _told(columns: Mapping[str, str], there: Sequence[str], file: str) -> dict[str, str]:
-    """Their names -> ours, as `--columns` has them. Raises InputError for a name that is not
-    there."""
+    """Map each column that `--columns` names to its field. Raise InputError if a column is
+    missing.
+    """
     told = {}
     for field, names in columns.items():
         for name in names.split("|") if field == OTHER else (names,):
@@ -146,7 +149,7 @@ def _told(columns: Mapping[str, str], there: Sequence[str], file: str) -> dict[s
 
 
 def _usual_names(table: ColumnTable, told: Mapping[str, str]) -> dict[str, str]:
-    """Their names -> ours, of the columns that nobody told; also where both are the same."""
+    """Map the columns that `--columns` did not name to capray's fields, using the known aliases."""
     free: dict[str, str] = {}
     for name in table.columns:
         if name not in told:
@@ -161,11 +164,12 @@ def _usual_names(table: ColumnTable, told: Mapping[str, str]) -> dict[str, str]:
 
 
 def _use_of(name: str, table: ColumnTable) -> str:
-    """The word by which a column is looked up. Where its name has two uses, its cells tell
-    which."""
+    """Return the alias under which to look a column up. The cells decide if its name is
+    ambiguous.
+    """
     word = name if name in OWN else bare_column_name(name)
     if unit_in(name) and word not in TIMES:
-        return name  # `server_ms` is no server
+        return name  # `server_ms` is a time, not a server.
     if word in OUTCOME_COLUMNS - COMMIT_FLAGS.keys() and _holds_operations(table.cells(name)):
         return OPERATIONS
     if word in _STEP_COLUMNS and holds_transactions(table, name):
@@ -175,19 +179,21 @@ def _use_of(name: str, table: ColumnTable) -> str:
     if word in _ASKS and _holds_events(table.cells(name)):
         return "event"  # `action`: call or return
     if word in ENDS and set(map(type, table.cells(name))) <= {bool, type(None)}:
-        return "success"  # `done`: yes or no
+        return "success"  # `done` holds booleans.
     return word
 
 
 def _holds_operations(cells: Iterable[Any]) -> bool:
-    """Whether a column of outcomes holds the operations' names instead."""
+    """Return whether a column that is named like an outcome holds the names of operations
+    instead.
+    """
     words = {cell for cell in cells if cell.__class__ is str}
     words = {word for word in words if not transaction_control(word)}
     return bool(words) and not any(map(parse_outcome, words))
 
 
 def _holds_events(cells: Sequence[Any]) -> bool:
-    """Whether a column of operations' names says instead which rows begin and end one."""
+    """Return whether a column that is named like an operation marks invocations and completions."""
     if not cells or not parse_outcome(cells[0]):
         return False
     kinds = set(map(parse_outcome, set(map(str, cells))))
@@ -195,7 +201,7 @@ def _holds_events(cells: Sequence[Any]) -> bool:
 
 
 def normalize_nested_fields(cells: Mapping[str, Any]) -> dict[str, Any]:
-    """A map within a row by our names: f, key, value, result."""
+    """Rename the keys of a nested map in a row to the fields f, key, value and result."""
     usual = {one: field for field in FIELDS[1:5] for one in (field, *USUAL[field].split())}
     usual |= dict.fromkeys(("type", "kind", "optype"), "f")
     return {
@@ -204,7 +210,7 @@ def normalize_nested_fields(cells: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def require_fields(row: Mapping[str, Any], names: Iterable[str], place: str) -> None:
-    """Raise InputError where a row lacks one of these fields."""
+    """Raise InputError if one of the fields `names` is missing or empty in a history's row."""
     for name in names:
         if name in row and row[name] is None:
             raise InputError(f"{place}: not an operation: the field {name} is empty")

@@ -1,7 +1,7 @@
-"""What stands in a history's file: a column for each name, and the line of each row.
+"""Hold the contents of a history file column by column, with the line number of each row.
 
-Decides: nothing. A million events are gone through quickest column by column, and whole numbers
-quickest as an array.
+All importers work on this table. A history can have millions of events, which are processed fastest
+by column, with integer columns stored as numpy arrays.
 """
 
 from __future__ import annotations
@@ -14,27 +14,27 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import UNSET, UnsetType
 
-Row = tuple[int, dict[str, Any]]  # its line in the file, and its cells by their names
+Row = tuple[int, dict[str, Any]]  # a row's line number, and its cells by column name
 Numbers = npt.NDArray[np.int64]
 Column = list[Any] | Numbers
 
 
 class ColumnTable(NamedTuple):
-    """`columns` have a cell for each row: UNSET where it has none."""
+    """The rows of a history file, stored by column. A cell that a row lacks is `UNSET`."""
 
     lines: Sequence[int]
     columns: Mapping[str, Column]
 
     @staticmethod
     def of(rows: Sequence[Row]) -> ColumnTable:
-        """The same rows as columns."""
+        """Build a table from rows, each of which is a line number and a dictionary of cells."""
         names = dict.fromkeys(chain.from_iterable([row for _, row in rows]))
         columns = {name: [row.get(name, UNSET) for _, row in rows] for name in names}
         return ColumnTable([line for line, _ in rows], columns)
 
     @staticmethod
     def join(parts: Sequence[ColumnTable]) -> ColumnTable:
-        """The rows of several, one after the other."""
+        """Concatenate the rows of several tables."""
         columns: dict[str, Column] = {}
         for name in dict.fromkeys(chain.from_iterable([part.columns for part in parts])):
             arrays = [
@@ -47,14 +47,14 @@ class ColumnTable(NamedTuple):
         return ColumnTable(list(chain.from_iterable([part.lines for part in parts])), columns)
 
     def given(self, name: str) -> list[Any]:
-        """A column; UNSET where a row has no such cell."""
+        """Return a column as a list, with `UNSET` for missing cells."""
         column = self.columns.get(name)
         if column is None:
             return [UNSET] * len(self.lines)
         return column.tolist() if isinstance(column, np.ndarray) else column
 
     def cells(self, name: str) -> list[Any]:
-        """A column; null where a row has no such cell."""
+        """Return a column as a list, with None for missing cells."""
         column = self.given(name)
         if isinstance(self.columns.get(name), np.ndarray) or UnsetType not in set(
             map(type, column)
@@ -63,7 +63,7 @@ class ColumnTable(NamedTuple):
         return [None if cell is UNSET else cell for cell in column]
 
     def numbers(self, name: str) -> Numbers | None:
-        """A column of whole numbers; None where it is another one."""
+        """Return a column as an array of 64-bit integers, or None if any cell is something else."""
         column = self.columns.get(name, [])
         if isinstance(column, np.ndarray):
             return column
@@ -73,7 +73,7 @@ class ColumnTable(NamedTuple):
             return None
 
     def take(self, places: Sequence[int]) -> ColumnTable:
-        """Some of the rows, in this order."""
+        """Return a table of the rows at the indices `places`, in that order."""
         return ColumnTable(
             [self.lines[i] for i in places],
             {
@@ -85,7 +85,9 @@ class ColumnTable(NamedTuple):
         )
 
     def renamed(self, names: Mapping[str, str], left_out: Collection[str]) -> ColumnTable:
-        """The same by other names, without some of the columns."""
+        """Return the table without the columns `left_out`, and with columns renamed as in
+        `names`.
+        """
         columns = {
             names.get(name, name): column
             for name, column in self.columns.items()
@@ -94,7 +96,7 @@ class ColumnTable(NamedTuple):
         return ColumnTable(self.lines, columns)
 
     def rows(self) -> list[Row]:
-        """Each row as a map."""
+        """Return each row as its line number and a dictionary of the cells that it has."""
         columns = map(self.given, self.columns)
         cells = zip(*columns) if self.columns else [()] * len(self.lines)
         return [

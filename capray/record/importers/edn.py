@@ -1,16 +1,15 @@
-"""EDN, the notation of Jepsen and Knossos histories: text to plain values and back.
+"""Parse and write EDN, the notation of Jepsen and Knossos histories.
 
-Decides: how EDN forms become Python values.
-May not know: operations, histories. Keywords become strings that keep their colon (`:ok`), symbols
-strings, maps dicts, vectors and lists lists, tagged literals their content
-(`#jepsen.history.Op{...}` is a map), `nil` None. A set becomes a list whose order depends on its
-items only, a ratio a float.
-Source: the edn format specification (github.com/edn-format/edn); "The Reader" on clojure.org for
-what `prn` writes beyond it.
+Keywords become strings that keep their colon (`:ok`), and symbols become strings. Maps become
+dicts, vectors and lists become lists, ratios become floats, and `nil` becomes None. A set becomes a
+sorted list. A tagged literal becomes its content, so `#jepsen.history.Op{...}` is a map.
 
-A history holds what a client's exceptions held, so whatever Clojure prints is read: `#:ns{...}`,
-`#object[... 0x1b2c ...]`, `##NaN`, `#"..."`, `#<...>`, metadata. A token that is no value of ours
-becomes its own text; who looks at that field complains.
+A history can contain anything from a client's exceptions, so the parser accepts whatever Clojure
+prints: `#:ns{...}`, `#object[... 0x1b2c ...]`, `##NaN`, `#"..."`, `#<...>` and metadata. A token
+without a Python equivalent is kept as text.
+
+Sources: the edn format specification (github.com/edn-format/edn); "The Reader" on clojure.org for
+what `prn` writes beyond the specification.
 """
 
 from __future__ import annotations
@@ -91,7 +90,9 @@ class _Open:
         return {self._key(key): value for key, value in pairs}
 
     def _key(self, key: Any) -> str:
-        """`:a` in `#:ns{:a 1}` is `:ns/a`, and `:_/a` there is `:a`."""
+        """Return a map key as text, with the map's namespace applied: `:a` in `#:ns{:a 1}` is
+        `:ns/a`.
+        """
         name = key if isinstance(key, str) else dumps(key)
         if not self.space or not name.startswith(":"):
             return name
@@ -101,13 +102,15 @@ class _Open:
 
 
 def forms(text: str) -> Iterator[tuple[int, Any]]:
-    """The top-level forms of `text` with the line each starts on; forms of an outermost vector or
-    list are given one by one, so that a history may be either a sequence of maps or one vector of
-    them. Raises EdnError."""
+    """Parse EDN and yield each top-level form with the line on which it starts, or raise EdnError.
+
+    If the text is a vector or a list, its elements are yielded instead. A history can therefore be
+    either a sequence of maps or one vector of maps.
+    """
     stack = [_Open("[", 0)]
-    given = stack[0]  # the collection whose items are the forms asked for
+    given = stack[0]  # the collection whose items are yielded
     wrapped = _first_opener(text) in ("[", "(")
-    known: dict[str, Any] = {}  # keywords and symbols: a history repeats few of them
+    known: dict[str, Any] = {}  # a cache of keywords and symbols, which repeat often
     line = counted = position = 0
     while True:
         match = _TOKEN.match(text, position)
@@ -188,7 +191,7 @@ def _atom(token: str) -> Any:
 
 
 def _number(token: str) -> Any:
-    """A number, or the text of what only begins like one."""
+    """Parse an EDN number, or return the token unchanged if it is not a valid number."""
     if (match := _INTEGER.fullmatch(token)) is not None:
         return int(match[1])
     if (match := _FLOAT.fullmatch(token)) is not None:
@@ -205,7 +208,7 @@ def _character(name: str) -> str:
 
 
 def _unescaped(text: str) -> str:
-    """The text of a string literal; Java writes a character beyond 16 bits as two escapes."""
+    """Decode the escapes in an EDN string, including Java's UTF-16 surrogate pairs."""
     plain = _ESCAPE.sub(_unescape, text)
     if not any("\ud800" <= character <= "\udfff" for character in plain):
         return plain
@@ -220,8 +223,7 @@ def _unescape(match: re.Match[str]) -> str:
 
 
 def dumps(value: Any) -> str:
-    """One value as EDN: strings that look like keywords (`:ok`) are written as keywords, lists as
-    vectors."""
+    """Serialize a value as EDN. Strings such as `:ok` become keywords, and lists become vectors."""
     if value is None:
         return "nil"
     if isinstance(value, bool):
@@ -237,7 +239,9 @@ def dumps(value: Any) -> str:
 
 
 def key_text(key: Any) -> str | None:
-    """A key as operations have it: text; a vector's is its EDN."""
+    """Convert a key to the string that `Operation.key` holds. A compound key becomes its EDN
+    text.
+    """
     if key.__class__ is int:
         return str(key)
     return key if isinstance(key, (str, type(None))) else dumps(key)

@@ -1,12 +1,10 @@
-"""EDN as Jepsen prints a history, a flat map a line, read quickly: a million events in seconds.
+"""Parse Jepsen histories with one flat EDN map per line quickly: a million events in seconds.
 
-Decides: which lines are alike.
-May not know: events, operations. What edn.py makes of the same text is what comes out.
-
-Lines are alike that have the same names in the same order, and keywords in the same columns (so
-that the nemesis stands apart from clients that are numbers). Their cells stand between the names,
-so numpy finds all cells of a column at once, and reads numbers and keywords. What else there is is
-mostly JSON but for a sign or two. Lines that are like no others go to edn.py.
+Lines are grouped by layout. Two lines have the same layout if they have the same keys in the same
+order, and keyword values at the same keys, which separates the nemesis from numbered clients.
+Within a group, numpy locates and converts all cells of a column at once. Compound values are
+usually rewritten to JSON and decoded by msgspec. All other lines go to the full parser in `edn.py`,
+and the result is always the same as with that parser.
 """
 
 from __future__ import annotations
@@ -22,28 +20,31 @@ import numpy.typing as npt
 from capray.record.importers.columnar_buffer import Column, ColumnTable, Numbers
 from capray.record.importers.edn import EdnError, forms
 
-_CHUNK = 1 << 20  # bytes that are read at once: a processor's cache holds them
+_CHUNK = 1 << 20  # bytes parsed at once, which fit into the CPU cache
 _BETWEEN = b", :"
 _NEXT_MAP = re.compile(r"\} (?=\{:|#\w)")
-_NOT_JSON = re.compile(rb"[^\w.\x80-\xff-]|nil")  # of strings: in which EDN is seen
+# string content that the rewrite to JSON could damage
+_NOT_JSON = re.compile(rb"[^\w.\x80-\xff-]|nil")
 _SENDS = re.compile(rb"\[\[:(?:send|poll)\b")
 _WORD = re.compile(rb":[A-Za-z][\w-]*")
-_KEY = re.compile(rb"(?<=[{,])(\d+) (?=\[)")  # of a map
+_KEY = re.compile(rb"(?<=[{,])(\d+) (?=\[)")  # an integer key of a map
 _WORD_KEY = re.compile(rb'(?<=[{,])("[^"]*") (?=\[)')
-_MOST_KINDS = 8  # of lines, in so much text
-_MOST_WORDS = 8  # of a column that is read word by word
-_SHORT = 18  # signs of a number that surely has 64 bits
+_MOST_KINDS = 8  # the most line layouts that are tried in one chunk
+_MOST_WORDS = 8  # the most distinct keywords in a column for the fast path
+_SHORT = 18  # A number with this many digits always fits into 64 bits.
 Places = npt.NDArray[np.intp]
 Flags = npt.NDArray[np.bool_]
 
 
 class NeedsFullParser(Exception):
-    """This takes the whole reader."""
+    """The fast path cannot handle this text, so the full EDN parser must read it."""
 
 
 def read_lines(text: str) -> ColumnTable | None:
-    """The maps of `text`, names without their colon; None where it is not written a map a line.
-    They may stand in a vector, as Clojure prints one: all on its one line."""
+    """Parse EDN with one map per line into a table, or return None if the text has another layout.
+
+    The maps may also be inside one vector. The column names lose their leading colon.
+    """
     if text.startswith(("[{", "[#")) and text.rstrip().endswith("]"):
         inner = text.rstrip()[1:-1]
         if "\n" in inner:
@@ -57,7 +58,7 @@ def read_lines(text: str) -> ColumnTable | None:
 
 
 def _chunks(text: str) -> Iterator[ColumnTable]:
-    """The lines of a text, some thousands at a time. Raises NeedsFullParser where one is no map."""
+    """Parse about a megabyte of lines at a time. Raise NeedsFullParser if a line is not a map."""
     begin, first = 0, 1
     while begin < len(text):
         end = text.find("\n", begin + _CHUNK)
@@ -68,14 +69,16 @@ def _chunks(text: str) -> Iterator[ColumnTable]:
 
 
 class _Lines(NamedTuple):
-    """Some lines: where each begins and ends, and which of the signs `, :` are its own."""
+    """A chunk of EDN text, with the offsets of its lines and of the separators `, :` between
+    fields.
+    """
 
     text: bytes
-    signs: npt.NDArray[np.uint8]  # and a few more behind the last
+    signs: npt.NDArray[np.uint8]  # the bytes of `text`, padded with zeros
     begins: Places
     ends: Places
-    between: Places  # where `, :` stands
-    before: Places  # how many of those come before each line, and before the end
+    between: Places  # the offsets of the separators
+    before: Places  # the number of separators before each line, and before the end
 
     @staticmethod
     def of(text: bytes) -> _Lines:
@@ -91,14 +94,14 @@ class _Lines(NamedTuple):
         return self.text[self.begins[number] : self.ends[number]]
 
     def at(self, places: Places, width: int) -> npt.NDArray[np.bytes_]:
-        """So many signs from each place on."""
+        """Return the `width` bytes that start at each of the offsets `places`."""
         count = max(1, len(self.signs) - width + 1)
         every = np.ndarray((count,), f"S{width}", self.signs, 0, (1,))
         return every[np.minimum(places, count - 1)]
 
 
 def _read(lines: _Lines, first: int) -> ColumnTable:
-    """The maps of these lines; `first` is the number of the first one."""
+    """Parse a chunk of lines into a table. `first` is the line number of the chunk's first line."""
     is_map = (lines.begins < lines.ends) & (lines.signs[lines.begins] != ord(";"))
     is_odd = np.zeros(len(is_map), np.bool_)
     is_odd[np.searchsorted(lines.ends, np.flatnonzero(lines.signs == ord("\\")))] = True
@@ -122,7 +125,9 @@ def _read(lines: _Lines, first: int) -> ColumnTable:
 
 
 def _map(line: bytes) -> dict[str, Any]:
-    """One line, by the whole reader. Raises NeedsFullParser where it is no map."""
+    """Parse one line with the full EDN parser. Raise NeedsFullParser if the line is not a single
+    map.
+    """
     try:
         ((_, body),) = forms(line.decode())
     except (EdnError, ValueError):
@@ -132,14 +137,16 @@ def _map(line: bytes) -> dict[str, Any]:
     return {name.lstrip(":"): cell for name, cell in body.items()}
 
 
-# ---- lines that are alike ------------------------------------------------------------------------
+# ---- lines with the same layout ------------------------------------------------------------------
 
 
 def _like_the_first(lines: _Lines, some: Places) -> tuple[Flags, dict[str, Column]]:
-    """Which lines have the names of the first one, and their columns; none where that takes the
-    whole reader."""
+    """Find the lines among `some` that have the first line's layout, and parse their columns.
+
+    Return a mask of these lines and the columns, which are empty if the lines need the full parser.
+    """
     head, *others = lines.line(some[0]).split(_BETWEEN)
-    tag, brace, cell = head.partition(b"{:")  # perhaps behind a tag
+    tag, brace, cell = head.partition(b"{:")  # A tag may precede the map.
     names = [one.partition(b" ")[0] for one in (cell, *others)]
     marks = [tag + brace + names[0] + b" ", *(_BETWEEN + name + b" " for name in names[1:])]
     alike = lines.before[some + 1] - lines.before[some] == len(others)
@@ -164,7 +171,9 @@ def _like_the_first(lines: _Lines, some: Places) -> tuple[Flags, dict[str, Colum
 
 
 def _column(lines: _Lines, begins: Places, ends: Places) -> Column:
-    """What cells mean. Raises NeedsFullParser where one is not one value."""
+    """Parse the cells between `begins` and `ends`. Raise NeedsFullParser unless each is one
+    value.
+    """
     widths = ends - begins
     first, widest = chr(lines.signs[begins[0]]), int(widths.max())
     if widest <= _SHORT and (first == ":" or first.isdecimal()) and widths.min() > 0:
@@ -183,7 +192,9 @@ def _column(lines: _Lines, begins: Places, ends: Places) -> Column:
 
 
 def _numbers(signs: npt.NDArray[np.uint8]) -> Numbers | None:
-    """Rows of digits, ended by zeros, as whole numbers; None where some are none."""
+    """Convert rows of ASCII digits, padded with zero bytes, to integers. Return None for other
+    text.
+    """
     digits = signs - ord("0")
     if not ((digits < 10) | (signs == 0)).all():
         return None
@@ -194,7 +205,9 @@ def _numbers(signs: npt.NDArray[np.uint8]) -> Numbers | None:
 
 
 def _words(cells: npt.NDArray[np.bytes_]) -> list[Any] | None:
-    """A column of few words; None where there are more."""
+    """Parse a column with few distinct keywords, or return None if it has more than
+    `_MOST_WORDS`.
+    """
     which, known = np.full(len(cells), -1), list[Any]()
     while (which < 0).any():
         if len(known) == _MOST_WORDS:
@@ -206,7 +219,7 @@ def _words(cells: npt.NDArray[np.bytes_]) -> list[Any] | None:
 
 
 def _joined(signs: npt.NDArray[np.uint8], begins: Places, widths: Places) -> bytes:
-    """The cells with a comma between them."""
+    """Concatenate the bytes of the cells, with commas between them."""
     widths = widths + 1
     ends = np.cumsum(widths)
     joined: npt.NDArray[np.uint8] = signs[
@@ -217,7 +230,9 @@ def _joined(signs: npt.NDArray[np.uint8], begins: Places, widths: Places) -> byt
 
 
 def _json(cells: bytes, count: int) -> list[Any] | None:
-    """So many values as JSON; None where EDN would be read otherwise."""
+    """Decode `count` EDN values with the JSON decoder, or return None if the result could
+    differ.
+    """
     strings = b"".join(cells.split(b'"')[1::2]) if b'"' in cells else b""
     if b":" in cells or b"null" in cells or _NOT_JSON.search(strings):
         return None
@@ -225,7 +240,7 @@ def _json(cells: bytes, count: int) -> list[Any] | None:
 
 
 def _json_of(cells: bytes, count: int) -> list[Any] | None:
-    """So many values that are JSON but for nil and spaces; None where they are not."""
+    """Replace `nil` and spaces, and decode `count` JSON values. Return None if that fails."""
     try:
         values = msgspec.json.decode(
             b"[" + cells.replace(b"nil", b"null").replace(b" ", b",") + b"]"
@@ -236,8 +251,11 @@ def _json_of(cells: bytes, count: int) -> list[Any] | None:
 
 
 def _parts(cells: bytes, count: int) -> list[Any] | None:
-    """So many lists of sends and polls, `[[:poll {3 [[0 7]]}]]`, as Jepsen's kafka workload has
-    them; None where there are others, or text."""
+    """Decode `count` values of Jepsen's Kafka workload, such as `[[:poll {3 [[0 7]]}]]`, through
+    JSON.
+
+    Return None for other values, and for values that contain strings.
+    """
     if not _SENDS.search(cells) or b'"' in cells or b"#" in cells:
         return None
     plain = _WORD.sub(rb'"\g<0>"', cells.replace(b", ", b","))
@@ -245,7 +263,9 @@ def _parts(cells: bytes, count: int) -> list[Any] | None:
 
 
 class _Values(dict[bytes, Any]):
-    """What each cell means; a history repeats many of them."""
+    """A cache that parses an EDN cell on first use. Lists are not cached, because they are
+    mutable.
+    """
 
     def __missing__(self, cell: bytes) -> Any:
         values = _json(cell, 1)

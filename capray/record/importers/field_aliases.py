@@ -1,4 +1,7 @@
-"""The fields of an operation, and what others call them."""
+"""List the fields of an operation, and the column names that other tools use for them.
+
+The aliases are in lower case without punctuation, which is how `column_roles.py` compares names.
+"""
 
 from __future__ import annotations
 
@@ -7,10 +10,10 @@ from collections.abc import Mapping
 FIELDS = ("process", "f", "key", "value", "result", "invoke", "complete", "type")
 EXTRAS = ("node", "intended", "deadline", "error", "final", "session", "ts")
 OWN = frozenset((*FIELDS, *EXTRAS, "time", "at", "final?"))
-OTHER = "other"  # in --columns: what is no field of ours
-TOLD = (*FIELDS, "time", "duration", "transaction", *EXTRAS, OTHER)  # what --columns takes
-OPERATIONS = "(operations)"  # a column such as `type` that turned out to hold those
-# The usual names of each field, the likeliest first.
+OTHER = "other"  # In --columns, this marks a column to ignore.
+TOLD = (*FIELDS, "time", "duration", "transaction", *EXTRAS, OTHER)  # fields in --columns
+OPERATIONS = "(operations)"  # the alias of a column such as `type` that holds operation names
+# The aliases of each field, with the most likely alias first.
 USUAL: Mapping[str, str] = {
     "process": "client clientid processid worker workerid thread threadid proc pid caller who"
     " clientname user connection tid goroutine",
@@ -34,7 +37,7 @@ USUAL: Mapping[str, str] = {
     "error": "err reason errormessage errmsg",
 }
 
-# of a compare-and-set whose values stand in two columns
+# The names of the columns that hold the old and the new value of a compare-and-set.
 OLD = ("old", "oldvalue", "expected", "expect", "expectedvalue", "compare", "prev", "from")
 NEW = ("new", "newvalue", "desired", "next", "to")
 LOG_LEVELS = frozenset(("level", "loglevel", "lvl", "levelname", "severity", "priority"))

@@ -1,12 +1,9 @@
-"""Operations that are written whole, with their beginning and their end: rows to operations.
+"""Convert rows that each hold a whole operation, with its start and its end, to operations.
 
-Decides: what a row's outcome and its times are.
-May not know: files, models, checkers.
-
-Where no outcome is told, an operation that ended is `ok`, and one that did not is `info`; an answer
-such as `timeout` or `ok` is such an outcome, where it cannot be what was read, and an error is
-one. An `info` one that ended keeps that as its deadline: nothing was completed then.
-Porcupine's `Input` and `Output` may be maps, which hold f, key and value.
+If a row has no outcome, the operation is `ok` if it ended and `info` otherwise. An error column can
+override that, and so can a result such as `timeout` unless a read could have returned that value.
+The end time of an `info` operation becomes its deadline, because the operation never completed.
+Porcupine's `Input` and `Output` may be maps that hold f, key and value.
 """
 
 from __future__ import annotations
@@ -29,15 +26,17 @@ from capray.record.importers.outcome_aliases import outcome_of_error, parse_outc
 from capray.record.importers.timestamps import NS, detect_epoch_unit, read_durations, read_times
 from capray.record.record import Operation, Outcome
 
-_LONGEST_WORD = 24  # for an outcome
+_LONGEST_WORD = 24  # A longer result is not taken for an outcome.
 _TIMES = ("invoke", "complete", "intended", "deadline")
 
 
 def rows_to_operations(
     table: ColumnTable, file: str, called: Mapping[str, str]
 ) -> tuple[list[Operation], Sequence[int]]:
-    """The operations, in the file's order, and the line of each. `called`: our fields -> the file's
-    names for them. Raises InputError."""
+    """Return one operation for each client row of a table, in order, and the rows' line numbers.
+
+    `called` maps capray's fields to the file's column names. Raise InputError for a malformed row.
+    """
     table = keep_client_rows(_spread(table))
     _refuse_strangers(table, file)
     names = ("f", "key", "value", "result", "type")
@@ -73,7 +72,7 @@ def rows_to_operations(
 
 
 def _refuse_strangers(table: ColumnTable, file: str) -> None:
-    """Raise InputError for a row that lacks what each operation has."""
+    """Raise InputError for the first row that lacks a process, an operation name or a time."""
     needed = ("process", "f", "complete" if _tells_lengths_to_ends(table) else "invoke")
     columns = [table.numbers(name) for name in needed]
     if all(column is not None for column in columns):
@@ -85,13 +84,17 @@ def _refuse_strangers(table: ColumnTable, file: str) -> None:
 
 
 def clear_info_completion(op: Operation) -> None:
-    """What is of unknown outcome was never completed."""
+    """Move the completion time of an operation with an unknown outcome to its `deadline`, in
+    place.
+    """
     if op.type == "info" and op.complete is not None:
         op.deadline, op.complete = op.complete, None
 
 
 def _spread(table: ColumnTable) -> ColumnTable:
-    """A request that is a map is f, key and value; an answer that is one has what was read."""
+    """Flatten requests and responses that are maps, as in Porcupine, into f, key, value and
+    result.
+    """
     if "f" in table.columns or not any(isinstance(one, dict) for one in table.cells("value")):
         return table
     rows = []
@@ -107,7 +110,9 @@ def _spread(table: ColumnTable) -> ColumnTable:
 
 
 def _numbers_as_words(table: ColumnTable) -> ColumnTable:
-    """Porcupine's key-value model numbers its operations; a get asks no value."""
+    """Replace the operation codes 0, 1 and 2 of Porcupine's key-value model with get, put and
+    append.
+    """
     numbers = table.numbers("f")
     if numbers is None or not set(numbers.tolist()) <= {0, 1, 2}:
         return table
@@ -133,7 +138,9 @@ def _outcome(word: Any, place: str) -> Outcome:
 
 
 def _ended_by_word(result: Any) -> str:
-    """The outcome that an answer tells, such as `timeout`; "" where it tells none."""
+    """Return the outcome that a result such as `timeout` stands for, or "" for an ordinary
+    result.
+    """
     if result.__class__ is not str or len(result) > _LONGEST_WORD or result[-1:].isdecimal():
         return ""
     said = parse_outcome(result)
@@ -158,9 +165,13 @@ def _by_its_end(op: Operation, written: set[str]) -> Outcome:
 def _read_times(
     table: ColumnTable, file: str, called: Mapping[str, str]
 ) -> Mapping[str, list[int | None]]:
-    """Times in microseconds. What is finer keeps its order: an operation that began within the
-    microsecond in which another had ended moves up."""
-    default = "ns" if called.get("invoke") == "Call" else "us"  # Porcupine's, as Go tells time
+    """Return a table's time columns in microseconds, and derive a missing end or start from
+    durations.
+
+    Finer timestamps keep their order: an operation that began in the same microsecond in which
+    another had ended is moved one microsecond later.
+    """
+    default = "ns" if called.get("invoke") == "Call" else "us"  # Porcupine uses nanoseconds.
     columns = {
         name: read_times(table, name, called.get(name, name), default, file) for name in _TIMES
     }
@@ -184,12 +195,16 @@ def _read_times(
 
 
 def _tells_lengths_to_ends(table: ColumnTable) -> bool:
-    """Whether operations are told by when they ended, and how long they took."""
+    """Return whether the rows have an end time and a duration, but no start time."""
     return "invoke" not in table.columns and {"complete", "duration"} <= table.columns.keys()
 
 
 def _moments(columns: Mapping[str, list[int | None]]) -> Iterator[tuple[tuple[str, int], int]]:
-    """Where each beginning and end goes, if some are finer than a microsecond."""
+    """Yield ((column, row), microseconds) for each start and end, so that rounding keeps their
+    order.
+
+    Yield nothing if all times are whole microseconds.
+    """
     both = [columns.get(name, ()) for name in ("invoke", "complete")]
     if all(time is None or time % 1000 == 0 for times in both for time in times):
         return
@@ -210,7 +225,7 @@ def _moments(columns: Mapping[str, list[int | None]]) -> Iterator[tuple[tuple[st
 
 
 def convert_epoch_times_to_us(ops: Sequence[Operation]) -> None:
-    """Times in milliseconds or nanoseconds since 1970 in place of microseconds."""
+    """Convert Unix timestamps in milliseconds or nanoseconds to microseconds, in place."""
     least = min((op.invoke for op in ops), default=0)
     unit = detect_epoch_unit(least)
     if unit in ("ms", "ns"):

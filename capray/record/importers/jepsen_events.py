@@ -1,17 +1,16 @@
-"""A history told as events: an invocation, then its completion, each by itself, as Jepsen, Knossos
-and Maelstrom write it; from events to operations and back.
+"""Convert between operations and the separate invocation and completion events of Jepsen.
 
-Decides: which events belong together, in which order they happened, what was asked and what was
-answered.
-May not know: files, models, checkers.
-Sources: jepsen.history (events `:process :type :f :value :time`, times in nanoseconds, -1 where
-none was taken; only the nemesis is no client), jepsen.independent (`[k v]` tuples),
-knossos.history (`complete` writes a read's answer into its invocation, too; an `:info` is an
-outcome that nobody knows). An invocation without a completion is an `info`.
+Knossos and Maelstrom use the same format. Each invocation is paired with the next event of its
+process. An invocation without a completion becomes an `info` operation.
 
-Times are kept in microseconds. The order of the events decides where times are equal, missing, or
-contradict it. Checkers take operations that touch for concurrent (their intervals are closed), so
-an invocation moves up by a microsecond where a completion came before it within the same one.
+Times are stored in microseconds. The order of the events decides if times are equal, missing or
+inconsistent with that order. The checkers treat operations whose intervals touch as concurrent, so
+an invocation moves one microsecond later if a completion preceded it within the same microsecond.
+
+Sources: jepsen.history (events have `:process :type :f :value :time`, times are nanoseconds or -1
+if missing, and only the nemesis is not a client); jepsen.independent (`[k v]` tuples);
+knossos.history (`complete` copies a read's result into its invocation, and `:info` is an unknown
+outcome).
 """
 
 from __future__ import annotations
@@ -36,32 +35,32 @@ from capray.record.importers.timestamps import read_times
 from capray.record.record import Operation
 from capray.text_files import coerce_integer
 
-# who asks these asks for an answer alone: what stands beside the invocation is that answer
+# These operations take no argument, so a value in their invocation is really their result.
 ASK_NOTHING = expand_spellings(("read", "dequeue", "generate"))
-# and here a value that the invocation lacks is what the store chose to write
+# If the invocation of these operations has no value, the completion has the value that was written.
 WRITE_A_VALUE = expand_spellings(("write", "append", "enqueue", "add"))
 KINDS = ("invoke", "ok", "fail", "info")
 _PLAIN_INTEGER = re.compile(r"0|-?[1-9][0-9]*")
 _NUMBERED = re.compile(r"([A-Za-z][A-Za-z_-]*)([0-9]{1,2})")
-_DAYS_NS = 1_000_000_000  # times that all are later may be since 1970, in another unit
+_DAYS_NS = 1_000_000_000  # If all times are larger, they may be Unix times in another unit.
 T = TypeVar("T")
 
 
 class Events(NamedTuple):
-    """The clients' events as they happened, a column for each thing that they say: there may be
-    millions."""
+    """The clients' events in order of time, stored by column because there may be millions."""
 
     table: ColumnTable
     processes: Numbers
     kinds: list[str]
-    begins: npt.NDArray[np.bool_]  # is it an invocation?
+    begins: npt.NDArray[np.bool_]  # whether each event is an invocation
     functions: list[str]
     at: Numbers  # microseconds
 
 
 class EventPairs(NamedTuple):
-    """Of each operation where its invocation and its completion (-1: none) stand, in order of
-    invocation."""
+    """The row of each operation's invocation and of its completion, which is -1 if there is
+    none.
+    """
 
     begins: list[int]
     ends: list[int]
@@ -70,8 +69,10 @@ class EventPairs(NamedTuple):
 def events_to_operations(
     table: ColumnTable, file: str, called: Mapping[str, str] = {}
 ) -> tuple[list[Operation], Sequence[int]]:
-    """The operations of a history's events in order of invocation, and the line of each invocation.
-    `called`: our fields -> the file's names for them. Raises InputError."""
+    """Pair events into operations in order of invocation, and return their line numbers too.
+
+    `called` maps capray's fields to the file's column names. Raise InputError for malformed events.
+    """
     events = _events(keep_client_rows(table), file, called.get("time", "time"))
     pairs = _paired(events, file)
     ops = _operations(events, pairs)
@@ -87,8 +88,7 @@ def events_to_operations(
 
 
 def keep_client_rows(table: ColumnTable) -> ColumnTable:
-    """The rows but those of the one process that is no client, and remarks: nobody did what they
-    tell of."""
+    """Return the table without the nemesis's rows and without comment rows."""
     if table.numbers("process") is not None:
         return table
     processes = table.cells("process")
@@ -101,7 +101,9 @@ def keep_client_rows(table: ColumnTable) -> ColumnTable:
 
 
 def _remarks(table: ColumnTable) -> list[bool]:
-    """Which rows name no process, no operation and no value: marks of phases, say."""
+    """Flag the rows without a process, an operation or a value, and print a note if there are
+    any.
+    """
     cells = [table.cells(name) for name in ("process", "f", "value", "result")]
     remarks = [all(cell is None for cell in row) for row in zip(*cells)]
     if any(remarks):
@@ -114,12 +116,14 @@ def _remarks(table: ColumnTable) -> list[bool]:
 
 
 def is_nemesis(process: Any) -> bool:
-    """The one process that is no client."""
+    """Return whether `process` is Jepsen's nemesis, which injects faults and is not a client."""
     return isinstance(process, str) and process.lstrip(":") == "nemesis"
 
 
 def _events(table: ColumnTable, file: str, clock: str) -> Events:
-    """The events in the order in which they happened. Raises InputError."""
+    """Parse a table's events and put them in order of time. Raise InputError for a malformed
+    event.
+    """
     kinds = _kinds(table, file)
     processes, times = table.numbers("process"), _times(table, file, clock)
     if processes is None:
@@ -135,7 +139,9 @@ def _events(table: ColumnTable, file: str, clock: str) -> Events:
 
 
 def _each(meaning: Callable[[Any], T], cells: Sequence[Any]) -> list[T]:
-    """What each cell means, asked once of those that are equal: such columns repeat few words."""
+    """Apply `meaning` to each cell, but only once for each distinct value if the cells are
+    simple.
+    """
     if not set(map(type, cells)) <= {int, str, type(None)}:
         return list(map(meaning, cells))
     known = {cell: meaning(cell) for cell in set(cells)}
@@ -143,7 +149,9 @@ def _each(meaning: Callable[[Any], T], cells: Sequence[Any]) -> list[T]:
 
 
 def _kinds(table: ColumnTable, file: str) -> list[str]:
-    """invoke, ok, fail or info, of each event. Raises InputError where one is no event."""
+    """Return each event's type (invoke, ok, fail or info). Raise InputError if a row is no
+    event.
+    """
     known = {f":{kind}": kind for kind in KINDS}
     kinds = _each(lambda one: known.get(str(one), ""), table.cells("type"))
     names, processes = table.cells("f"), table.cells("process")
@@ -156,7 +164,7 @@ def _kinds(table: ColumnTable, file: str) -> list[str]:
 
 
 def _kind(row: Mapping[str, Any], place: str) -> str:
-    """The kind of an event that is written otherwise. Raises InputError where it is none."""
+    """Return the type of an event that is not in Jepsen's exact spelling, or raise InputError."""
     if row.get("process") is None or "type" not in row:
         raise InputError(
             f"{place}: not an event: expected a map with :process, :type, :f and :value"
@@ -175,7 +183,7 @@ def _kind(row: Mapping[str, Any], place: str) -> str:
 
 
 def numbered_processes(names: Sequence[Any]) -> list[int]:
-    """Processes as numbers; those that have names get the next free ones, as they appear."""
+    """Convert process ids to integers. Names get unused numbers in order of first appearance."""
     if set(map(type, names)) <= {int}:
         return list(names)
     given = [coerce_integer(name) for name in names]
@@ -194,7 +202,10 @@ def numbered_processes(names: Sequence[Any]) -> list[int]:
 
 
 def _times(table: ColumnTable, file: str, clock: str) -> Numbers:
-    """When each event happened, in nanoseconds; -1 where none has a time. Raises InputError."""
+    """Return each event's time in nanoseconds, or -1 for all events if the file has no times.
+
+    Raise InputError if only some events lack a time.
+    """
     numbers = table.numbers("time")
     if numbers is not None and numbers.min() < _DAYS_NS:
         return numbers
@@ -208,13 +219,13 @@ def _times(table: ColumnTable, file: str, clock: str) -> Numbers:
 
 
 def _keep_turns(processes: Numbers, times: Numbers) -> bool:
-    """Do the times of each process never go back?"""
+    """Return whether the timestamps never decrease within any one process."""
     former = _former(processes)
     return not (times < times[former])[former >= 0].any()
 
 
 def _former(processes: Numbers) -> Numbers:
-    """Which event of its process came before each; -1 for none."""
+    """Return the index of the previous event of each event's process, or -1 if there is none."""
     order = np.argsort(processes, kind="stable")
     same = processes[order[1:]] == processes[order[:-1]]
     former = np.full(len(order), -1)
@@ -223,9 +234,11 @@ def _former(processes: Numbers) -> Numbers:
 
 
 def _instants(times: Numbers, begins: npt.NDArray[np.bool_], given: Sequence[Any]) -> Numbers:
-    """When each event happened, in microseconds, so that their order stays. Without times their
-    order in the file counts, and so it does where the times would turn round a process's own
-    events. `given`: where some say that they go."""
+    """Convert event times to microseconds that never decrease and that keep the events' order.
+
+    Without timestamps, the events are numbered. `given` holds the exact times (`:at`) that capray's
+    own EDN files specify for some events.
+    """
     if (times == -1).all():
         return np.arange(len(times))
     at, moves = times // 1000, begins.copy()
@@ -234,8 +247,8 @@ def _instants(times: Numbers, begins: npt.NDArray[np.bool_], given: Sequence[Any
     for i, place in enumerate(given):
         if place is not None:
             at[i], moves[i] = place, False
-    # Right behind a completion an invocation moves up by one, and so does what follows until time
-    # has caught up.
+    # An invocation directly after a completion must be at least one microsecond later. The
+    # following events are shifted too, until their own timestamps catch up.
     moves[1:] &= ~moves[:-1]
     moves[0] = False
     later = np.cumsum(moves)
@@ -243,9 +256,9 @@ def _instants(times: Numbers, begins: npt.NDArray[np.bool_], given: Sequence[Any
 
 
 def _paired(events: Events, file: str) -> EventPairs:
-    """Each invocation with its completion. Raises InputError."""
+    """Match each invocation with its completion. Raise InputError if the events do not pair up."""
     begins, functions, former = events.begins, events.functions, _former(events.processes)
-    is_open = (former >= 0) & begins[former]  # its process had asked, and was not answered yet
+    is_open = (former >= 0) & begins[former]  # The event's process has a pending operation.
     completions = np.flatnonzero(is_open & ~begins)
     ends = np.full(len(former), -1)
     ends[former[completions]] = completions
@@ -257,8 +270,11 @@ def _paired(events: Events, file: str) -> EventPairs:
 
 
 def _refuse_unpaired(events: Events, i: int, opened: int, file: str) -> None:
-    """Raise InputError for an event that does not fit the operation that its process has `opened`
-    (-1: none), unless it may stand there."""
+    """Raise InputError if event `i` does not fit its process's pending invocation `opened`.
+
+    `opened` is -1 if no invocation is pending. A stray `:info` is accepted, and so is a completion
+    without `:f`.
+    """
     table, kinds, functions = events.table, events.kinds, events.functions
     place = f"{file}:{table.lines[i]}: process {events.processes[i]}"
     if kinds[i] == "invoke":
@@ -272,20 +288,20 @@ def _refuse_unpaired(events: Events, i: int, opened: int, file: str) -> None:
             f"{place} completes :{functions[i]}, but its invocation (line "
             f"{table.lines[opened]}) was :{functions[opened]}"
         )
-    if opened < 0 and kinds[i] != "info":  # an :info of no operation is a remark
+    if opened < 0 and kinds[i] != "info":  # A stray :info is only a comment.
         raise InputError(
             f"{place} has an :{kinds[i]} event whose invocation is missing or already completed"
         )
 
 
-# ---- what was asked, what was answered -----------------------------------------------------------
+# ---- arguments and results -----------------------------------------------------------------------
 
 
 def _operations(events: Events, pairs: EventPairs) -> list[Operation]:
-    """An `info` keeps the time of its event as the deadline, since nothing was completed then."""
+    """Build an operation from each pair of events. An `:info` event's time becomes the deadline."""
     table, begins = events.table, events.begins
     cells, keys, results = table.cells("value"), table.cells("key"), table.given("result")
-    kinds = [*events.kinds, "info"]  # the last is that of those that have no end (-1)
+    kinds = [*events.kinds, "info"]  # Index -1 means that there is no completion.
     functions = [events.functions[i] for i in pairs.begins]
     asked, answers = [cells[i] for i in pairs.begins], [cells[i] for i in pairs.ends]
     if "cas" in functions and "key" not in table.columns:
@@ -328,7 +344,7 @@ def _operations(events: Events, pairs: EventPairs) -> list[Operation]:
 
 
 def _cas_of_pairs(functions: Sequence[str], values: Sequence[Any]) -> list[Any]:
-    """A compare-and-set that is written `[key old new]` as `[key [old new]]`."""
+    """Rewrite compare-and-set values of the form `[key old new]` as `[key [old new]]`."""
     return [
         [value[0], value[1:]]
         if f == "cas" and value.__class__ is list and len(value) == 3
@@ -338,8 +354,11 @@ def _cas_of_pairs(functions: Sequence[str], values: Sequence[Any]) -> list[Any]:
 
 
 def are_independent_tuples(functions: Sequence[str], asked: Sequence[Any]) -> bool:
-    """Are the values of invocations Jepsen's independent tuples `[k v]`? Yes if each is a pair,
-    unless they are all compare-and-sets of plain pairs, or transactions, or sends and polls."""
+    """Return whether the values of the invocations are `[key value]` tuples of jepsen.independent.
+
+    Every value must be a pair. Transactions, Kafka micro-operations and the plain `[old new]` of a
+    compare-and-set are not such tuples.
+    """
     if set(map(type, asked)) != {list} or set(map(len, asked)) != {2} or "txn" in functions:
         return False
     if not {dict, type(None)}.isdisjoint([type(key) for key, _ in asked]):
@@ -351,8 +370,11 @@ def are_independent_tuples(functions: Sequence[str], asked: Sequence[Any]) -> bo
 
 
 def request_and_answer(f: str, asked: Any, answered: Any) -> tuple[Any, Any]:
-    """(value, result) of an `ok` operation, from the values of its two events. A completion repeats
-    the request where there is nothing to tell; a compare-and-set that is `:ok` has set."""
+    """Return the value and the result of a successful operation from the values of its two events.
+
+    A completion that only repeats a write's argument has no result, except that a successful
+    compare-and-set has the result True.
+    """
     if asked is None:
         return (answered, None) if f in WRITE_A_VALUE else (None, answered)
     kind = asked.__class__
@@ -369,14 +391,17 @@ def request_and_answer(f: str, asked: Any, answered: Any) -> tuple[Any, Any]:
 _SCALARS = frozenset((int, str, type(None), bool))
 
 
-# ---- what may be left out ------------------------------------------------------------------------
+# ---- optional fields -----------------------------------------------------------------------------
 
 
 def copy_optional_fields(
     ops: Sequence[Operation], table: ColumnTable, pairs: EventPairs, file: str
 ) -> None:
-    """The fields that may be left out: as the completion has them, else the invocation. Raises
-    InputError."""
+    """Copy optional fields such as `node` and `error` from a table's rows into `ops`, in place.
+
+    The completion's value takes precedence over the invocation's. Raise InputError for an invalid
+    node.
+    """
     for name in ("final?", *EXTRAS):
         if name not in table.columns:
             continue
@@ -385,7 +410,7 @@ def copy_optional_fields(
             cells = _nodes(cells, file)
         elif name == "error":
             cells = [one if isinstance(one, (str, *_NOTHING)) else dumps(one) for one in cells]
-        elif name == "final?":  # as Jepsen's generators mark last reads
+        elif name == "final?":  # Jepsen's generators mark the final reads this way.
             name, cells = "final", [True if one is True else UNSET for one in cells]
         for op, begin, end in zip(ops, *pairs):
             if end >= 0 and cells[end] is not UNSET:
@@ -398,7 +423,7 @@ _NOTHING = (type(None), UnsetType)
 
 
 def _nodes(cells: Sequence[Any], file: str) -> list[Any]:
-    """Nodes as numbers, whether they have names or not. Raises InputError."""
+    """Convert node names to numbers. Raise InputError if a cell is neither a name nor a number."""
     nodes = [coerce_integer(cell) for cell in cells]
     for node in nodes:
         if not isinstance(node, (int, str, *_NOTHING)):
@@ -408,8 +433,10 @@ def _nodes(cells: Sequence[Any], file: str) -> list[Any]:
 
 
 def numbered_nodes(names: Iterable[str]) -> dict[str, int]:
-    """Nodes count from 0: `n1` is node 0, as Jepsen names them, unless there is an `n0`. Names of
-    another kind are numbered in their order."""
+    """Number node names from 0. Jepsen's `n1` becomes node 0, unless there is also an `n0`.
+
+    Names without a common prefix and a number are numbered alphabetically.
+    """
     known = sorted(set(names))
     parts = [part for name in known if (part := _NUMBERED.fullmatch(name))]
     if len(parts) < len(known) or len({part[1] for part in parts}) != 1:
@@ -422,9 +449,12 @@ def numbered_nodes(names: Iterable[str]) -> dict[str, int]:
 
 
 def format_edn_history(ops: Sequence[Operation]) -> str:
-    """The operations as Jepsen's EDN, a map a line, in time's order; `events_to_operations` gives
-    them back. At one instant invocations come before completions, except behind their own process's
-    former event; those say `:at`, or their order would move them up."""
+    """Format operations as Jepsen's EDN, with one event per line in order of time.
+
+    `events_to_operations` restores the operations exactly. At equal times, invocations precede
+    completions unless they follow an event of their own process. An invocation that follows a
+    completion at the same time gets the field `:at`, so that the reader does not shift its time.
+    """
     explicit = _needs_keys(ops)
     ends = _event_ends(ops)
     rows: list[tuple[int, int, int, dict[str, Any]]] = []
@@ -450,8 +480,11 @@ def format_edn_history(ops: Sequence[Operation]) -> str:
 
 
 def _event_ends(ops: Sequence[Operation]) -> list[int | None]:
-    """When each operation's last event is: its completion; for an `info` its deadline, or when its
-    process goes on; None for no event."""
+    """Return the time of each operation's closing event, or None if it has no such event.
+
+    An `info` operation closes at its deadline or at its process's next invocation, whichever is
+    first.
+    """
     ends = [op.complete for op in ops]
     onward: dict[int, int] = {}
     for i in sorted(range(len(ops)), key=lambda i: -ops[i].invoke):
@@ -464,7 +497,9 @@ def _event_ends(ops: Sequence[Operation]) -> list[int | None]:
 
 
 def _needs_keys(ops: Sequence[Operation]) -> bool:
-    """Must each event say its `:key`? Only where `[k v]` tuples would be read otherwise."""
+    """Return whether events need an explicit `:key`, because `[key value]` tuples would be
+    misread.
+    """
     tuples = bool(ops) and all(op.key is not None for op in ops)
     if not tuples and any(op.key is not None for op in ops):
         return True
@@ -477,7 +512,7 @@ def _key(key: str | None) -> int | str | None:
 
 
 def is_set(op: Operation, name: str) -> bool:
-    """Does the operation have this optional field?"""
+    """Return whether an operation's optional field `name` is neither None nor False."""
     value = getattr(op, name)
     return value is not None and value is not False
 

@@ -1,15 +1,14 @@
-"""Jepsen's kafka workload, which Maelstrom has too: its sends and polls, each as an operation of
-its own.
+"""Split the operations of Jepsen's and Maelstrom's Kafka workload into appends and polls.
 
-Decides: what was asked of one partition, by whom, from where a reader went on.
-May not know: files, checkers.
-Source: jepsen.tests.kafka. An operation is a list of micro-operations. `[:send key value]` is
-answered `[:send key [offset value]]`, and `[:poll]` `[:poll {key [[offset value] ...]}]`. `:assign`
-and `:subscribe` say what a client reads next, the first with `:seek-to-beginning?` that it begins
-anew.
+An operation of this workload is a list of micro-operations. `[:send key value]` completes as
+`[:send key [offset value]]`, and `[:poll]` completes as `[:poll {key [[offset value] ...]}]`.
+`:assign` and `:subscribe` choose the topic partitions that a client reads, and an `:assign` with
+`:seek-to-beginning?` rewinds the client.
 
-An operation with several parts becomes as many that were under way at once: each is a process, and
-`session` names the client that asked.
+The parts of one operation become concurrent operations. Each part gets its own process number, and
+`session` names the original client.
+
+Source: jepsen.tests.kafka.
 """
 
 from __future__ import annotations
@@ -22,12 +21,12 @@ from msgspec.structs import replace
 from capray.record.importers.edn import key_text
 from capray.record.record import Operation
 
-# what is asked beside: which partitions to read, a new client, what the cluster says of itself
+# Operations that neither send nor poll: they choose topic partitions, restart a client or debug.
 _BESIDE = frozenset(("assign", "subscribe", "crash", "debug-topic-partitions"))
 
 
 def are_kafka_micro_ops(value: Any) -> bool:
-    """Whether a value is a list of this workload's micro-operations."""
+    """Return whether `value` is a non-empty list of `:send` and `:poll` micro-operations."""
     return isinstance(value, list) and bool(value) and all(map(_is_part, value))
 
 
@@ -46,10 +45,12 @@ def _is_part(one: Any) -> bool:
 def split_sends_and_polls(
     ops: Sequence[Operation], lines: Sequence[int], rewinds: Sequence[Any]
 ) -> tuple[list[Operation], list[int]]:
-    """The sends and polls of these operations, and the line of each. `rewinds`: by operation
-    whether it is an `:assign` that begins at the beginning."""
+    """Split Kafka operations into single appends and polls, and return their line numbers too.
+
+    `rewinds` says for each operation whether it is an `:assign` that seeks to the beginning.
+    """
     clients = max([op.process for op in ops]) + 1
-    rewound: dict[int, set[str | None]] = {}  # by client the partitions that it has read since then
+    rewound: dict[int, set[str | None]] = {}  # client -> topic partitions read since its rewind
     singles, places = [], []
     for op, line, begins in zip(ops, lines, rewinds):
         if op.f in _BESIDE:
@@ -68,8 +69,11 @@ def split_sends_and_polls(
 
 
 def _parts(op: Operation) -> Iterator[Operation]:
-    """The parts of an operation, as far as their answers are known. A poll that found nothing names
-    no partition."""
+    """Yield an append for each send of a Kafka operation, and a poll for each polled topic
+    partition.
+
+    A poll that returned nothing has the key None.
+    """
     if not are_kafka_micro_ops(op.value):
         yield op
         return
@@ -87,5 +91,5 @@ def _parts(op: Operation) -> Iterator[Operation]:
 
 
 def _is_placed(value: Any) -> bool:
-    """Whether it is a record with its offset."""
+    """Return whether `value` is a pair of the form `[offset record]`."""
     return isinstance(value, list) and len(value) == 2

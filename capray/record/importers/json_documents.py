@@ -1,8 +1,7 @@
-"""A history that is one JSON document: an array, an array within an object, or a table of pandas.
+"""Find the rows of a history that is stored as a single JSON document.
 
-Decides: where in a document its rows are.
-May not know: what an operation is.
-Source: pandas' `DataFrame.to_json`, in each of its `orient`s.
+The document can be an array, an object that contains an array, or a table that pandas'
+`DataFrame.to_json` wrote with any `orient`.
 """
 
 from __future__ import annotations
@@ -17,13 +16,15 @@ from capray.record.importers.columnar_buffer import Row
 from capray.record.importers.field_aliases import USUAL
 from capray.text_files import bare_column_name
 
-_LISTS = ("history", "operations", "ops", "events", "data")  # of several, the likeliest first
+_LISTS = ("history", "operations", "ops", "events", "data")  # names of the array, most likely first
 _ASKED = frozenset(("f", "type", "input", *USUAL["f"].split()))
 
 
 def rows_of_array(text: str, array: bytes = b"") -> list[Row]:
-    """The objects of `text`, or of an array within it, each with the line on which it begins.
-    Raises MsgspecError."""
+    """Return the objects of a JSON array with their line numbers, or raise MsgspecError.
+
+    The array is the whole `text`, or its substring `array` if that is given.
+    """
     data, rows, line, counted = text.encode(), [], 1, 0
     position = data.index(array)
     for item in msgspec.json.decode(array or data, type=list[msgspec.Raw]):
@@ -35,8 +36,11 @@ def rows_of_array(text: str, array: bytes = b"") -> list[Row]:
 
 
 def rows_of_object(text: str, path: str | Path) -> list[Row] | None:
-    """The rows within a file that is one object; None where it is none, or one operation itself.
-    Those of a table by columns are counted in place of lines. Raises InputError."""
+    """Return the rows inside a JSON object, or None if `text` is not a single JSON object.
+
+    The rows of a pandas table get row numbers instead of line numbers. Raise InputError if several
+    arrays could be the history.
+    """
     try:
         parts = msgspec.json.decode(text, type=dict[str, msgspec.Raw])
     except msgspec.MsgspecError:
@@ -57,7 +61,9 @@ def rows_of_object(text: str, path: str | Path) -> list[Row] | None:
 
 
 def _of_pandas(whole: dict[str, Any]) -> list[dict[str, Any]]:
-    """The rows of a table by columns, by its index, or with its names apart; none of another."""
+    """Return the rows of a pandas table in columns, index or split layout, or [] for other
+    objects.
+    """
     parts = list(whole.values())
     if _is_list_of(whole.get("columns"), str) and _is_list_of(whole.get("data"), list):
         return [dict(zip(whole["columns"], row)) for row in whole["data"]]

@@ -1,9 +1,8 @@
-"""A column that names the object, whatever it is called: `seat`, `account`, `doc`.
+"""Detect an unrecognized column that is probably the key, such as `seat`, `account` or `doc`.
 
-Decides: whether a column may be the key of a history that has none.
-May not know: how a history is judged.
-
-An object is asked for in more than one way, and what is read of it was written to it.
+Ignoring such a column would merge different objects and produce false violations. A column looks
+like a key if some value occurs with several kinds of operation, and if reads mostly return what was
+written under the same value.
 """
 
 from __future__ import annotations
@@ -16,19 +15,21 @@ from capray.record.importers.columnar_buffer import ColumnTable
 from capray.record.importers.field_aliases import LOG_LEVELS
 from capray.record.importers.jepsen_events import ASK_NOTHING
 
-# what logs note of who asked, and from where
+# Columns that describe the client, the server or the log entry, and are never keys.
 _NO_OBJECTS = LOG_LEVELS | frozenset(
     ("region", "zone", "dc", "datacenter", "site", "ip", "addr", "address", "endpoint", "logger")
     + ("msg", "message", "phase", "attempt", "retries", "term", "leader", "consistency")
 )
-_MOST_STRAY = 0.1  # the share of reads that may have found another object's value
+_MOST_STRAY = 0.1  # the tolerated fraction of reads that return another key's value
 
 
 def find_second_key_row(
     word: str, cells: Sequence[Any], table: ColumnTable, fields: Mapping[str, str]
 ) -> int:
-    """The first row in which a column names another object than before; -1 where it names none.
-    `word`: its name; `fields`: ours -> the columns that were taken for them."""
+    """Return the first row that has a second key in this column, or -1 if it is not a key column.
+
+    `word` is the column's normalized name, and `fields` maps capray's fields to the file's columns.
+    """
     if word in _NO_OBJECTS or "f" not in fields or not set(map(type, cells)) <= _NAMES:
         return -1
     functions, asked = table.cells(fields["f"]), defaultdict(set)
@@ -41,7 +42,7 @@ def find_second_key_row(
     if stray > _MOST_STRAY * (own + stray) or max(map(len, asked.values())) < 2:
         return -1
     clients = list(map(str, table.cells(fields.get("process", ""))))
-    if not own and len(set(zip(clients, cells))) == len(set(clients)):  # it tells of the client
+    if not own and len(set(zip(clients, cells))) == len(set(clients)):  # a property of the client
         return -1
     return cells.index(list(asked)[1])
 
@@ -52,8 +53,9 @@ _NAMES = frozenset((int, str, type(None)))
 def _sources(
     cells: Sequence[Any], functions: Sequence[Any], table: ColumnTable, fields: Mapping[str, str]
 ) -> tuple[int, int]:
-    """How many reads found what was written under their own cell, and how many what was written
-    under others alone."""
+    """Count the reads of a value written under the same candidate key, and only under other
+    keys.
+    """
     values, results = (table.cells(fields.get(name, "")) for name in ("value", "result"))
     written, found = defaultdict(set), []
     for cell, f, value, result in zip(cells, functions, values, results):

@@ -1,7 +1,7 @@
-"""What others call operations: `GET`, `Put`, `SET`, `select`.
+"""Translate operation names such as `GET`, `Put` or `select` to the names that the models use.
 
-Decides: which of our words an operation's name stands for.
-May not know: models. One of a user's own may have any names; those are never changed.
+A name that a custom model defines itself is never changed.
+
 Sources: the commands of Redis (SET, GET, DEL, INCR, SADD, RPUSH, LPOP) and SQL; Get, Put and Append
 of MIT 6.824's labs and of Porcupine's key-value model; send, produce, poll, consume and fetch of
 Kafka's clients.
@@ -16,7 +16,7 @@ import msgspec
 
 from capray.record.record import Operation
 
-# Words for one thing, ours first.
+# Groups of synonyms. The first name in each group is capray's.
 _ALIKE = (
     ("read", "get", "select", "smembers", "lrange"),
     ("write", "put", "set", "insert", "update", "upsert"),
@@ -44,12 +44,12 @@ _CONTROL = re.compile(
 
 
 def normalize_operation_names(ops: Sequence[Operation]) -> list[Operation]:
-    """The operations by the names that built-in models have, so that one of those can be found."""
+    """Rename operations to the names of the built-in models, so that a model can be inferred."""
     functions = {op.f for op in ops}
     words = {f: canonical_operation_name(f) for f in functions}
-    if functions == {"insert"}:  # Jepsen's adya; SQL has something else beside it
+    if functions == {"insert"}:  # This is Jepsen's Adya workload, not an SQL log.
         return list(ops)
-    if "append" in words.values():  # to text, which is `put`
+    if "append" in words.values():  # The key-value model with appends calls a write `put`.
         words = {f: "put" if word == "write" else word for f, word in words.items()}
     elif "write" in words.values():
         words = {f: "read" if word == "get" else word for f, word in words.items()}
@@ -57,7 +57,7 @@ def normalize_operation_names(ops: Sequence[Operation]) -> list[Operation]:
 
 
 def rename_for_model(ops: Sequence[Operation], functions: Collection[str]) -> list[Operation]:
-    """The operations by a model's own names, where those that the file has stand for them."""
+    """Rename operations whose names are synonyms or other spellings of a model's `functions`."""
     words = {}
     for f in {op.f for op in ops} - {*functions}:
         alike = (
@@ -75,7 +75,7 @@ def _renamed(ops: Sequence[Operation], words: Mapping[str, str]) -> list[Operati
 
 
 def canonical_operation_name(f: str) -> str:
-    """Our word for an operation; its own where we have none."""
+    """Return capray's name for the operation `f`, or `f` itself if the name is unknown."""
     word = _letters(f)
     return word if word in OUR_WORDS else _GROUPS.get(word, (f,))[0]
 
@@ -87,11 +87,13 @@ def transaction_control(f: str) -> str:
 
 
 def _letters(f: str) -> str:
-    """`Compare-And-Set` is compareandset."""
+    """Return a name in lower case without punctuation: `Compare-And-Set` becomes
+    `compareandset`.
+    """
     return re.sub(r"[\W_]", "", f).lower()
 
 
 def expand_spellings(words: Iterable[str]) -> frozenset[str]:
-    """These words and those that stand for them, as people write them: get, Get, GET."""
+    """Return these operation names and their synonyms, each spelled like `get`, `Get` and `GET`."""
     alike = {one for word in words for one in (word, *_GROUPS.get(word, ()))}
     return frozenset(form(one) for one in alike for form in (str.lower, str.capitalize, str.upper))

@@ -1,11 +1,10 @@
-"""What others say of how an operation ended: words, yes and no, codes, errors.
+"""Translate status words, booleans, status codes and errors to invoke, ok, fail or info.
 
-Decides: which of them mean invoke, ok, fail or info.
-May not know: where they stood.
-Sources: the classes of HTTP's status codes (RFC 9110, section 15); processes, gRPC and MySQL answer
-0 where nothing went wrong.
+An operation is `fail` only if it certainly had no effect. Any other error gives `info`, because the
+operation may have taken effect anyway.
 
-What went wrong somehow may have happened all the same: it is `info`. A `fail` certainly did not.
+Sources: the classes of HTTP status codes (RFC 9110, section 15). Processes, gRPC and MySQL use the
+code 0 for success.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ _REFUSALS = frozenset(
     ("rejected", "refused", "rolledback", "rollback", "serializationfailure", "deadlock")
 )
 _NO_ERROR = frozenset(("", "0", "no", "none", "null", "nil", "false"))
-# Columns of yes and no, and columns of codes, by their names' letters.
+# The normalized names of boolean columns that say whether an operation succeeded.
 FLAGS = frozenset(
     ["ok", "success", "succeeded", "successful", "acked", "acknowledged", "committed"]
 )
@@ -62,12 +61,12 @@ CODES = frozenset(
         "rc",
     ]
 )
-_GRAVE = frozenset(("error", "err", "fatal", "critical", "severe", "panic"))  # levels of a log
-_TIMED_OUT = (408, 499)  # of HTTP's 4xx: the server or the client gave up
+_GRAVE = frozenset(("error", "err", "fatal", "critical", "severe", "panic"))  # log levels
+_TIMED_OUT = (408, 499)  # the HTTP 4xx codes that mean a timeout
 
 
 def parse_outcome(word: Any) -> str:
-    """invoke, ok, fail or info, by whichever word; "" for another one."""
+    """Translate a status word to invoke, ok, fail or info. Return "" if the word is unknown."""
     return OUTCOMES.get(bare_column_name(str(word)), "")
 
 
@@ -81,7 +80,9 @@ def looks_like_error(result: Any) -> bool:
 
 
 def outcome_of_error(error: Any) -> str:
-    """fail or info, by what a column of errors says; "" where it tells of none."""
+    """Return `fail` for an error that is a definite rejection, `info` for others, and "" for
+    none.
+    """
     word = bare_column_name(str(error))
     if error is None or word in _NO_ERROR or OUTCOMES.get(word) == "ok":
         return ""
@@ -89,7 +90,7 @@ def outcome_of_error(error: Any) -> str:
 
 
 def translate_outcome_codes(name: str, cells: Sequence[Any]) -> Sequence[Any]:
-    """The cells of a column of outcomes, with words in place of codes, and of 1 and 0."""
+    """Replace the status codes, booleans or log levels in the column `name` with outcome words."""
     plain, numbers = (
         bare_column_name(name),
         set(map(coerce_integer, cells)) if _are_plain(cells) else set(),

@@ -1,9 +1,11 @@
-"""A history's file as a table by plain names, whichever form it has.
+"""Detect the format of a history file, and parse the file into a `ColumnTable`.
 
-Decides: which form a file has.
-May not know: what an operation is.
-Sources: Jepsen's store (`history.edn`, and what lies beside it: `history.txt`, `test.jepsen`,
-`results.edn`); jepsen.util/log-op, whose columns its console log and history.txt have.
+The formats are EDN, Jepsen's text log, JSON Lines, JSON documents and delimited tables such as CSV.
+Files that are often mistaken for histories, such as web pages and TOML, get a specific error
+message.
+
+Sources: Jepsen's store directory (`history.edn`, `history.txt`, `test.jepsen`, `results.edn`);
+jepsen.util/log-op, which defines the columns of the console log and of `history.txt`.
 """
 
 from __future__ import annotations
@@ -40,10 +42,10 @@ READS = (
 _BEGINS_AS_EDN = re.compile(r"(?:[\s,]|;[^\n]*\n)*(?:[\[(]\s*)?(?:\{\s*:|#[a-z_])")
 _BEGINS_AS_JSON = re.compile(r'\s*(?:\[\s*)?\{\s*"[^"]*"\s*:')
 _NUMBERS = msgspec.json.Decoder(list[int | float | None])
-_LINES_AT_ONCE = 50_000  # of a table
-_ASIDE = re.compile(r"(?m)^[ \t]*(?:```|//|# ).*$")  # fences and remarks
-# process, type, f, value, and perhaps an error; a log has its own words before them, and Jepsen's
-# its time zone: `08:00:00,100{GMT}`
+_LINES_AT_ONCE = 50_000  # rows of a table that are converted together
+_ASIDE = re.compile(r"(?m)^[ \t]*(?:```|//|# ).*$")  # code fences and comments
+# Matches process, type, f, value and an optional error. A log line may begin with a prefix, which
+# in Jepsen's log includes a time zone, as in `08:00:00,100{GMT}`.
 _COLUMNS = re.compile(
     r"^(?:[^\n{]*(?:\{\w+\}[^\n{]*)?[ \t])?(:?[\w.-]+)[ \t]+(:(?:invoke|ok|fail|info))"
     r"[ \t]+(:[^\s:]+)"
@@ -55,7 +57,7 @@ _VECTORS = re.compile(
 )  # Knossos' short form
 
 
-# Files that lie beside a history: how they begin, and what they are.
+# Files that are mistaken for histories: a pattern for their beginning, and their description.
 _OTHERS = (
     (
         re.compile(r"(?i)\s*<(?:!doctype|html|head|svg|\?xml)"),
@@ -82,8 +84,9 @@ _OTHERS = (
 
 
 def read_table(text: str, path: str | Path) -> ColumnTable:
-    """What stands in a file. Raises InputError naming the line, and the form where it is
-    another."""
+    """Parse the text of a history file in any supported format, or raise InputError with the
+    line.
+    """
     if _BEGINS_AS_EDN.match(text):
         return read_lines(text) or ColumnTable.of(_edn(text, path))
     if '"' not in text and text.lstrip().startswith(("{", "[")):
@@ -133,7 +136,7 @@ def _plain(form: Any, place: str) -> dict[str, Any]:
 
 
 def _log(text: str) -> Iterator[Row]:
-    """The events of a console log or history.txt, other lines passed over."""
+    """Yield the events in Jepsen's console log or `history.txt`, and skip all other lines."""
     counted, line = 0, 1
     for event in _COLUMNS.finditer(text):
         line += text.count("\n", counted, event.start())
@@ -152,7 +155,7 @@ def _log(text: str) -> Iterator[Row]:
 
 
 def _json(text: str, path: str | Path) -> list[Row]:
-    """The objects of JSON Lines, or of one document, with their lines."""
+    """Return the objects in JSON Lines or in one JSON document, with their line numbers."""
     if text.lstrip().startswith("["):
         try:
             return rows_of_array(text)
@@ -176,7 +179,9 @@ def _json(text: str, path: str | Path) -> list[Row]:
 
 
 def _value(line: str) -> Any:
-    """One JSON value; NaN, which Python and pandas write for what is missing, is null."""
+    """Decode one JSON value. NaN becomes None, because Python and pandas write it for missing
+    data.
+    """
     try:
         return msgspec.json.decode(line)
     except msgspec.MsgspecError:
@@ -200,8 +205,9 @@ def _no_row(line: str, place: str, problem: str) -> InputError:
 
 
 def _table(text: str, path: str | Path) -> ColumnTable:
-    """A CSV file by the names of its columns, which stand above them; some thousand lines at a
-    time, since it may have millions."""
+    """Parse a delimited table with a header row, in batches because it may have millions of
+    rows.
+    """
     first = list(islice(filter(str.strip, io.StringIO(text)), 20))
     has_mark = bool(first) and first[0].startswith("sep=")
     separator = separator_of(first[has_mark:])
@@ -234,7 +240,10 @@ def _table(text: str, path: str | Path) -> ColumnTable:
 def _without_cut_end(
     rows: Iterator[tuple[int, list[str]]], width: int, path: str | Path
 ) -> Iterator[tuple[int, list[str]]]:
-    """The lines of a file whose last has no end, but that one if it has fewer cells than all."""
+    """Yield the rows of a file without a final newline, and drop the last row if it is truncated.
+
+    The last row counts as truncated if it has fewer cells than the header and every other row.
+    """
     last, before = next(rows, None), 0
     for row in rows:
         assert last is not None
@@ -251,7 +260,9 @@ def _without_cut_end(
 
 
 def _cells(text: str, separator: str) -> Iterator[tuple[int, list[str]]]:
-    """The number and the cells of each line that has some; a quoted cell may go over several."""
+    """Yield the line number and the cells of each non-empty CSV row. A quoted cell may span
+    lines.
+    """
     reader = csv.reader(io.StringIO(text), delimiter=separator, skipinitialspace=True)
     last = 0
     for cells in reader:
@@ -266,7 +277,7 @@ def _part(
     known: dict[str, Any],
     path: str | Path,
 ) -> ColumnTable:
-    """Some lines as columns. Raises InputError for one that has more cells than there are names."""
+    """Convert a batch of CSV rows to a table. Raise InputError if a row has too many cells."""
     columns = list(zip_longest(*(cells for _, cells in rows), fillvalue=""))
     if any(map(any, columns[len(names) :])):
         number, cells = next(row for row in rows if any(row[1][len(names) :]))
@@ -282,7 +293,7 @@ def _part(
 
 
 def _column(cells: Sequence[str], known: dict[str, Any]) -> Column:
-    """What the cells of a column mean: read at once where all are numbers, or empty."""
+    """Parse the cells of a CSV column, in one step if they are all numbers or empty."""
     if (next(filter(None, cells), "")).isdecimal():
         listed = ",".join([cell or "null" for cell in cells])
         try:
@@ -300,7 +311,7 @@ def _column(cells: Sequence[str], known: dict[str, Any]) -> Column:
 
 
 def _as_array(numbers: list[Any]) -> Column:
-    """Whole numbers of 64 bits as an array; others as they are."""
+    """Return a numpy array if all numbers are 64-bit integers, and otherwise the list itself."""
     if set(map(type, numbers)) != {int}:
         return numbers
     try:
@@ -310,7 +321,7 @@ def _as_array(numbers: list[Any]) -> Column:
 
 
 def _cell(text: str) -> Any:
-    """What a cell means: JSON where it is some, else text; an empty one nothing. `007` is text."""
+    """Parse a CSV cell as JSON if possible, and otherwise keep the text. An empty cell is None."""
     if text.lower() in _WORDS:
         return _WORDS[text.lower()]
     try:

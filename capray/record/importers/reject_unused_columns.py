@@ -1,8 +1,8 @@
-"""Columns that nobody took: one that might change the verdict is refused, and never passed over.
+"""Reject an imported history if a column that would be ignored might change the verdict.
 
-Decides: which columns those are: a second outcome that tells of a failure, a second answer, a clock
-that has the operations in another order, the name of the object where there is no key.
-May not know: what an operation is, how a history is judged.
+Such a column is a second outcome that reports a failure, a second result, a clock that orders the
+operations differently, or the likely key of a history without keys. The user must then map the
+column or ignore it explicitly with `--columns`.
 """
 
 from __future__ import annotations
@@ -34,9 +34,9 @@ from capray.record.importers.outcome_aliases import (
 from capray.record.importers.timestamps import parse_times_ns
 from capray.text_files import bare_column_name, unit_in
 
-# What says nothing about an operation: Jepsen's and Knossos' own, a table's index.
+# Columns that are ignored without a note, such as row numbers and Jepsen's bookkeeping.
 IDLE = frozenset(("index", "", "id", "metadata", "opindex", "n", "no", "row", "line", "seq"))
-# what Jepsen's kafka workload notes of its polls and assignments
+# Further fields that Jepsen's Kafka workload adds to polls and assignments.
 _OF_POLLS = ("poll-ms", "seek-to-beginning?", "rebalance-log", "unseen")
 Cells = Sequence[Any]
 Times = npt.NDArray[np.float64]
@@ -49,9 +49,11 @@ def check_unused_columns(
     file: str,
     told: Mapping[str, str] = {},
 ) -> list[str]:
-    """The names of the `others` that are worth saying. `ours`: the columns that were taken -> the
-    fields that they are; `told`: the same, of those that `--columns` names. Raises InputError for
-    one that might change the verdict."""
+    """Return the unused columns (`others`) that deserve a note.
+
+    Raise InputError if an unused column might change the verdict. `ours` maps the used columns to
+    capray's fields, and `told` does the same for the columns that `--columns` names.
+    """
     fields = {field: name for name, field in ours.items()}
     for name in others:
         word, cells = bare_column_name(name), table.cells(name)
@@ -59,7 +61,7 @@ def check_unused_columns(
             continue
         field, at = _telling(word, name, cells, table, fields)
         is_settled = field in told.values()
-        if field and not (is_settled and field in ("invoke", "time")):  # the clock was chosen
+        if field and not (is_settled and field in ("invoke", "time")):  # The user chose the clock.
             so_far = "".join(f"{theirs}={column}," for column, theirs in told.items())
             takes = "" if is_settled else f"--columns {so_far}{field}={name} to use the field, or "
             raise InputError(
@@ -76,10 +78,12 @@ def check_unused_columns(
 def _telling(
     word: str, name: str, cells: Cells, table: ColumnTable, fields: Mapping[str, str]
 ) -> tuple[str, int]:
-    """The field that a column may be, and the first line where it tells something new; "" where it
-    tells nothing."""
+    """Return the field that an unused column may hold, and the first row where that would matter.
+
+    Return ("", -1) if the column can safely be ignored.
+    """
     whole = {"invoke", "complete"} <= fields.keys() and "result" not in fields
-    if whole and get_close_matches(word, ["result"], 1, 0.8):  # a slip of the pen
+    if whole and get_close_matches(word, ["result"], 1, 0.8):  # a misspelling
         return "result", next(i for i, cell in enumerate(cells) if cell is not None)
     at = -1
     if word in LOG_LEVELS:
@@ -98,8 +102,9 @@ def _telling(
 
 
 def _are_outcomes(cells: Cells) -> bool:
-    """Whether a column of another name holds nothing but words for how something ended.
-    `INFO` and `ERROR` alone are the levels of a log."""
+    """Return whether a column holds only outcome words, and not just the log levels INFO and
+    ERROR.
+    """
     words = {cell for cell in cells if cell.__class__ is str}
     return (
         bool(words)
@@ -112,9 +117,9 @@ def _are_outcomes(cells: Cells) -> bool:
 def _first_failure(
     field: str, name: str, cells: Cells, table: ColumnTable, fields: Mapping[str, str]
 ) -> int:
-    """Where this column tells of a failure, and the one that was taken does not."""
+    """Return the first row in which only this unused column reports a failure, or -1."""
     if field == "error":
-        if fields.get("type") == "type":  # which says it whatever went wrong on the way
+        if fields.get("type") == "type":  # An explicit type overrides any error.
             return -1
         fails = [bool(outcome_of_error(cell)) for cell in cells]
     else:
@@ -134,7 +139,7 @@ def _first_failure(
 def _first_other(
     cells: Cells, table: ColumnTable, fields: Mapping[str, str], known: Collection[str]
 ) -> int:
-    """Where a second answer is another one than those that were taken."""
+    """Return the first row in which a second result column differs from the used columns, or -1."""
     taken = [table.given(fields[field]) for field in known if field in fields]
     for at, cell in enumerate(cells):
         if cell is not None and all(
@@ -147,8 +152,11 @@ def _first_other(
 def _first_in_another_order(
     name: str, cells: Cells, table: ColumnTable, fields: Mapping[str, str]
 ) -> int:
-    """Where a second clock has the operations in another order than those that were taken; where
-    none was taken, its first line. A column of short times is no clock but a length."""
+    """Return the first row that an unused clock orders differently from the used clocks, or -1.
+
+    If no clock is in use, return the first row with a time. A column with a much smaller range than
+    the clocks holds durations, and gives -1.
+    """
     times = _as_times(cells, name)
     if times is None or _spread(times) == 0:
         return -1
@@ -163,7 +171,9 @@ def _first_in_another_order(
 
 
 def _first_back(times: Times, known: Times) -> int:
-    """Where `times` go back, in the order of `known`; -1 where they never do."""
+    """Return the first row at which `times` decreases when the rows are sorted by `known`, or
+    -1.
+    """
     both = np.flatnonzero(~np.isnan(times) & ~np.isnan(known))
     order = both[np.lexsort((times[both], known[both]))]
     back = np.flatnonzero(np.diff(times[order]) < 0)
@@ -175,9 +185,11 @@ def _spread(times: Times) -> float:
 
 
 def _as_times(cells: Cells, name: str) -> Times | None:
-    """A column of times, nan where it has none; None where it holds something else."""
+    """Parse a column as times with NaN for empty cells, or return None if it does not hold
+    times.
+    """
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", InputWarning)  # how a column that is not taken is read
+        warnings.simplefilter("ignore", InputWarning)  # The column is only being probed.
         try:
             return np.array(parse_times_ns(cells, name, "us"), np.float64)
         except ValueError:

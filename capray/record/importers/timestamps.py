@@ -1,11 +1,10 @@
-"""Times as histories have them: since any start, since 1970, in any unit, as ISO 8601 or of a day.
+"""Parse the timestamps and durations of an imported history into nanoseconds.
 
-Decides: how many nanoseconds a column's cells mean.
-May not know: what happened then.
-
-Numbers that would be a day between 2008 and 2049 are one: 1767225600 is in seconds,
-1767225600100 in milliseconds. Others are in the unit that the column's name has (`start_ms`), else
-in `default`; with fractions they are seconds, which is said.
+A time can be a number, a number with a unit, an ISO 8601 date or a time of day. A number that would
+be a Unix time between 2008 and 2049 is read as one, so 1767225600 is in seconds and 1767225600100
+is in milliseconds. Other numbers have the unit in the column's name (`start_ms`). Without such a
+unit, fractional numbers are read as seconds with a note, and integers have the format's default
+unit.
 """
 
 from __future__ import annotations
@@ -34,7 +33,9 @@ _CLOCKS = ("invoke", "complete", "time", "duration")
 
 
 def detect_epoch_unit(least: float) -> str:
-    """The unit in which `least` is a time of our days; "" where it is none."""
+    """Return the unit in which `least` is a Unix time between 2008 and 2049, or "" if there is
+    none.
+    """
     for unit, ns in NS.items():
         scale = NS["s"] // ns
         if _FIRST_S * scale <= least < _LAST_S * scale:
@@ -43,8 +44,10 @@ def detect_epoch_unit(least: float) -> str:
 
 
 def parse_times_ns(cells: Sequence[Any], name: str, default: str) -> list[int | None]:
-    """What the cells of the column `name` mean; None where there is nothing. Raises ValueError with
-    the cell that is no time."""
+    """Convert the cells of the time column `name` to nanoseconds, with None for empty cells.
+
+    Raise ValueError with the cell as its argument if a cell is not a time.
+    """
     if set(map(type, cells)) == {int} and max(map(abs, cells)) < 1 << 63:
         scale = NS[_unit(cells, name, default)]
         return [cell * scale for cell in cells]
@@ -69,7 +72,10 @@ def _unit(numbers: Sequence[int | float], name: str, default: str) -> str:
 def read_times(
     table: ColumnTable, name: str, called: str, default: str, file: str
 ) -> list[int | None]:
-    """The column `name`, which the file calls `called`, in nanoseconds. Raises InputError."""
+    """Return the time column `name` in nanoseconds, or raise InputError for an invalid cell.
+
+    `called` is the file's name for the column, and `default` is the unit of plain integers.
+    """
     if name not in table.columns:
         return [None] * len(table.lines)
     cells = _with_points(table, name)
@@ -89,12 +95,14 @@ def read_times(
 
 
 def is_time_of_day(cell: Any) -> bool:
-    """Whether a cell is a time without its date."""
+    """Return whether a cell is a time of day without a date, such as `23:59:59.125`."""
     return isinstance(cell, str) and bool(_OF_A_DAY.fullmatch(cell.strip()))
 
 
 def _over_midnight(times: Sequence[int | None], last: int) -> list[int | None]:
-    """Times of a day, each on the day that puts it nearest to the one before; `last`: the first."""
+    """Shift times of day by whole days so that each is nearest to its predecessor, starting at
+    `last`.
+    """
     days: list[int | None] = []
     for time in times:
         if time is not None:
@@ -104,7 +112,9 @@ def _over_midnight(times: Sequence[int | None], last: int) -> list[int | None]:
 
 
 def _with_points(table: ColumnTable, name: str) -> list[Any]:
-    """A column, with decimal points where the table's times have decimal commas."""
+    """Return a time column, with decimal points in place of commas if the table uses decimal
+    commas.
+    """
     cells = table.cells(name)
     if not any(cell.__class__ is str and "," in cell for cell in cells):
         return cells
@@ -115,8 +125,10 @@ def _with_points(table: ColumnTable, name: str) -> list[Any]:
 def read_durations(
     table: ColumnTable, called: Mapping[str, str], clock: str, default: str, file: str
 ) -> list[int | None]:
-    """How long each operation took, in nanoseconds: the column `duration`, in the unit that its
-    name or its cells have, else in that of the column `clock`. Raises InputError."""
+    """Return the column `duration` in nanoseconds, or raise InputError for an invalid cell.
+
+    The unit comes from the cells or the column's name, and otherwise from the time column `clock`.
+    """
     name, cells = called.get("duration", "duration"), _with_points(table, "duration")
     clocks = [_number(cell) for cell in _with_points(table, clock)]
     numbers = [one for one in clocks if one is not None and not isinstance(one, _Stamp)]
@@ -138,7 +150,9 @@ def read_durations(
 
 
 def _scaled(time: float, scale: int) -> int:
-    """A float of seconds since 1970 tells microseconds, and noise beyond them."""
+    """Convert a time to nanoseconds. A float Unix time is rounded to microseconds, its
+    precision.
+    """
     if isinstance(time, int):
         return time * scale
     if time >= _FIRST_S and scale >= NS["us"]:
@@ -147,7 +161,9 @@ def _scaled(time: float, scale: int) -> int:
 
 
 class _Stamp(int):
-    """Nanoseconds since 1970 that were written as a date."""
+    """A time that is already in nanoseconds, because its cell had a date, a time of day or a
+    unit.
+    """
 
 
 def _number(cell: Any) -> int | float | None:
@@ -194,7 +210,9 @@ def _of_a_day(hours: str, minutes: str, seconds: str, fraction: str, half: str) 
 
 
 def _stamp(seconds: str, fraction: str | None, zone: str) -> int:
-    """Without a zone it is UTC; differences are what counts."""
+    """Convert the parts of an ISO 8601 timestamp to Unix nanoseconds. The default time zone is
+    UTC.
+    """
     at = datetime.fromisoformat(seconds + zone.strip().replace(" UTC", "Z"))
     whole_s = int((at if at.tzinfo else at.replace(tzinfo=UTC)).timestamp())
     return whole_s * NS["s"] + int((fraction or "0").ljust(9, "0")[:9])
