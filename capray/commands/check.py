@@ -1,11 +1,12 @@
-"""`capray check`: histories in, verdicts out; the same from Python.
+"""`capray check`: check recorded histories against a consistency model.
 
-Decides: which model and initial value a file is checked with, what is printed, the exit status.
-May not know: how checkers decide. Exit status: 0 all valid; 1 some verdict is invalid or unknown; 2
-a request or a file was wrong (one line on standard error). A file without operations is refused: a
-history of none is linearizable (the checkers, as Porcupine and Knossos, call it so), but who asks
-about one has lost their recording, and a gate that it passes tests nothing. `check_ms` is processor
-time of the check alone: without start-up, reading, and the finding of a window for the evidence.
+For each file, this module chooses the data model and the initial value, runs a checker from
+capray.checkers and prints the verdict. The exit code is 0 if all histories are valid, 1 if any
+verdict is invalid or unknown, and 2 if an option or a file is invalid.
+
+A file without operations is rejected. An empty history is formally linearizable, as Porcupine and
+Knossos also report, but it almost always means that the recording was lost, and it must not pass a
+CI check.
 """
 
 from __future__ import annotations
@@ -68,21 +69,25 @@ from capray.report.prose.log_violation import narrate_log_violation
 from capray.report.prose.violation import NarratedRequest, narrate_violation
 from capray.text_files import read_text
 
-# states for each question that is asked of an invalid history, beside the verdict
+# The state budget of each additional check that helps to explain an invalid history.
 _EXCUSE_BUDGET = 20_000
 Answer = TypeVar("Answer")
 _PICTURES = (".svg", ".png", ".pdf")
-_MOST_LOGGED = 100_000  # operations of a file that may be one client's log
-# updates that are legal in every state: answers to them alone contradict nothing
+_MOST_LOGGED = 100_000  # larger files are not tested for being one client's part of a run
+# These updates are legal in every state, so a history that has nothing else is always valid.
 _BLIND = frozenset(
     ("write", "delete", "put", "append", "enqueue", "add", "remove", "increment", "decrement")
 )
 
 
 class CheckReport(msgspec.Struct, kw_only=True):
-    """One history's answer. `verdict` is the status; `sources` says where model and initial value
-    came from; `valid_if` has what would make an invalid history valid, a line each;
-    `anomalies`: of transactions, how many of each."""
+    """The result of checking one history, as printed by `capray check --json`.
+
+    `verdict` is `valid`, `invalid` or `unknown`. `sources` says whether the model and the initial
+    value were given or inferred. `check_ms` is the CPU time of the check alone, without start-up,
+    parsing and the search for evidence. `valid_if` lists changes that would make an invalid history
+    valid. For transactions, `anomalies` counts the anomalies by type.
+    """
 
     file: str
     verdict: str
@@ -104,8 +109,11 @@ class CheckReport(msgspec.Struct, kw_only=True):
 
 
 class CheckOptions(msgspec.Struct, kw_only=True, frozen=True):
-    """How histories are to be judged. `initial` is JSON (a word that is not JSON is a string);
-    `columns` what a table calls our fields."""
+    """The options of `capray check`.
+
+    `initial` is parsed as JSON, or taken as a string if it is not valid JSON. `columns` maps
+    capray's field names to the column names of a table.
+    """
 
     model: str | None = None
     initial: str | None = None
@@ -133,15 +141,27 @@ def check(
     together: bool = False,
     proof: bool = False,
 ) -> int:
-    """Check each file, print its answer, return the exit status.
+    """Check each history file, print its verdict, and return the exit code.
 
-    `initial` is JSON (a word that is not JSON is a string). `consistency` is one of CONSISTENCIES;
-    `ladder` prints the strongest that holds. `budget` counts states. `witness` takes each
-    operation's `ts` as the store's own order (sequential, ladder). `figure` is where the timeline
-    of the first invalid history is written, as HTML. `nil_unknown`: a read of nil says nothing.
-    `columns` names a table's columns: `process=client,f=op`. `together`: the files are logs of one
-    run. `proof` prints the formal evidence too. A file that cannot be checked is told in one line,
-    and the next ones are checked.
+    A file that cannot be checked is reported in one line, and the remaining files are still
+    checked.
+
+    Args:
+        files: The history files, or results directories of trials on real servers.
+        model: The data model. By default it is inferred from the operations.
+        initial: The initial value as JSON. Text that is not JSON is taken as a string.
+        consistency: One of `CONSISTENCIES`. `ladder` finds the strongest level that holds.
+        budget: The maximum number of states that the search may explore.
+        json: Whether to print one JSON object per history.
+        witness: Whether each operation's `ts` gives the database's own order, for the levels
+            `sequential` and `ladder`.
+        figure: A file for the timeline of the first invalid history.
+        out: The stream for verdicts, by default standard output.
+        err: The stream for errors, by default standard error.
+        nil_unknown: Whether a read of nil counts as an unknown result.
+        columns: The column names of a table, for example `process=client,f=op`.
+        together: Whether the files are parts of one history.
+        proof: Whether to print the formal evidence too.
     """
     out, err = out or sys.stdout, err or sys.stderr
     try:
@@ -171,8 +191,10 @@ def _check_each(
     figure: str | None,
     streams: tuple[TextIO, TextIO],
 ) -> dict[str, int]:
-    """Print each history's answer; `figure` is drawn of the first that is invalid. Returns how many
-    got which answer."""
+    """Check each group of files as one history, print the verdicts, and return their counts.
+
+    The first invalid history is drawn to `figure`.
+    """
     (out, err), logs = streams, SplitHistoryDetector()
     beside, wants_figure = err if json else out, figure is not None
     counts = {"valid": 0, "invalid": 0, "unknown": 0, "refused": 0}
@@ -183,7 +205,7 @@ def _check_each(
             checked, ops = check_loaded_history(name, history, request)
             told = None if json and figure is None else _told(checked, ops, history, request)
             proof = format_proof(checked, ops, history.names) if request.proof else ""
-        except Exception as error:  # noqa: BLE001 (a model of one's own may raise anything)
+        except Exception as error:  # noqa: BLE001  # (a custom model may raise anything)
             counts["refused"] += 1
             print(_refusal(name, error), file=err)
             continue
@@ -246,7 +268,7 @@ def _read(files: Sequence[str | Path], request: CheckOptions) -> HistoryFile:
 def _told(
     checked: CheckReport, ops: Sequence[Operation], history: HistoryFile, request: CheckOptions
 ) -> NarratedRequest | None:
-    """Why a history is invalid, in words; None for others, and where there is no evidence."""
+    """Describe the violation in a history for the user, or return None if there is no evidence."""
     found = checked.evidence
     if found is None or not (found.operations or found.offending):
         return None
@@ -288,8 +310,10 @@ def check_file(
     witness: bool = False,
     nil_unknown: bool = False,
 ) -> tuple[CheckReport, list[Operation]]:
-    """One file's answer, with evidence where it is invalid, and its operations.  Raises
-    InputError."""
+    """Check one history file, and return the report and the operations that were checked.
+
+    Raises InputError if the file or an option is invalid.
+    """
     request = CheckOptions(
         model=model,
         initial=initial,
@@ -304,8 +328,11 @@ def check_file(
 def check_loaded_history(
     file: str, history: HistoryFile, request: CheckOptions
 ) -> tuple[CheckReport, list[Operation]]:
-    """The answer to one history, with evidence where it is invalid, and its operations as they were
-    judged.  Raises InputError."""
+    """Check a parsed history, and return the report and the normalized operations.
+
+    The report of an invalid history includes evidence. Raises InputError if the history is empty or
+    does not fit its model.
+    """
     ops, consistency = history.operations, request.consistency
     if not ops:
         raise InputError(f"{file}: there is nothing to check, because the file has no operations")
@@ -351,7 +378,9 @@ def check_loaded_history(
 
 
 def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) -> CheckReport:
-    """Raises InputError."""
+    """Check a transactional history against an isolation level. Raises InputError for a malformed
+    transaction.
+    """
     ops, level = history.operations, level_for(request.consistency)
     is_given = request.initial is not None
     initial = None if request.initial is None else _parsed(request.initial)
@@ -406,8 +435,9 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
 
 
 class SplitHistoryDetector:
-    """What each file wrote, and what its reads found that it did not write: they may be the logs of
-    one run."""
+    """Detects files that are probably parts of one history, because a value that was read in one
+    file was written only in another file.
+    """
 
     def __init__(self) -> None:
         self.wrote: list[tuple[str, set[Any]]] = []
@@ -425,7 +455,9 @@ class SplitHistoryDetector:
                 return
 
     def of_one_run(self) -> list[str]:
-        """A line for each file that read what another one wrote."""
+        """Return a hint to use `--together` for each file that read a value written in another
+        file.
+        """
         return [
             (
                 f"{file}: a value that was read here was written in {other}. If the files are "
@@ -438,9 +470,9 @@ class SplitHistoryDetector:
 
 
 def _timed(ask: Callable[[], Answer]) -> tuple[Answer, int]:
-    """The answer, and the processor time that it took, in nanoseconds."""
-    # a search keeps what it makes until it ends: collecting in between finds nothing and costs a
-    # pass over all histories read
+    """Call `ask`, and return its result and the CPU time that it took in nanoseconds."""
+    # A search keeps all its objects until it ends, so garbage collection would free nothing and
+    # would only waste time on traversing the loaded histories.
     gc.disable()
     try:
         began = time.process_time_ns()
@@ -453,7 +485,7 @@ def _timed(ask: Callable[[], Answer]) -> tuple[Answer, int]:
 def _remark(
     ops: Sequence[Operation], verdict: Verdict, model: Model, start: Any, sources: dict[str, str]
 ) -> str:
-    """What a valid history rests on, where that may surprise."""
+    """Return a caveat if a valid verdict is vacuous or depends on an inferred initial value."""
     if verdict.status != "valid":
         return ""
     if not any(op.type == "ok" for op in ops):
@@ -471,7 +503,7 @@ def _remark(
 
 
 def _keys_that_look_alike(ops: Sequence[Operation]) -> str:
-    """Stores compare keys by their bytes, and so do the checkers; a reader cannot."""
+    """Return a warning if two keys differ only in Unicode normalization and so look identical."""
     seen: dict[str, str] = {}
     for key in {op.key for op in ops if op.key and not op.key.isascii()}:
         if seen.setdefault(normalize("NFC", key), key) != key:
@@ -499,7 +531,9 @@ def _excuses(
 def _cut_off(
     history: HistoryFile, ops: list[Operation], verdict: Verdict, model: Model, start: Any
 ) -> list[str]:
-    """A last line without an end may have been cut within its last cell."""
+    """Return a hint if the history is valid without its last line and that line may be
+    truncated.
+    """
     last = history.open_line and len(ops) == len(history.operations) and history.line(len(ops) - 1)
     if not last or last != history.open_line:
         return []
@@ -528,7 +562,10 @@ def _accepted(consistency: str, budget: int, model: str | None) -> None:
 def _choose(
     file: str, ops: list[Operation], request: CheckOptions
 ) -> tuple[Model, Any, dict[str, str]]:
-    """Given, else from index.json beside the file, else inferred."""
+    """Choose the model and the initial value, and return both with their sources.
+
+    Each comes from the options, or else from an index.json next to the file, or else is inferred.
+    """
     model, initial = request.model, request.initial
     listed = _listed(Path(file)) if model is None or initial is None else {}
     if model is not None:
@@ -553,7 +590,7 @@ def _parsed(initial: str) -> Any:
 
 
 def _listed(file: Path) -> dict[str, Any]:
-    """The file's entry in index.json beside it; empty if there is none."""
+    """Return the entry for `file` in the index.json of its folder, or an empty dictionary."""
     try:
         index = json_module.loads(read_text(file.parent / "index.json"))
     except (InputError, ValueError):
@@ -564,7 +601,7 @@ def _listed(file: Path) -> dict[str, Any]:
 
 
 def _refuse_strangers(file: str, history: HistoryFile, model: Model) -> None:
-    """Raise InputError for an operation that is none of the model's, by its name or its values."""
+    """Raise InputError if the model does not support an operation's function or arguments."""
     for i, op in enumerate(history.operations):
         if op.f not in model.functions:
             problem = (

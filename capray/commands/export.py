@@ -1,9 +1,8 @@
-"""Histories and traces out of runs and results directories: JSON Lines, EDN, ShiViz's log.
+"""`capray export`: write one trial's history as JSON Lines or EDN, or its messages as a ShiViz log.
 
-Decides: which trial is exported, and what is said where it cannot be.
-May not know: the formats themselves (capray.record.history_files, capray.record.shiviz). A sweep
-keeps measurements, not histories: a trial's history is made again, and its digest compared with the
-row's.
+A sweep stores metrics but no histories, so a simulated trial is replayed and its digest is checked
+against the stored row. The file formats are implemented in capray.record.history_files and
+capray.record.shiviz.
 """
 
 from __future__ import annotations
@@ -26,8 +25,10 @@ MOST_KEYS = 5
 
 
 def trace_window(text: str | None, scenario: Scenario) -> tuple[int, int]:
-    """`9.9s,11s` in microseconds; None: the scenario's own window, or the whole trial. Raises
-    InputError."""
+    """Parse a time window such as `9.9s,11s` into microseconds. Raises InputError if it is invalid.
+
+    If `text` is None, the result is the scenario's own trace window or else the whole trial.
+    """
     if text is None:
         start, end = scenario.trace_us or (0, scenario.end_us + 1)
         return start, end
@@ -41,12 +42,14 @@ def trace_window(text: str | None, scenario: Scenario) -> tuple[int, int]:
 
 
 def write_file(path: Path, text: str) -> None:
-    """A file, or an InputError in one line."""
+    """Write a text file atomically. Raises InputError if that fails."""
     atomic_write.write_file("file", path, text)
 
 
 def save_history(path: Path, record: Record) -> None:
-    """A history in the form that its name says.  Raises InputError where it cannot be written."""
+    """Write a record's history in the format that the file's extension selects. Raises InputError
+    if that fails.
+    """
     try:
         write_history(path, record.history)
     except OSError as error:
@@ -56,8 +59,10 @@ def save_history(path: Path, record: Record) -> None:
 def export_trial(
     directory: Path, key: str | None, history: Path | None, log: Path | None, window: str | None
 ) -> str:
-    """Write what was asked for of one trial of a results directory. Returns the trial's key. Raises
-    InputError."""
+    """Export the history or the ShiViz log of one stored trial, and return the trial's key.
+
+    Raises InputError if the trial does not exist or cannot be exported.
+    """
     if history is None and log is None:
         accepts = "--history FILE.jsonl or FILE.edn (.gz), --shiviz FILE, or both"
         raise InputError(f"export: no output file was given; pass {accepts}")

@@ -1,7 +1,7 @@
-"""`capray gallery --out site`: a folder of pages that any web server or a double click shows.
+"""`capray gallery`: write a static website with the lesson, the incidents and a sweep's report.
 
-Decides: which files there are, and where the measured numbers come from.
-May not know: what stands on a page (capray/play/site/gallery.py).
+The site works from any web server or directly from disk. This module decides which files are
+written and which sweep supplies the results. capray/play/site/gallery.py renders the content.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ AFTER_LESSON = {
     "report.html": "See it measured",
     "index.html#incidents": "See what happened to others",
 }
-MOST_AT_ONCE = 8  # incidents: each takes a fraction of a second
+MOST_AT_ONCE = 8  # worker processes; one incident takes a fraction of a second
 RESULTS = ("results/partition-sweep", "results/ci-partition-sweep")
 
 
@@ -64,8 +64,11 @@ def gallery(
 
 
 def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Path:
-    """Write the site. `touch`: it has play.html and own.html, so links lead there. Returns its
-    first page."""
+    """Write the site into `out`, and return the path of its index page.
+
+    `touch` says that the interactive pages play.html and own.html exist, so that pages link to
+    them.
+    """
     from concurrent.futures import ProcessPoolExecutor
 
     from capray.play.site import front_demo
@@ -76,7 +79,7 @@ def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Pat
     out.mkdir(parents=True, exist_ok=True)
     jobs = [Job(name, str(out), url, touch) for name in incidents()]
     with ProcessPoolExecutor(max_workers=min(MOST_AT_ONCE, os.cpu_count() or 1)) as pool:
-        # nothing else is done meanwhile, so the first error ends all that has not begun
+        # The first error cancels all incidents that have not started yet.
         cards = dict(zip(incidents(), _counted(pool.map(write_incident, jobs), len(jobs))))
     write_lesson(out, touch)
     told = front_demo.load_demo_story()
@@ -99,7 +102,7 @@ def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Pat
 
 
 class Job(NamedTuple):
-    """An incident to tell, and where."""
+    """The name of an incident to render, with the site's folder and options."""
 
     name: str
     out: str
@@ -108,7 +111,9 @@ class Job(NamedTuple):
 
 
 def write_incident(job: Job) -> str:
-    """Write an incident's page, its player and its picture. Returns its card for the first page."""
+    """Write an incident's page, player and preview image, and return its card for the index
+    page.
+    """
     from capray.play.site.gallery import incident_card
     from capray.play.site.incident_page import incident_page, player_file, player_page
     from capray.play.site.incidents import file_of
@@ -124,7 +129,7 @@ def write_incident(job: Job) -> str:
 
 
 def describe_sample_partition() -> str:
-    """What the first page's command says of its small store."""
+    """Run the index page's sample policy through a network partition, and describe the outcome."""
     from capray.commands.support.narrate_story import simulate_in_process
     from capray.commands.support.trial_options import FaultOptions, trial_from_options
     from capray.report.prose.trial import describe_trial, summarize_trial
@@ -137,15 +142,17 @@ def describe_sample_partition() -> str:
 
 
 def _counted(cards: Iterator[str], count: int) -> Iterator[str]:
-    """The cards as they come, counted on a terminal."""
+    """Yield the incidents' cards while showing a progress counter in the terminal."""
     for number, card in enumerate(cards, 1):
         show_progress_line(f"{number} of {count} incidents")
         yield card
 
 
 def write_previews(out: Path, names: list[str]) -> None:
-    """Write each incident's picture as PNG too, which sites that show previews want.
-    Raises InputError where the extra `png` is missing."""
+    """Convert each incident's SVG image to PNG, which link previews require.
+
+    Raises InputError if the extra `png` is missing.
+    """
     from capray.report.figures.files import write_pictures
 
     drawn = {
@@ -156,7 +163,7 @@ def write_previews(out: Path, names: list[str]) -> None:
 
 
 def write_lesson(out: Path, touch: bool = False) -> None:
-    """Write the lesson's page."""
+    """Write the site's lesson.html."""
     from capray.play.films.select_compared_policies import build_stage_from_file
     from capray.play.player_page import render_player_page
 
@@ -168,7 +175,7 @@ def write_lesson(out: Path, touch: bool = False) -> None:
 
 
 def write_sweep_report(out: Path, results: Path | None) -> HeadlineFigure:
-    """Write the page of a sweep. Returns its main figure."""
+    """Write a sweep's report and headline image into the site, and return the headline figure."""
     from capray.play.site.gallery import HeadlineFigure
     from capray.rendering.results_directory import draw
     from capray.report.figures.static.canvas import PAGE
@@ -191,7 +198,7 @@ def write_sweep_report(out: Path, results: Path | None) -> HeadlineFigure:
 
 @contextmanager
 def _sweep(results: Path | None) -> Iterator[Path]:
-    """A copy of a sweep's results to draw in; where there is none, a small one is run."""
+    """Provide a temporary copy of a sweep's results, running a small sweep if no results exist."""
     found = results or next(
         (Path(one) for one in RESULTS if Path(one, "manifest.json").exists()), None
     )

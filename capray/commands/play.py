@@ -1,7 +1,7 @@
-"""`capray play`: a page on this machine on which one touches a cluster.
+"""`capray play`: explore a simulated cluster interactively in a browser.
 
-Decides: its options, and whether the page is served or written.
-May not know: what the page shows. What it needs is imported when it runs, as for every command.
+The command either serves the page from a local web server or writes it to a file. The page itself
+is implemented in capray.play, which is imported only when the command runs.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ def play(
         from capray.commands.why import find_decisive_moments
 
         stage.turns = find_decisive_moments(stage)
-    shown = stage.show()  # what cannot be told ends here, in one line
+    shown = stage.show()  # report an invalid story before the server starts
     if page is None:
         _serve(stage, port, browser)
     else:
@@ -75,7 +75,7 @@ def play(
 
 
 def _serve(stage: Stage, port: int, browser: bool) -> None:
-    """Serve a stage until the person ends it."""
+    """Serve the interactive page until the user presses Ctrl-C."""
     import webbrowser
     from threading import Thread
 

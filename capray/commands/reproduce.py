@@ -1,7 +1,8 @@
-"""`capray reproduce`: a results directory's manifest run again, and held against its rows.
+"""`capray reproduce`: rerun the trials of a results directory and compare them with the stored
+rows.
 
-Decides: what counts as the same: the digest, and every value of every row.
-May not know: how trials are run.
+The results are reproduced if the digest and every stored value are identical, apart from wall-clock
+times. The trials run in a temporary directory, so the stored results are not modified.
 """
 
 from __future__ import annotations
@@ -29,12 +30,14 @@ from capray.sweep.results import SOURCES, LazyRows, Results, Row, digest, sort_r
 from capray.sweep.run import run_sweep
 
 Manifest = dict[str, Any]
-MOST_SHOWN = 100  # lines of the table of what differs
+MOST_SHOWN = 100  # the most differences that are printed
 
 
 def reproduce_directory(directory: Path, engine: str, address: str | None, as_json: bool) -> int:
-    """Run a directory's manifest again, elsewhere; 0 where digest and rows are equal, 1 (with a
-    table of what differs) where not."""
+    """Rerun a results directory, and print any differences.
+
+    Returns the exit code, which is 0 if the digest and all rows are equal and 1 otherwise.
+    """
     results = Results(directory)
     manifest = results.manifest()
     if is_real(manifest):
@@ -78,8 +81,10 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
 
 
 def _same_sources(manifest: Manifest, directory: Path) -> None:
-    """Say where a policy's source is not the one that made the results, which they carry. Raises
-    InputError where there is no such policy here."""
+    """Warn if the current custom code differs from the copy stored with the results.
+
+    Raises InputError if the custom code cannot be imported.
+    """
     kept = manifest.get(SOURCES)
     if not kept:
         return
@@ -99,7 +104,9 @@ def _same_sources(manifest: Manifest, directory: Path) -> None:
 
 
 def _tell(manifest: Manifest, there: LazyRows, differences: list[dict[str, Any]]) -> None:
-    """What differs, for a person: a table, and whether the directory agrees with itself."""
+    """Print a table of the differing values, and warn if the stored rows do not match their
+    digest.
+    """
     if digest(there) != manifest["digest"]:
         print(
             "the rows in the directory have not the digest of its own manifest: one of the two was changed after it was written"
@@ -118,7 +125,7 @@ def _tell(manifest: Manifest, there: LazyRows, differences: list[dict[str, Any]]
 def rerun(
     manifest: Manifest, directory: Path, engine: str, address: str | None
 ) -> Iterator[Sequence[Row]]:
-    """The rows of a directory's manifest, computed anew, in the order of their keys."""
+    """Recompute the rows that a manifest describes, and provide them in key order."""
     from capray.commands.sweep_progress_and_report import Progress
     from capray.studies.pbs.study import rerun as rerun_batches
 
@@ -150,7 +157,9 @@ def _one_again(manifest: dict[str, Any], engine: str, address: str | None) -> Ro
 
 
 def row_differences(there: Iterable[Row], now: Iterable[Row]) -> Iterator[dict[str, Any]]:
-    """Every column of every row that is not the same; both in the order of their keys."""
+    """Yield every value that differs between stored and recomputed rows, which are sorted by
+    key.
+    """
     both = merge(
         ((str(row["key"]), 0, row) for row in there),
         ((str(row["key"]), 1, row) for row in now),

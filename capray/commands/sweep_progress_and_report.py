@@ -1,7 +1,7 @@
-"""What a sweep shows a person: progress while it runs, then figures and report.
+"""Run a sweep from the command line, with a progress display, a live report and a final summary.
 
-Decides: progress lines, which trials are shown in a report.
-May not know: how trials are run or measured.
+`capray sweep` and the scripts under experiments/ use this module around capray.sweep.run. Progress
+goes to standard error, and the summary or JSON goes to standard output.
 """
 
 from __future__ import annotations
@@ -25,28 +25,30 @@ from capray.sweep.run import manifest_of, run_sweep
 from capray.sweep.study_registry import load_study
 
 PLAIN_EVERY_S = 10.0
-BAR = 10  # columns
-PLACE = ("label", "policy", "shape", "nodes", "duration")  # of a point
+BAR = 10  # the width of the progress bar in characters
+PLACE = ("label", "policy", "shape", "nodes", "duration")  # the columns that identify a point
 COORDINATES = (*PLACE, "key", "duration_us", "seed", "scenario", "record")
 
 
 class Progress:
-    """Trials done, messages a second, time left, failures: a bar in a terminal, plain lines
-    elsewhere; on standard error."""
+    """Shows a sweep's finished and failed trials, remaining time and message rate on standard
+    error.
+
+    A terminal gets a progress bar. Other streams get a plain line at most every `PLAIN_EVERY_S`.
+    """
 
     def __init__(self, page: LivePage | None = None) -> None:
-        """`page`: what is drawn meanwhile, told of every trial."""
+        """Create the display. If `page` is given, that live report is notified of every trial."""
         self.page = page
         self.began = time.monotonic()
-        self.first = -1  # trials that were there at first; not known yet
+        self.first = -1  # the trials finished before this run, or -1 before the first call
         self.shown = 0.0
         self.awaiting_actors = 0
 
     def __call__(
         self, done: int, total: int, messages: int, newest: Row | None, failed: int = 0
     ) -> None:
-        """Show where the sweep stands: trials done (of all that are known of), messages so far, the
-        newest row (null at the beginning), trials failed."""
+        """Update the display with the current counts. `newest` is None at the start of a stage."""
         if newest is None and self.first < 0:
             self.first, self.began = done + failed, time.monotonic()
             if self.page is not None and done < total:
@@ -75,7 +77,7 @@ class Progress:
             print(line, file=sys.stderr, flush=True)
 
     def close(self) -> None:
-        """Leave the terminal as it was."""
+        """Erase the progress bar from the terminal."""
         show_progress_line("")
 
 
@@ -102,7 +104,7 @@ def _bar(share: float) -> str:
 
 
 def format_time_left(seconds: float) -> str:
-    """A time to wait, as a person says it: 40 s, 3 min 20 s, 2 h 5 min."""
+    """Format a remaining time, for example as `40 s`, `3 min 20 s` or `2 h 5 min`."""
     whole = round(seconds)
     if whole < 60:
         return f"{whole} s"
@@ -119,8 +121,10 @@ def run_sweep_with_progress(
     show: bool = False,
     fresh: bool = False,
 ) -> tuple[str, LazyRows]:
-    """Run a sweep with its progress on standard error, and its page renewed meanwhile; `show`: in
-    the browser. Returns (digest, rows). Raises InputError."""
+    """Run a sweep with a progress display and a live report, and return its digest and rows.
+
+    `show` opens the report in a browser. Raises InputError for an invalid sweep or directory.
+    """
     return _run_with_page(sweep, LivePage(directory, show), where, command, fresh)
 
 
@@ -132,7 +136,11 @@ def _run_with_page(
     fresh: bool,
     whole: bool = False,
 ) -> tuple[str, LazyRows]:
-    """Run a sweep while its page is drawn; `whole`: the whole page at last, in `page.is_whole`."""
+    """Run a sweep while another process updates its report.
+
+    With `whole`, that process also renders the final report, and `page.is_whole` records its
+    success.
+    """
     if not fresh:
         sweep = restore_initial_seeds(sweep, page.directory)
         _take_fewer_seeds(sweep, page.directory, where)
@@ -141,7 +149,9 @@ def _run_with_page(
         progress = RealProgress()
 
     def ended() -> None:
-        """What follows the last trial is done at once: the page, the table, Ray's end."""
+        """Start the final report and Ray's shutdown, so that both overlap with writing the
+        tables.
+        """
         if whole:
             page.complete()
             leave_cluster()
@@ -165,7 +175,9 @@ def _run_with_page(
 
 
 def _take_fewer_seeds(sweep: Sweep, directory: Path, where: EngineConfig) -> None:
-    """Begin with the trials of the same sweep with fewer seeds, where its directory is at hand."""
+    """Copy the trials of a sibling directory that ran the same sweep with fewer seeds, if one
+    exists.
+    """
     where.validate()
     there = reuse_trials_of_fewer_seeds(
         manifest_of(inline_sweep_sample_files(sweep), where.engine, ""), directory
@@ -175,8 +187,8 @@ def _take_fewer_seeds(sweep: Sweep, directory: Path, where: EngineConfig) -> Non
 
 
 def leave_cluster() -> None:
-    """Leave the cluster that trials ran on, if they did, while other things are done."""
-    if "capray.engines.ray_cluster" in sys.modules:  # to import it would import Ray
+    """Start to disconnect from the Ray cluster, if the sweep used one."""
+    if "capray.engines.ray_cluster" in sys.modules:  # avoid importing Ray needlessly
         from capray.engines.ray_cluster import leave_ray
 
         leave_ray()
@@ -192,8 +204,10 @@ def sweep_and_report(
     fresh: bool = False,
     every: bool = False,
 ) -> None:
-    """Run a sweep, draw its report, print its answer; `show`: open the page in the browser;
-    `every`: print its digest too."""
+    """Run a sweep, render its report and print its summary.
+
+    `show` opens the report in a browser, and `every` also prints the digest.
+    """
     live = LivePage(directory, show)
     digest, rows = _run_with_page(sweep, live, where, command, fresh, whole=True)
     page = live.path if live.is_whole else _draw(directory)
@@ -234,14 +248,15 @@ def _draw(directory: Path) -> Path:
 
 
 def point_table(rows: Iterable[Row]) -> Iterator[dict[str, Any]]:
-    """One dict a point: its coordinates, and each measure as {mean, low, high, trials}. Rows of one
-    point stand together, as in the order of keys."""
+    """Yield the summary of each point (see `point_of`). The rows of each point must be adjacent."""
     for _, group in groupby(rows, key=lambda row: (row["label"], row["nodes"], row["duration"])):
         yield point_of(list(group))
 
 
 def point_of(group: list[Row]) -> dict[str, Any]:
-    """One point from its rows."""
+    """Summarize the rows of one point as its coordinates and each metric's mean, 95% confidence
+    interval and number of trials.
+    """
     from capray.sweep.stats import summary
 
     first = group[0]

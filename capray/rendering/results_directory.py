@@ -34,17 +34,19 @@ from capray.sweep.results import Results, Row, require_coordinates
 from capray.sweep.run import traced_window
 from capray.theme import database_name
 
-WHY = "why.json"  # beside a single trial: what `capray why` found out about it
-FEW = 16  # variants of a study that are shown second by second
+WHY = "why.json"  # the findings of `capray why`, stored with a single trial
+FEW = 16  # the most configurations for which a study's report shows individual trials
 
 
 def replay_featured_trials(
     manifest: dict[str, Any], rows: Collection[Row], known: dict[str, Record] | None = None
 ) -> list[tuple[str, Record]]:
-    """One trial of each variant, as the page shows it second by second: the lowest seed at the size
-    and the length of the cut that the page opens with, with the messages around the cut's beginning
-    traced. `known`: trials that were run again before, by the digest of their record; new ones are
-    added."""
+    """Replay the trial of each configuration that the report shows as a timeline.
+
+    This is the lowest seed at the report's default cluster size and partition duration, with
+    messages traced around the start of the first fault. `known` is a cache of replayed records by
+    digest, and is updated in place. Returns each trial's title and record.
+    """
     return [(title, record) for _, title, record in _chosen(manifest, rows, known)]
 
 
@@ -71,7 +73,7 @@ def _chosen(
                 record = load_record(directory, row["record"])
             else:
                 record = known.get(row["record"]) or _traced(manifest, row)
-        except InputError as error:  # the rows still stand, but this trial can no longer be shown
+        except InputError as error:  # the rows remain valid without this timeline
             print(f"not drawn: {error}", file=sys.stderr)
             continue
         known[row["record"]] = record
@@ -81,20 +83,26 @@ def _chosen(
 def distance_from_featured(
     nodes: int, length: str, duration_us: int, opened: tuple[int, str]
 ) -> tuple[bool, int, int, int]:
-    """How far a point is from the one that the page speaks of; else from a cut of 20 s, or a longer
-    one, of five nodes."""
+    """Return a sort key that ranks points by how well they represent a sweep.
+
+    The report's default point (`opened`) comes first. Other points rank by how close their
+    partition is to 20 s, then by longer partitions, and then by how close their size is to five
+    nodes.
+    """
     there = (nodes, length) == opened
     return not there, abs(duration_us - 20_000_000), -duration_us, abs(nodes - 5)
 
 
 def _traced(manifest: dict[str, Any], row: Row) -> Record:
-    """A trial run again, with the messages around the first fault's beginning."""
+    """Replay a row's trial with messages traced around the start of the first fault."""
     return replay(manifest, row, traced_window(scenario_of_row(manifest, row)))
 
 
 def draw_study(found: StudyResults, directory: Path) -> Path:
-    """Draw the page of a study's directory, with a trial of each variant where these are few.
-    Returns the page's path."""
+    """Render the HTML report of a study, and return its path.
+
+    The report includes a timeline of each configuration if there are at most `FEW` configurations.
+    """
     from capray.report.pages.trial_section import trial_section
 
     few = found.page.trials and len(found.manifest["spec"]["variants"]) <= FEW
@@ -110,19 +118,21 @@ def save_figures(
     Args:
         directory: A results directory.
         formats: Any of `svg`, `pdf` and `png`. Without a format, only the CSV files are written.
-            The curves and the dot figure need nothing else as SVG. All other pictures need the
-            extra `png`, and a note names the SVG files that are left out for lack of it.
-        width: The width of each figure in points, for example that of a paper's column.
+            The curves and the dot figure can be written as SVG without further packages. All other
+            images need the extra `png`, and a note lists the SVG files that were skipped because
+            the extra is missing.
+        width: The width of each figure in points, for example the width of a column in a paper.
         font: The font family of the figures' text.
 
     Returns:
-        The files that were written.
+        The paths of the files that were written.
 
     Raises:
-        InputError: A format or the width is not accepted, or the extra `png` is missing.
+        InputError: If a format or the width is invalid, or the extra `png` is needed but missing.
 
-    >>> "curves.csv" in [file.name for file in save_figures("results/mine")]
-    True
+    Example:
+        >>> "curves.csv" in [file.name for file in save_figures("results/mine")]
+        True
     """
     from capray.report.figures import files
 
@@ -155,7 +165,7 @@ def _drop_plotly_figures(wanted: dict[Path, Any]) -> dict[Path, Any]:
 
 
 def _figures(results: Results, width: float) -> tuple[dict[str, Any], dict[str, str]]:
-    """The figures of a directory by name, and what they show as CSV."""
+    """Build the figures of a results directory and their data as CSV text, both by name."""
     import plotly.graph_objects as go
 
     from capray.report.figures.files import POINT
@@ -176,7 +186,9 @@ def _figures(results: Results, width: float) -> tuple[dict[str, Any], dict[str, 
 
 
 def keep_lesson(directory: Path) -> None:
-    """Leave the lesson of `capray play` beside the page, which leads to it."""
+    """Write the lesson of `capray play` into `directory` if it is missing, because the report links
+    to the lesson.
+    """
     if not (directory / LESSON).exists():
         replace_file(directory / LESSON, _lesson())
 
@@ -192,8 +204,10 @@ def _lesson() -> str:
 
 
 def _told_story(manifest: dict[str, Any]) -> StorySection | None:
-    """What a run's directory says of the story that was run, if it was one. Its steps are told
-    where somebody asks for something in them."""
+    """Build the report section for the story that a trial ran, or return None without a story.
+
+    The table of steps is omitted if the story has a busy workload.
+    """
     kept = manifest.get("told")
     if not kept:
         return None
@@ -211,8 +225,9 @@ def _told_story(manifest: dict[str, Any]) -> StorySection | None:
 
 
 def store_custom_figures(directory: Path, **drawn: Any) -> None:
-    """Keep a script's own figures (plotly's, by name) beside its results: `draw` puts them on the
-    page, before those of any sweep."""
+    """Store a script's Plotly figures by name in a results directory, so that `draw` includes them
+    in the report before the standard figures.
+    """
     (directory / "figures").mkdir(parents=True, exist_ok=True)
     for name, figure in drawn.items():
         file = directory / "figures" / f"{name}.figure.json"
@@ -220,7 +235,7 @@ def store_custom_figures(directory: Path, **drawn: Any) -> None:
 
 
 def load_custom_figures(directory: Path) -> list[tuple[str, str]]:
-    """What `store_custom_figures` kept, by name: plotly's JSON."""
+    """Return the file name and Plotly JSON of each figure that `store_custom_figures` stored."""
     return [
         (path.name, path.read_text(encoding="utf-8"))
         for path in sorted((directory / "figures").glob("*.figure.json"))
@@ -232,12 +247,23 @@ def draw(
     known: dict[str, Record] | None = None,
     ended: Callable[[], None] = lambda: None,
 ) -> Path:
-    """Draw the figures and the report of a results directory. `known`: as `replay_featured_trials`
-    has it; `ended` returns when the manifest has the digest of a sweep whose trials are there.
-    Returns the page's path.
+    """Render the HTML report of a results directory, as `capray report` does.
 
-    >>> draw("results/mine").name
-    'report.html'
+    Args:
+        directory: A results directory with at least one finished trial.
+        known: A cache of records by digest, which avoids replaying those trials for the timelines.
+        ended: A function that blocks until a running sweep has written its final manifest. It lets
+            the report be rendered while the sweep is still writing its tables.
+
+    Returns:
+        The path of the report, which is `report.html` in the directory.
+
+    Raises:
+        InputError: If the directory is not a valid results directory or has no finished trial.
+
+    Example:
+        >>> draw("results/mine").name
+        'report.html'
     """
     from capray.report.pages.sweep_page import write_report
 
@@ -286,7 +312,7 @@ def draw(
 
 
 def _why_section(directory: Path, row: Row, record: Record) -> str:
-    """Why a single trial ended badly; empty where nobody asked."""
+    """Return the report section with the findings of `capray why`, or "" if there are none."""
     if not (directory / WHY).exists():
         return ""
     import msgspec
@@ -296,5 +322,5 @@ def _why_section(directory: Path, row: Row, record: Record) -> str:
     from capray.why.failure_probability_plot import why_section
 
     found = msgspec.json.decode((directory / WHY).read_bytes(), type=Why)
-    # else it is another trial's, which stood here
+    # Ignore findings that belong to an earlier trial in this directory.
     return why_section(summarize_trial(record), found) if found.record == row["record"] else ""

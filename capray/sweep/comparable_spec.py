@@ -8,13 +8,16 @@ from __future__ import annotations
 
 from typing import Any
 
-# what a variant only tells its readers
+# The fields of a configuration that affect only how results are displayed.
 TOLD = ("name", "note", "about")
 
 
 def deciding(spec: dict[str, Any]) -> dict[str, Any]:
-    """A request without what only its readers are told, and with `over` as a list, for the order of its
-    names is in the trials' keys."""
+    """Return a sweep specification without its display-only fields.
+
+    Each `over` becomes a list, so that comparisons notice the order of its axes, which is part of
+    the trials' keys.
+    """
     variants = [
         {name: value for name, value in variant.items() if name not in TOLD}
         for variant in spec.get("variants", ())

@@ -15,7 +15,7 @@ from typing import Any
 from capray.atomic_write import temporary_folder
 from capray.text_files import FORMULA_START, escape_formula
 
-BATCH = 500  # rows held at once
+BATCH = 500  # the number of rows held in memory at a time
 TABLES = ("table.csv", "table.parquet")
 Row = dict[str, Any]
 

@@ -54,13 +54,16 @@ def planned_load(sweep: Sweep, point: Point) -> OfferedLoad | None:
 
 
 def planned_fault_windows(sweep: Sweep, point: Point) -> list[FaultWindow]:
-    """Those of its `base`. Among their nodes LEADER is whoever leads then."""
+    """Return the additional faults in a point's `base` as fault windows.
+
+    The node `LEADER` stands for the node that is the leader when the fault starts.
+    """
     raw = raw_scenario(sweep, point, 0)
     if not raw.get("faults"):
         return []
     try:
         faults = from_dict(raw).faults
-    except InputError:  # a policy or a fault of somebody's own that is not at hand
+    except InputError:  # a custom policy or fault cannot be imported here
         return [
             FaultWindow(kind=one.get("kind", "a cut"), at=0, until=None) for one in raw["faults"]
         ]

@@ -19,7 +19,7 @@ from capray.errors import InputError, TrialsFailed, describe_user_exception, inv
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 
-# name -> where its STUDY is
+# The module that defines the value `STUDY` of each built-in study.
 STUDIES = {
     "kafka": "capray.studies.kafka_unclean_election",
     "kafka_cuts": "capray.studies.kafka_cuts.study",
@@ -44,7 +44,7 @@ STUDIES = {
 
 
 def module_of(name: str) -> ModuleType:
-    """The module of a study.  Raises InputError."""
+    """Import and return the module of a study. Raises InputError if there is no such study."""
     place = STUDIES.get(RENAMED.get(name, name))
     if place is None and name.endswith(":STUDY"):
         place = name.removesuffix(":STUDY")
@@ -63,7 +63,7 @@ def module_of(name: str) -> ModuleType:
 
 @contextmanager
 def report_user_errors(name: str) -> Iterator[None]:
-    """Report an error in a user's own study in one line, with its place. Raises InputError."""
+    """Convert an exception in a custom study to a one-line InputError that names its location."""
     try:
         yield
     except (InputError, TrialsFailed):

@@ -1,7 +1,8 @@
-"""What every script under experiments/ shares: its options, and running a sweep from them.
+"""The command line that all scripts under experiments/ share.
 
-Decides: the names of the common options, where each request's results go, and what a script prints.
-May not know: what a script asks.
+`parser` offers the options of `capray sweep`, `run` runs a script's sweep with those options, and
+`main` turns errors into exit codes. A script that is run with non-default experiment options writes
+to a separate results directory.
 """
 
 from __future__ import annotations
@@ -33,13 +34,16 @@ CHOICES = {"engine": ENGINES, "scale": SCALES}
 # These options of `capray sweep` are not offered by the scripts.
 OF_A_FILE = ("spec", "grid", "measure", "open_", "all_", "config", "database", "server_path")
 PLACE = EngineConfig.__struct_fields__
-# options that say how, where or how large; all others say what is asked
+# These options control the engine, scale and output. Any other option changes the experiment.
 MEANS = {*PLACE, "scale", "out", "fresh", "json"}
 
 
 class Parser(argparse.ArgumentParser):
-    """One that says what was wrong in one line, without the usage before it, and whether a script
-    was asked anything beside its own question (`own_question`)."""
+    """An argument parser that raises a one-line InputError instead of printing the usage.
+
+    It also sets `own_question`, which is true if all options that change the experiment have their
+    default values.
+    """
 
     def error(self, message: str) -> NoReturn:
         raise InputError(message)
@@ -55,7 +59,7 @@ class Parser(argparse.ArgumentParser):
 
 
 class Help(argparse.ArgumentDefaultsHelpFormatter, argparse.RawDescriptionHelpFormatter):
-    """The script's docstring as it stands; a default where there is one to tell."""
+    """A help formatter that keeps the layout of the script's docstring and omits empty defaults."""
 
     def _get_help_string(self, action: argparse.Action) -> str | None:
         return (
@@ -66,8 +70,10 @@ class Help(argparse.ArgumentDefaultsHelpFormatter, argparse.RawDescriptionHelpFo
 
 
 def parser(text: str, engine: str = "mixed") -> argparse.ArgumentParser:
-    """A parser with the options of `capray sweep`, as they are declared there, that are not about its
-    file; a script adds its own. It raises InputError for what it does not know."""
+    """Return an argument parser with the options of `capray sweep` that apply to scripts.
+
+    `text` is the description, and `engine` the default engine. A script can add its own options.
+    """
     added = Parser(description=text, formatter_class=Help)
     declared = get_type_hints(sweep_command, include_extras=True)
     for name, one in signature(sweep_command).parameters.items():
@@ -80,21 +86,26 @@ def parser(text: str, engine: str = "mixed") -> argparse.ArgumentParser:
             default = engine if name == "engine" else one.default
             taken = {"type": kinds[0], "default": default, "metavar": option.metavar}
             taken["choices"] = CHOICES.get(name)
-        said = str(option.default)  # where typer keeps the first word of an Option
+        said = str(option.default)  # Typer stores an Option's first argument in `default`
         typed = said if said.startswith("--") else f"--{name.replace('_', '-')}"
         added.add_argument(typed, help=option.help.replace("%", "%%"), **taken)
     return added
 
 
 def engine_config_from_args(given: argparse.Namespace) -> EngineConfig:
-    """Where a script's options say that trials are run.  Raises InputError."""
+    """Build the engine configuration from a script's options. Raises InputError if they are
+    invalid.
+    """
     return engine_config_from_options(
         **{name: getattr(given, name) for name in PLACE if name in given}
     )
 
 
 def apply_script_options(sweep: Sweep, given: argparse.Namespace) -> tuple[Sweep, Path]:
-    """A script's sweep as its options ask, and its directory. Raises InputError."""
+    """Apply a script's options to its sweep, and return the sweep and its results directory.
+
+    Raises InputError if an option is invalid.
+    """
     if given.scale == "full" and "full" not in sweep.name:
         sweep = msgspec.structs.replace(sweep, name=f"full-{sweep.name}")
     wanted = apply_until_interval(sweep, given.until_interval, given.max_seeds)
@@ -102,8 +113,10 @@ def apply_script_options(sweep: Sweep, given: argparse.Namespace) -> tuple[Sweep
 
 
 def run_script(sweep: Sweep, given: argparse.Namespace) -> tuple[str, LazyRows, Path]:
-    """Run a script's sweep with its options and progress. Returns (digest, rows in the order of
-    keys, results directory). Raises InputError."""
+    """Run a script's sweep with a progress display, and return its digest, rows and directory.
+
+    Raises InputError if an option is invalid.
+    """
     wanted, directory = apply_script_options(sweep, given)
     digest, rows = run_sweep_with_progress(
         wanted, directory, engine_config_from_args(given), command_line(), fresh=given.fresh
@@ -112,13 +125,14 @@ def run_script(sweep: Sweep, given: argparse.Namespace) -> tuple[str, LazyRows, 
 
 
 def run(sweep: Sweep, given: argparse.Namespace) -> None:
-    """Run a script's sweep with its options and draw the report."""
+    """Run a script's sweep with the given options, render the report and print the summary."""
     wanted, directory = apply_script_options(sweep, given)
     how = engine_config_from_args(given), given.json, command_line()
     sweep_and_report(wanted, directory, *how, fresh=given.fresh, every=True)
 
 
 def main(script: Callable[[], int | None]) -> None:
-    """Run a script: what the user asked wrongly is one line and status 2; an interrupt keeps what
-    was finished."""
+    """Run an experiment script and exit. Invalid input prints one line and exits with code 2, and
+    an interrupt keeps the finished trials.
+    """
     run_to_end(Path(sys.argv[0]).name, script)

@@ -1,7 +1,7 @@
-"""A sweep's page while it runs, from the sweep's side: a process of its own draws it.
+"""Start and control the process that updates a sweep's HTML report while the sweep runs.
 
-Decides: when that process starts, and what it is told.
-May not know: how a page looks, how trials are run (live_page_process.py draws).
+The sweep sends its progress to that process as JSON lines on a pipe. live_page_process.py
+implements the other end.
 """
 
 from __future__ import annotations
@@ -16,25 +16,25 @@ from pathlib import Path
 from typing import Any
 
 PAGE = "report.html"
-WAIT_S = 0.5  # a sweep that is over by then needs no early page
-WHOLE_S, LAST_S = 600.0, 60.0  # a page that takes longer is given up
+WAIT_S = 0.5  # a sweep that finishes this quickly needs no live report
+WHOLE_S, LAST_S = 600.0, 60.0  # timeouts for the final report and for the last live update
 
 
 class LivePage:
-    """The sweep's end of it."""
+    """The sweep's handle on the process that renders its live report."""
 
     def __init__(self, directory: Path, show: bool = False) -> None:
-        """`show`: open the page in the browser as soon as it is there."""
+        """Prepare the live report of `directory`. `show` opens it in a browser once it exists."""
         self.directory, self.path, self.show = directory, directory / PAGE, show
         self.drawer: subprocess.Popen[bytes] | None = None
         self.timer: threading.Timer | None = None
         self.lock = threading.Lock()
         self.over = False
-        self.is_whole = False  # the whole page is there, not an early one
+        self.is_whole = False  # whether the process has written the final report
         self.where = {"done": 0, "total": 0, "failed": 0}
 
     def begin(self) -> None:
-        """Start to draw, unless the sweep is over in a moment."""
+        """Start the rendering process after `WAIT_S`, unless the sweep has finished by then."""
         self.timer = threading.Timer(WAIT_S, self._start)
         self.timer.daemon = True
         self.timer.start()
@@ -55,12 +55,12 @@ class LivePage:
                     stdout=subprocess.DEVNULL,
                     stderr=subprocess.DEVNULL,
                     env={**os.environ, "PYTHONPATH": path},
-                    start_new_session=True,  # Ctrl-C is for the sweep: what it leaves is drawn
+                    start_new_session=True,  # survive Ctrl-C to render the partial results
                 )
                 self._say(self.where)
 
     def tell(self, done: int, total: int, failed: int) -> None:
-        """Where the sweep stands."""
+        """Send the sweep's current trial counts to the rendering process."""
         self.where = {"done": done, "total": total, "failed": failed}
         self._say(self.where)
 
@@ -69,19 +69,25 @@ class LivePage:
             try:
                 self.drawer.stdin.write(json.dumps(what).encode() + b"\n")
                 self.drawer.stdin.flush()
-            except OSError:  # it has ended: the sweep goes on without it
+            except OSError:  # the process has exited, and the sweep continues without it
                 self.drawer = None
 
     def complete(self) -> None:
-        """All trials are there: the whole page is drawn from now on, and written after `end`."""
+        """Start rendering the final report because all trials have finished. `end` lets the process
+        write it.
+        """
         with self.lock:
             self.over = True
         self._say({"complete": True})
 
     def end(self, whole: bool | None = None) -> bool:
-        """No more is drawn early. `whole`: the sweep is over, and its whole page is written (after
-        `complete`), or (False) another one will be; None: it was stopped, and the page says so.
-        Returns whether the whole page was written."""
+        """Stop the live updates, wait for the process, and return whether it wrote the final
+        report.
+
+        If `whole` is true, the process writes the final report that `complete` started. If it is
+        false, the caller renders the report itself. If it is None, the report says that the sweep
+        was stopped.
+        """
         with self.lock:
             self.over = True
         if self.timer is not None:
@@ -100,6 +106,6 @@ class LivePage:
 
 
 def show_page(page: Path) -> None:
-    """Open a page in the browser; where there is none, say so."""
+    """Open an HTML file in the browser, or print a note if no browser is available."""
     if not webbrowser.open(page.resolve().as_uri()):
         print(f"no browser was found: open {page} in one", file=sys.stderr)

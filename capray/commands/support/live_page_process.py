@@ -1,15 +1,13 @@
-"""The page of a sweep while it runs, drawn again and again by a process of its own.
+"""The process that keeps re-rendering a sweep's HTML report while the sweep runs.
 
-Decides: when the page is drawn, and what share of a processor that may take.
-May not know: how a page looks, how trials are run.
+The first version of the report does not wait for the engine to start. This process simulates the
+featured trial of each configuration itself, which gives the same row as the sweep will. The report
+is rendered again as soon as every point has a trial. Later updates are spaced so that rendering
+takes about `SHARE` of one CPU core, within the limits `OFTEN_S` and `SELDOM_S`.
 
-The first page waits for no engine: one trial of each policy, the one that the page shows anyway, is
-run here, with the very row that the sweep will have of it; where they take long, the first few are
-shown meanwhile. Another page is drawn as soon as every point has a trial. The next pages are drawn
-less and less often, so that drawing takes at most SHARE of a processor.
-The sweep's process tells where the sweep stands, a line of JSON at a time, and at last that all
-trials are there. Then the whole page is drawn here, where all is at hand, and written once the
-sweep is over. When the lines end without that, it was stopped or killed, and the page says so.
+The sweep (live_page.py) sends its progress as JSON lines on standard input. When all trials have
+finished, this process renders the final report, reusing the trials that it has already replayed. If
+the input ends before that, the report says that the sweep was stopped.
 """
 
 from __future__ import annotations
@@ -46,31 +44,36 @@ from capray.sweep.grid import Point, key_of, points, sweep_of
 from capray.sweep.results import Results, parse_json_line
 from capray.sweep.run import run_one
 
-ALONE_S = 10.0  # a trial that takes longer is left to the sweep
-MOST_AHEAD = 16  # of more variants no trial is run here: the page would take half of a sweep's time
-FIRST_S = 1.5  # then the first page is drawn, of the trials that are there
+ALONE_S = 10.0  # a trial that takes longer is left to the sweep's engine
+# With more configurations, no trials run here, because they would take half of the sweep's time.
+MOST_AHEAD = 16
+FIRST_S = 1.5  # after this time, the first report shows the trials finished so far
 SHARE = 0.02
-MOST_ROWS = 20_000  # the early pages of a larger sweep are drawn from its first trials
-OFTEN_S, SELDOM_S = 4.0, 60.0  # between two pages
+MOST_ROWS = 20_000  # the live report of a larger sweep uses only its first trials
+OFTEN_S, SELDOM_S = 4.0, 60.0  # the shortest and longest time between updates
 
 
 class LivePageRenderer:
-    """Reads the trials as they come and draws them."""
+    """Reads a running sweep's trials as they are stored, and renders the live report."""
 
     def __init__(self, directory: Path) -> None:
         self.results = Results(directory)
         self.manifest = self.results.manifest()
         self.page = directory / PAGE
-        self.read_to = 0  # bytes of trials.jsonl
+        self.read_to = 0  # the bytes of trials.jsonl read so far
         self.rows: dict[str, dict[str, Any]] = {}  # by key
-        self.records: dict[str, Any] = {}  # of single trials, by the digest of their record
-        self.cost_s = 0.0  # processor time of the last page
+        self.records: dict[str, Any] = {}  # the records of featured trials, by digest
+        self.cost_s = 0.0  # the CPU time of the last update
         self.sweep = sweep_of(self.manifest)
         self.missing = {_place(point) for point in points(self.sweep)}  # points without a trial
 
     def run_ahead(self, meanwhile: Callable[[], None] = lambda: None) -> None:
-        """Run the trial of each variant that the page shows, unless it is there. One that fails, or
-        takes long, is the sweep's to tell. `meanwhile`: is called once where that takes FIRST_S."""
+        """Simulate the featured trial of each configuration, unless the sweep has already stored
+        it.
+
+        Trials that fail or exceed `ALONE_S` are skipped. `meanwhile` is called once if this takes
+        longer than `FIRST_S`.
+        """
         sweep, due = self.sweep, time.monotonic() + FIRST_S
         opened = default_size_and_duration(self.manifest, ())
         by_label: dict[str, list[Point]] = {}
@@ -96,12 +99,12 @@ class LivePageRenderer:
                 signal.setitimer(signal.ITIMER_REAL, 0)
 
     def keep(self, row: dict[str, Any]) -> None:
-        """Keep what is drawn of a row."""
+        """Store the columns of a row that the report needs."""
         [self.rows[row["key"]]] = project_columns([row], DRAWN_FROM)
         self.missing.discard((row["label"], row["nodes"], row["duration"]))
 
     def look(self) -> None:
-        """Read the trials that are new, to MOST_ROWS."""
+        """Read newly stored trials, up to `MOST_ROWS` in total."""
         if not self.results.trials_path.exists():
             return
         with self.results.trials_path.open("rb") as file:
@@ -112,7 +115,7 @@ class LivePageRenderer:
                     self.keep(upgrade_column_names(parse_json_line(line)))
 
     def draw(self, where: dict[str, Any], running: bool) -> None:
-        """Write the page."""
+        """Write the live report. `where` holds the sweep's trial counts."""
         rows = list(self.rows.values())
         trials = replay_featured_trials(self.manifest, rows, self.records)
         began = time.process_time()
@@ -123,13 +126,14 @@ class LivePageRenderer:
         self.cost_s = time.process_time() - began
 
     def draw_ahead(self) -> None:
-        """Draw what the whole page will have of single trials, and the lesson beside it: most of it
-        is known from the start, and there is less to do at the end."""
+        """Render the featured trials and the lesson in advance, so that the final report is
+        faster.
+        """
         trial_section(replay_featured_trials(self.manifest, self.rows.values(), self.records))
         keep_lesson(self.page.parent)
 
     def pause(self) -> float:
-        """Seconds to the next page."""
+        """Return the number of seconds until the next update of the report."""
         return min(SELDOM_S, max(OFTEN_S, self.cost_s / SHARE))
 
 
@@ -138,7 +142,7 @@ def _place(point: Point) -> tuple[str, int, str]:
 
 
 def status_words(where: dict[str, Any], running: bool, manifest: dict[str, Any]) -> str:
-    """What the page says of the sweep, in HTML."""
+    """Return the status line of the live report as HTML."""
     done, total, failed = (f"{where[name]:,}" for name in ("done", "total", "failed"))
     said = f"<b>{done} of {total} trials</b>" + (f", {failed} failed" if where["failed"] else "")
     if running and where.get("missing"):
@@ -154,7 +158,7 @@ def status_words(where: dict[str, Any], running: bool, manifest: dict[str, Any])
 
 
 def render_until_done(directory: Path, show: bool) -> None:
-    """Draw until the sweep is over, or its process has ended."""
+    """Keep updating the report until the sweep finishes or its process exits."""
     drawer, lines = LivePageRenderer(directory), SweepStatusReader()
     drawer.look()
 
@@ -174,7 +178,7 @@ def render_until_done(directory: Path, show: bool) -> None:
         if time.monotonic() >= due or (missing and not drawer.missing):
             drawn = lines.where["done"]
             drawer.draw(lines.where, running=True)
-            if not drawer.missing:  # the answer is there: now the sweep comes first
+            if not drawer.missing:  # all points are shown, so give the sweep priority
                 os.nice(max(0, 5 - os.nice(0)))
                 drawer.draw_ahead()
             due = time.monotonic() + drawer.pause()
@@ -182,7 +186,7 @@ def render_until_done(directory: Path, show: bool) -> None:
                 show_page(drawer.page)
                 show = False
     if lines.complete:
-        with suppress(EOFError):  # the sweep could not be ended: its disk is full, it was killed
+        with suppress(EOFError):  # the sweep was killed or could not write its tables
             draw(directory, drawer.records, lines.wait)
             if show:
                 show_page(drawer.page)
@@ -192,16 +196,18 @@ def render_until_done(directory: Path, show: bool) -> None:
 
 
 class SweepStatusReader:
-    """What the sweep's process says on standard input."""
+    """Reads the progress messages that the sweep's process sends on standard input."""
 
     def __init__(self) -> None:
         self.where = {"done": 0, "total": 0, "failed": 0}
-        self.complete = False  # all trials are there, and the whole page is wanted
+        self.complete = False  # all trials have finished, and the final report is wanted
         self.over = False
         self.rest = b""
 
     def read(self) -> bool:
-        """Take in what was said within a quarter of a second; False once the process has ended."""
+        """Process the messages that arrive within 0.25 s, and return False once the input has
+        ended.
+        """
         if not select([0], [], [], 0.25)[0]:
             return True
         data = os.read(0, 1 << 16)
@@ -214,7 +220,7 @@ class SweepStatusReader:
         return bool(data)
 
     def wait(self) -> None:
-        """Return when the sweep is over.  Raises EOFError where its process ends without that."""
+        """Block until the sweep has finished. Raises EOFError if its process exits before that."""
         while not self.over:
             if not self.read():
                 raise EOFError

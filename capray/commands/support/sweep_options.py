@@ -30,7 +30,7 @@ def engine_config_from_options(
     databases: Sequence[str] = (),
     server_path: Sequence[str] = (),
 ) -> EngineConfig:
-    """Where the options of a sweep say that trials are run.  Raises InputError."""
+    """Build an `EngineConfig` from a sweep's options. Raises InputError if `fleets` is invalid."""
     return EngineConfig(
         engine=engine,
         address=address,
@@ -47,8 +47,11 @@ def engine_config_from_options(
 
 
 def name_for(name: str, request: Any, own_question: bool) -> str:
-    """What the results of a request are called: `name` where a script is asked its own question,
-    else with the request's digest, so that each has a directory of its own."""
+    """Return the name of an experiment's results.
+
+    If the experiment was changed (`own_question` is false), a digest of `request` is appended to
+    `name`, so that different experiments get different directories.
+    """
     if own_question:
         return name
     return f"{name}-{hashlib.blake2b(msgspec.msgpack.encode(request), digest_size=4).hexdigest()}"
@@ -57,7 +60,7 @@ def name_for(name: str, request: Any, own_question: bool) -> str:
 def resolve_name_and_directory(
     wanted: Sweep, own_question: bool, out: Path | None
 ) -> tuple[Sweep, Path]:
-    """A sweep by the name of its request, and the directory of its results."""
+    """Return the sweep with its final name, and its results directory (`out` or results/NAME)."""
     request = backward_compatible_spec(msgspec.structs.replace(wanted, name=""))
     name = name_for(wanted.name, request, own_question or out is not None)
     return msgspec.structs.replace(wanted, name=name), out or Path("results") / name

@@ -1,7 +1,7 @@
-"""An answer of `capray check` as it is printed: the verdict, what a user lost, how to see more.
+"""Format the output of `capray check`: the verdict, the violating operations and hints.
 
-Decides: the lines, their colours, which of them stand there for one file and for many.
-May not know: how a history is judged, which requests are shown (capray.report.prose.violation).
+capray.report.prose.violation selects and describes the operations of a violation. This module lays
+them out for a terminal, and also formats the `--proof` and `--json` output.
 """
 
 from __future__ import annotations
@@ -45,9 +45,11 @@ def print_answer(
     out: TextIO | None = None,
     is_drawn: bool = False,
 ) -> None:
-    """Print what was found of a history. `told`: why it is invalid; `proof`: the formal evidence,
-    where it was asked for; `is_one`: no other file is checked; `is_drawn`: a figure was asked
-    for."""
+    """Print the verdict on one history.
+
+    `told` describes the violation, and `proof` is the formal evidence if the user asked for it.
+    `is_one` is true if this is the only history, and `is_drawn` if the user asked for a figure.
+    """
     console = Console(file=out or sys.stdout, highlight=False, soft_wrap=True, markup=False)
     ascii = not can_encode(console.encoding, GUILTY)
     for line in _lines(checked, told, proof, ascii):
@@ -97,7 +99,9 @@ def _strongest(checked: Any) -> str:
 
 
 def _answer(checked: Any, told: NarratedRequest | None) -> list[str]:
-    """`h.jsonl: valid`, which scripts look for, and what that means."""
+    """Return the verdict and its explanation. Scripts rely on the prefix, such as `h.jsonl:
+    valid`.
+    """
     level = "linearizable" if checked.consistency == "ladder" else checked.consistency
     if checked.verdict == "valid":
         return [f"{checked.file}: valid ({level}).{_VALID.get(level, '')}"]
@@ -126,7 +130,7 @@ def _answer(checked: Any, told: NarratedRequest | None) -> list[str]:
 
 
 def _table(told: NarratedRequest, ascii: bool) -> list[Text]:
-    """A line for each request, the guilty one marked."""
+    """Format one line per request of a violation, and mark the offending request."""
     clocks = max(len(one.when) for one in told.requests)
     wide = max(len(one.asked) for one in told.requests)
     mark = ">" if ascii else GUILTY
@@ -151,8 +155,9 @@ def _size(checked: Any) -> str:
 
 
 def format_proof(checked: Any, ops: Sequence[Operation], names: Mapping[int, str]) -> str:
-    """The evidence as the checker has it: with which model, from which value, the smallest window
-    that fails."""
+    """Format the checker's evidence: the model, the initial value and the smallest failing
+    window.
+    """
     held = {"model": repr(checked.model), "initial": json.dumps(checked.initial)}
     sources = ", ".join(f"{name} {held[name]} {source}" for name, source in checked.sources.items())
     states = f", {checked.states} states" if checked.states else ""
@@ -167,7 +172,7 @@ def format_proof(checked: Any, ops: Sequence[Operation], names: Mapping[int, str
 
 
 def _whole(evidence: Evidence, ops: Sequence[Operation]) -> list[str]:
-    """Transactions with all their steps, by their places in the history, and each one's link."""
+    """Format each transaction of an anomaly with its position, steps and outgoing dependency."""
     links = {
         one.before: f" --{one.why}{'' if one.key is None else f' {one.key}'}--> {one.after}"
         for one in evidence.circle
@@ -180,7 +185,9 @@ def _whole(evidence: Evidence, ops: Sequence[Operation]) -> list[str]:
 
 
 def as_json(checked: Any, out: TextIO) -> str:
-    """One line of JSON, in signs that `out` can write."""
+    """Format a check report as one line of JSON, escaping non-ASCII text unless `out` is
+    Unicode.
+    """
     row = msgspec.to_builtins(checked)
     some = {
         name: value

@@ -17,11 +17,11 @@ KINDS = ("writes", "reads")
 DOTS = 10
 SURE = "95% CI"
 NO_PAGE = "Add --out DIR to plot both results, or --all for every metric."
-_WITHOUT = str.maketrans({MINUS: "-", DASH: "-"})  # in a terminal that has only ASCII
+_WITHOUT = str.maketrans({MINUS: "-", DASH: "-"})  # for ASCII-only terminals
 
 
 def print_versus(told: NarratedComparison, page: Path | None = None) -> None:
-    """Print what changed. `page`: where it was drawn."""
+    """Print the summary of a comparison. `page` is the path of its HTML report, if there is one."""
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
     ascii, width = not can_encode(console.encoding, terminal_symbol("stale")), columns()
     lines = [Text(line, TERMINAL["answer"]) for line in wrap_line(told.said, width)]
@@ -50,7 +50,9 @@ def _count_unchanged(count: int) -> str:
 def _stores(
     stores: tuple[DatabaseSummary, ...], ascii: bool, kinds: tuple[str, ...] = ()
 ) -> list[Text]:
-    """How many were answered, ten requests of each kind, and what was wrong, of each."""
+    """Format a table with each configuration's availability, stale reads and lost writes, and a row
+    of ten dots for each kind of request in `kinds`.
+    """
     wide = max(len(store.name) for store in stores) + 2
     is_lost = any(store.lost for store in stores)
     head = f"{'':{wide}}availability  {''.join(kind.ljust(DOTS + 2) for kind in kinds)}stale reads"
@@ -70,7 +72,9 @@ def _stores(
 
 
 def _ten(sides: list[tuple[int, OutcomeShares]], ascii: bool) -> Text:
-    """Ten requests of one kind, of all sides together; blank where nobody asked."""
+    """Draw the outcomes of one kind of request on all sides as ten dots, or as blanks if there were
+    no such requests.
+    """
     if not any(served.asked for _, served in sides):
         return Text(" " * DOTS)
     machines = sum(count for count, _ in sides)
@@ -85,7 +89,9 @@ def _ten(sides: list[tuple[int, OutcomeShares]], ascii: bool) -> Text:
 
 
 def _changes(told: NarratedComparison, width: int) -> list[Text]:
-    """The changes, each with the range that holds it: beside it, or in a line of its own."""
+    """Format the table of changed metrics. Each confidence interval moves to its own line if the
+    terminal is too narrow.
+    """
     one, other = (name if len(name) <= 18 else name[:17] + "." for name in told.names)
     wide = max(len(change.name) for change in told.changes)
     first = max(len(one), *(len(change.first) for change in told.changes)) + 2

@@ -50,7 +50,7 @@ STALE_COLUMNS = (
     "order of writes. The columns stale_share and stale_reads are lower bounds, because they count "
     "only the reads that the clients' history alone proves stale."
 )
-MOST_TOLD = 1_000_000  # requests: of more a trial is not told in words
+MOST_TOLD = 1_000_000  # a trial with more requests gets no prose summary
 VERDICTS_FIRST = (
     "Transactions",
     "Inconsistency",
@@ -67,9 +67,11 @@ def print_trial_summary(
     scenario: Scenario | None = None,
     out: Path | None = None,
 ) -> None:
-    """Print a trial (`policy nodes seed engine digest measurement`): what broke and what people
-    met, on one screen; or, with `every`, also its faults, those of the scenario that never began
-    too, and all of its measures. `out`: the directory that has its page."""
+    """Print a one-screen summary of a trial, or with `every` all its faults and metrics.
+
+    `answer` has the keys `policy`, `nodes`, `seed`, `engine`, `digest` and `measurement`. `out` is
+    the directory that holds the trial's HTML report.
+    """
     from rich.console import Console
 
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True)
@@ -100,7 +102,7 @@ def _display_name(record: Record, scenario: Scenario | None) -> str:
 def _whole(
     console: Console, answer: Mapping[str, Any], record: Record, scenario: Scenario | None
 ) -> None:
-    """Print all that there is."""
+    """Print the output of `capray run --all`: the faults, the workload and every metric."""
     from rich.table import Table
 
     run_as = ", ".join(f"{name} {answer[name]}" for name in ("seed", "engine", "digest"))
@@ -126,7 +128,7 @@ def _whole(
 
 
 def _by_heading(console: Console, measurement: Measurement, record: Record) -> None:
-    """Print the most important measures by phase, side and region, and those of the whole trial."""
+    """Print the main metrics in three tables: by phase, by region and for the whole trial."""
     from rich.table import Table
     from rich.text import Text
 
@@ -149,7 +151,7 @@ def _by_heading(console: Console, measurement: Measurement, record: Record) -> N
 
 
 def describe_fault_windows(record: Record) -> list[str]:
-    """Each fault as it happened, and what it touched."""
+    """Return one line per fault, with its time window and the messages that it affected."""
     out = []
     for window in record.faults:
         until = "never" if window.until is None else show_us(window.until)
@@ -163,8 +165,10 @@ def describe_fault_windows(record: Record) -> list[str]:
 
 
 def by_phase(measurement: Measurement, phases: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
-    """The lines that say something, each with a cell for each phase. Where the sides are a majority
-    and a minority, the largest is the majority."""
+    """Yield the label and the per-phase cells of each metric that has a value.
+
+    The largest side is skipped if the majority side is shown, because the two are then the same.
+    """
     for said, name in _lines(DEFINITIONS, measurement):
         names = [name.replace("*", f"_{phase}" if phase else "") for phase in phases]
         majority = names[0].replace("_largest", "_majority")
@@ -178,7 +182,7 @@ def by_phase(measurement: Measurement, phases: Sequence[str]) -> Iterator[tuple[
 
 
 def by_region(measurement: Measurement, regions: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
-    """Each region that has clients, with a cell for each of LATENCIES."""
+    """Yield each region that has clients, with one cell for each column of `LATENCIES`."""
     for region in regions:
         asked = LATENCIES.values()
         names = [
@@ -190,7 +194,7 @@ def by_region(measurement: Measurement, regions: Sequence[str]) -> Iterator[tupl
 
 
 def format_whole_trial_rows(measurement: Measurement) -> Iterator[tuple[str, str]]:
-    """The other lines that say something, each with its value."""
+    """Yield the label and the formatted value of each metric that is not split by phase."""
     for heading in VERDICTS_FIRST:
         for said, name in _lines(DEFINED[heading], measurement):
             if "*" not in name and censored(measurement, name):
@@ -202,19 +206,23 @@ def format_whole_trial_rows(measurement: Measurement) -> Iterator[tuple[str, str
 def _lines(
     definitions: Iterable[Definition], measurement: Measurement
 ) -> Iterator[tuple[str, str]]:
-    """What columns are called, and the columns, but for what another measure says better."""
+    """Yield the label and column of each metric line, except for metrics that a more precise metric
+    replaces.
+    """
     for one in definitions:
         if not one.unless or measurement.get(one.unless) is None:
             yield from one.lines.items()
 
 
 def censored(measurement: Measurement, name: str) -> bool:
-    """Whether what is measured had not come when the trial ended."""
+    """Return whether the event that a duration metric waits for had not occurred by the trial's
+    end.
+    """
     return bool(measurement.get(name.removesuffix("_us") + "_censored"))
 
 
 def format_measure_value(name: str, value: object) -> str:
-    """A measure's value, as a person writes it; a dash for null."""
+    """Format a metric's value for the terminal, with a dash for None."""
     if value is None:
         return "-"
     if isinstance(value, bool):
