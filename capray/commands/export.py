@@ -37,7 +37,7 @@ def trace_window(text: str | None, scenario: Scenario) -> tuple[int, int]:
         raise invalid_value("trace", text, "FROM,TO such as 9.9s,11s")
     start, end = (duration_us(part.strip(), "trace") for part in parts)
     if start >= end:
-        raise invalid_value("trace", text, "a window that begins before it ends")
+        raise invalid_value("trace", text, "a time window whose start is before its end")
     return start, end
 
 
@@ -71,7 +71,7 @@ def export_trial(
     if manifest["kind"] == "recorded":
         if log is not None:
             raise invalid_value(
-                "shiviz", str(log), "a simulated trial: an imported history has no messages"
+                "shiviz", str(log), "a simulated trial, because an imported history has no messages"
             )
         place = {name: row[name] for name in ("label", "nodes", "duration", "seed")}
         runs = runs_of(manifest)
@@ -98,6 +98,7 @@ def _row(rows: Sequence[Row], key: str | None) -> Row:
     found = next((row for row in rows if row["key"] == key), None)
     if found is None:
         some = ", ".join(repr(str(row["key"])) for row in rows[:MOST_KEYS])
-        some += ", ..." * (len(rows) > MOST_KEYS)
+        if len(rows) > MOST_KEYS:
+            some += ", ..."
         raise invalid_value("trial", key or "", f"the key of one of the {len(rows)} trials: {some}")
     return found

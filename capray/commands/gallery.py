@@ -33,22 +33,25 @@ RESULTS = ("results/partition-sweep", "results/ci-partition-sweep")
 
 
 def gallery(
-    out: Annotated[Path, typer.Option(help="The folder to write; what it holds is replaced.")],
+    out: Annotated[
+        Path, typer.Option(help="The folder for the site. Existing pages are replaced.")
+    ],
     results: Annotated[
         Path | None,
-        typer.Option(help="A sweep to show as what was measured; default: the main job's."),
+        typer.Option(help="The results to show. The default is the built-in partition sweep."),
     ] = None,
     url: Annotated[
-        str, typer.Option(help="Where the site will stand: then links to it have a picture.")
+        str, typer.Option(help="The public address of the site, which enables link previews.")
     ] = "",
     touch: Annotated[
         bool,
         typer.Option(
-            help="Add the pages that run in a browser; once that takes Node.js and a network."
+            help="Add the pages that run capray in the browser. Their first build needs Node.js "
+            "and network access."
         ),
     ] = True,
 ) -> None:
-    """Write the lesson, all incidents as films, and what was measured as pages to share."""
+    """Write a static website with the lesson, replays of real incidents and a sweep's report."""
     if out.exists() and not out.is_dir():
         raise invalid_value("out", str(out), "a folder")
     if url and not url.startswith(("https://", "http://")):
@@ -59,7 +62,7 @@ def gallery(
         from capray.report.figures.files import EXTRA, has_kaleido
 
         if not has_kaleido():
-            raise InputError(f"url: the pictures that it leads to need {EXTRA}")
+            raise InputError(f"url: the images for link previews need {EXTRA}")
     print(build(out, results, url, touch and write_interactive_pages(out)))
 
 
@@ -211,6 +214,6 @@ def _sweep(results: Path | None) -> Iterator[Path]:
             from capray.studies.partition_sweep import build_partition_sweep
             from capray.sweep.run import run_sweep
 
-            show_progress_line("no results here: a small sweep is run for the main figure")
+            show_progress_line("No results were found, so a small sweep runs for the main figure.")
             run_sweep(build_partition_sweep("ci"), copy, EngineConfig(engine="local"))
         yield copy

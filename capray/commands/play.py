@@ -23,35 +23,42 @@ def play(
     story: Annotated[
         Path | None,
         typer.Argument(
-            help="A story in TOML, or an incident by its name; without it, a two-minute lesson."
+            help="A scripted scenario (story) in TOML, or the name of an incident. The default "
+            "is a two-minute lesson."
         ),
     ] = None,
     policy: Annotated[
         list[str],
-        typer.Option(help="A policy to show; repeat for another beside it, under the same clicks."),
+        typer.Option(help="A policy to show. Repeat the option to compare policies side by side."),
     ] = [],  # noqa: B006  typer passes a new one
-    nodes: Annotated[int | None, typer.Option(help="Nodes of each cluster.")] = None,
-    seed: Annotated[int | None, typer.Option(help="Of the trials; default: the story's.")] = None,
+    nodes: Annotated[int | None, typer.Option(help="The number of nodes in each cluster.")] = None,
+    seed: Annotated[
+        int | None, typer.Option(help="The random seed. The default is the story's seed.")
+    ] = None,
     link: Annotated[str | None, typer.Option(help="A link preset, as for `capray run`.")] = None,
-    variant: Annotated[str, typer.Option(help="One of the story's variants, alone.")] = "",
+    variant: Annotated[str, typer.Option(help="Show only this variant of the story.")] = "",
     set_: Annotated[
         list[str],
         typer.Option(
-            "--set", help="A setting, KEY=VALUE; 2.KEY=VALUE for the second database alone; repeat."
+            "--set",
+            help="A setting as KEY=VALUE, or 2.KEY=VALUE for the second policy only. Repeatable.",
         ),
     ] = [],  # noqa: B006
     page: Annotated[
-        Path | None, typer.Option(help="Write the page here, to play offline, and serve nothing.")
+        Path | None, typer.Option(help="Write the page to this file instead of starting a server.")
     ] = None,
-    port: Annotated[int, typer.Option(help="Of the page's server; 0: any that is free.")] = 0,
+    port: Annotated[
+        int, typer.Option(help="The port of the web server, or 0 for any free port.")
+    ] = 0,
     browser: Annotated[bool, typer.Option(help="Open the page in a browser.")] = True,
     why: Annotated[
         bool,
-        typer.Option("--why", help="Mark when a bad end was decided; that takes some seconds."),
+        typer.Option(
+            "--why", help="Mark the moments that caused a failure. This takes a few seconds."
+        ),
     ] = False,
 ) -> None:
-    """Touch a cluster: write, read, cut and heal on a page of this machine, and see why it answers
-    as it does."""
+    """Explore a simulated cluster in your browser by writing, reading and partitioning it."""
     from capray.play.films.select_compared_policies import build_stage_from_file
     from capray.play.player_page import render_player_page
     from capray.play.site.incidents import incidents, story_file
@@ -82,7 +89,7 @@ def _serve(stage: Stage, port: int, browser: bool) -> None:
     from capray.play.server import Server
 
     with Server(stage, port) as server:
-        print(f"{server.url}\nCtrl-C ends it", file=sys.stderr)
+        print(f"{server.url}\nPress Ctrl-C to stop the server.", file=sys.stderr)
         if browser:
             Thread(target=webbrowser.open, args=(server.url,), daemon=True).start()
         try:

@@ -50,9 +50,7 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
         accepts = "a simulated engine, because real results are compared with `capray compare`"
         raise invalid_value("engine", engine, accepts)
     if not manifest.get("digest"):
-        accepts = (
-            "a complete results directory; this one has no digest yet: run its command again first"
-        )
+        accepts = "a complete results directory; this sweep has not finished, so resume it first"
         raise invalid_value("directory", str(directory), accepts)
     _same_sources(manifest, directory)
     there = results.ordered()
@@ -73,9 +71,12 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
         }
         print(json.dumps(answer))
     elif equal:
-        print(f"{directory}: equal: digest {now}")
+        print(f"{directory}: equal: all {trials} trials were reproduced exactly, digest {now}")
     else:
-        print(f"{directory}: DIFFERS: digest {manifest['digest']}, now {now}")
+        print(
+            f"{directory}: DIFFERS: the stored digest is {manifest['digest']}, "
+            f"and the new digest is {now}"
+        )
         _tell(manifest, there, differences)
     return 0 if equal else 1
 
@@ -90,15 +91,15 @@ def _same_sources(manifest: Manifest, directory: Path) -> None:
         return
     spec = manifest["spec"]
     policies = [one["policy"] for one in spec.get("variants", [spec.get("scenario", {})])]
-    theirs = f"PYTHONPATH={shlex.quote(str(directory / SOURCES))} takes theirs"
+    theirs = f"set PYTHONPATH={shlex.quote(str(directory / SOURCES))} to use the stored code"
     try:
         here = build_provenance(policies, spec).get(SOURCES, {})
     except InputError as error:
-        raise InputError(f"{error}; the results carry its source: {theirs}") from None
+        raise InputError(f"{error}; the results include its source, so {theirs}") from None
     digests = {name: code_digest(text) for name, text in here.items()}
     if changed := changed_sources(kept, digests):
         print(
-            f"{', '.join(changed)}: not as it was when these results were made; {theirs}",
+            f"{', '.join(changed)}: this code has changed since the results were made; {theirs}",
             file=sys.stderr,
         )
 
@@ -109,13 +110,14 @@ def _tell(manifest: Manifest, there: LazyRows, differences: list[dict[str, Any]]
     """
     if digest(there) != manifest["digest"]:
         print(
-            "the rows in the directory have not the digest of its own manifest: one of the two was changed after it was written"
+            "The stored rows do not match the digest in manifest.json, so the rows or the manifest "
+            "were edited after they were written."
         )
     shown = [
         [str(line[name]) for name in ("key", "column", "there", "now")]
         for line in differences[:MOST_SHOWN]
     ]
-    print_table([["trial", "column", "there", "now"], *shown] if shown else [])
+    print_table([["trial", "column", "stored", "rerun"], *shown] if shown else [])
     trials = len({line["key"] for line in differences})
     more = f"; the first {MOST_SHOWN} are shown" if len(differences) > MOST_SHOWN else ""
     print(f"{len(differences)} values differ, in {trials} of {len(there)} trials{more}")

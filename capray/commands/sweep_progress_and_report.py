@@ -52,7 +52,7 @@ class Progress:
         if newest is None and self.first < 0:
             self.first, self.began = done + failed, time.monotonic()
             if self.page is not None and done < total:
-                print(f"page: {self.page.path}, renewed while the sweep runs", file=sys.stderr)
+                print(f"Live report: {self.page.path}", file=sys.stderr)
                 self.page.begin()
         if self.page is not None:
             self.page.tell(done, total, failed)
@@ -183,7 +183,7 @@ def _take_fewer_seeds(sweep: Sweep, directory: Path, where: EngineConfig) -> Non
         manifest_of(inline_sweep_sample_files(sweep), where.engine, ""), directory
     )
     if there is not None:
-        print(f"{there} has the first seeds: only new ones are run", file=sys.stderr)
+        print(f"Reusing the trials in {there}, so only the new seeds will run.", file=sys.stderr)
 
 
 def leave_cluster() -> None:

@@ -50,7 +50,7 @@ SENTENCES = (
     "linearizable (or another consistency, or not linearizable), no acknowledged write is lost, "
     "the last read of x at A is 1, A holds x = 1, A leads, a leader within 3s, "
     "every node answers in the end, "
-    "or a measure: gap_write < 3s"
+    "or a condition on a metric, such as gap_write < 3s"
 )
 STALE = re.compile("stale_reads|stale_share|staleness_max")
 _MEASURE = re.compile(r"(\w+) *(!=|<=|>=|=|<|>) *(.+)")
@@ -120,7 +120,7 @@ def judge_answer(expect: str, operation: Operation) -> ExpectationResult:
         holds = word == "ok" and operation.result == int(expect)
     else:
         total = ", or the total" if operation.f == "increment" else ""
-        accepts = f"ok, refused, no answer or not ok{total}, because the request is no read"
+        accepts = f"ok, refused, no answer or not ok{total}, because the request is not a read"
         raise invalid_value("expect", expect, accepts)
     return ExpectationResult(expect=expect, holds=holds, found=found)
 
@@ -151,7 +151,9 @@ def _consistency(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) 
         history = regroup_by_session(history)
     verdict = check(history, parts["level"])
     level, status = parts["level"], verdict.status
-    found = {"valid": level, "invalid": f"not {level}"}.get(status, "unknown: budget spent")
+    found = {"valid": level, "invalid": f"not {level}"}.get(
+        status, "unknown, because the checker reached its search budget"
+    )
     holds = status == ("invalid" if parts["not"] else "valid")
     if not holds and verdict.evidence is not None:
         found += f": {verdict.evidence.problem}"
@@ -193,7 +195,7 @@ def _last(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answ
         if op.f == f and parts["key"] in (None, op.key) and node in (None, op.node)
     ]
     if not asked:
-        return False, f"no such {parts['f']}"
+        return False, f"no matching {parts['f']} was sent"
     judged = judge_answer(parts["answer"], asked[-1])
     return judged.holds, judged.found
 
@@ -201,9 +203,13 @@ def _last(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answ
 def _holds(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
     held = replica_values_at(seen.record, parts["key"], seen.record.end if at_us is None else at_us)
     if held is None:
-        return False, "this policy does not tell what its replicas hold"
+        return False, "this policy does not record the values on its replicas"
     node = node_number(parts["node"], seen.names)
-    shown = format_stored_value(held[node]) if node in held else "no replica of it there, or down"
+    shown = (
+        format_stored_value(held[node])
+        if node in held
+        else "the node is down or has no replica of the key"
+    )
     return shown == _tidy(parts["value"]), shown
 
 
@@ -226,7 +232,7 @@ def _leader_within(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None
         alone = {(at_us, until): None for since, until in alone if since <= at_us < until}
     since, until = max(alone, key=lambda span: span[1] - span[0], default=(0, 0))
     if until == record.end and until > since:
-        return False, f"none from {show_us(since)} on"
+        return False, f"no leader from {show_us(since)} to the end of the trial"
     holds = until - since <= duration_us(parts["within"], "expect a leader within")
     return holds, f"a leader after {show_us(until - since)}"
 
@@ -242,7 +248,7 @@ def _all_answer(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -
     there = {op.node for op in asked if op.node is not None and op.error not in DOWN}
     answered = {op.node for op in asked if op.type == "ok" or "reset" in (op.error or "")}
     silent = [seen.names[node] for node in sorted(there - answered)]
-    return not silent, f"{', '.join(silent) or 'nobody'} does not"
+    return not silent, f"{', '.join(silent)} did not answer" if silent else "every node answered"
 
 
 def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
@@ -253,10 +259,10 @@ def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> A
     if column not in seen.measurement:
         known = [one.removesuffix("_us") for one in seen.measurement]
         close = ", ".join(get_close_matches(name, known, 3)) or "availability, lost_writes"
-        raise invalid_value("expect", name, f"a measure, such as {close}")
+        raise invalid_value("expect", name, f"a metric, such as {close}")
     value = seen.measurement[column]
     if value is None and seen.measurement.get(column.removesuffix("_us") + "_censored"):
-        return compared in (">", ">=", "!="), "not within the trial"
+        return compared in (">", ">=", "!="), "did not happen before the trial ended"
     if value is None or text == "null":
         same = value is None and text == "null"
         holds = {"=": same, "!=": not same}.get(compared, False)

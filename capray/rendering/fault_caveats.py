@@ -40,7 +40,8 @@ def describe_untriggered_faults(scenario: Scenario, record: Record) -> Iterator[
                 times = f" {fault.nth} times" if fault.nth > 1 else ""
                 where = "" if fault.on_node is None else f" at node {fault.on_node}"
                 why = f"{fault.event!r} did not happen{times}{where}"
-            yield f"{describe(fault)}: never began; {why} after {show_us(fault.at_us)}"
+            why += f" after {show_us(fault.at_us)}"
+            yield f"{describe(fault)}: the fault never started, because {why}"
 
 
 def _came(fault: Fault, lookahead_us: int, record: Record, timed: set[int]) -> bool:
@@ -77,9 +78,13 @@ def extract_fault_details(scenario: Scenario, record: Record) -> FaultDetails:
         return FaultDetails(
             f"{format_duration(abs(cause.offset_us))} {'fast' if cause.offset_us > 0 else 'slow'}"
         )
-    ways = [f"took {format_duration(cause.delay_us)} longer"] * bool(cause.delay_us)
-    ways += [f"lost {percent(cause.loss)} of their messages"] * bool(cause.loss)
-    ways += ["were narrow"] * bool(cause.bandwidth)
+    ways = []
+    if cause.delay_us:
+        ways.append(f"took {format_duration(cause.delay_us)} longer")
+    if cause.loss:
+        ways.append(f"lost {percent(cause.loss)} of their messages")
+    if cause.bandwidth:
+        ways.append("had limited bandwidth")
     return FaultDetails(
         " and ".join(ways), tuple(node for node in cause.nodes if isinstance(node, int))
     )

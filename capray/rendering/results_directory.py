@@ -74,7 +74,7 @@ def _chosen(
             else:
                 record = known.get(row["record"]) or _traced(manifest, row)
         except InputError as error:  # the rows remain valid without this timeline
-            print(f"not drawn: {error}", file=sys.stderr)
+            print(f"note: the report omits a timeline: {error}", file=sys.stderr)
             continue
         known[row["record"]] = record
         yield row, variant_display_names(manifest, row["nodes"]).get(label, label), record

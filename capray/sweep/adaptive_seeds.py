@@ -78,15 +78,15 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
                 "until-interval", f"{self.measure}={self.width:g}", "a width above 0"
             )
         if seeds < FEWEST:
-            why = "an interval of fewer says too little"
-            raise invalid_value("seeds", seeds, f"at least {FEWEST} with --until-interval: {why}")
+            why = "because a confidence interval from fewer seeds is unreliable"
+            raise invalid_value("seeds", seeds, f"at least {FEWEST} with --until-interval, {why}")
         if not seeds <= self.max_seeds <= 1_000_000:
-            accepts = f"a whole number from --seeds, {seeds}, to 1000000"
+            accepts = f"a whole number from {seeds} (the value of --seeds) to 1000000"
             raise invalid_value("max-seeds", self.max_seeds, accepts)
         known = known_measures()
         if current_name(self.measure) not in known and not any_measure:
             near = ", ".join(get_close_matches(self.measure, known, 3, 0.5) or USUAL)
-            accepts = f"a measure, narrowed or not: one of {len(known)} columns of the table, such as {near}"
+            accepts = f"the result column of a metric, such as {near}"
             raise invalid_value("until-interval", self.measure, accepts)
 
     def narrow(self, values: list[Any]) -> bool:

@@ -32,12 +32,12 @@ PARTS: dict[str, Any] = {"scenario": Scenario, "workload": Workload, "link": Lin
 SETTINGS = "settings"
 # The fields that cannot be an axis, each with a hint on where a sweep sets that field.
 ELSEWHERE = {
-    "policy": "each variant says its policy",
-    SETTINGS: "a setting stands here by its own name",
-    "nodes": "each grid says its nodes",
-    "duration": "each grid says its durations",
-    "faults": "the shape of the cut is a variant's",
-    "workload": "its fields stand here by their own names",
+    "policy": "the policy is set in [[variants]]",
+    SETTINGS: "each setting is given by its own name",
+    "nodes": "cluster sizes are set by `nodes` in [[grids]]",
+    "duration": "partition durations are set by `durations` in [[grids]]",
+    "faults": "the partition topology is set by `shape` in [[variants]]",
+    "workload": "each field of the workload is given by its own name",
 }
 
 
@@ -71,7 +71,7 @@ def _settings(policy: str) -> Any:
 def validate_axis(name: str, values: Any, policies: list[str]) -> None:
     """Raise InputError if an axis applies to none of the policies, is empty or repeats a value."""
     if name in ELSEWHERE:
-        raise invalid_value("over", name, f"another field: {ELSEWHERE[name]}")
+        raise invalid_value("over", name, f"another field, because {ELSEWHERE[name]}")
     if not values:
         raise invalid_value(f"over.{name}", values, "at least one value")
     if places := [place for policy in policies if (place := resolve_axis(name, policy))]:
@@ -79,7 +79,7 @@ def validate_axis(name: str, values: Any, policies: list[str]) -> None:
         read = [duration_us(value, name) if times else value for value in values]
         for i, value in enumerate(values):
             if read[i] in read[:i]:
-                raise invalid_value(f"over.{name}", value, "each value once")
+                raise invalid_value(f"over.{name}", value, "each value only once")
         return
     structs = [*PARTS.values(), *(_settings(policy) for policy in policies)]
     known = {field.removesuffix("_us") for one in structs for field in one.__struct_fields__}
@@ -149,7 +149,7 @@ def parse_over(texts: list[str]) -> dict[str, tuple[Any, ...]]:
         name, equals, values = text.partition("=")
         found = tuple(_value(one.strip()) for one in values.split(","))
         if not equals or not name or "" in found or name in over:
-            raise invalid_value("grid", text, "NAME=VALUE,VALUE,..., each name once")
+            raise invalid_value("grid", text, "NAME=VALUE,VALUE,..., with each name only once")
         over[name.strip().replace("-", "_")] = found
     return over
 

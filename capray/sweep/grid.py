@@ -41,10 +41,10 @@ from capray.sweep.user_measures import load_user_measure
 
 # The scenario fields that are ignored in `base`, each with a hint on where a sweep sets that field.
 OWN = {
-    "policy": "each variant says its policy",
-    "settings": "each variant says its settings",
-    "nodes": "each grid says its nodes",
-    "duration_us": "at, the length of the cut and after make it",
+    "policy": "the policy is set in [[variants]]",
+    "settings": "settings are set in [[variants]]",
+    "nodes": "cluster sizes are set by `nodes` in [[grids]]",
+    "duration_us": "a trial lasts for `at`, plus the partition duration, plus `after`",
 }
 
 
@@ -180,13 +180,13 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         for base in (part.base for part in parts):
             for name in (one for one in OWN if one in base):
                 field = name.removesuffix("_us")
-                warn_input(f"base.{field} is not looked at in a sweep: {OWN[name]}")
+                warn_input(f"base.{field} is ignored in a sweep, because {OWN[name]}")
         labels = [variant.label for variant in self.variants]
         if len(set(labels)) != len(labels):
             raise invalid_value("label", labels, "a different label for each variant")
         for grid in self.grids:
             if not grid.nodes or not grid.durations:
-                accepts = "in each grid at least one of nodes and one of durations"
+                accepts = "at least one value in `nodes` and one in `durations` for each grid"
                 raise invalid_value("grids", self.name, accepts)
             for label in grid.labels:
                 if label not in labels:
@@ -324,7 +324,9 @@ def apply_until_interval(sweep: Sweep, until_interval: str | None, max_seeds: in
     """
     if until_interval is None:
         if max_seeds is not None:
-            raise invalid_value("max-seeds", max_seeds, "--until-interval beside it")
+            raise invalid_value(
+                "max-seeds", max_seeds, "a number only together with --until-interval"
+            )
         return sweep
     first = sweep.until.max_seeds if sweep.until else sweep.seeds
     until = parse_until(until_interval, first, max_seeds)
@@ -406,7 +408,7 @@ def sweep_of(manifest: dict[str, Any]) -> Sweep:
         return msgspec.convert(manifest["spec"], Sweep)
     except msgspec.ValidationError as error:
         writer = manifest.get("version", "an unknown version")
-        said = f"its spec is no sweep that capray {VERSION} reads ({error})"
+        said = f"capray {VERSION} cannot read the sweep specification ({error})"
         raise InputError(f"manifest: {said}; it was written by {writer}") from None
 
 

@@ -143,7 +143,7 @@ def first_run_per_label(manifest: dict[str, Any], directory: Path) -> Iterator[t
         if run.label not in seen:
             seen.add(run.label)
             yield (
-                f"{run.label}, {run.nodes} nodes, cut {run.duration}, recorded",
+                f"{run.label}, {run.nodes} nodes, {run.duration} partition, recorded",
                 record_of(run, directory / FOLDER / run.history),
             )
 
@@ -248,7 +248,7 @@ def _from_table(table: dict[str, Any], source: Path) -> tuple[Path, RecordedRun]
             raise invalid_value("field", name, "one of " + ", ".join(FIELDS))
     file, label = table.get("history"), table.get("label")
     if not isinstance(file, str) or not isinstance(label, str) or not label:
-        raise InputError("history and label: it takes the name of a file and the name of a line")
+        raise InputError("history and label: each run needs the name of a history file and a label")
     described = table.get("faults", [])
     if not isinstance(described, list):
         raise invalid_value("faults", described, "tables [[runs.faults]]")
@@ -258,14 +258,16 @@ def _from_table(table: dict[str, Any], source: Path) -> tuple[Path, RecordedRun]
     _refuse_wide(path, found)
     nodes = table.get("nodes", max(count_nodes(history, ()), _named(described)))
     if nodes == 0 and "nodes" not in table:
-        raise InputError("nodes: is missing, and neither history nor faults name a node")
+        raise InputError(
+            "nodes: this field is required, because no operation or fault names a node"
+        )
     if not isinstance(nodes, int) or isinstance(nodes, bool) or nodes < 1:
         raise invalid_value("nodes", nodes, "a whole number of 1 or more")
     faults = [_window(_by_the_clock(raw, history), nodes) for raw in described]
     named = [op.node for op in history if op.node is not None and not 0 <= op.node < nodes]
     if named:
         raise invalid_value(
-            "nodes", nodes, f"more nodes than that: the history names node {named[0]}"
+            "nodes", nodes, f"a larger cluster, because the history names node {named[0]}"
         )
     _meet(history, faults)
     origin = _origin(history)
@@ -321,7 +323,9 @@ def _meet(history: Sequence[Operation], faults: Sequence[FaultWindow]) -> None:
     first = faults[0]
     until = "" if first.until is None else f" to {_seconds(first.until)}"
     raise InputError(
-        f"faults: none is within the history: that runs from {_seconds(begins)} to {_seconds(ends)}, the fault from {_seconds(first.at)}{until}; give `at` by the history's clock"
+        f"faults: no fault overlaps the history, which runs from {_seconds(begins)} to "
+        f"{_seconds(ends)}; the first fault runs from {_seconds(first.at)}{until}, so give `at` "
+        "on the history's clock"
     )
 
 
@@ -374,7 +378,7 @@ def _window(raw: Any, nodes: int) -> FaultWindow:
     if fault.kind != "partition":
         return FaultWindow(kind=fault.kind, at=fault.at_us, until=until, nodes=fault.numbers)
     if fault.shape in SHAPES:
-        accepts = "the cut's groups written out, as they were: 0,1|2,3,4; or its links: 0-3, 1>2"
+        accepts = "the partition's actual groups (0,1|2,3,4) or its blocked links (0-3, 1>2)"
         raise invalid_value("shape", fault.shape, accepts)
     cut = resolve(fault.shape, nodes, 0, fault.numbers)
     return _cut(fault.at_us, until, fault.shape, cut.groups, cut.blocked)
@@ -413,7 +417,7 @@ def real_server_index(folder: str | Path) -> dict[str, dict[str, Any]]:
     except (OSError, ValueError) as error:
         raise InputError(f"{path}: cannot be read: {error}") from None
     if not isinstance(found, dict) or not all(isinstance(run, dict) for run in found.values()):
-        raise InputError(f"{path}: it takes an object with one object a run")
+        raise InputError(f"{path}: the file must hold a JSON object with one object for each run")
     for name, run in found.items():
         for field in ("system", "variant", "D", "nodes", "minority", "majority", "t_cut", "t_heal"):
             if field not in run:

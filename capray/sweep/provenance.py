@@ -142,5 +142,5 @@ def first_change(there: Row, now: Row) -> str:
     )
     for name in digests_last:
         if there[name] != now[name] and not name.startswith("wall_"):
-            return f"{name} of trial {there['key']} was {there[name]!r} and is {now[name]!r}"
+            return f"{name} of trial {there['key']} was {there[name]!r} and is now {now[name]!r}"
     return ""

@@ -93,7 +93,7 @@ def scenario_of_row(manifest: dict[str, Any], row: Row) -> Scenario:
             return msgspec.convert(manifest["spec"]["scenario"], Scenario).resolved()
         except (KeyError, TypeError, msgspec.ValidationError) as error:
             raise InputError(
-                f"manifest: its spec is no scenario that this version of capray reads ({error})"
+                f"manifest: this version of capray cannot read the stored scenario ({error})"
             ) from None
     if manifest["kind"] != "sweep":
         raise invalid_value("kind", manifest["kind"], "a directory of `capray run` or of a sweep")
@@ -118,6 +118,6 @@ def replay(manifest: dict[str, Any], row: Row, trace_us: tuple[int, int] | None 
         scenario = msgspec.structs.replace(scenario, trace_us=trace_us)
     record = simulate(scenario, row["seed"])
     if record.digest() != row["record"]:
-        said = f"its digest is {record.digest()} now, {row['record']} in the table"
-        raise InputError(f"trial {row['key']}: {said}: another version of capray made the row")
+        said = f"the replay has digest {record.digest()} instead of {row['record']}"
+        raise InputError(f"trial {row['key']}: {said}, so different code wrote this result")
     return record

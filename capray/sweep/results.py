@@ -85,7 +85,7 @@ WRITTEN = (
     *("ran_on.jsonl", "history.jsonl.gz", "histories/*", f"{SOURCES}/**/*.py"),
     *("figures/*.figure.json", "figures/*.png", "records/*.json.xz", "logs/node*.log"),
 )
-ANEW = "another directory, or --fresh, which begins this one anew"
+ANEW = "another directory, or --fresh to delete the existing results"
 Row = dict[str, Any]
 
 
@@ -307,7 +307,8 @@ class Results:
                 raise ValueError("no key")
         except ValueError as error:
             raise InputError(
-                f"{self.trials_path} line {number}: not a trial's row ({_short(error)}); remove the directory or the line"
+                f"{self.trials_path} line {number}: this is not a valid result row "
+                f"({_short(error)}); remove the line or the directory"
             ) from None
         return str(row["key"])
 
@@ -318,7 +319,7 @@ class Results:
     # ---- writing ---------------------------------------------------------------------------------
     def _refused(self, accepts: str, why: str = "") -> InputError:
         """Build the InputError that explains why this directory cannot be used for output."""
-        return invalid_value("out", str(self.path), f"{accepts}: {why}" if why else accepts)
+        return invalid_value("out", str(self.path), f"{accepts}, because {why}" if why else accepts)
 
     @contextmanager
     def writing(
@@ -348,7 +349,7 @@ class Results:
                 different results, or it cannot be written.
         """
         if self.path.exists() and not self.path.is_dir():
-            raise self._refused("a directory, and this is a file")
+            raise self._refused("a directory, but this is a file")
         locked = self.path / ".lock"
         known = locked.exists()
         try:
@@ -369,7 +370,7 @@ class Results:
         except OSError as error:
             if error.errno not in UNWRITABLE:
                 raise
-            kept = "what was finished is kept: the same command goes on once it can be"
+            kept = "the finished trials are kept, so fix this and run the same command to resume"
             raise InputError(
                 f"out: {str(self.path)!r} cannot be written ({error.strerror}); {kept}"
             ) from None
@@ -403,12 +404,12 @@ class Results:
         if self.manifest_path.exists():
             self._same(manifest)
         elif self.path.exists() and not self.path.is_dir():
-            raise self._refused("a directory, and this is a file")
+            raise self._refused("a directory, but this is a file")
         elif self.path.exists() and any(
             p.name not in (".lock", "manifest.json.part", SOURCES) and not p.match(TEMPORARY)
             for p in self.path.iterdir()
         ):
-            raise self._refused("an empty or new directory, or one that this sweep began")
+            raise self._refused("a new or empty directory, or the results directory of this sweep")
 
     def _same(self, manifest: dict[str, Any]) -> None:
         there = self.manifest()
@@ -417,12 +418,10 @@ class Results:
         spec = json.loads(json.dumps(inline_sample_files(there["spec"])))
         for name in ("kind", "name"):
             if there.get(name) != wanted.get(name):
-                raise self._refused(
-                    ANEW, f"{name} there is {there.get(name)!r}, not {wanted.get(name)!r}"
-                )
+                raise self._refused(ANEW, first_difference(there.get(name), wanted.get(name), name))
         if is_real(there) != is_real(wanted):
             kind = "ran on real servers" if is_real(there) else "are simulated"
-            raise self._refused(ANEW, f"its trials {kind}")
+            raise self._refused(ANEW, f"the stored trials {kind}")
         spec = with_more_seeds(spec, wanted["spec"])
         difference = first_difference(deciding(spec), deciding(wanted["spec"]), "spec")
         if difference:
@@ -431,10 +430,11 @@ class Results:
             return  # No trials or no provenance are stored. `_refuse_moved` checks the latter case.
         changed = changed_sources(there.get(SOURCES, {}), _digests(manifest))
         if changed:
-            files = ", ".join(changed).replace(MAIN_FILE, "what this program itself defines")
+            files = ", ".join(changed).replace(MAIN_FILE, "the code defined in this script")
             said = f"{files} {'has' if len(changed) == 1 else 'have'} changed"
             drawn = (
-                f"{said} since its trials were run (`capray report {self.path}` draws them anew)"
+                f"{said} since the stored trials were run "
+                f"(`capray report {self.path}` renders their report without rerunning them)"
             )
             raise self._refused(ANEW, drawn)
 
@@ -450,7 +450,7 @@ class Results:
         if again is None:
             if there.get("version") == manifest.get("version"):
                 return
-            said = f"version there is {there.get('version')!r}, not {manifest.get('version')!r}"
+            said = first_difference(there.get("version"), manifest.get("version"), "version")
             raise self._refused(ANEW, said)
         for row in cheapest_trial_per_configuration(LazyRows(self.trials_path, index)):
             self.refuse_changed(row, again(dict(row)))
@@ -458,7 +458,7 @@ class Results:
     def refuse_changed(self, there: Mapping[str, Any], now: Row) -> None:
         """Raise InputError if the stored row `there` differs from the recomputed row `now`."""
         if change := first_change(there, now):
-            raise self._refused(ANEW, f"its trials come out otherwise now: {change}")
+            raise self._refused(ANEW, f"the stored trials give different results now: {change}")
 
     def _mend(self) -> None:
         """Repair the end of trials.jsonl by removing an incomplete row or adding a missing
@@ -622,9 +622,9 @@ def require_coordinates(rows: LazyRows, directory: Path) -> LazyRows:
     """
     for row in rows:
         if missing := [name for name in ("label", "nodes", "duration", "seed") if name not in row]:
-            said = f"its trial {row['key']!r} has no {missing[0]}"
+            said = f"the trial {row['key']!r} has no column {missing[0]}"
             raise invalid_value(
-                "directory", str(directory), f"results as capray writes them; {said}"
+                "directory", str(directory), f"results written by capray, but {said}"
             )
     return rows
 
@@ -658,18 +658,19 @@ def first_difference(a: Any, b: Any, where: str) -> str:
             if name not in a or name not in b:
                 if a.get(name, b.get(name)) in ("", None, {}, []):
                     continue
-                return f"{where}.{name} is only {'here' if name in b else 'there'}"
+                source = "this run" if name in b else "the stored results"
+                return f"{where}.{name} is set only in {source}"
             if found := first_difference(a[name], b[name], f"{where}.{name}"):
                 return found
         return ""
     if isinstance(a, list) and isinstance(b, list):
         if len(a) != len(b):
-            return f"{where} has {len(a)} items there, {len(b)} here"
+            return f"{where} has length {len(a)} in the stored results and {len(b)} in this run"
         differences = (
             first_difference(x, y, f"{where}[{i}]") for i, (x, y) in enumerate(zip(a, b))
         )
         return next(filter(None, differences), "")
-    return "" if a == b else f"{where} there is {a!r}, not {b!r}"
+    return "" if a == b else f"{where} is {a!r} in the stored results and {b!r} in this run"
 
 
 def _short(error: Exception) -> str:

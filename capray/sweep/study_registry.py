@@ -57,7 +57,7 @@ def module_of(name: str) -> ModuleType:
             return import_module(place)
     except ModuleNotFoundError:
         raise invalid_value(
-            "study", name, f"a module that is found; is {place}.py on PYTHONPATH?"
+            "study", name, f"an importable module; check that {place}.py is on PYTHONPATH"
         ) from None
 
 

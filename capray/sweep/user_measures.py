@@ -31,7 +31,7 @@ PLACES = frozenset(
     ("key", "label", "name", "policy", "shape", "nodes", "duration", "duration_us", "seed")
     + ("scenario", "record", "replay", "error")
 )
-FORM = "module:function, of a record, that gives named numbers"
+FORM = "module:function, where the function takes a record and returns a dict of numbers"
 _given: dict[str, Function] = {}  # functions passed as objects, which may not be importable
 
 
@@ -79,9 +79,9 @@ def _numbers(name: str, function: Function, record: Record, row: Row) -> Row:
         said = f"{type(error).__name__}: {error}"
         raise MeasureFailed(f"measure {name!r}, {_where(function, error)}: {said}") from error
     if not isinstance(found, Mapping) or not all(isinstance(one, str) for one in found):
-        raise MeasureFailed(f"measure {name!r} gave {found!r}, and not named numbers")
+        raise MeasureFailed(f"measure {name!r} returned {found!r} instead of a dict of numbers")
     if taken := sorted(found.keys() & row.keys()):
-        raise MeasureFailed(f"measure {name!r} gave {taken[0]!r}, which is another column's name")
+        raise MeasureFailed(f"measure {name!r} returned {taken[0]!r}, which is already a column")
     return {one: _number(f"measure {name!r}, {one}", value) for one, value in found.items()}
 
 
@@ -91,7 +91,7 @@ def _number(what: str, value: Any) -> int | float | None:
     """
     plain = value.item() if isinstance(value, np.generic) else value
     if not isinstance(plain, int | float | None) or plain in (math.inf, -math.inf):
-        raise MeasureFailed(f"{what}: {value!r} is no number")
+        raise MeasureFailed(f"{what}: {value!r} is not a finite number")
     return None if plain is None or math.isnan(plain) else plain
 
 

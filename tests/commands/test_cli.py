@@ -59,7 +59,7 @@ def test_run_answers_a_person_on_one_screen_and_all_of_it_with_all(monkeypatch, 
     row = next(line for line in lines if line.startswith("During the partition"))
     assert row.split()[3] == percent(measured["availability_during"])
     every = call(monkeypatch, capsys, *RUN, "--all")[1]
-    assert "from 1s to 3s; messages touched: " in every and "minority side" in every
+    assert "from 1s to 3s; messages affected: " in every and "minority side" in every
     assert all(f" {name} " in every for name, value in measured.items() if value is not None)
 
 
@@ -410,7 +410,7 @@ def test_what_cannot_be_written_is_refused_before_the_trial_is_run_and_nothing_i
     before = sorted(tiny.rglob("*"))
     for option, value, accepted in (
         ("out", tiny / "out", "another directory"),
-        ("out", tiny / "tiny.toml", "a directory, and this is a file"),
+        ("out", tiny / "tiny.toml", "a directory, but this is a file"),
         ("history", tiny, "a file, but this path is a directory"),
         ("shiviz", tiny / "no/t.log", "a directory that exists"),
     ):

@@ -50,7 +50,8 @@ def test_a_fault_whose_role_nobody_takes_is_said_to_have_never_begun(
 ) -> None:
     asked = scenario(policy, kind="crash-host", on_role=role)
     record = simulate(asked, 0)
-    said = f"crash-host leader for 1s: never began; no node took the role '{role}' after 1s"
+    reason = f"no node took the role '{role}' after 1s"
+    said = f"crash-host leader for 1s: the fault never started, because {reason}"
     assert fault_notes(asked, record) == [said]
     answer = {"policy": policy, "nodes": 3, "seed": 0, "engine": "local", "digest": ""}
     print_trial_summary({**answer, "measurement": measure(record)}, record, scenario=asked)

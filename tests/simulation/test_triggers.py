@@ -110,4 +110,6 @@ def test_an_event_that_cannot_be_is_one_line(fault: dict[str, Any], says: str) -
 def test_an_event_that_did_not_come_often_enough_is_said() -> None:
     asked = trial(on="persisted", nth=5000, on_node=1)
     [said] = fault_notes(asked, run(asked))
-    assert said.endswith("never began; 'persisted' did not happen 5000 times at node 1 after 1s")
+    assert said.endswith(
+        "never started, because 'persisted' did not happen 5000 times at node 1 after 1s"
+    )

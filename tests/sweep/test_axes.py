@@ -108,10 +108,10 @@ def test_a_frame_goes_up_the_grid(tmp_path):
     ("text", "said"),
     [
         ("election_timeut=1s", "such as election_timeout"),
-        ("nodes=3,5", "each grid says its nodes"),
+        ("nodes=3,5", "cluster sizes are set by"),
         ("rate=", "NAME=VALUE"),
         ("rate", "NAME=VALUE"),
-        ("rate=10,5,10", "over.rate: 10 is not accepted; it takes each value once"),
+        ("rate=10,5,10", "over.rate: 10 is not accepted; it takes each value only once"),
         ("election_timeout=1s,1000ms", "over.election_timeout: '1000ms' is not accepted"),
     ],
 )

@@ -78,8 +78,9 @@ def test_histories_and_their_faults_become_a_directory(
     assert reproduce_directory(out, "", None, True) == 0
     assert json.loads(capsys.readouterr().out)["digest_now"] == digest
     page = draw(out).read_text()
-    assert "my store, 5 nodes, cut 3s, recorded" in page and "timeline-0" in extract_embedded_data(
-        page
+    assert (
+        "my store, 5 nodes, 3s partition, recorded" in page
+        and "timeline-0" in extract_embedded_data(page)
     )
     assert compare_directories(out, out, [], [], [], False, None, False) == 0
 
@@ -105,7 +106,7 @@ def test_a_changed_history_is_found_out(folder: Path, capsys: pytest.CaptureFixt
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
-        ('"0,1|2,3,4"', '"majority"', "groups written out"),
+        ('"0,1|2,3,4"', '"majority"', "actual groups"),
         ('"0,1|2,3,4"', '"0,1|1,2"', "0,1|1,2"),
         ('at = "2s"', 'at = "2 parsecs"', "parsecs"),
         ('for = "3s"', 'fro = "3s"', "fro"),
@@ -171,7 +172,7 @@ def test_a_trial_that_another_version_made_is_left_out_of_the_drawing(
         )
     )
     page = draw(tmp_path / "out").read_text()
-    assert "not drawn: trial changed|3|1s|000000" in capsys.readouterr().err
+    assert "omits a timeline: trial changed|3|1s|000000" in capsys.readouterr().err
     assert "<option value=0 selected>kept</option></select>" in page and "value=1" not in page
 
 
@@ -206,7 +207,7 @@ def test_a_compare_and_set_that_did_not_match_was_answered(
         f"{{:time 4000000 :type :fail :process 0 :f :cas :value [5 6] {error}}}\n"
     )
     assert one_run(tmp_path, history, "nodes = 3")["availability"] == availability
-    with pytest.raises(InputError, match="nodes: is missing"):
+    with pytest.raises(InputError, match="nodes: this field is required"):
         one_run(tmp_path, history)
 
 

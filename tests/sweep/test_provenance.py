@@ -160,7 +160,7 @@ def test_an_older_directory_goes_on_where_nothing_has_changed(measured, monkeypa
     assert run(measured)[0] == digest
     as_released(measured / "out")
     (measured / "cdf.csv").write_text("probability,time_ms\n0,1\n0.5,5\n1,90\n")
-    with pytest.raises(InputError, match="--fresh.*come out otherwise now"):
+    with pytest.raises(InputError, match="--fresh.*give different results now"):
         run(measured)
 
 
@@ -171,7 +171,7 @@ def test_where_capray_has_changed_a_trial_is_run_again_and_compared(measured, mo
     trials = measured / "out/trials.jsonl"
     trials.write_text(trials.read_text().replace('"availability": 1.0', '"availability": 0.5'))
     monkeypatch.setattr(provenance, "capray_digest", lambda: "a third")
-    with pytest.raises(InputError, match="availability of trial .* was 0.5 and is 1.0"):
+    with pytest.raises(InputError, match="availability of trial .* was 0.5 and is now 1.0"):
         run(measured)
 
 

@@ -73,9 +73,12 @@ def test_another_sweep_is_refused_and_the_field_that_differs_is_named(tmp_path):
     with results.writing(manifest()):
         results.append({"key": "a"})
     for changed, named in (
-        (manifest(spec={"seeds": 1, "base": {}}), "spec.seeds there is 2, not 1"),
+        (manifest(spec={"seeds": 1, "base": {}}), "spec.seeds is 2 in the stored results and 1"),
         (manifest(version="2"), "version"),
-        (manifest(spec={"seeds": 2, "base": {"link": "wan"}}), "spec.base.link is only here"),
+        (
+            manifest(spec={"seeds": 2, "base": {"link": "wan"}}),
+            "spec.base.link is set only in this run",
+        ),
     ):
         with pytest.raises(InputError, match=named), results.writing(changed):
             pass
@@ -139,9 +142,12 @@ def test_a_second_writer_is_refused_at_once_and_a_killed_one_leaves_no_lock(tmp_
 def test_first_difference_speaks_of_the_innermost_field():
     assert (
         first_difference({"a": {"b": [1, 2]}}, {"a": {"b": [1, 3]}}, "spec")
-        == "spec.a.b[1] there is 2, not 3"
+        == "spec.a.b[1] is 2 in the stored results and 3 in this run"
     )
-    assert first_difference([1], [1, 2], "x") == "x has 1 items there, 2 here"
+    assert (
+        first_difference([1], [1, 2], "x")
+        == "x has length 1 in the stored results and 2 in this run"
+    )
     assert first_difference({"a": 1}, {"a": 1}, "x") == ""
 
 
@@ -170,7 +176,7 @@ def test_a_full_disk_is_one_line_and_no_half_row_and_the_same_call_goes_on_after
         fills_up(patch, 100)
         with (
             pytest.raises(
-                InputError, match="No space left on device.*goes on once it can"
+                InputError, match="No space left on device.*same command to resume"
             ) as error,
             results.opened(manifest()),
         ):

@@ -66,7 +66,7 @@ def test_its_source_travels_and_a_colleague_runs_it_again(mine, typed):
     for name in ("mine.py", "helper.py"):
         (mine / name).rename(mine / f"{name}.away")
     status, said = typed(mine, "reproduce", "a", "--engine", "local")
-    assert status == 2 and "the results carry its source: PYTHONPATH=" in said
+    assert status == 2 and "include its source, so set PYTHONPATH=" in said
     (mine / "a/sources/mine.py").rename(mine / "mine.py")
     (mine / "a/sources/helper.py").rename(mine / "helper.py")
     assert typed(mine, "reproduce", "a", "--engine", "local")[0] == 0
@@ -102,10 +102,10 @@ def test_a_mistake_names_its_line_and_ends_its_own_trial_alone(mine, tmp_path, e
 @pytest.mark.parametrize(
     ("answer", "said"),
     [
-        ({"availability": 1}, "'availability', which is another column's name"),
-        ({"x": "many"}, "x: 'many' is no number"),
-        ({"x": float("inf")}, "x: inf is no number"),
-        ([1], "and not named numbers"),
+        ({"availability": 1}, "'availability', which is already a column"),
+        ({"x": "many"}, "x: 'many' is not a finite number"),
+        ({"x": float("inf")}, "x: inf is not a finite number"),
+        ([1], "instead of a dict of numbers"),
     ],
 )
 def test_what_is_no_measure_is_said(tmp_path, answer, said):

@@ -72,7 +72,10 @@ def test_a_colleague_reproduces_what_a_script_defined(tmp_path):
     assert done.returncode == 0, done.stderr
     (mine / "mine.py").write_text(SCRIPT.replace("return 0", "return 1"))
     again = python(mine, "mine.py")
-    assert "what this program itself defines has changed since its trials were run" in again.stderr
+    assert (
+        "the code defined in this script has changed since the stored trials were run"
+        in again.stderr
+    )
     (mine / "out").rename(colleague)
     assert (colleague / "sources" / "rules.py").exists()
     again = ("-m", "capray", "reproduce", "colleague", "--engine", "local")

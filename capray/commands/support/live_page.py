@@ -108,4 +108,4 @@ class LivePage:
 def show_page(page: Path) -> None:
     """Open an HTML file in the browser, or print a note if no browser is available."""
     if not webbrowser.open(page.resolve().as_uri()):
-        print(f"no browser was found: open {page} in one", file=sys.stderr)
+        print(f"No browser was found, so open {page} yourself.", file=sys.stderr)

@@ -146,15 +146,11 @@ def status_words(where: dict[str, Any], running: bool, manifest: dict[str, Any])
     done, total, failed = (f"{where[name]:,}" for name in ("done", "total", "failed"))
     said = f"<b>{done} of {total} trials</b>" + (f", {failed} failed" if where["failed"] else "")
     if running and where.get("missing"):
-        return f"{said}: the sweep is running, and this page renews itself as points come in."
+        return f"{said}: the sweep is running, and this page updates as trials finish."
     if running:
-        return (
-            f"{said}: the sweep is running. Every point is here, and this page becomes more exact."
-        )
+        return f"{said}: the sweep is running. Every point has a trial, and more seeds will follow."
     command = html.escape(str(manifest.get("command", "")))
-    return (
-        f"{said}: the sweep was stopped. The same command goes on with it: <code>{command}</code>"
-    )
+    return f"{said}: the sweep was stopped. To resume it, run <code>{command}</code>"
 
 
 def render_until_done(directory: Path, show: bool) -> None:

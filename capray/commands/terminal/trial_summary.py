@@ -154,13 +154,13 @@ def describe_fault_windows(record: Record) -> list[str]:
     """Return one line per fault, with its time window and the messages that it affected."""
     out = []
     for window in record.faults:
-        until = "never" if window.until is None else show_us(window.until)
+        until = "the end" if window.until is None else show_us(window.until)
         sides = " | ".join(",".join(map(str, group)) for group in window.groups or [window.nodes])
-        touched = ", ".join(f"{count} {how}" for how, count in window.touched.items()) or "nothing"
+        touched = ", ".join(f"{count} {how}" for how, count in window.touched.items()) or "none"
         what = " ".join(filter(None, (window.kind, window.shape, sides)))
         note = f" ({text})" if (text := note_of(window, record)) else ""
         when = f"from {show_us(window.at)} to {until}"
-        out.append(f"{what} {when}; messages touched: {touched}{note}")
+        out.append(f"{what} {when}; messages affected: {touched}{note}")
     return out
 
 
@@ -198,7 +198,7 @@ def format_whole_trial_rows(measurement: Measurement) -> Iterator[tuple[str, str
     for heading in VERDICTS_FIRST:
         for said, name in _lines(DEFINED[heading], measurement):
             if "*" not in name and censored(measurement, name):
-                yield said, "not within the trial"
+                yield said, "did not happen before the trial ended"
             elif "*" not in name and measurement.get(name) is not None:
                 yield said, format_measure_value(name, measurement[name])
 

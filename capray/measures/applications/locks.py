@@ -31,10 +31,10 @@ from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("lock_two_holders", "H", how="us", line="two held one lock for"),
-    Definition("lock_unfenced", "H", how="count", line="of these not stopped by a token"),
-    Definition("lock_next", "H", how="us", line="the next has the lock after"),
-    Definition("lock_nobody", "H", how="us", line="a lock waited for, and held by nobody"),
+    Definition("lock_two_holders", "H", how="us", line="time with two holders of one lock"),
+    Definition("lock_unfenced", "H", how="count", line="overlaps that fencing would not stop"),
+    Definition("lock_next", "H", how="us", line="lock handover time after the fault"),
+    Definition("lock_nobody", "H", how="us", line="time waiting for a lock that was free"),
     since="2026-12-20",
 )
 

@@ -84,12 +84,12 @@ DEFINITIONS = definitions_from_docstring(
         lines={"  maximum staleness": "staleness_max*_us"},
     ),
     Definition("versions_behind_max", "H", how="count", line="maximum versions behind"),
-    Definition("gamma", "H", how="us", line="Gamma"),
-    Definition("read_your_writes_violations", "H", how="count", line="read your writes, violated"),
-    Definition("monotonic_reads_violations", "H", how="count", line="monotonic reads, violated"),
-    Definition("monotonic_writes_violations", "H", how="count", line="monotonic writes, violated"),
+    Definition("gamma", "H", how="us", line="distance from linearizable (Gamma)"),
+    Definition("read_your_writes_violations", "H", how="count", line="read-your-writes violations"),
+    Definition("monotonic_reads_violations", "H", how="count", line="monotonic-reads violations"),
+    Definition("monotonic_writes_violations", "H", how="count", line="monotonic-writes violations"),
     Definition(
-        "writes_follow_reads_violations", "H", how="count", line="writes follow reads, violated"
+        "writes_follow_reads_violations", "H", how="count", line="writes-follow-reads violations"
     ),
     Definition("lost_writes_provable", "H", how="count"),
 )

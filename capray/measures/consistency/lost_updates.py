@@ -35,9 +35,11 @@ from capray.record.record import Operation
 DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("lost_updates", "V", how="count", line="lost updates"),
-    Definition("increments_twice", "H", how="count", line="increments that were added twice"),
-    Definition("conditions_unknown", "H", how="count", line="conditions with unknown outcome"),
-    Definition("conditions_applied", "V", how="count", line="of these took effect"),
+    Definition("increments_twice", "H", how="count", line="increments applied twice"),
+    Definition(
+        "conditions_unknown", "H", how="count", line="compare-and-sets with an unknown outcome"
+    ),
+    Definition("conditions_applied", "V", how="count", line="  of which applied"),
     since="2026-12-20",
 )
 

@@ -26,8 +26,8 @@ from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("gone_early", "H", how="us", line="keys gone before their time, by"),
-    Definition("there_late", "H", how="us", line="keys there after their time, by"),
+    Definition("gone_early", "H", how="us", line="maximum early expiry of a TTL"),
+    Definition("there_late", "H", how="us", line="maximum late expiry of a TTL"),
     since="2026-12-20",
 )
 

@@ -76,9 +76,7 @@ def test_the_early_page_answers_for_every_policy_and_says_how_much_it_shows(half
     drawer.look()
     drawer.draw({"done": 4, "total": 8, "failed": 0}, running=True)
     text = drawer.page.read_text()
-    said = (
-        "4 of 8 trials: the sweep is running. Every point is here, and this page becomes more exact"
-    )
+    said = "4 of 8 trials: the sweep is running. Every point has a trial, and more seeds"
     assert status_of(drawer.page).startswith(said)
     assert re.search(r"<html lang=en data-renew=[1-9]\d* data-written=\d+>", text)
     assert ">one<" in text and ">two<" in text and "<select id=trial-pick>" in text
@@ -96,7 +94,7 @@ def test_the_first_page_runs_a_trial_of_each_policy_and_has_the_rows_that_the_sw
     assert {row["duration"] for row in ahead.values()} == {"3s"}
     drawer.draw({"done": 0, "total": 8, "failed": 0}, running=True)
     assert status_of(drawer.page).startswith("2 of 8 trials")
-    assert "as points come in" in status_of(drawer.page) and len(drawer.missing) == 2
+    assert "as trials finish" in status_of(drawer.page) and len(drawer.missing) == 2
     there = LivePageRenderer(half)
     there.look()
     assert {key: there.rows[key] for key in ahead} == ahead

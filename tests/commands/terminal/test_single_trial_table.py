@@ -113,7 +113,7 @@ def test_a_time_in_which_nobody_asked_is_no_outage(monkeypatch: pytest.MonkeyPat
 
 def test_a_fault_that_never_began_is_noted(monkeypatch: pytest.MonkeyPatch) -> None:
     waits = {"kind": "pause", "on_role": "king", **WINDOW}
-    assert "never began; no node took the role 'king'" in " ".join(
+    assert "never started, because no node took the role 'king'" in " ".join(
         printed(monkeypatch, faults=[waits]).split()
     )
 
