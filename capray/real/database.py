@@ -154,8 +154,8 @@ class Database(ABC):
     async def read_log(self, start: int) -> list[LogEntry] | None:
         """Return the writes that this node's replica has applied, from position `start` on.
 
-        capray asks ten times per second, and derives lost writes and convergence from the answers.
-        If the method returns None, the metrics that need a replica's contents are null.
+        capray asks after each call of `role`, and derives lost writes and convergence from the
+        answers. If the method returns None, the metrics that need a replica's contents are null.
         """
         return None
 

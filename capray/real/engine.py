@@ -27,10 +27,10 @@ from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import resolve_scenario
 
-# A node with its actor takes about 5% of a core at 5 to 20 requests per second. Ten nodes per core
-# therefore leave about half of the CPU time for bursts such as elections.
+# A node with its actor takes up to 7% of a core at 5 requests per second. Ten nodes per core
+# therefore leave about a third of the CPU time for bursts such as elections.
 NODES_PER_CORE = 10
-REQUESTS_PER_NODE = 20  # A node that sends more requests per second counts as several nodes.
+REQUESTS_PER_NODE = 10  # A node that sends more requests per second counts as several nodes.
 PROGRESS_INTERVAL_S = 0.5
 REAL = Site("real")
 ShowProgress = Callable[[str], object]

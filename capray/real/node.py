@@ -30,7 +30,7 @@ from capray.simulation.nodes.client import Client, request_schedule
 
 POLL_INTERVAL_S = 0.1
 POLL_TIMEOUT_S = 3.0
-LAG_INTERVAL_US = 20_000
+LAG_INTERVAL_US = 50_000
 BOOT_TIMEOUT_S = 180.0
 MAX_ERROR_LENGTH = 80
 

@@ -188,7 +188,8 @@ def run_sweep(
     results = Results(directory)
     manifest = manifest_of(sweep, where.engine, command)
     with ExitStack() as until_ended:
-        opened = until_ended.enter_context(_open_engine(sweep, where, stage, results, progress))
+        opened = _open_engine(sweep, where, stage, results, progress)
+        until_ended.enter_context(opened)
         again = partial(_measure_again, sweep, results) if is_real(manifest) else None
         with results.opened(manifest, again or partial(rerun_row, sweep), fresh) as index:
             _remove_busy_trials(results, manifest, index)

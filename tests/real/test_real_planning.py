@@ -174,7 +174,10 @@ def test_a_refused_command_prints_one_line_and_writes_nothing(
 
 def test_batches_fill_the_cores_with_trials_of_similar_length():
     lengths = ["9s", "40s", "8s", "41s", "7s"]
-    jobs = [(key, etcd(nodes=5, duration=length), 0) for key, length in enumerate(lengths)]
+    jobs = [
+        (key, etcd(nodes=5, duration=length, workload={"rate": 4}), 0)
+        for key, length in enumerate(lengths)
+    ]
 
     def keys(*limits):
         return [[job[0] for job in batch] for batch in split_into_batches(jobs, *limits)]

@@ -41,6 +41,7 @@ class Etcd(Database):
         *("version", "read_consistency", "pre_vote", "heartbeat_interval_us"),
         *("election_timeout_us", "initial_election_tick_advance", "snapshot_count"),
     )
+    _revision = 0  # The member's revision at the last call of `role`, which precedes `read_log`.
     _watch: Any = None  # The open response of the watch, if there is one.
     _log: list[LogEntry]  # The writes that the open watch has delivered.
 
@@ -94,6 +95,7 @@ class Etcd(Database):
 
     async def role(self) -> str:
         status = await self._call("maintenance/status", {})
+        self._revision = int(status["header"]["revision"])
         return "leader" if status.get("leader") == status["header"]["member_id"] else "follower"
 
     async def read_log(self, start: int) -> list[LogEntry]:
@@ -102,8 +104,7 @@ class Etcd(Database):
                 every_key = {**_encode(key="\0", range_end="\0"), "start_revision": FIRST_REVISION}
                 self._log = []
                 self._watch = await self._post("watch", {"create_request": every_key}, self.node)
-            revision = int((await self._call("maintenance/status", {}))["header"]["revision"])
-            while FIRST_REVISION + len(self._log) <= revision:
+            while FIRST_REVISION + len(self._log) <= self._revision:
                 message = json.loads(await self._watch.content.readline())
                 for event in message["result"].get("events", ()):
                     written = event["kv"]
