@@ -117,5 +117,5 @@ def split_off_title(figure: Any, wide: int = 1000) -> tuple[dict[str, Any], str,
 
 def strip_markup(text: str) -> str:
     """Convert a plotly title to one line of plain text."""
-    text = re.sub("(?<=[^;:,])<br>", "; ", text)
+    text = re.sub("(?<=[^.;:,])<br>", "; ", text)
     return " ".join(html.unescape(re.sub("<[^>]+>", " ", text)).split())
