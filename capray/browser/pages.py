@@ -1,7 +1,8 @@
-"""The pages that need the engine: play.html, own.html, and a course's page.
+"""Render the pages that run capray in the browser: play.html, own.html and a course's page.
 
-Decides: what stands on them, and what they may load: engine.js beside them, and nothing else.
-May not know: how the engine is built, where files are written.
+play.html is an interactive cluster, and the other two have an editor for a policy. All styles and
+scripts are inlined. The Content-Security-Policy lets a page load scripts, such as engine.js, only
+from its own site or the local disk.
 """
 
 from __future__ import annotations
@@ -29,7 +30,8 @@ from capray.play.site.incidents import chapters
 from capray.policies import POLICIES
 
 WEB = Path(__file__).parent / "web"
-SHARED = ("address", "carrier", "player")  # modules; each after those that it imports
+# The JavaScript modules of every page. Each module is listed after the modules that it imports.
+SHARED = ("address", "carrier", "player")
 ALLOWED = (
     "default-src 'none'; style-src 'unsafe-inline'; img-src data:; worker-src blob:; "
     "script-src 'self' file: 'unsafe-inline' 'wasm-unsafe-eval'; "
@@ -45,7 +47,7 @@ looks for the cut (a network partition) that shows this. Can you mend the code?"
 
 
 def gallery_pages() -> dict[str, str]:
-    """The pages that stand beside the gallery's films, by their names."""
+    """Return the HTML of the gallery's interactive pages, keyed by file name."""
     sample = Exercise(
         name="",
         title="A store of your own",
@@ -90,8 +92,9 @@ def _touch_page(tasks: Sequence[Exercise]) -> str:
 
 
 def render_editor_page(tasks: Sequence[Exercise], beside: Mapping[str, str] = {}) -> str:
-    """A page with a text field, which opens with the first of these. `beside`: pages that it leads
-    to, with what each link says."""
+    """Return the HTML of a page with a policy editor for `tasks`, which opens with the first task.
+    `beside` maps the URLs of further navigation links to their texts.
+    """
     public = [task.without_solution() for task in tasks]
     body = Template(_text("own.html")).substitute(TASKS=_json(public), MOST=MOST_NODES)
     links = _links(beside) + _task_links(tasks)
@@ -136,7 +139,7 @@ def _options(names: Mapping[str, str]) -> str:
 
 
 def _json(data: object) -> str:
-    """As it may stand within a script element."""
+    """Encode `data` as JSON that is safe inside an HTML script element."""
     return msgspec.json.encode(data).decode().replace("<", "\\u003c")
 
 

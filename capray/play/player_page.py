@@ -1,7 +1,7 @@
-"""The one page, whole: style, script and films in a single file that opens offline.
+"""Build the player page as a single HTML file that opens offline.
 
-Decides: how the parts in web/ become one file.
-May not know: stories, servers.
+The style sheet, the JavaScript modules of `web/` and the recorded films are all inlined into
+`web/page.html`. `capray play` serves this page, and the gallery writes one for each incident.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ import msgspec
 from capray import theme
 from capray.play.films.side_by_side_state import PlayerData
 
-# each after those that it imports
+# The JavaScript modules of the player. Each module is listed after the modules that it imports.
 MODULES = (
     "clock",
     "ring",
@@ -32,9 +32,10 @@ MODULES = (
     "server",
     "main",
 )
-# nothing is asked of anyone but the page's own server, and a saved page asks nobody
+# The Content-Security-Policy forbids all network requests. A live page may also call its own
+# server.
 ALLOWED = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:"
-LARGEST_PLAIN = 500_000  # bytes of films that stand in a page as they are
+LARGEST_PLAIN = 500_000  # Film data of more than this many bytes is compressed.
 _IMPORT = re.compile(r"^import [^;]*;\n", re.MULTILINE)
 _EXPORT = re.compile(r"^export (?=(async )?(function|const|class|let)\b)", re.MULTILINE)
 _EXPORTED = re.compile(r"^export \{[^}]*\};\n", re.MULTILINE)
@@ -43,9 +44,12 @@ _EXPORTED = re.compile(r"^export \{[^}]*\};\n", re.MULTILINE)
 def render_player_page(
     shown: PlayerData, after: Mapping[str, str] = {}, command: str = "capray play"
 ) -> str:
-    """A page that plays these films; `shown.live`: and asks its server for others. `after`: pages
-    beside it to which the last step leads, with what each link says; `command`: that it proposes,
-    if any."""
+    """Return the HTML of the player with the films in `shown` embedded.
+
+    If `shown.live` is true, the page may request new films from its server. `after` maps the URLs
+    that are offered after the last step to their link texts. `command` is a shell command that the
+    page suggests there, unless it is empty.
+    """
     links = [f'<a href="{html.escape(to)}">{html.escape(says)}</a>' for to, says in after.items()]
     if command:
         links.append(f"<span>Now your own: <code>{html.escape(command)}</code></span>")
@@ -66,14 +70,17 @@ def render_player_page(
 
 
 def _packed(data: bytes) -> bytes:
-    """Films as JSON; where they are large, as a JSON text of their gzipped bytes in base64."""
+    """Return small JSON data unchanged, and large data gzipped in a base64-encoded JSON string."""
     if len(data) <= LARGEST_PLAIN:
         return data
     return b'"' + base64.b64encode(gzip.compress(data, mtime=0)) + b'"'
 
 
 def script() -> str:
-    """The modules as one: their names differ, so what one imports of another is simply there."""
+    """Concatenate the player's JavaScript modules into one script, without imports and exports.
+
+    This works because all top-level names in the modules are distinct.
+    """
     return "\n".join(
         _EXPORTED.sub("", _EXPORT.sub("", _IMPORT.sub("", read_web_asset(f"{name}.js"))))
         for name in MODULES
@@ -81,5 +88,5 @@ def script() -> str:
 
 
 def read_web_asset(name: str) -> str:
-    """A file of web/."""
+    """Return the text of the file `name` in the player's `web/` directory."""
     return (files("capray.play") / "web" / name).read_text(encoding="utf-8")

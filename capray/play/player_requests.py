@@ -1,8 +1,8 @@
-"""What a page may ask of its stage, whoever carries the question: a server on this machine, or a
-worker in the reader's own browser.
+"""Handle the requests of a live player page, independently of the transport.
 
-Decides: the questions, and what is said where one cannot be answered.
-May not know: HTTP's headers, browsers, processes.
+The page posts a list of steps and asks for their films (`/films`), for a story file (`/story`) or
+for a standalone copy of the page (`/page`). Both the local HTTP server and the web worker of the
+browser build call `handle_page_request`.
 """
 
 from __future__ import annotations
@@ -18,15 +18,19 @@ from capray.play.player_page import render_player_page
 
 
 class FilmRequest(msgspec.Struct, forbid_unknown_fields=True):
-    """What a page asks for: the films of these steps, at least to `until`."""
+    """The body of a player request: the story's steps, and the virtual time in microseconds
+    (`until`) that the films must cover at least.
+    """
 
     steps: list[str]
     until: int = 0
 
 
 class PageResponse(NamedTuple):
-    """`status` as HTTP has it; `kind`: the type of its content; `failure`: the whole of what a
-    policy raised, for who wrote it."""
+    """The response to a player request, with an HTTP status code and a content type (`kind`).
+
+    If a policy raised an exception, `failure` holds the full traceback for the policy's author.
+    """
 
     status: int
     kind: str
@@ -35,7 +39,11 @@ class PageResponse(NamedTuple):
 
 
 def handle_page_request(stage: Stage, path: str, question: bytes) -> PageResponse:
-    """What a page is told that asks for films, a story's file, or the page to keep."""
+    """Answer a player request for films, a story file or a standalone page.
+
+    `question` is the JSON body of the request. Invalid input gives status 400, and an exception in
+    a policy gives status 500.
+    """
     if path not in ANSWERS:
         return PageResponse(400, "text/plain", b"no such question")
     try:

@@ -1,9 +1,8 @@
-"""The page's server, on this machine alone.
+"""The local HTTP server of `capray play`.
 
-Decides: who is answered. Only who asks for this very address is, and only a page that came from it
-may ask for films: so no other site that a browser has open can (DNS rebinding, cross-site
-requests).
-May not know: stories' steps, what a page shows.
+The server listens on the loopback interface only. It also rejects requests whose Host or Origin
+header names another site, so that other pages in the user's browser cannot reach it through DNS
+rebinding or cross-site requests.
 """
 
 from __future__ import annotations
@@ -22,17 +21,17 @@ from capray.play.player_page import render_player_page
 from capray.play.player_requests import handle_page_request
 
 HOME = "127.0.0.1"
-MOST_BYTES = 1_000_000  # of a request
+MOST_BYTES = 1_000_000  # The largest request body that is accepted.
 
 
 class Server(ThreadingHTTPServer):
-    """Serves one stage.  `port` 0 takes a free one."""
+    """An HTTP server for the player page of one `Stage`. Port 0 selects a free port."""
 
     daemon_threads = True
 
     def __init__(self, stage: Stage, port: int = 0) -> None:
         self.stage = stage
-        self.busy = Lock()  # one film at a time: each takes a processor
+        self.busy = Lock()  # Films are recorded one at a time, because that is CPU-bound.
         try:
             super().__init__((HOME, port), Handler)
         except (OSError, OverflowError) as error:
@@ -41,23 +40,23 @@ class Server(ThreadingHTTPServer):
 
     @property
     def url(self) -> str:
-        """Where a browser finds the page."""
+        """The URL of the player page."""
         return f"http://{HOME}:{self.server_port}/"
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """Whoever closes a page while it is answered is no fault to tell of."""
+        """Report an error in a request, unless the browser merely closed the connection."""
         if not isinstance(sys.exception(), ConnectionError):
             super().handle_error(request, client_address)
 
 
 class Handler(BaseHTTPRequestHandler):
-    """Answers one request."""
+    """The handler of one HTTP request to the player's server."""
 
     server: Server
     server_version, sys_version = "capray", ""
 
     def do_GET(self) -> None:
-        """The page."""
+        """Serve the player page at `/`."""
         if self._refused():
             return
         if self.path != "/":
@@ -69,7 +68,7 @@ class Handler(BaseHTTPRequestHandler):
         self._say(HTTPStatus.OK, "text/html", text.encode())
 
     def do_POST(self) -> None:
-        """What a page asks for: films, a story's file, or the page to keep."""
+        """Answer the page's request for films, a story file or a standalone page."""
         if self._refused():
             return
         size = self.headers.get("Content-Length", "")
@@ -87,7 +86,9 @@ class Handler(BaseHTTPRequestHandler):
         self._say(HTTPStatus(status), kind, body)
 
     def _refused(self) -> bool:
-        """Whether the request was for another host's name, or comes from another site's page."""
+        """Send status 403 and return True if the request has a foreign Host or Origin header, or is
+        a POST whose content type is not JSON.
+        """
         here = {f"{name}:{self.server.server_port}" for name in (HOME, "localhost")}
         origin = self.headers.get("Origin")
         kind = self.headers.get("Content-Type", "")
@@ -115,4 +116,4 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def log_message(self, format: str, *args: object) -> None:
-        """Nothing: the terminal is the person's."""
+        """Suppress the access log, so that it does not clutter the user's terminal."""

@@ -1,9 +1,9 @@
-"""An exercise: a folder with a task, a policy with a hole, answers, and the checks made of them.
+"""Read and validate an exercise, which is a folder with these files:
 
-    task.md         its first line is the title
-    policy.py       the lines that end with `# your turn` are the hole
-    answers.toml    the right answer, and wrong ones
-    checks/*.toml   stories that an answer is to survive
+    task.md         The task. Its first line is the title.
+    policy.py       A policy in which students replace the lines that end with `# your turn`.
+    answers.toml    The right answer and some wrong answers.
+    checks/*.toml   Stories that an answer must pass.
 
 The right answer must pass every check, and each wrong answer must fail at least one. If a wrong
 answer passes them all, `read_exercise` searches for a new check. The policy as it is handed out
@@ -38,20 +38,22 @@ from capray.text_files import read_text
 
 OURS = Path(__file__).parents[1] / "exercises"
 HOLE = re.compile(r"^(?P<indent> *).*# your turn *\n(?:.*# your turn *\n)*", re.MULTILINE)
-SIZES = (3, 4, 5)  # of the clusters of a grade, beside those that wrong answers name
-SCHEDULES = 500  # that are tried against a wrong answer
-FURTHER_SCHEDULES = 60  # of each other sort, if those schedules find nothing
+SIZES = (3, 4, 5)  # Cluster sizes for grading, in addition to those that wrong answers name.
+SCHEDULES = 500  # The number of schedules that are searched to break a wrong answer.
+FURTHER_SCHEDULES = 60  # The number for each further kind of check, if that search finds nothing.
 
 
 class WrongAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What somebody may put into the hole, and on how many machines that goes wrong."""
+    """A wrong answer to an exercise, and the cluster size at which it fails."""
 
     answer: str
     nodes: int = 3
 
 
 class AnswerKey(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """answers.toml. `faults`: the kinds that an answer is to withstand, as for `capray search`."""
+    """The contents of an exercise's answers.toml. `faults` lists the kinds of fault that an answer
+    must tolerate, with the names that `capray search` uses.
+    """
 
     right: str
     wrong: tuple[WrongAnswer, ...] = ()
@@ -80,7 +82,9 @@ class Exercise(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def folders_in(folder: Path) -> list[Path]:
-    """The exercises of a course in the order of their names; or this one. Raises InputError."""
+    """Return `folder` if it is an exercise, and otherwise its exercise subfolders sorted by name.
+    Raise InputError if there is no exercise.
+    """
     found = [folder] if (folder / "task.md").is_file() else []
     found = found or sorted(task.parent for task in folder.glob("*/task.md"))
     if not found:
@@ -90,13 +94,16 @@ def folders_in(folder: Path) -> list[Path]:
 
 
 def name_of(folder: Path) -> str:
-    """What an address calls it: its folder's name, without a number that gives the order."""
+    """Return an exercise's name in URLs, which is its folder's name without a leading number."""
     return re.sub(r"^\d+[-_](?=.)", "", folder.resolve().name)
 
 
 def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) -> Exercise:
-    """An exercise with its checks; that runs its policy. With `made`, checks that a search finds
-    are written into the folder, and it is told of each. Raises InputError."""
+    """Read an exercise, and validate its checks by running the right and the wrong answers.
+
+    If `made` is given, newly found checks are saved in the folder and `made` is called with the
+    path of each. Raise InputError if the exercise is invalid.
+    """
     title, _, task = read_text(folder / "task.md").strip().partition("\n")
     if not title.strip("# "):
         raise invalid_value(
@@ -117,7 +124,7 @@ def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) ->
         raise invalid_value("policy", str(folder / "policy.py"), accepts)
     checks = []
     for file in sorted(folder.glob("checks/*.toml")):
-        read_toml(file)  # which says where it is no TOML
+        read_toml(file)  # This reports the position of a TOML syntax error.
         checks.append(read_text(file))
         _hold_to(
             checks[-1],
@@ -143,7 +150,7 @@ def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) ->
 
 
 def fill_in_answer(code: str, answer: str) -> str:
-    """The code with this answer in its hole."""
+    """Return `code` with its `# your turn` lines replaced by `answer`."""
     lines = textwrap.dedent(answer).strip("\n") + "\n"
     return HOLE.sub(lambda hole: textwrap.indent(lines, hole["indent"]), code)
 
@@ -165,7 +172,9 @@ def _answers(file: Path) -> AnswerKey:
 def _against_wrong_answers(
     folder: Path, code: str, answers: AnswerKey, claims: list[str], checks: list[str]
 ) -> list[str]:
-    """A story against each wrong answer that all checks before it let pass."""
+    """Search for a new check for each wrong answer that passes all checks so far, and return the
+    new checks.
+    """
     tried = [(f"{folder / 'policy.py'} as it is", code, 3)]
     for one in answers.wrong:
         called = f"{folder / 'answers.toml'}, wrong answer {one.answer.strip()!r}"
@@ -228,7 +237,7 @@ def _search_further(
 
 
 def _keep(folder: Path, check: str) -> Path:
-    """Write a check under a name that is free."""
+    """Save a check as `found-N.toml` with the first unused number, and return its path."""
     names = (folder / f"found-{number}.toml" for number in count(1))
     file = next(name for name in names if not name.exists())
     try:
@@ -240,7 +249,7 @@ def _keep(folder: Path, check: str) -> Path:
 
 
 def _hold_to(check: str, called: str, code: str, claims: list[str]) -> None:
-    """Raises InputError where this code does not survive a check."""
+    """Raise InputError, prefixed with `called`, if the policy in `code` fails `check`."""
     with _about(called):
         if says := first_complaint(load_policy_from_code(code), check, claims, technical=True):
             raise InputError(says)
@@ -248,7 +257,9 @@ def _hold_to(check: str, called: str, code: str, claims: list[str]) -> None:
 
 @contextmanager
 def _about(called: str) -> Iterator[None]:
-    """What goes wrong within is an InputError about this."""
+    """Guard user code, and re-raise any error in the block as an InputError prefixed with
+    `called`.
+    """
     try:
         with guard_user_code():
             yield

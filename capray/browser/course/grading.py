@@ -24,9 +24,10 @@ from capray.browser.runtime.counterexample_story import first_complaint, search_
 from capray.browser.runtime.user_policy import UserCodeError, guard_user_code, load_policy_from_code
 from capray.errors import InputError
 
-LONGEST_S = 600  # of one answer
+LONGEST_S = 600  # The time limit for grading one answer.
 
-_generate_once = lru_cache(maxsize=32)(generate_hidden_checks)  # a class shares its hidden checks
+# All students get the same hidden checks, so the checks are generated only once.
+_generate_once = lru_cache(maxsize=32)(generate_hidden_checks)
 
 
 class Grade(msgspec.Struct, kw_only=True):

@@ -28,8 +28,8 @@ from capray.searching.evaluate import run
 
 SETTLE_MS = 5_000  # from the start or the end of a fault to the next request
 REQUEST_GAP_MS = 500
-DELAYS_MS = (2_500, 900, 4_000, 600, 1_500, 300, 150)  # they take turns
-WRITES = 8  # in a delay check
+DELAYS_MS = (2_500, 900, 4_000, 600, 1_500, 300, 150)  # Delay checks cycle through these delays.
+WRITES = 8  # The number of writes in a delay check.
 # The story step for each kind of fault that stops nodes. The kind "cut" needs no entry.
 STOPPING_STEPS = {"crash": ("crash", "crash-host"), "power": ("crash-host",), "pause": ("pause",)}
 

@@ -20,7 +20,7 @@ from capray.browser.course.exercise import Exercise
 from capray.errors import InputError, invalid_value
 from capray.text_files import read_text
 
-LONGEST = 1_000_000  # bytes of the code in a link
+LONGEST = 1_000_000  # The maximum size of the code in a link, in bytes after decompression.
 SCHEME = r"(?:https?|file)://"
 # Mail programs wrap long lines, so a link ends only at an empty line, a bracket or the next link.
 LINK = re.compile(rf"{SCHEME}.*?(?=\n\s*\n|[<>]|{SCHEME}|\Z)", re.DOTALL)

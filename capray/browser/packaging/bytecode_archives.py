@@ -1,8 +1,10 @@
-"""The engine's two archives, made by the Python that will run them: within Pyodide, under node.
+"""Build the browser engine's two zip archives: the standard library, and capray with its
+dependencies.
 
-Decides: which modules go along, and which as bytecode: that halves the time until a page's first
-answer. It asks what a page would ask, so an engine that does not work is never written.
-May not know: where the archives go.
+This module runs inside Pyodide under Node.js, so that the bytecode matches the Python that will
+load it. Shipping bytecode halves the time until a page's first response. The module first sends the
+worker some typical requests. That shows which modules are needed, and it keeps a broken engine from
+being written.
 """
 
 from __future__ import annotations
@@ -17,9 +19,10 @@ from importlib import import_module
 from importlib.util import MAGIC_NUMBER, cache_from_source
 from pathlib import Path
 
-HOME = Path("/capray")  # on Python's path, here and in a page
+HOME = Path("/capray")  # This folder is on `sys.path`, both during the build and in the browser.
 SAMPLE = HOME / "capray/browser/exercises/sample.py"
-# Of these only what was loaded goes along; of all else the whole.
+# From these packages, only the modules that were loaded are included. All others are included
+# whole.
 NEEDLESS = """
     capray/benchmarks capray/choose capray/commands capray/rendering capray/report capray/studies
     capray/configs capray/sweep capray/why capray/browser/exercises capray/browser/web mpmath/tests
@@ -27,11 +30,14 @@ NEEDLESS = """
     logging mailbox multiprocessing optparse pdb pickletools poplib pydoc smtplib sqlite3 tarfile
     unittest urllib venv wsgiref xml xmlrpc _pydecimal _pyio
 """
-UNCHECKED = (1).to_bytes(4, "little") + bytes(8)  # a .pyc that is not held against its source
+# The header of a .pyc file that is not checked against its source.
+UNCHECKED = (1).to_bytes(4, "little") + bytes(8)
 
 
 def archives(stdlib: bytes) -> tuple[bytes, bytes]:
-    """The standard library, and capray with what it needs. `stdlib`: Pyodide's own archive."""
+    """Return the zip archives of the standard library and of capray with its dependencies. `stdlib`
+    is Pyodide's original archive of the standard library.
+    """
     _ask_as_a_page_does()
     loaded = {str(getattr(module, "__file__", "")) for module in list(sys.modules.values())}
     return _zipped(_standard(stdlib, loaded)), _zipped(_own(loaded))
@@ -65,7 +71,9 @@ def _is_needless(name: str) -> bool:
 
 
 def _standard(stdlib: bytes, loaded: set[str]) -> Iterator[tuple[str, bytes]]:
-    """What was loaded as bytecode, without docstrings; what else somebody may import as source."""
+    """Yield the files of the standard library archive. Loaded modules become bytecode without
+    docstrings, and other modules that a user might import stay source code.
+    """
     used = {file.partition(".zip/")[2] for file in loaded}
     with zipfile.ZipFile(io.BytesIO(stdlib)) as archive:
         for name in archive.namelist():
@@ -77,8 +85,9 @@ def _standard(stdlib: bytes, loaded: set[str]) -> Iterator[tuple[str, bytes]]:
 
 
 def _own(loaded: set[str]) -> Iterator[tuple[str, bytes]]:
-    """Each module as an empty source with its bytecode. capray's keep their docstrings: measures
-    are defined in them."""
+    """Yield the files of capray and its dependencies, with each module as bytecode and an empty
+    source file. capray's modules keep their docstrings, because metrics are defined in them.
+    """
     for file in sorted(HOME.rglob("*.*")):
         name = file.relative_to(HOME).as_posix()
         is_wanted = str(file) in loaded or not (_is_needless(name) or ".dist-info" in name)
@@ -96,7 +105,9 @@ def _bytecode(source: bytes, place: str, optimize: int) -> bytes:
 
 
 def _zipped(files: Iterator[tuple[str, bytes]]) -> bytes:
-    """Not compressed: a browser undoes that for the whole, and quicker than Python."""
+    """Return an uncompressed zip archive. The engine gzips the whole archive instead, because a
+    browser decompresses faster than Python.
+    """
     data = io.BytesIO()
     with zipfile.ZipFile(data, "w") as archive:
         for name, content in files:

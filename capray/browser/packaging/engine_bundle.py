@@ -1,10 +1,8 @@
-"""engine.js: Python as WebAssembly (Pyodide) with capray in it, as one script for any page.
+"""Build engine.js, a single script that contains capray and Pyodide (Python as WebAssembly).
 
-Decides: what it holds, and when it is built anew: whenever one of capray's files has changed.
-May not know: pages.
-
-It is one classic script, since a page that was opened as a file may neither fetch anything nor
-start a module as a worker.
+The result is cached, and it is rebuilt whenever one of the packed files changes. The engine is one
+classic script because a page that is opened from the local disk can neither fetch files nor start a
+module as a worker.
 """
 
 from __future__ import annotations
@@ -39,7 +37,8 @@ ENGINE, LICENCES = "engine.js", "engine-licences.txt"
 PACKAGE = Path(__file__).parents[2]
 WEB = Path(__file__).parents[1] / "web"
 PACKED = (".py", ".toml", ".csv", ".json", ".txt")
-NOWHERE = "https://engine.invalid/"  # where Pyodide takes its parts to be; worker.js has them
+# A dummy base URL for Pyodide, whose downloads worker.js answers from memory.
+NOWHERE = "https://engine.invalid/"
 SCRIPT = """// capray, with Pyodide {version} (MPL-2.0; source: github.com/pyodide/pyodide).
 // {licences} beside this file has the licences of all its parts.
 globalThis.caprayEngine = {engine};
@@ -60,8 +59,11 @@ https://github.com/emscripten-core/emscripten/blob/main/LICENSE
 
 
 def engine_files(tell: Callable[[str], object] = lambda text: None) -> dict[str, bytes]:
-    """The engine and its licences, by their names beside a page. `tell` is told what takes time.
-    Raises EngineBuildError."""
+    """Return the contents of engine.js and its licence file, keyed by file name.
+
+    The engine is built unless it is cached. `tell` is called with a progress message before each
+    slow step. Raise EngineBuildError if the build fails.
+    """
     try:
         sources = _sources()
         stamp = hashlib.sha256(repr(sorted(sources.items())).encode()).hexdigest()[:16]
@@ -80,7 +82,9 @@ def engine_files(tell: Callable[[str], object] = lambda text: None) -> dict[str,
 
 
 def _sources() -> dict[str, bytes]:
-    """capray's files and the incidents, by their places in the engine."""
+    """Return the contents of capray's files and the incidents, keyed by their path in the
+    engine.
+    """
     files = {
         file.relative_to(PACKAGE.parent).as_posix(): file
         for file in PACKAGE.rglob("*")
@@ -125,7 +129,9 @@ def _build(sources: dict[str, bytes], tell: Callable[[str], object]) -> dict[str
 
 
 def _worker(pyodide: dict[str, bytes]) -> str:
-    """The worker's whole source: Pyodide's two modules as functions, and worker.js."""
+    """Return the web worker's source: Pyodide's two modules wrapped in functions, then
+    worker.js.
+    """
     exports = (
         ("loadPyodide", "pyodide.mjs", r"export\{(\w+) as loadPyodide,.*"),
         ("createPyodideModule", "pyodide.asm.mjs", r"export default (\w+);\s*$"),

@@ -1,7 +1,7 @@
-"""What the engine is built from: packages that npm and pip bring, pinned by version and hash.
+"""Download the third-party packages from which the browser engine is built.
 
-Decides: which they are, and where they are kept: once they are there, nobody is asked.
-May not know: what is made of them.
+Pyodide comes from npm and the wheels come from pip. Each package is pinned by version and SHA-256
+hash. Downloads are cached, so later builds need no network.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ from typing import NamedTuple
 
 from capray.atomic_write import replace_file
 
-PATIENCE_S = 10  # with a registry that does not answer
-LONGEST_S = 600  # of one program
+PATIENCE_S = 10  # The network timeout for a package registry.
+LONGEST_S = 600  # The time limit for one run of npm, pip or node.
 ERROR_LINE = re.compile(r"npm (error|ERR!)|[\w.]*error( \[\w+\])?:", re.IGNORECASE)
 WARNING_LINE = re.compile(r"(npm |\(node:\d+\) |\[)?\w*(warn|notice|deprecat)", re.IGNORECASE)
 
 
 class EngineBuildError(Exception):
-    """The engine cannot be had here; why, and what helps, in a line."""
+    """The browser engine cannot be built. The message is one line with the cause and any remedy."""
 
 
 class Package(NamedTuple):
@@ -37,7 +37,8 @@ class Package(NamedTuple):
     sha256: str
 
 
-# A wheel with compiled code fits one line of Pyodide alone: these change together.
+# A wheel with compiled code works with only one release series of Pyodide, so update these
+# together.
 PYODIDE = Package(
     "pyodide",
     "314.0.8",
@@ -74,12 +75,14 @@ WHEELS = (
 
 
 def cache() -> Path:
-    """Where packages and the engine are kept."""
+    """Return the directory that caches the downloaded packages and the built engine."""
     return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "capray" / "browser"
 
 
 def fetch_package(package: Package) -> bytes:
-    """A package's file, from its registry where it is not kept yet. Raises EngineBuildError."""
+    """Return a package's archive from the cache, or download it from its registry. Raise
+    EngineBuildError if the download fails or has the wrong hash.
+    """
     kept = cache() / f"{package.name}-{package.version}"
     if kept.is_file() and _is(package, data := kept.read_bytes()):
         return data
@@ -125,7 +128,9 @@ def _by_pip(package: Package, folder: str) -> list[str]:
 
 
 def find_program(name: str) -> str:
-    """Where node or npm is. Raises EngineBuildError."""
+    """Return the path of `node` or `npm`. Raise EngineBuildError if the program is not
+    installed.
+    """
     if found := shutil.which(name):
         return found
     raise EngineBuildError(
@@ -135,8 +140,9 @@ def find_program(name: str) -> str:
 
 
 def run(command: Sequence[str], failed: str) -> None:
-    """Run a program. Raises EngineBuildError with `failed`, and the line in which the program says
-    why."""
+    """Run a program. If it fails or times out, raise EngineBuildError with the text `failed` and
+    the reason.
+    """
     try:
         done = subprocess.run(
             command,

@@ -1,8 +1,7 @@
-"""What breaks a policy, as a story that a visitor understands: found by a search, or given as a
-check.
+"""Find a failure of a user's policy, and present it as a story with a plain explanation.
 
-Decides: the words for what went wrong.
-May not know: pages, where the policy's code came from.
+`search_counterexample` searches random fault schedules, and `first_complaint` runs a given story as
+a check. The browser's editor and the grading of exercises use both.
 """
 
 from __future__ import annotations
@@ -42,7 +41,9 @@ WORDS = {
 
 
 class CounterexampleStory(NamedTuple):
-    """A story in TOML, without its policy, and what goes wrong in it."""
+    """A counterexample as a story in TOML without a `policy` field, and a sentence on what
+    fails.
+    """
 
     story: str
     says: str
@@ -51,8 +52,12 @@ class CounterexampleStory(NamedTuple):
 def search_counterexample(
     policy: str, claims: Sequence[str], nodes: int, **how: Any
 ) -> CounterexampleStory | None:
-    """The first schedule that breaks a claim, made small. `how`: as for `capray.search`.
-    Raises UserCodeError where the policy's code raises."""
+    """Search for a schedule under which `policy` violates a claim, and return it as a minimized
+    story, or None.
+
+    `how` takes the options of `capray.search`. Raise UserCodeError if the policy's code raises an
+    exception.
+    """
     try:
         withstands(policy, claims, nodes=nodes, **{"schedules": 0, **how})
     except ClaimViolation as broken:
@@ -61,7 +66,8 @@ def search_counterexample(
 
 
 def _breach(find: Counterexample, nodes: int) -> CounterexampleStory:
-    if find.claim == RUNS:  # there is no film of it: what led there is told beside the line
+    # The policy raised an exception, so list the steps in the error instead of playing them.
+    if find.claim == RUNS:
         slip = parse_user_code_error(find.complaint)
         steps = story_of(Schedule(find.scenario, find.seed), "", []).steps
         led = "".join(f"\nafter: {format_step_action(step)}" for step in steps)
@@ -74,8 +80,9 @@ def _breach(find: Counterexample, nodes: int) -> CounterexampleStory:
 
 
 def _on_as_many(find: Counterexample, nodes: int) -> dict[str, Any]:
-    """A find's schedule on as many machines as were asked for, where it breaks there too: the
-    search has left out who is not needed."""
+    """Return the counterexample's scenario with the requested number of nodes if it still fails at
+    that size, and otherwise unchanged. Minimization may have removed nodes.
+    """
     larger = {**find.scenario, "nodes": nodes}
     try:
         return (
@@ -83,7 +90,7 @@ def _on_as_many(find: Counterexample, nodes: int) -> dict[str, Any]:
             if run_and_check_claim(parse_scenario_quietly(larger), find.seed, find.claim)
             else find.scenario
         )
-    except InputError:  # a cut that names each machine
+    except InputError:  # A network partition that lists every node does not fit a larger cluster.
         return find.scenario
 
 

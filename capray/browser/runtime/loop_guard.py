@@ -11,18 +11,22 @@ import ast
 import time
 from collections.abc import Callable
 
-AT = "__at__"  # what such code calls; within a class a name with two ends like these stays as it is
-STILL_S = 4.0  # of the wall's clock, in which no virtual time passed: a browser tells no other
-WHOLE_S = 20.0  # of one trial
+# The name that instrumented code calls. Python does not mangle a dunder name inside a class.
+AT = "__at__"
+STILL_S = 4.0  # The limit on wall-clock time during which no virtual time passes.
+WHOLE_S = 20.0  # The limit on the wall-clock time of one trial.
 STILL_STATEMENTS = 20_000  # without virtual time passing; a handler runs some dozens
 WHOLE_STATEMENTS = 300_000  # in one trial
 SLOW_DEVICE_S = 60.0  # after which a trial is stopped although no loop was seen
-LONGEST_STEP_S = 0.5  # more between two statements was a checker's, or the machine slept
+# A longer gap between statements is capped, because a checker ran or the device slept.
+LONGEST_STEP_S = 0.5
 ALIVE_EVERY_S = 1.0
 
 
 class EndlessLoop(BaseException):
-    """It does not end. No Exception: neither the code nor a search is to go on after it."""
+    """The user's code does not terminate. This is not an `Exception`, so that neither the user's
+    code nor a search catches it and continues.
+    """
 
     def __init__(self, says: str, line: int) -> None:
         super().__init__(says)
@@ -30,10 +34,12 @@ class EndlessLoop(BaseException):
 
 
 class LoopGuard:
-    """Watches code that `instrument_module` has prepared.
+    """Detects endless loops in code that `instrument_module` has prepared.
 
-    A loop within C reports nothing, and can only be ended from outside. For that `alive` is called
-    now and then: with a line that is begun for the first time, and with 0 once that is over."""
+    A loop inside C code reports nothing, so only the page can stop it by terminating the worker.
+    For that purpose, the guard calls `alive` with the number of each line that starts for the first
+    time, and with 0 when that line has finished and as a regular heartbeat.
+    """
 
     def __init__(self) -> None:
         self.alive: Callable[[int], object] = lambda line: None
@@ -43,7 +49,9 @@ class LoopGuard:
         self.begin(lambda: None)
 
     def begin(self, progress: Callable[[], object]) -> None:
-        """A trial begins. `progress`: what changes as virtual time passes."""
+        """Reset the guard for a new trial. `progress` returns a value that changes whenever virtual
+        time advances.
+        """
         self.progress, self.seen = progress, progress()
         self.still_s = self.whole_s = 0.0
         self.still_statements = self.whole_statements = 0
@@ -57,7 +65,9 @@ class LoopGuard:
             self.alive(0)
 
     def at(self, line: int) -> bool:
-        """The code is at this line. Raises EndlessLoop."""
+        """Record that the user's code has reached `line`. Raise EndlessLoop if a limit is
+        exceeded.
+        """
         now, seen = time.perf_counter(), self.progress()
         passed_s, self.last = min(now - self.last, LONGEST_STEP_S), now
         self.still_s = self.still_s + passed_s if seen == self.seen else 0.0
@@ -86,11 +96,13 @@ class LoopGuard:
 
 
 def instrument_module(module: ast.Module) -> ast.Module:
-    """The same code, which calls AT before each statement and in each round of a comprehension."""
+    """Insert a call of `AT` before each statement and into each comprehension of `module`, and
+    return the module.
+    """
     for part in list(ast.walk(module)):
         if isinstance(part, ast.comprehension):
             part.ifs.insert(0, _report(part.iter.lineno))
-        elif isinstance(part, (ast.While, ast.For)):  # whose body may be a text alone
+        elif isinstance(part, (ast.While, ast.For)):  # The body may be only a string literal.
             part.body += [] if _is_reported(part.body[0]) else [ast.copy_location(ast.Pass(), part)]
         for name in ("body", "orelse", "finalbody"):
             if isinstance(block := getattr(part, name, None), list):
@@ -104,7 +116,9 @@ def _reported(statement: ast.stmt) -> list[ast.stmt]:
 
 
 def _is_reported(statement: ast.stmt) -> bool:
-    """A docstring and `from __future__` must stay the first."""
+    """Return whether a guard call may precede `statement`. String literals and `from` imports are
+    exempt, because docstrings and `from __future__` must come first.
+    """
     value = statement.value if isinstance(statement, ast.Expr) else None
     is_text = isinstance(value, ast.Constant) and isinstance(value.value, str)
     return not is_text and not isinstance(statement, ast.ImportFrom)

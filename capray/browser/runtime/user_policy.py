@@ -1,7 +1,7 @@
-"""A policy that is given as text: its class, its claims, and the line of a mistake in it.
+"""Load a policy from source code that a user typed, and report its errors with line numbers.
 
-Decides: what such a text must hold, and how its mistakes are told.
-May not know: pages, exercises.
+The code must define a subclass of `Replica`. It runs with a guard against endless loops
+(`loop_guard.py`), and each replica gets its own copy of the module (`machine_isolation.py`).
 """
 
 from __future__ import annotations
@@ -22,14 +22,15 @@ from capray.policies import load
 from capray.replica import Replica
 from capray.searching.claims import claim_named
 
-MODULE = "own_policy"  # as docs/own-policy.md names it: a story that is saved runs beside that file
+# docs/own-policy.md uses this name too, so a saved story runs beside a file of that name.
+MODULE = "own_policy"
 FILE = f"{MODULE}.py"
-LONGEST = 300  # characters of what a mistake says
+LONGEST = 300  # The maximum number of characters in an error message.
 LOOPS = LoopGuard()
 
 
 class UserCodeError(Exception):
-    """What is wrong with the code, and where: its line, from 1 on; 0: at no line."""
+    """An error in a user's code. `line` is the line number from 1, or 0 if the line is unknown."""
 
     def __init__(self, says: str, line: int = 0) -> None:
         super().__init__(says)
@@ -41,7 +42,9 @@ class UserCodeError(Exception):
 
 @contextmanager
 def guard_user_code() -> Iterator[None]:
-    """Within it, whatever such code raises is a UserCodeError, and so is that it never ends."""
+    """Convert exceptions and endless loops in the block to UserCodeError, and suppress warnings. An
+    InputError passes through unchanged.
+    """
     before, watchdog.without_threads = watchdog.without_threads, LOOPS.begin
     LOOPS.begin(lambda: None)
     try:
@@ -55,14 +58,16 @@ def guard_user_code() -> Iterator[None]:
         raise UserCodeError(f"{type(error).__name__}: {error.msg}", error.lineno or 0) from None
     except TrialsFailed as error:
         raise parse_user_code_error(summarize_traceback(str(error))) from None
-    except (Exception, SystemExit) as error:  # noqa: BLE001  whatever the code raises
+    except (Exception, SystemExit) as error:  # noqa: BLE001  # User code may raise anything.
         raise parse_user_code_error(summarize_traceback(error_text(error))) from None
     finally:
         watchdog.without_threads = before
 
 
 def parse_user_code_error(reason: str) -> UserCodeError:
-    """Of a complaint that ends with its place, as `summarize_traceback` gives it."""
+    """Convert a message from `summarize_traceback`, which ends with a file and a line, to a
+    UserCodeError. The line is kept only if it is in the user's code.
+    """
     place = re.search(r", (\S+\.py):(\d+)$", reason)
     says = reason[: place.start()] if place else reason
     return UserCodeError(says[:LONGEST], int(place[2]) if place and place[1] == FILE else 0)
@@ -94,7 +99,9 @@ def load_policy_from_code(code: str) -> str:
 
 
 def _refuse_numpy(tree: ast.Module) -> None:
-    """What a page has under that name is a small part of it."""
+    """Raise UserCodeError if the code imports numpy, because the browser has only a small
+    subset.
+    """
     for part in ast.walk(tree):
         if isinstance(part, (ast.Import, ast.ImportFrom)):
             names = [getattr(part, "module", None) or one.name for one in part.names]
@@ -103,7 +110,7 @@ def _refuse_numpy(tree: ast.Module) -> None:
 
 
 def _accepted(policy: type[Replica], line: int) -> str:
-    """The name by which a scenario has it."""
+    """Validate a user's policy class, and return the name by which a scenario refers to it."""
     missing = sorted(getattr(policy, "__abstractmethods__", ()))
     needed = ("on_request", "on_message") if policy.MESSAGES else ("on_request",)
     missing += [name for name in needed if getattr(policy, name) is getattr(Replica, name)]
@@ -120,12 +127,12 @@ def _accepted(policy: type[Replica], line: int) -> str:
 
 
 def claims_of(name: str) -> list[str]:
-    """Those parts of a policy's `claims`, between commas, that a search knows."""
+    """Return the entries of a policy's comma-separated `claims` that a search can check."""
     known = []
     for part in re.split(r"[,;]", load(name).claims):
         try:
             claim_named(part.strip())
-        except InputError:  # words for people
+        except InputError:  # This entry is free text and not a known property.
             continue
         known.append(part.strip())
     return known

@@ -1,8 +1,8 @@
-"""What a page asks of the worker within its reader's browser.
+"""Answer a page's requests inside the browser's web worker, in place of the HTTP server.
 
-Decides: which stage a page's address means. Each question names its stage, so a worker that was
-ended can be replaced by another without a word.
-May not know: how questions travel, what a page shows.
+Besides the player's requests, the worker handles `/stage` (the first films), `/break` (search for a
+counterexample) and `/check` (run an exercise's checks). Every request carries the complete
+`StageSpec`, so a terminated worker can be replaced without restoring any state.
 """
 
 from __future__ import annotations
@@ -40,16 +40,21 @@ from capray.policies import POLICIES, load
 
 LESSON = "lesson"
 NOBODY_ASKS = {"workload": {"rate": 0}}
-# Each machine is asked once, unseen: so most slips show as soon as the code is run.
+# A hidden smoke test that sends requests to every node, so that most errors in the code show at
+# once.
 TRIED = "1s write x = 1 at A\n1s write x = 2 at B\n2s read x at A\n2s read x at C"
 JSON = "application/json"
-LEAST_SCHEDULES = 50  # that a search tries, however long they take on a slow device
+LEAST_SCHEDULES = 50  # A search tries this many schedules, however slow the device is.
 
 
 class StageSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A stage. In the words of `capray play`: `story` is an incident, the lesson, or "" for a
-    cluster that nobody has asked yet. Or a policy's `code`, and the story that is `told` of it, in
-    TOML. `claims` replace the policy's own claims when that story is judged."""
+    """The story and the databases that a page wants to show.
+
+    Most fields mirror the options of `capray play`. `story` is the name of an incident, "lesson",
+    or "" for a cluster without steps. Alternatively, `code` is the source of a user's policy and
+    `told` is an optional story for it in TOML. `claims` replaces the policy's own claims when that
+    story is checked.
+    """
 
     story: str = ""
     policy: tuple[str, ...] = ()
@@ -64,9 +69,12 @@ class StageSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class WorkerRequest(msgspec.Struct, forbid_unknown_fields=True):
-    """`steps` (null: the stage's own) for films. For a search the kinds of `faults` (none: all),
-    how long it looks, and its seed. `checks`: stories to survive; `claims`: in place of the
-    policy's."""
+    """The parameters of a request to the worker.
+
+    `/stage` uses `steps`, or the story's own steps if that is None. `/break` uses the kinds of
+    `faults` (all if empty), the time limit `seconds` and the `seed`. `/check` runs the stories in
+    `checks`. For both, `claims` replaces the policy's own claims.
+    """
 
     steps: list[str] | None = None
     faults: list[str] = []
@@ -77,8 +85,10 @@ class WorkerRequest(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Outcome(msgspec.Struct, kw_only=True):
-    """Of so many `tried` schedules or checks so many were `survived`. The first that was not is
-    `told`, in TOML."""
+    """The result of a search or of running checks: the policy `survived` so many of the `tried`
+    schedules or checks. `told` is the first failing story in TOML, and `says` describes its
+    failure.
+    """
 
     tried: int
     survived: int
@@ -88,7 +98,9 @@ class Outcome(msgspec.Struct, kw_only=True):
 
 
 class Worker:
-    """Answers a page. `tell` is given news of how far an answer is; `alive`: see Loops."""
+    """Handles the requests of one page. `tell` is called with progress messages, and `alive` is the
+    heartbeat callback of `LoopGuard`.
+    """
 
     def __init__(self, tell: Callable[[str], object], alive: Callable[[int], object]) -> None:
         self.tell = tell
@@ -97,7 +109,11 @@ class Worker:
         watchdog.without_threads = LOOPS.begin
 
     def ask(self, path: str, cast: str, question: str) -> tuple[int, str, str]:
-        """Status, kind and body, as a server would answer. 422: a mistake in the code, as JSON."""
+        """Handle one request, and return (HTTP status, content type, body).
+
+        `cast` is a `StageSpec` in JSON, and `question` is the request's JSON body. Status 422
+        reports an error in the user's code, with its line and message as JSON.
+        """
         try:
             return self._answer(path, _read_cast(cast), question)
         except UserCodeError as slip:
@@ -112,7 +128,8 @@ class Worker:
         with guard_user_code():
             if path not in ("/break", "/check"):
                 return self._about_stage(path, cast, question)
-            self.staged = None  # whose module is replaced now
+            # The cached stage uses the policy module that is about to be replaced.
+            self.staged = None
             policy, asked = (
                 load_policy_from_code(cast.code),
                 msgspec.json.decode(question, type=WorkerRequest),
@@ -176,7 +193,9 @@ def _read_cast(text: str) -> StageSpec:
 
 
 def _known(cast: StageSpec) -> Stage:
-    """A stage of capray's own stores. An address names no file and no module."""
+    """Build a stage of built-in policies. Other names are rejected, so that a URL cannot load a
+    file or a module.
+    """
     for name in cast.policy:
         if name not in POLICIES:
             raise invalid_value("policy", name, f"one of {', '.join(POLICIES)}")
@@ -192,7 +211,9 @@ def _known(cast: StageSpec) -> Stage:
 
 
 def _own(code: str, cast: StageSpec) -> Stage:
-    """A stage of the policy in this code, under that policy's own name."""
+    """Load the user's policy from `code`, run a smoke test, and build a stage titled with its class
+    name.
+    """
     policy = load_policy_from_code(code)
     build_stage_from_dict({"nodes": 3, "steps": TRIED, "policy": policy}).show()
     raw = {"story": f"Your store on {_machines(cast.nodes)}", "nodes": cast.nodes, **NOBODY_ASKS}

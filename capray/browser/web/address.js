@@ -1,9 +1,9 @@
-// What a page keeps behind the # of its address, which no server is ever told.
+// Stores a page's state in the URL fragment, which browsers never send to a server.
 
-const LONGEST = 1_000_000; // characters of a text in it, unpacked
+const LONGEST = 1_000_000; // The maximum number of characters in a decompressed text.
 export const NOT_WHOLE = "This link is not whole: a part of it was lost on its way";
 
-/** Text as an address can hold it: deflated, in base64 for addresses. */
+/** Compress a text for a URL with deflate and URL-safe base64. */
 export async function packed(text) {
   const stream = new Blob([text]).stream().pipeThrough(new CompressionStream("deflate"));
   const bytes = new Uint8Array(await new Response(stream).arrayBuffer());
@@ -11,7 +11,8 @@ export async function packed(text) {
   return plain.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 }
 
-/** The text that was packed; null for none. Throws where it is not whole. */
+/** Decode the result of `packed`, or return null for null. Throws if the data is damaged or too
+ * long. */
 export async function unpacked(text) {
   if (text === null) return null;
   const bytes = Uint8Array.from(atob(text.replaceAll("-", "+").replaceAll("_", "/")), (one) => one.charCodeAt(0));
@@ -28,17 +29,18 @@ export const address = () => new URLSearchParams(location.hash.slice(1));
 
 let keeping = Promise.resolve();
 
-/** Have the address hold these words, and these texts packed, as far as there are any. */
+/** Replace the URL fragment with the parameters in `words` and the compressed `texts`. Texts that
+ * are null are left out. */
 export function keep(words, texts) {
   keeping = keeping.then(async () => {
     const all = new URLSearchParams(words);
     for (const [name, text] of Object.entries(texts)) if (text !== null) all.set(name, await packed(text));
     if (String(all) !== String(address())) history.replaceState(null, "", `#${all}`);
-  }).catch(() => {}); // a browser may refuse an address that changes too often
+  }).catch(() => {}); // A browser may reject URL changes that are too frequent.
   return keeping;
 }
 
-/** Give the address to the clipboard; resolves to what to say of that. */
+/** Copy the page's URL to the clipboard, and resolve to a message for the user. */
 export async function copyLink(holds) {
   await keeping;
   try {
@@ -49,4 +51,4 @@ export async function copyLink(holds) {
   }
 }
 
-addEventListener("hashchange", () => location.reload()); // another link, in the same tab
+addEventListener("hashchange", () => location.reload()); // Another link was opened in this tab.

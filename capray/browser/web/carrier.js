@@ -1,30 +1,34 @@
-// Carries questions to capray in a worker of this page, which engine.js beside the page brings.
+// Sends requests to capray, which runs in a web worker. The worker's code comes from engine.js,
+// which is stored beside the page.
 
-const SILENT_MS = 15_000; // a user's code is stopped after this time without a message from the worker
-const STARTS_OF_SILENCE = 3; // or after this multiple of the engine's start-up time, on a slow device
+// A user's code is stopped after this time without a message from the worker.
+const SILENT_MS = 15_000;
+// On a slow device, the limit is this multiple of the engine's start-up time.
+const STARTS_OF_SILENCE = 3;
 const STARTING = "The databases are starting in your browser…";
 const MISSING = "engine.js is missing beside this page, or could not be loaded";
-// Once the engine is there, neither the page nor code in its worker may load anything more.
+// After the engine has loaded, neither the page nor the code in its worker may load more scripts.
 const NOTHING_MORE = "script-src 'unsafe-inline' 'wasm-unsafe-eval'; worker-src blob:";
 
-/** An answer that the worker did not give. */
+/** Build an error response for a request that the worker could not answer. */
 const refusal = (says, line = 0) => ({status: 422, kind: "application/json", body: JSON.stringify({says, line})});
 
 export class Carrier {
-  /** `tell` is told how far an answer is, and "" when there is nothing to wait for. */
+  /** `tell` is called with progress messages, and with "" when the engine's start-up is over. */
   constructor(tell) {
     this.tell = tell;
     this.turn = Promise.resolve();
     this.silentMs = SILENT_MS;
   }
 
-  /** Status, kind and body of the answer, after those to earlier questions. `cast` names the stage. */
+  /** Queue a request for the worker, and resolve to its {status, kind, body}. `cast` specifies the
+   * story and the databases (StageSpec in worker.py). */
   ask(path, cast, question) {
     this.turn = this.turn.then(() => this._ask(path, cast, question));
     return this.turn;
   }
 
-  /** Start the worker, if it is not there: resolves to why it cannot start, or to "". */
+  /** Start the worker unless it is running. Resolves to an error message, or to "" on success. */
   start() {
     if (!this.started) {
       this.tell(STARTING);
@@ -88,7 +92,7 @@ export class Carrier {
     this.silentMs *= 2;
   }
 
-  /** End the worker with what it was asked. The next question starts another. */
+  /** Terminate the worker and fail its pending request. The next request starts a new worker. */
   stop(why, line = 0) {
     if (!this.answer) return;
     this.worker.terminate();
@@ -97,7 +101,8 @@ export class Carrier {
   }
 }
 
-/** The worker's source and the engine's parts. A page that was opened as a file may load a script too. */
+/** Load engine.js and return the worker's source and the engine's parts. A script element is used
+ * because that also works for a page opened from the local disk. */
 async function engine() {
   if (!globalThis.caprayEngine) {
     await new Promise((onload, fail) => document.head.append(
@@ -108,7 +113,7 @@ async function engine() {
   return globalThis.caprayEngine;
 }
 
-/** What an answer that is no success says, and at which line of the code; 0: at none. */
+/** Return the message of a failed response, and the line of the user's code (0 if unknown). */
 export function slipOf({status, body}) {
   const {says, line} = status === 422 ? JSON.parse(body) : {says: body, line: 0};
   return {says: String(says), line: Number(line) || 0};

@@ -1,4 +1,4 @@
-// A text field for Python: the numbers of its lines, indentation, and a mistake at its line.
+// A text field for Python code, with line numbers, automatic indentation and error markers.
 
 import {$} from "./player.js";
 
@@ -8,7 +8,7 @@ export class Editor {
   /** `run` is called for Ctrl+Enter, `changed` after each change. */
   constructor(run, changed) {
     this.text = $("text");
-    this.line = 0; // that is marked
+    this.line = 0; // The line that is marked as an error, or 0.
     this.text.addEventListener("input", () => { this.wrong(null); this._numbers(); changed(); });
     this.text.addEventListener("scroll", () => this._follow());
     this.text.addEventListener("keydown", (event) => this._key(event, run));
@@ -26,7 +26,7 @@ export class Editor {
     this.text.scrollTop = Math.max(0, line - 5) * this._height();
   }
 
-  /** Show what is wrong, below its line; null: nothing is. */
+  /** Show an error below its line, or clear the error if `slip` is null. */
   wrong(slip) {
     this.line = slip?.line ?? 0;
     $("slip").hidden = !slip;
@@ -55,14 +55,16 @@ export class Editor {
   }
 
   _key(event, run) {
-    const insert = (text) => document.execCommand("insertText", false, text); // which can be undone
+    // Unlike an assignment, this can be undone.
+    const insert = (text) => document.execCommand("insertText", false, text);
     const {selectionStart, selectionEnd} = this.text;
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) run();
     else if (event.key === "Tab" && !event.shiftKey && selectionStart === selectionEnd) insert(INDENT);
     else if (event.key === "Enter" && !event.isComposing) {
       const before = this.code.slice(0, selectionStart).split("\n").at(-1);
       insert(`\n${before.match(/^ */)[0]}${/:\s*(#.*)?$/.test(before) ? INDENT : ""}`);
-    } else if (event.key === "Escape") $("run").focus(); // so that the keyboard gets out
+    // Escape lets keyboard users leave the field.
+    } else if (event.key === "Escape") $("run").focus();
     else return;
     event.preventDefault();
   }

@@ -1,6 +1,6 @@
-// own.html, and a course's page: a policy in a text field, beside the machines that run it. The
-// address holds the code and the clicks, and the browser keeps a draft of each exercise. Code that
-// comes with an address runs only after a click.
+// The script of own.html and of a course's page, which show a policy in an editor beside the
+// cluster that runs it. The URL holds the code and the user's steps, and the browser keeps a draft
+// of each exercise. Code that comes from a link runs only after a click.
 
 import {NOT_WHOLE, address, copyLink, keep, unpacked} from "./address.js";
 import {Carrier, slipOf} from "./carrier.js";
@@ -21,8 +21,9 @@ class Own {
     this.player.failed = (slip) => this.editor.wrong(slip);
     this.player.answered = ({printed}) => this._printed(printed);
     this.editor = new Editor(() => this.do(() => this.run()), () => this.edited());
-    this.told = ""; // the story on stage, in TOML: what broke this code, or code before it
-    this.searches = 0; // that found nothing: the next one tries other schedules
+    // The story that is shown, in TOML. It is a counterexample for this code or an earlier version.
+    this.told = "";
+    this.searches = 0; // The number of unsuccessful searches, which is the seed of the next search.
     this.turn = Promise.resolve();
     for (const id of ["run", "break", "check", "clear"]) $(id).addEventListener("click", () => this.do(() => this[id]()));
     $("nodes").addEventListener("change", () => this.isTheirs || this.do(() => this.clear()));
@@ -46,7 +47,7 @@ class Own {
     const [code, told, steps] = texts ?? [null, null, null];
     const draft = draftOf(task.name);
     this._load(code ?? draft.code ?? task.code);
-    this.savedCode = this.editor.code; // the draft that the next edit continues
+    this.savedCode = this.editor.code; // The draft that the next edit continues.
     $("student").value = (code === null ? stored("student").name : words.get("name")) ?? "";
     this._showDrafts();
     this.told = told ?? "";
@@ -83,7 +84,7 @@ class Own {
   replaceCode(code) {
     this._load(code);
     this.savedCode = undefined;
-    this.isTheirs = code !== this.task.code; // an earlier draft may have come with a link
+    this.isTheirs = code !== this.task.code; // An earlier draft may have come with a link.
     this.save({solved: false});
     this.keep();
   }
@@ -104,7 +105,7 @@ class Own {
     $("earlier").hidden = this._earlierCode() === undefined;
   }
 
-  /** Its title and text, in which `this` is code. */
+  /** Show an exercise's title, task and buttons. Text in backticks is shown as code. */
   _task({name, title, task, checks, faults}) {
     document.title = $("title").textContent = title;
     $("task").replaceChildren(...task.split(/\n\s*\n/).map((text) => {
@@ -122,7 +123,8 @@ class Own {
     return {code: this.editor.code, told: this.told, claims: this.task.claims, nodes: Math.round($("nodes").value) || 3};
   }
 
-  /** Do what a button says, after what was pressed before. It resolves to a mistake, or to nothing. */
+  /** Queue a button's action behind earlier actions. If the action resolves to an error, show the
+   * error in the editor. */
   do(does) {
     this.isTheirs = false;
     if (draftOf(this.task.name).code === this.editor.code) this.save({});
@@ -151,7 +153,8 @@ class Own {
     this.keep();
   }
 
-  /** The machines run this code, under the steps that are on stage. */
+  /** Run the editor's code with the current steps, and report whether it passes the last
+   * counterexample. */
   async run() {
     const {steps} = this.player;
     if (steps || !this.told) return this.player.stage(this.cast, steps);
@@ -162,7 +165,7 @@ class Own {
     return claims.length ? this.tell("It survives the steps that broke it. Do others?", "well") : null;
   }
 
-  /** Machines that nobody has asked yet. */
+  /** Reset the cluster, so that it runs the editor's code without any steps. */
   clear() {
     this.told = "";
     return this.player.stage(this.cast);
@@ -188,7 +191,7 @@ class Own {
     return this.tell(`It survives all ${many(tried, "check")}. To hand it in, enter your name and send the link.`, "well");
   }
 
-  /** Look for a story that this code does not survive, and play it. */
+  /** Ask the worker for a story that the code fails, and play that story if there is one. */
   async _look(path, question) {
     const answer = await this.player.ask(path, this.cast, {...question, claims: this.task.claims});
     if (answer.status !== 200) return {slip: slipOf(answer)};
@@ -196,7 +199,8 @@ class Own {
     this.told = outcome.told || this.told;
     const slip = await this.player.stage(this.cast, outcome.told ? null : this.player.steps);
     if (!slip && outcome.told) {
-      $("news").scrollIntoView({behavior: "smooth"}); // where the machines stand below the field
+      // On narrow screens, the cluster is below the editor.
+      $("news").scrollIntoView({behavior: "smooth"});
       this.player.play();
     }
     return {...outcome, slip};

@@ -1,4 +1,5 @@
-// Runs under node, in a folder with Pyodide's files and sources.zip: writes what browser/packaging/bytecode_archives.py makes of them.
+// A build step that runs under Node.js, in a folder with Pyodide's files and sources.zip. It runs
+// browser/packaging/bytecode_archives.py inside Pyodide and writes the two resulting archives.
 
 import {readFileSync, writeFileSync} from "node:fs";
 import {fileURLToPath} from "node:url";

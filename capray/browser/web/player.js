@@ -1,24 +1,25 @@
-// The page of `capray play` within this one. Its questions go to the worker in place of a server.
-// Only films come from there, never a page: whatever code runs in the worker cannot write into this one.
+// Embeds the player of `capray play` in an iframe, and routes its requests to the worker instead of
+// a server. The worker supplies only film data and never HTML, so code in the worker cannot inject
+// content into this page.
 
 import {slipOf} from "./carrier.js";
 
 export const $ = (id) => document.getElementById(id);
-const SLOW_MS = 300; // an answer that takes longer is said to be under way
-const STEP_MS = 1_500; // to read a step of a story that plays by itself
+const SLOW_MS = 300; // The page shows that it is busy if a response takes longer.
+const STEP_MS = 1_500; // The time to read each step during automatic playback.
 const pause = (ms) => new Promise((go) => { setTimeout(go, ms); });
 
 export class Player {
-  /** `moved` is called when the steps on stage have changed. */
+  /** `moved` is called whenever the displayed steps have changed. */
   constructor(carrier, moved) {
     Object.assign(this, {carrier, moved});
     this.empty = JSON.parse($("player").textContent);
-    this.steps = null; // those that somebody has taken; null: the stage's own
+    this.steps = null; // The user's steps, or null for the story's original steps.
     this.failed = () => {};
     this.answered = () => {};
   }
 
-  /** The player's page with these films, which are JSON. */
+  /** Return the HTML of the player with `films`, a JSON text, embedded. */
   _page(films) {
     const page = new DOMParser().parseFromString(this.empty, "text/html"), shown = JSON.parse(films);
     page.title = shown.title;
@@ -26,7 +27,8 @@ export class Player {
     return `<!doctype html>\n${page.documentElement.outerHTML}`;
   }
 
-  /** Put a stage on, with these steps (null: its own). Resolves to what is wrong, or to null. */
+  /** Request and show the films of the databases in `cast`. If `steps` is null, the story's own
+   * steps are used. Resolves to an error, or to null on success. */
   async stage(cast, steps = null) {
     const answer = await this.ask("/stage", cast, {steps});
     if (answer.status !== 200) return slipOf(answer);
@@ -34,11 +36,11 @@ export class Player {
     return null;
   }
 
-  /** Show films that are there already; resolves once they play. */
+  /** Show films that are already recorded, and resolve when the player is ready. */
   async show(cast, films, steps = null) {
     const frame = Object.assign(document.createElement("iframe"), {id: "frame", title: "The machines", srcdoc: this._page(films)});
     frame.carry = (path, {body}) => this._carry(cast, path, body);
-    frame.addEventListener("load", () => { // and again where somebody starts over
+    frame.addEventListener("load", () => { // This also fires when the user starts over.
       this.steps = steps;
       this.moved();
     });
@@ -46,7 +48,7 @@ export class Player {
     while (frame.isConnected && !frame.contentWindow.page?.shown) await pause(20);
   }
 
-  /** Go through the story on stage, step by step, until somebody takes it in hand. */
+  /** Play the story step by step, until it ends or the user clicks or presses a key. */
   async play() {
     const frame = $("frame"), {page} = frame.contentWindow;
     let isLeftAlone = !matchMedia("(prefers-reduced-motion)").matches;
@@ -57,7 +59,7 @@ export class Player {
     }
   }
 
-  /** The page that plays; undefined before there is one. */
+  /** The player's Page object inside the iframe, or undefined before it has loaded. */
   get page() {
     return $("frame")?.contentWindow.page;
   }

@@ -1,5 +1,5 @@
-// play.html: any incident, any two databases, any number of machines. The address names them as
-// `capray play` does, and keeps the clicks.
+// The script of play.html, on which the user chooses an incident, up to two databases and a cluster
+// size. The URL holds these choices, named like the options of `capray play`, and the user's steps.
 
 import {NOT_WHOLE, address, copyLink, keep, unpacked} from "./address.js";
 import {Carrier} from "./carrier.js";
@@ -30,7 +30,7 @@ class Touch {
     $("news").classList.toggle("wrong", isWrong);
   }
 
-  /** The stage that the address names. */
+  /** The story and the databases that the URL specifies. */
   get cast() {
     const {words} = this, isBare = !words.has("policy") && !words.has("nodes");
     const cast = {story: words.get("story") ?? (isBare ? LESSON : ""), policy: words.getAll("policy"), set: words.getAll("set")};
@@ -64,7 +64,8 @@ class Touch {
     $("nodes").value = story ? "" : nodes;
   }
 
-  /** Somebody has changed this field. A story has its own machines: who names a number leaves it. */
+  /** Apply a change of the form field `id`. A story fixes its cluster size, so choosing a number of
+   * nodes leaves the story. */
   choose(id) {
     const story = id === "nodes" ? "" : $("story").value;
     const [first, second] = [$("first").value, $("second").value];

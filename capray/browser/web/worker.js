@@ -1,7 +1,7 @@
-// The worker: starts Python from the engine's parts, which come as its first message, and then
-// answers questions one after the other (worker.py). It fetches nothing from anywhere.
+// The web worker. Its first message has the engine's parts, from which it starts Python. It then
+// passes each request in turn to runtime/worker.py. It makes no network requests.
 
-const MOST_PRINTED = 100; // lines that go with an answer: the last ones
+const MOST_PRINTED = 100; // A response includes at most this many of the last printed lines.
 const START = `
 import sys
 sys.path.insert(0, "/capray")
@@ -11,7 +11,7 @@ from capray.browser.runtime.worker import Worker
 Worker`;
 let printed = [], answering, turn = Promise.resolve();
 
-/** A part of the engine, as if it had been fetched. */
+/** Decompress a part of the engine, and wrap it in a Response as if it had been fetched. */
 function part(text, type = "application/octet-stream") {
   const bytes = Uint8Array.fromBase64?.(text) ?? bytesOf(atob(text));
   const plain = new Blob([bytes]).stream().pipeThrough(new DecompressionStream("gzip"));
@@ -29,7 +29,8 @@ function print(line) {
 }
 
 async function start(parts) {
-  const wasm = await WebAssembly.compileStreaming(part(parts.wasm, "application/wasm")); // says so where it is forbidden
+  // This throws a clear error if WebAssembly is forbidden.
+  const wasm = await WebAssembly.compileStreaming(part(parts.wasm, "application/wasm"));
   WebAssembly.instantiateStreaming = async (_, imports) => ({module: wasm, instance: await WebAssembly.instantiate(wasm, imports)});
   globalThis.fetch = async (url) => (String(url).endsWith("python_stdlib.zip") ? part(parts.stdlib) : new Response(""));
   const python = await loadPyodide({indexURL: NOWHERE, createPyodideModule, jsglobals: {},

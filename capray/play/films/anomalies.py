@@ -1,7 +1,8 @@
-"""What the report measures of a trial, so that it can be told at every instant of it.
+"""Find the consistency anomalies of a trial, so that the player can show each when it occurs.
 
-Decides: which of the measures a player sees.
-May not know: how they are computed, how they are drawn.
+The module applies the same checkers and metrics as the report, but returns the individual
+operations instead of totals. An operation is identified by its index in the history. For a
+linearizability violation, the module also computes what a linearizable store could have returned.
 """
 
 from __future__ import annotations
@@ -35,15 +36,19 @@ from capray.measures.story_expectations import READS
 from capray.play.films.write_outcomes import lost_writes
 from capray.record.record import Operation, Record
 
-BUDGET = 50_000  # states for one verdict, so that a page is not kept waiting
-CALM_US = 900_000  # what a step did to the machines is looked at so long after it
-MOST_ANSWERS = 8  # so many of the newest values are tried as what one copy would have answered
+BUDGET = 50_000  # The number of states that one check may explore, which keeps the page responsive.
+CALM_US = 900_000  # The effect of a step on the nodes is shown this long after the step.
+# This many of the newest written values are tried as alternative results of a read.
+MOST_ANSWERS = 8
 
 
 class LinearizabilityViolation(msgspec.Struct, frozen=True, kw_only=True):
-    """Why a history is not linearizable: from `at` on, by these operations (their positions).
-    `proof`: the read among them that one copy would have answered otherwise, with one of `instead`;
-    null where there is no such read."""
+    """The evidence that a history is not linearizable.
+
+    The operations with the indexes `operations` show the violation from time `at` on. `proof` is
+    the index of a read for which a linearizable store would have returned one of the values in
+    `instead`, or None if there is no such read.
+    """
 
     at: int
     problem: str
@@ -53,18 +58,28 @@ class LinearizabilityViolation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FilmJudgement(msgspec.Struct, frozen=True, kw_only=True):
-    """`keepers`: by key, the nodes that keep a copy of it; null where the store does not tell."""
+    """The result of the linearizability check of a film.
 
-    linearizable: str  # valid, invalid, unknown
+    `broken` is the evidence of a violation. `keepers` maps each key to the nodes that hold a
+    replica of it, and is None if the policy does not report its replicas.
+    """
+
+    linearizable: str  # "valid", "invalid" or "unknown"
     broken: LinearizabilityViolation | None
     keepers: dict[str, tuple[int, ...]] | None
 
 
 class TrialAnomalies(NamedTuple):
-    """`sides`: on which side of the cut each operation was asked; `stale`: the positions of the
-    reads that returned what had been overwritten; `lost`: of the writes that are lost; `unread`: of
-    the updates that another wrote over unread; `versions`: of the reads that found several values
-    side by side where each write is meant to replace the last."""
+    """The anomalies of one trial, as sets of indexes into its history.
+
+    Attributes:
+        judged: The result of the linearizability check.
+        sides: For each operation, the side of the network partition on which it was invoked.
+        stale: The stale reads.
+        lost: The lost writes.
+        unread: The lost updates, which another client overwrote without having read them.
+        versions: The reads that returned several concurrent values (siblings) of a register.
+    """
 
     judged: FilmJudgement
     sides: list[str]
@@ -75,8 +90,11 @@ class TrialAnomalies(NamedTuple):
 
 
 def find_trial_anomalies(record: Record) -> TrialAnomalies:
-    """Judge a trial up to its end. Verdicts are about registers: they leave out locks, and keys
-    that hold what nobody wrote (a total, or nothing after a while)."""
+    """Find the stale reads, lost writes and linearizability violations of a trial.
+
+    The linearizability check leaves out lock operations, and keys that can hold a value that nobody
+    wrote, such as a total or a value that has expired.
+    """
     calendar = FaultTimeline(record.faults, record.nodes)
     sides = [
         _side(calendar, intended_start_us(one), _stands(record, one)) for one in record.history
@@ -105,7 +123,10 @@ def find_trial_anomalies(record: Record) -> TrialAnomalies:
 
 
 def _judged(record: Record, seen: TrialData, places: Sequence[int]) -> FilmJudgement:
-    """Whether one copy could have given the answers of these registers."""
+    """Check a history for linearizability with the checker for its data type.
+
+    `places` maps each index in this history to the index in the trial's full history.
+    """
     keys = seen.keys
     if seen.logs is not None:
         verdict = _log(seen)
@@ -117,7 +138,7 @@ def _judged(record: Record, seen: TrialData, places: Sequence[int]) -> FilmJudge
         verdict = _register(record)
     broken = _broken(record, verdict.evidence, has_commuting_updates(keys))
     status: str = verdict.status
-    if status == "unknown":  # the order in which the copies took the writes may still decide it
+    if status == "unknown":  # The order of the writes on the replicas may still decide it.
         status = {True: "valid", False: "invalid", None: status}[is_trial_consistent(seen)]
     return FilmJudgement(
         linearizable=status,
@@ -127,7 +148,7 @@ def _judged(record: Record, seen: TrialData, places: Sequence[int]) -> FilmJudge
 
 
 def _versions(history: Sequence[Operation]) -> frozenset[int]:
-    """The reads that found more than one of the values that were written."""
+    """Return the indexes of the reads that returned several written values at once (siblings)."""
     written = {(one.key, str(one.value)) for one in history if one.f == "write"}
     return frozenset(
         i
@@ -139,9 +160,12 @@ def _versions(history: Sequence[Operation]) -> frozenset[int]:
 
 
 def snapshot_time_us(f: str, value: Any, asked: int, answered: int | None, before: int) -> int:
-    """When the machines are shown beside a request that was `answered` ok (null: it was not): as a
-    read found them; else once its copies are made, while what it wrote still lives, and `before`
-    the next step."""
+    """Return the time at which the nodes are drawn for a request that was invoked at `asked`.
+
+    `answered` is the time at which the request succeeded, or None. A successful read is drawn at
+    that time. Other requests are drawn after replication has had time to finish, but before a
+    written value expires and before the next step, which starts at `before`.
+    """
     calm = min(CALM_US, value[1] // 2) if f == "write-for" else CALM_US
     settled = min(before - 1, asked + calm)
     if answered is None or answered >= before:
@@ -150,7 +174,9 @@ def snapshot_time_us(f: str, value: Any, asked: int, answered: int | None, befor
 
 
 def _log(seen: TrialData) -> Verdict:
-    """Nobody knows that a record is lost before the last answer of all."""
+    """Check the append-only logs of a trial. A violation is dated at the last response of the
+    trial, because only then is a record known to be lost.
+    """
     judged = find_worst_violation((seen.logs or {}).values())
     if judged is None:
         return Verdict(status="valid")
@@ -161,14 +187,17 @@ def _log(seen: TrialData) -> Verdict:
 
 
 def _placed(broken: LinearizabilityViolation, places: Sequence[int]) -> LinearizabilityViolation:
-    """The same evidence, by its operations' positions among all."""
+    """Return the violation with its operation indexes translated to the trial's full history."""
     proof = None if broken.proof is None else places[broken.proof]
     return replace(broken, operations=[places[i] for i in broken.operations], proof=proof)
 
 
 def _stands(record: Record, operation: Operation) -> int | None:
-    """On which node's side of a cut a client asked: of the one that it stands beside, or else of
-    the one that it asked last."""
+    """Return the node whose side of a network partition the operation's client is on.
+
+    This is the node beside which a remote client is placed, or otherwise the node that the client
+    contacted last.
+    """
     if operation.session is not None:
         beside = record.visitors[operation.session].beside
         return beside if beside >= 0 else operation.node
@@ -178,14 +207,16 @@ def _stands(record: Record, operation: Operation) -> int | None:
 def _register(record: Record) -> Verdict:
     try:
         return check(record.history, budget=BUDGET)
-    except InputError as error:  # answers that no model of the checker's knows
+    except InputError as error:  # The history has results that the checker has no model for.
         return Verdict(status="unknown", note=str(error))
 
 
 def _broken(
     record: Record, evidence: Evidence | None, merging: bool
 ) -> LinearizabilityViolation | None:
-    """Since when a history is broken: its smallest failing window ends there."""
+    """Convert a checker's evidence into a violation that is dated at the end of the smallest
+    failing window of the history. Return None if there is no evidence.
+    """
     if evidence is None:
         return None
     shown = evidence.operations or evidence.offending
@@ -208,8 +239,9 @@ def _broken(
 
 
 def _writing(history: Sequence[Operation], value: Any, read: int | None) -> list[int]:
-    """The newest write of a value before a read had its answer, for who wonders where it is
-    from."""
+    """Return a list with the index of the last write of `value` that was invoked before `read`
+    completed, or an empty list. The player uses it to show where the value came from.
+    """
     assert read is not None
     asked, end = history[read], history[read].complete or 0
     writes = [
@@ -221,7 +253,9 @@ def _writing(history: Sequence[Operation], value: Any, read: int | None) -> list
 
 
 def linearizable_read_values(history: Sequence[Operation], read: Operation) -> list[Any]:
-    """What a single copy could have answered to a read, after all that was answered before it."""
+    """Return the other values that a linearizable store could have returned for `read`, given the
+    history up to the completion of that read.
+    """
     before = [_as_at(one, read.complete or 0) for one in history if one.key == read.key]
     known = [one for one in before if one is not None and one is not read]
     values: list[Any] = [None]
@@ -242,7 +276,11 @@ def _could_be(known: Sequence[Operation], read: Operation) -> bool:
 
 
 def _as_at(operation: Operation, at: int) -> Operation | None:
-    """An operation as it was known at an instant: one under way may take effect, or never."""
+    """Return an operation as it was known at time `at`.
+
+    A write that was still in flight becomes indeterminate. The result is None if the operation had
+    not started, or if it was in flight and cannot have an effect.
+    """
     if operation.invoke > at:
         return None
     if operation.complete is None or operation.complete <= at:
@@ -253,7 +291,9 @@ def _as_at(operation: Operation, at: int) -> Operation | None:
 
 
 def replicas_by_key(seen: TrialData) -> dict[str, tuple[int, ...]] | None:
-    """Who keeps a copy of the keys that clients asked for: the others are nobody's."""
+    """Map each key that clients used to the nodes that hold a replica of it. Return None if the
+    policy does not report its replicas.
+    """
     asked = {operation.key for operation in seen.history}
     if seen.logs is not None:
         return {key: own for key, own in seen.record.placement.items() if key in asked}
@@ -263,7 +303,9 @@ def replicas_by_key(seen: TrialData) -> dict[str, tuple[int, ...]] | None:
 
 
 def _side(calendar: FaultTimeline, at: int, node: int | None) -> str:
-    """The nodes of the side on which a request was made while a cut was there, as `1,2`."""
+    """Return the nodes on `node`'s side of the network partition at time `at`, such as "1,2". The
+    text is empty if there is no partition.
+    """
     for fault in reversed(calendar.cuts):
         if fault.at <= at and (fault.until is None or at < fault.until):
             group = next((group for group in fault.groups if node in group), ())

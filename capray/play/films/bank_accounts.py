@@ -1,7 +1,8 @@
-"""A film's accounts: what each server shows of them, who has which locked, and their sum.
+"""Add transactions and bank accounts to a film.
 
-Decides: which rows a page shows, and when their sum is wrong; a transaction as a film has it.
-May not know: how any of it is drawn.
+For a story with transactions, the player shows a table with the account balances on each server,
+the holders of row locks, and the total. This module derives that table from the node snapshots, and
+attaches a readable outcome to each transaction.
 """
 
 from __future__ import annotations
@@ -33,22 +34,30 @@ from capray.scenario.transaction_clients import application_settings_by_host
 if TYPE_CHECKING:
     from capray.play.films.film import Film, FilmOperation, NodeSnapshot
 
-ROWS = "accounts"  # the key under which a machine shows all of them
-MOST = 4  # rows that a page shows; of more, those that are named first
+ROWS = "accounts"  # The pseudo-key under which a node shows all balances together.
+MOST = 4  # A page shows at most this many rows, in the order in which the story names them.
 
 
 class AccountsSnapshot(NamedTuple):
-    """The rows at one server from `at` on: each one's value, and who has it locked ("": nobody)."""
+    """The accounts on one server from time `at` on.
+
+    `values` has the balance of each row, and `holders` has the name of the client that holds the
+    row's lock, or "" if the row is not locked.
+    """
 
     at: int
     values: list[int]
     holders: list[str]
-    total: str  # what they come to: `100`, `1 on call`; empty where there are more than are shown
+    total: str  # The sum, such as "100" or "1 on call". It is empty if not all rows are shown.
     is_wrong: bool
 
 
 class Bank(msgspec.Struct, frozen=True, kw_only=True):
-    """`sheets`: by node, none of one without a copy; `primaries`: from when on whose count."""
+    """The history of the accounts in a film.
+
+    `sheets` has the snapshots of each node, and an empty list for a node without a replica.
+    `primaries` has (time, node) pairs that say which node is the primary from that time on.
+    """
 
     rows: list[str]
     on_call: bool
@@ -56,24 +65,28 @@ class Bank(msgspec.Struct, frozen=True, kw_only=True):
     primaries: list[tuple[int, int]]
 
     def sheet(self, node: int, at: int) -> AccountsSnapshot:
-        """A server's at an instant."""
+        """Return the account balances and row locks that `node` shows at time `at`."""
         own = self.sheets[node]
         return own[max(0, bisect_right(own, at, key=lambda sheet: sheet.at) - 1)]
 
 
 def rows_of(story: Story) -> list[str]:
-    """The rows that a story's transactions name."""
+    """Return the names of the rows that a story's transactions use, in the order of first use."""
     keys = [step.key for step in story.steps if step.do in TRANSACTIONS]
     return list(dict.fromkeys(row for key in keys for row in key.split(",")))
 
 
 def account_keys_to_peek(story: Story) -> list[str]:
-    """What a camera asks each machine for, to have its sheets."""
+    """Return the keys that the film recorder reads on each node to get balances and lock
+    holders.
+    """
     return [key for row in rows_of(story)[:MOST] for key in (row, HOLDER + row)]
 
 
 def add_transactions_to_film(film: Film, story: Story, scenario: Scenario, record: Record) -> Film:
-    """A film with the words of its transactions, and with the accounts that its steps name."""
+    """Return the film with the outcome of each transaction and the history of the accounts. A film
+    without transactions is returned unchanged.
+    """
     if not application_settings_by_host(scenario):
         return film
     each, whole = outcomes_by_attempt(record), outcomes_by_transaction(record)
@@ -93,14 +106,18 @@ def add_transactions_to_film(film: Film, story: Story, scenario: Scenario, recor
     ]
     keepers = {**(film.judged.keepers or {}), ROWS: scenario.placement(ROWS)}
     judged = replace(film.judged, keepers=keepers)
-    first = bank.primaries[0][1]  # where people stand before they have asked anybody
+    # Clients are drawn at the first primary until they send a request.
+    first = bank.primaries[0][1]
     people = [replace(one, stands=[(0, first), *one.stands[1:]]) for one in film.people]
     return replace(film, asked=asked, looks=looks, judged=judged, people=people, bank=bank)
 
 
 def accounts_snapshot_time_us(film: Film, op: FilmOperation, before: int) -> int:
-    """When the accounts are looked at for a step, of which the next is at `before`: as a check
-    found them; else once all that came of it is there."""
+    """Return the time at which the accounts are drawn for the transaction `op`.
+
+    For a `check` transaction, this is a time at which the server held the values that were read.
+    Otherwise it is just before the next step, which starts at `before`.
+    """
     if film.bank and op.f == "check" and op.ended and op.node is not None:
         for sheet in reversed(film.bank.sheets[op.node]):
             held = dict(zip(film.bank.rows, sheet.values))

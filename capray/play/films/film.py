@@ -1,9 +1,9 @@
-"""A story as a film: what every node held and did at every instant, and every message on its way.
+"""Record a story as a film: the state of every node over time, all operations and the messages.
 
-Decides: what of a trial can be seen, and when it changed.
-May not know: how it is drawn, who asks for it.
-The trial runs event by event, which changes nothing of it: a film's operations are those that the
-same story leaves when it is run.
+`FilmRecorder` runs the story's trial one event at a time and takes a snapshot of a node whenever
+its visible state changes. Recording does not affect the trial, so a film has the same operations as
+a normal run of the story. The player and the static pages draw the resulting `Film`. All times are
+in microseconds of virtual time.
 """
 
 from __future__ import annotations
@@ -51,15 +51,19 @@ from capray.scenario.stories.story import Story
 from capray.simulation.events import DELIVERY, Entry
 from capray.simulation.trial import Trial
 
-LONGEST_US = 900_000_000  # a film may go on for so long after its last step
-MOST_MESSAGES = 5_000  # while nobody asks; where there are more, one a link and moment is shown
-CUTTING = ("begin", "end", "turn", "widen")  # of the network's agenda: changes who reaches whom
-SILENT = Doing("")  # who is down, or says nothing
-AFTERMATH_US = 50_000  # what an operation sets off is shown whole for so long after its answer
+LONGEST_US = 900_000_000  # A film may continue for this long after its last step.
+MOST_MESSAGES = 5_000  # With more messages than this, the background traffic is sampled.
+CUTTING = ("begin", "end", "turn", "widen")  # The network events that change connectivity.
+SILENT = Doing("")  # The status of a node that is down or does not report its status.
+AFTERMATH_US = 50_000  # All messages within this time of a request or a response are kept.
 
 
 class NodeSnapshot(msgspec.Struct, frozen=True, array_like=True):
-    """What one node looks like from `at` on. `holds`: by key, as its replica shows it."""
+    """The visible state of one node from time `at` on.
+
+    `holds` maps each key to the value on the node's replica, and `doing` is the node's status in
+    words.
+    """
 
     at: int
     up: bool
@@ -67,11 +71,14 @@ class NodeSnapshot(msgspec.Struct, frozen=True, array_like=True):
     role: str
     holds: Mapping[str, Any]
     doing: str = ""
-    alive: tuple[int, ...] | None = None  # whom it takes for alive; null: it keeps no such list
+    # The nodes that this node considers alive, or None if it has no failure detector.
+    alive: tuple[int, ...] | None = None
 
 
 class FilmMessage(msgspec.Struct, frozen=True, array_like=True):
-    """One message. `arrived` is null while it waits at a cut, and for ever where it was dropped."""
+    """A message between two nodes. `arrived` is None if the message was dropped, or is still held
+    up by a network partition.
+    """
 
     sent: int
     arrived: int | None
@@ -82,9 +89,13 @@ class FilmMessage(msgspec.Struct, frozen=True, array_like=True):
 
 
 class FilmOperation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One operation: what was asked, and what its client was told at `ended` (null: not yet).
-    `node`: the server that was asked last (null: none was); `who`: the name of who asked; `no`: it
-    was answered that the condition does not hold."""
+    """A client operation as the player shows it.
+
+    The operation was invoked at time `at`, and the client learned the result at time `ended`, which
+    is None while the operation is pending. `node` is the server that was contacted last, if any.
+    `who` is the client's name. `no` is true if the server answered that the operation's condition
+    does not hold, as for a failed compare-and-set.
+    """
 
     node: int | None
     f: str
@@ -95,26 +106,26 @@ class FilmOperation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     type: str = ""
     result: Any = None
     error: str | None = None
-    side: str = ""  # the side of the cut on which it was asked
+    side: str = ""  # The side of the network partition on which the operation was invoked.
     stale: bool = False
-    lost: bool = False  # as capray.play.films.write_outcomes means it
-    gone: int | None = None  # since when it is lost
-    why: str = ""  # what its node was doing when the client was told, or whom it needed
-    then: str = ""  # the same, for who tells of it later
+    lost: bool = False  # See the definition in capray.play.films.write_outcomes.
+    gone: int | None = None  # The time at which the write was lost.
+    why: str = ""  # The explanation of the result, such as the quorum that the node needed.
+    then: str = ""  # The same explanation in the past tense.
     who: str = ""
     no: bool = False
     fate: TransactionOutcome | None = (
-        None  # of a transaction's try; of its first also that of all together
+        None  # The outcome of this attempt. The first attempt also has `all_tries`.
     )
     all_tries: TransactionOutcome | None = None
 
 
 class Film(msgspec.Struct, frozen=True, kw_only=True):
-    """One store's film, from the start to `until`."""
+    """The recording of one database under a story, from the start to time `until`."""
 
     until: int
-    names: tuple[str, ...]  # of the nodes
-    looks: list[list[NodeSnapshot]]  # by node: each look that differs from the one before
+    names: tuple[str, ...]  # The names of the nodes.
+    looks: list[list[NodeSnapshot]]  # For each node, one snapshot for each change of state.
     messages: list[FilmMessage]
     asked: list[FilmOperation]
     faults: list[FaultWindow]
@@ -125,8 +136,11 @@ class Film(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FilmRecorder:
-    """A story's trial under way, and what has been seen of it. `like` has seen a story that begins
-    alike: as far as they are the same, this one need not look again."""
+    """Runs the trial of a story event by event and records what the player shows.
+
+    `like` is the recorder of an earlier story. Its snapshots are reused for as long as the two
+    stories are identical, which makes it faster to append a step.
+    """
 
     def __init__(self, story: Story, like: FilmRecorder | None = None) -> None:
         self.story = story
@@ -136,20 +150,23 @@ class FilmRecorder:
         self.peeked = [*self.keys, *account_keys_to_peek(story)]
         self.names = story.node_names()
         self.looks: list[list[NodeSnapshot]] = [[] for _ in range(self.scenario.nodes)]
-        self.doings: list[list[Doing]] = [[] for _ in self.looks]  # of each look
+        # The status behind each snapshot.
+        self.doings: list[list[Doing]] = [[] for _ in self.looks]
         self.people = names_of(story, self.scenario)
-        # by person, since when beside which server
+        # For each remote client, (time, server) pairs that say which server it uses from that time
+        # on.
         self.stands: list[list[tuple[int, int | None]]] = [[(0, None)] for _ in self.people]
-        # by machine, for each operation of its client's history, when it was over and why
+        # For each host, the completion time and the explanation of each operation of its client.
         self.ends: list[list[tuple[int, str]]] = [[] for _ in range(self.scenario.hosts)]
-        self.seen: list[tuple[Any, ...]] = [()] * self.scenario.nodes  # what made the newest looks
-        self.turns = 0  # how often it has changed who reaches whom
+        # The inputs of each node's latest snapshot, which are compared to detect a change.
+        self.seen: list[tuple[Any, ...]] = [()] * self.scenario.nodes
+        self.turns = 0  # The number of connectivity changes so far.
         self.now = -1
         if like is not None and like.peeked == self.peeked:
             self._take_over(like, min(like.now, identical_until_us(story, like.story)))
 
     def _take_over(self, like: FilmRecorder, until: int) -> None:
-        """Go on from `until`, with what the other saw by then."""
+        """Run the trial to `until` without recording, and copy what `like` recorded until then."""
         if until < 0:
             return
         self.trial.advance(until)
@@ -160,7 +177,7 @@ class FilmRecorder:
         self.stands = [[one for one in its if one[0] <= until] for its in like.stands]
 
     def advance(self, until: int) -> None:
-        """Run and watch every event up to and including `until`."""
+        """Run and record every event of the trial up to and including time `until`."""
         trial = self.trial
         while (due := trial.soonest()) is not None and due <= until:
             event = trial.step()
@@ -176,7 +193,9 @@ class FilmRecorder:
         self.now = until
 
     def _note_look(self, at: int, number: int) -> None:
-        """Note what a node's client was told, and how the node looks if that has changed."""
+        """Record the newly completed operations of a node's local client, and take a snapshot of
+        the node if its visible state has changed.
+        """
         node, looks, ends = self.trial.nodes[number], self.looks[number], self.ends[number]
         up, paused = node.up, bool(node.paused)
         role = self.trial.network.roles.get(number, "") if up else ""
@@ -197,7 +216,7 @@ class FilmRecorder:
             self.doings[number].append(doing)
 
     def _visit(self, at: int, event: Entry) -> None:
-        """Note beside which server a client stands now, and what it is told."""
+        """Record the newly completed operations of a remote client, and the server that it uses."""
         machine = self.trial.nodes[event[1]]
         ends, asked = self.ends[event[1]], machine.replica.asked  # type: ignore[attr-defined]
         answered = event[2] == DELIVERY and event[3] < self.scenario.nodes
@@ -206,20 +225,21 @@ class FilmRecorder:
             why = self._visitor_reason(event[1], operation, event[7] if answered else at)
             ends.append((at, why))
         stands = self.stands[event[1] - self.scenario.nodes]
-        # a library's own calls (a lease to be kept) take nobody anywhere
+        # A client library's background calls, such as lease renewals, do not move the client.
         under_way = machine.client.open
         servers = [asked[request] for request in under_way if request in asked]
         servers = servers or [operation.node for operation in over]
         if (
             under_way and not servers
-        ):  # what must come before the request itself: a lease for a lock
+        ):  # The request waits for a preliminary call, such as the lease for a lock.
             servers = list(asked.values())
         if servers and servers[-1] != stands[-1][1]:
             stands.append((at, servers[-1]))
 
     def _visitor_reason(self, machine: int, operation: Operation, said_at: int) -> str:
-        """Why a client with a machine of its own is told what it is told, which its server said at
-        `said_at`."""
+        """Explain the result that a remote client received, from the state of its server just
+        before the server responded at time `said_at`.
+        """
         server, network = operation.node, self.trial.network
         if server is None:
             return "has no server to ask"
@@ -238,7 +258,7 @@ class FilmRecorder:
         )
 
     def _reason(self, node: int, operation: Operation, look: int) -> str:
-        """Why a client is told now what it is told by a node that looked as in this look."""
+        """Explain the result of an operation from the snapshot of `node` with the index `look`."""
         says, doing = self.looks[node][look].doing, self.doings[node][look]
         if known := REFUSALS.get((operation.error or "").partition(" ")[0]):
             return known
@@ -250,7 +270,7 @@ class FilmRecorder:
         return explain_failure(says, doing, operation.f, names, reached)
 
     def _reached(self, node: int) -> list[str]:
-        """The other nodes that are up, and to and from which messages pass."""
+        """Return the names of the other nodes that are up and connected to `node` both ways."""
         network = self.trial.network
         return [
             name
@@ -259,7 +279,7 @@ class FilmRecorder:
         ]
 
     def film(self) -> Film:
-        """All that was seen so far."""
+        """Return the film of everything recorded so far, with its anomalies and its verdict."""
         whole = self.trial.record(self.now)
         people = build_film_clients(self.people, self.stands, whole)
         record = without_lock_notifications(whole)
@@ -295,8 +315,9 @@ class FilmRecorder:
         return add_transactions_to_film(film, self.story, self.scenario, record)
 
     def _gone_at(self, record: Record, write: Operation) -> int:
-        """Since when a write is lost: the cut in which it was asked has healed, and the last copy
-        that gives it up has done so."""
+        """Return the time at which a lost write disappeared: the network partition during which it
+        was made has healed, and the last replica to discard its value has done so.
+        """
         cut = partition_active_at(record, write.invoke)
         ends = [write.complete or write.invoke, *([cut.until or record.end] if cut else [])]
         for looks in self.looks:
@@ -319,7 +340,11 @@ def make_film_operation(
     who: str,
     gone: int | None = None,
 ) -> FilmOperation:
-    """An operation for the page; `end`: when its client was told, and what its node did then."""
+    """Convert an operation of the history to the form that the player shows.
+
+    `end` is the completion time with the explanation of the result, or None while the operation is
+    pending.
+    """
     at_once = end is not None and operation.type == "ok" and end[0] == operation.invoke
     why = ALONE if at_once else end[1] if end else ""
     return FilmOperation(
@@ -344,25 +369,29 @@ def make_film_operation(
 
 
 def values_of(operation: Operation) -> Any:
-    """What was answered; of a log's records their values alone."""
+    """Return the result of an operation. For a read of a log, return only the records' values."""
     is_read = operation.f in READS and operation.type == "ok"
     return READS[operation.f](operation.result) if is_read else operation.result
 
 
 def identical_until_us(one: Story, other: Story) -> int:
-    """Up to when two stories of one set-up are the same; -1 where they never are."""
+    """Return the last time up to which two stories run identically, or -1 if their configurations,
+    seeds, nodes or clients differ.
+    """
     if (one.setup, one.seed) != (other.setup, other.seed):
         return -1
     ones, others = one.scenario(), other.scenario()
     if (ones.outsiders, ones.clients) != (others.outsiders, others.clients):
-        return -1  # a later step adds a node, or names somebody who was not there
+        return -1  # A later step adds a node or introduces a new client.
     pairs = zip_longest(one.steps, other.steps)
     changed = [step.at_us for pair in pairs if pair[0] != pair[1] for step in pair if step]
     return min(changed, default=NEVER_US) - 1
 
 
 def make_open_ended_scenario(story: Story) -> Scenario:
-    """A story's trial that does not end with its last step, and keeps every message."""
+    """Return the story's scenario, extended far beyond the last step and with all messages
+    traced.
+    """
     last = max((step.at_us + step.for_us for step in story.steps), default=0)
     setup = {name: value for name, value in story.setup.items() if name != "duration"}
     longer = msgspec.structs.replace(story, setup={**setup, "duration_us": last + LONGEST_US})
@@ -370,7 +399,7 @@ def make_open_ended_scenario(story: Story) -> Scenario:
 
 
 def keys_of(story: Story, scenario: Scenario) -> list[str]:
-    """The keys that a story's clients ask for."""
+    """Return the keys that a story's steps and its background workload use, without lock names."""
     load = scenario.workload
     asks = [step for step in story.steps if step.key and step.do not in ("lock", "unlock")]
     named = [ROWS if step.do in TRANSACTIONS else step.key for step in asks]
@@ -378,8 +407,12 @@ def keys_of(story: Story, scenario: Scenario) -> list[str]:
 
 
 def select_film_messages(record: Record, answers: list[int]) -> list[FilmMessage]:
-    """The messages of a trial; where they are very many, all of those around the clients'
-    operations, and of the others one a link and moment."""
+    """Return the messages between nodes that the player animates.
+
+    If there are more than `MOST_MESSAGES`, all messages near a client's request or response are
+    kept, and the others are sampled at one message for each link and time slot. `answers` has the
+    times of the responses.
+    """
     trace = [one for one in record.trace if max(one.src, one.dst) < record.nodes]
     if len(trace) > MOST_MESSAGES:
         busy = [(operation.invoke, operation.invoke + AFTERMATH_US) for operation in record.history]
@@ -396,7 +429,9 @@ def select_film_messages(record: Record, answers: list[int]) -> list[FilmMessage
 def _thinned(
     trace: list[TraceEvent], busy: list[tuple[int, int]], moment_us: int
 ) -> Iterator[TraceEvent]:
-    """Of messages in the order of sending, those within a busy time, and some of the others."""
+    """Yield all messages that were sent in a `busy` interval, and otherwise the first message of
+    each link in each time slot of `moment_us`. Both lists must be sorted by time.
+    """
     place, seen = 0, set()
     for one in trace:
         while place < len(busy) and busy[place][1] < one.sent:

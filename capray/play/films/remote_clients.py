@@ -1,7 +1,7 @@
-"""The people of a story: clients on machines of their own, who walk from server to server.
+"""Describe the remote clients of a story, which the player draws as named people.
 
-Decides: who has a name, beside which server each stands, and which locks each takes for their own.
-May not know: what a page shows of it.
+A remote client runs on its own host and may switch servers. For each named client, a film records
+the server that it uses, the locks that it believes it holds, and the faults of its host.
 """
 
 from __future__ import annotations
@@ -16,15 +16,21 @@ from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.story import Story
 
-MOST_ALIKE = 3  # are shown one by one
+MOST_ALIKE = 3  # The clients of a larger group are not drawn individually.
 STANDS_STILL, UNPLUGGED = "stands still", "is unplugged"
 
 
 class FilmClient(msgspec.Struct, frozen=True, kw_only=True):
-    """Somebody with a name. `stands`: since when beside which server, the one that was asked last
-    (null: none was). `holds`: from when to when (null: to the end) they take which lock for their
-    own. `ails`: from when to when (null: to the end) what is wrong with their machine. `beside`: on
-    which node's side of a cut that machine is (null: outside of every cut)."""
+    """A named remote client in a film. An end time of None means until the end of the film.
+
+    Attributes:
+        name: The client's name in the story.
+        stands: (time, server) pairs with the server that the client contacted last, or None.
+        holds: (start, end, lock) for each period in which the client believes it holds a lock.
+        ails: (start, end, description) for each period in which its host is paused or unplugged.
+        beside: The node whose side of a network partition the client is on, or None if partitions
+            do not affect the client.
+    """
 
     name: str
     stands: list[tuple[int, int | None]]
@@ -34,7 +40,9 @@ class FilmClient(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def names_of(story: Story, scenario: Scenario) -> list[str]:
-    """The name of each client that has a machine of its own; "" of one among many alike."""
+    """Return the name of each remote client, or "" for a member of a group that is too large to
+    draw individually.
+    """
     alike = Counter(visitor.group for visitor in scenario.visitors)
     groups = [visitor.group for visitor in scenario.visitors]
     return [
@@ -45,13 +53,15 @@ def names_of(story: Story, scenario: Scenario) -> list[str]:
 def build_film_clients(
     names: Sequence[str], stands: Sequence[list[tuple[int, int | None]]], record: Record
 ) -> list[FilmClient]:
-    """Who has a name, from a trial's record and where its clients stood."""
+    """Build a `FilmClient` for each named remote client from the trial's record and the servers
+    that the clients used (`stands`).
+    """
     locks = find_lock_holds(record.history, record.end)
     return [
         FilmClient(
             name=name,
             stands=stands[number],
-            holds=sorted(  # by their beginnings: nobody takes one lock twice at once
+            holds=sorted(  # The start decides the order, because a client's holds do not overlap.
                 (hold.since, hold.until if hold.until < record.end else None, lock)
                 for lock, held in locks.items()
                 for hold in held
@@ -71,12 +81,16 @@ def build_film_clients(
 
 
 def without_lock_notifications(record: Record) -> Record:
-    """The record with only what somebody asked for."""
+    """Return the record without lock notifications, so that its history has only client
+    requests.
+    """
     history = [operation for operation in record.history if not is_lock_notification(operation)]
     return msgspec.structs.replace(record, history=history)
 
 
 def is_lock_notification(operation: Operation) -> bool:
-    """Whether nobody asked: a client was told that its lock is lost, or its own after all."""
+    """Return whether `operation` is a notification rather than a request: a client learns that it
+    has lost a lock, or that it holds the lock after all.
+    """
     unasked = operation.session is not None and operation.node is None and operation.type == "ok"
     return operation.f == "lost" or unasked

@@ -1,7 +1,8 @@
-"""Which stores stand side by side: those of a story's file, of the command line, or of the lesson.
+"""Choose the databases that the player shows side by side.
 
-Decides: what a command line's policies and settings make of a story.
-May not know: what a page shows.
+The databases come from a story file and its variants, from the built-in lesson, or from the
+policies and `--set` options of the command line. The result is a `Stage`, in which each database
+has a title that distinguishes it from the others.
 """
 
 from __future__ import annotations
@@ -25,8 +26,8 @@ from capray.scenario.transaction_clients import PREFIX, application_settings_by_
 from capray.scenario.workload import Workload
 from capray.theme import database_name, policy_name
 
-# what decides between two values that a store's sides both took: the newer one stays, or the
-# primary's. Others merge them, or never take both
+# How each policy resolves conflicting writes from two sides of a network partition: the newer write
+# wins, or the primary's write wins. The other policies merge the writes or never accept both.
 DECIDES = {
     "cassandra": "newer",
     "crdt": "newer",
@@ -37,7 +38,7 @@ DECIDES = {
     "redis": "primary",
 }
 LESSON_NODES = 3
-MOST_NODES = 30  # more do not fit in a ring
+MOST_NODES = 30  # More nodes do not fit in the player's ring layout.
 
 
 def build_stage_from_file(
@@ -47,9 +48,12 @@ def build_stage_from_file(
     setup: Mapping[str, Any],
     variant: str = "",
 ) -> Stage:
-    """The stage that a command line asks for: a story (without a file, the lesson) with its
-    variants beside it, or one `variant` alone; where policies are named, these in their place.
-    Raises InputError."""
+    """Build the stage for the arguments of `capray play`.
+
+    The stage shows the story in `file`, or the lesson if `file` is None, beside its variants. If
+    `variant` is given, only that variant is shown. Any `policies` replace the story's databases,
+    and `setup` overrides the story's fields. Raise InputError for invalid input.
+    """
     raw = {**(lesson() if file is None else read_toml(file)), **setup}
     stage = build_stage_from_dict(raw, policies, settings, variant, is_lesson=file is None)
     incident = incidents().get(file.stem) if file is not None else None
@@ -69,7 +73,9 @@ def build_stage_from_dict(
     variant: str = "",
     is_lesson: bool = False,
 ) -> Stage:
-    """The same from a story's plain data. Raises InputError."""
+    """Build the stage for a story that is given as parsed TOML. The options are those of
+    `build_stage_from_file`. Raise InputError for invalid input.
+    """
     raw = dict(raw)
     if variant:
         raw = apply_variant(raw, variant)
@@ -79,13 +85,13 @@ def build_stage_from_dict(
         _empty(raw)
     load = raw.get("workload", {})
     if not raw.get("steps") and isinstance(load, dict):
-        # then others ask, and go on when steps are added
+        # A story without steps gets a background workload, which continues when steps are added.
         raw["workload"] = {"rate": Workload().rate, **load}
-    # a variant with steps of its own is another story
+    # A variant with its own steps is a different story, so it cannot be shown side by side.
     variants = {name: v for name, v in variants_of(raw).items() if "steps" not in v}
     raw.pop("variants", None)
     if policies:
-        if is_lesson:  # whose settings are its own
+        if is_lesson:  # The lesson's settings apply only to its own policy.
             raw.pop("settings", None)
         variants = _with_policies(raw, policies)
     for pair in settings:
@@ -98,8 +104,11 @@ def build_stage_from_dict(
 
 
 def _by_what_differs(stores: list[Store]) -> list[Store]:
-    """The stores titled by what tells them apart, where they are one policy's: who has to agree, or
-    the one setting in which they or their applications differ."""
+    """Retitle configurations of the same policy by what distinguishes them.
+
+    The title is the configuration's display name if those names differ, and otherwise names the
+    single setting that differs. If neither distinguishes them, the titles stay unchanged.
+    """
     scenarios = [store.story.scenario() for store in stores]
     if len(stores) < 2 or len({one.policy for one in scenarios}) > 1:
         return stores
@@ -129,27 +138,28 @@ def _by_what_differs(stores: list[Store]) -> list[Store]:
 
 
 def _settings_of(scenario: Scenario) -> dict[str, Any]:
-    """Its policy's, and those of its first application with transactions."""
+    """Return a scenario's policy settings together with those of its first transaction client."""
     first = [*application_settings_by_host(scenario).values()][:1]
     own = {PREFIX + name: value for how in first for name, value in asdict(how).items()}
     return asdict(scenario.policy_settings) | own
 
 
 def _is_log(policy: str) -> bool:
-    """Whether its clients send records, and write no values."""
+    """Return whether the policy models an append-only log, such as Kafka."""
     return from_dict({"policy": policy}).keeps_logs
 
 
 def _empty(raw: dict[str, Any]) -> None:
-    """Leave nothing of the lesson but its stores: a cluster of another size is not told of, nor a
-    log."""
+    """Remove the lesson's steps and node names from `raw`, and keep its databases. The lesson's
+    text does not apply to a log or to a cluster of another size.
+    """
     del raw["names"], raw["steps"]
     raw.setdefault("nodes", LESSON_NODES)
     raw |= {"story": f"{raw['nodes']} machines", "workload": {"rate": 0}}
 
 
 def _with_policies(raw: dict[str, Any], policies: Sequence[str]) -> dict[str, Any]:
-    """Put the first policy in place of the story's; the others are its variants."""
+    """Make the first policy the story's policy in `raw`, and return the others as variants."""
     if raw.get("policy") != policies[0]:
         raw |= {"policy": policies[0], "settings": {}}
     variants: dict[str, Any] = {}
@@ -160,7 +170,7 @@ def _with_policies(raw: dict[str, Any], policies: Sequence[str]) -> dict[str, An
 
 
 def lesson() -> dict[str, Any]:
-    """The story of a first visit."""
+    """Return the parsed story of the lesson, which `capray play` shows by default."""
     return read_toml(Path(str(files("capray.play") / "lesson.toml")))
 
 
@@ -188,8 +198,12 @@ def _store(name: str, plain: dict[str, Any]) -> Store:
 
 
 def _set(sides: Sequence[dict[str, Any]], pair: str) -> None:
-    """`KEY=VALUE` for every store that has such a setting; `2.KEY=VALUE` for the second alone.
-    `transactions.KEY` is the application's. Raises InputError where none has."""
+    """Apply one `--set` option to the stories in `sides`.
+
+    `KEY=VALUE` changes every database that has the setting, and `2.KEY=VALUE` changes only the
+    second database. `transactions.KEY` names a setting of the application. Raise InputError if no
+    database has the setting.
+    """
     name, equals, value = pair.partition("=")
     of_application, name = PREFIX in name, name.replace(PREFIX, "", 1)
     number, dot, rest = name.partition(".")

@@ -1,8 +1,8 @@
-"""The stores that a page shows side by side, and the steps that all of them get.
+"""The state behind a player page: the databases shown side by side, and their common steps.
 
-Decides: what a page may change: the steps, and how far time runs. The stores, their settings and
-seeds are those that the command line named.
-May not know: HTTP, what a page looks like.
+A page can change only the steps and how far time runs. The databases, their settings and their
+seeds are fixed when the `Stage` is built. `Stage.show` records a film of each database, and
+`Stage.save` exports the steps as a story file.
 """
 
 from __future__ import annotations
@@ -27,14 +27,17 @@ from capray.scenario.stories.steps import (
 from capray.scenario.stories.story import AFTER_US, Story, step_request, story_toml
 from capray.simulation.trial import simulate
 
-AHEAD_US = 20_000_000  # a film is ready for so long after its last step
+AHEAD_US = 20_000_000  # A film is recorded for at least this long after its last step.
 MOST_STEPS = 500
 
 
 class Store(msgspec.Struct, frozen=True, kw_only=True):
-    """One of the stores on stage: its title, its settings, and its story without the steps;
-    `decides`: which value stays where two sides took one each (newer, primary; "": it may not
-    happen, or both stay)."""
+    """One of the databases that the player shows side by side.
+
+    `about` lists its settings, and `story` has its configuration and seed. `decides` says which of
+    two conflicting writes wins: "newer", "primary", or "" if the database keeps both writes or
+    never accepts both.
+    """
 
     title: str
     about: str
@@ -42,23 +45,26 @@ class Store(msgspec.Struct, frozen=True, kw_only=True):
     decides: str = ""
 
     def counts(self) -> bool:
-        """Whether it takes whole numbers alone."""
+        """Return whether the database is a counter, which accepts only integers."""
         return str(self.story.setup.get("settings", {}).get("type")).endswith("-counter")
 
     def answers(self) -> Sequence[str]:
-        """What somebody with a name can ask it beside reads and writes."""
+        """Return the operations that remote clients can send, apart from reads and writes."""
         return self.story.scenario().answers
 
     def levels(self) -> Sequence[str]:
-        """The consistency levels that a request can ask it for."""
+        """Return the consistency levels that a request to this database can specify."""
         scenario = self.story.scenario()
         return scenario.policy_class.levels(scenario.policy_settings)
 
 
 class Scene(msgspec.Struct, frozen=True, kw_only=True):
-    """A step as a page shows it: its line in the story, and what its author remarks; `says` is a
-    sentence in place of that. `f`: what is asked, as a film's operations have it; `who`: by
-    whom."""
+    """A step of a story, prepared for display.
+
+    `line` is the step in the story language, and `words` is its action without the time. `remark`
+    is the author's comment, and `says` is a generated sentence for steps without a remark. `f` is
+    the name of the requested operation, and `who` is the name of the client.
+    """
 
     at: int
     line: str
@@ -73,16 +79,19 @@ class Scene(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DecisiveMoment(msgspec.Struct, frozen=True, kw_only=True):
-    """A moment at which it was decided how a store's trial ended, and what happened then."""
+    """A time at which the outcome of a trial was decided, with a sentence on what happened."""
 
     at: int
     says: str
 
 
 class PlayerData(msgspec.Struct, frozen=True, kw_only=True):
-    """All that a page needs to play: it opens offline with nothing else. `counts`: what is written
-    must be a whole number. `answers`, `levels`: what all its stores' clients can ask beside reads
-    and writes, and with which consistency levels."""
+    """All data that the player page needs, so that it can play offline.
+
+    `counts` is true if written values must be integers. `answers` lists the operations other than
+    reads and writes that all databases support, and `levels` lists their common consistency levels.
+    `live` is true if the page can request new films.
+    """
 
     title: str
     opening: str
@@ -99,15 +108,18 @@ class PlayerData(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ExportedStory(msgspec.Struct, frozen=True, kw_only=True):
-    """A story's file, and by command the digest with which it tells the story of each store."""
+    """The text of a story file, and the expected digest of each `capray run` command for it."""
 
     toml: str
     digests: dict[str, str]
 
 
 class Stage:
-    """Stores under the same steps. All but the first are variants of its story; `variants`: by
-    name, what differs."""
+    """Several databases that run the same steps, for the player to show side by side.
+
+    Every database after the first is a variant of the first one's story. `variants` maps the name
+    of each variant to the fields that it overrides.
+    """
 
     def __init__(
         self, stores: Sequence[Store], lines: Sequence[str], variants: Mapping[str, Any]
@@ -117,14 +129,17 @@ class Stage:
         self.variants = variants
         self.cameras: dict[
             int, FilmRecorder
-        ] = {}  # by store: the newest, for what begins as it did
+            # The latest recorder of each database, which is reused if the next story begins alike.
+        ] = {}
         self.turns: list[
             DecisiveMoment
-        ] = []  # of the steps that the stage began with, where somebody asked
+        ] = []  # The decisive moments of the original steps, if the caller has computed them.
 
     def show(self, lines: Sequence[str] | None = None, until: int = 0) -> PlayerData:
-        """The films of these steps (None: those that the stage began with), at least to `until`.
-        Raises InputError."""
+        """Record a film of each database for the steps in `lines`, at least up to time `until`.
+
+        If `lines` is None, the stage's original steps are used. Raise InputError for invalid steps.
+        """
         opening, scenes = parse_scenes(self.lines if lines is None else lines)
         last = scenes[-1].at if scenes else 0
         if not 0 <= until <= last + LONGEST_US:
@@ -158,14 +173,15 @@ class Stage:
         )
 
     def _title(self, scenes: Sequence[Scene]) -> str:
-        """What happens, in a sentence; of a story that begins otherwise than the stage's own, that
-        somebody made it."""
+        """Return the story's title, or "Played by hand" if the user has replaced its first step."""
         first = parse_scenes(self.lines)[1][:1]
         own = self.stores[0].story.story
         return own if not first or scenes[:1] == first else "Played by hand"
 
     def _film(self, number: int, story: Story, until: int) -> Film:
-        """A store's film. Raises TrialsFailed where its policy raised, or never ended."""
+        """Record the film of the database with the index `number`. Raise TrialsFailed if its policy
+        raises an exception or hangs.
+        """
         camera = self.cameras.get(number)
         try:
             if camera is None or camera.story != story or camera.now > until:
@@ -176,7 +192,7 @@ class Stage:
             film = camera.film()
         except InputError:
             raise
-        except Exception as error:  # noqa: BLE001  whatever a policy's own code raises
+        except Exception as error:  # noqa: BLE001  # A policy may raise any exception.
             self.cameras.pop(number, None)
             title = self.stores[number].title
             raise TrialsFailed(f"{title} failed in this trial:\n{error_text(error)}") from None
@@ -184,10 +200,12 @@ class Stage:
         return film
 
     def save(self, lines: Sequence[str], until: int = 0) -> ExportedStory:
-        """These steps as a story's file, which lasts at least to `until`. Raises InputError."""
+        """Export the steps in `lines` as a story file that runs at least up to time `until`. Raise
+        InputError for invalid steps.
+        """
         opening, scenes = parse_scenes(lines)
         variants, changed = self.variants, (opening, scenes) != parse_scenes(self.lines)
-        if changed:  # who does something else may expect nothing of what came of it
+        if changed:  # The story's expectations do not apply to edited steps.
             scenes = [without_expectation(scene) for scene in scenes if scene.do != "expect"]
             variants = {
                 name: {key: value for key, value in one.items() if key != "expect"}
@@ -220,12 +238,12 @@ class Stage:
 
 
 def _common(lists: Sequence[Sequence[str]]) -> list[str]:
-    """What stands in all of these, in the first one's order."""
+    """Return the items that occur in all the lists, in the order of the first list."""
     return [one for one in lists[0] if all(one in other for other in lists)]
 
 
 def without_expectation(scene: Scene) -> Scene:
-    """A step of which no answer is expected."""
+    """Return the scene with the `expect` clause removed from its step."""
     [step] = read_steps([scene.line])
     return msgspec.structs.replace(
         scene, line=format_step_line(msgspec.structs.replace(step, expect=""))
@@ -233,7 +251,9 @@ def without_expectation(scene: Scene) -> Scene:
 
 
 def with_steps(story: Story, scenes: Sequence[Scene], setup: Mapping[str, Any] = {}) -> Story:
-    """The same story with other steps, and a changed set-up. Nobody else begins to ask."""
+    """Return the story with its steps replaced by `scenes` and its fields overridden by `setup`. A
+    story without a background workload does not gain one.
+    """
     steps = read_steps([scene.line for scene in scenes])
     if story.scenario().keeps_logs:
         steps = tuple(map(_for_a_log, steps))
@@ -245,16 +265,19 @@ def with_steps(story: Story, scenes: Sequence[Scene], setup: Mapping[str, Any] =
 
 
 def _for_a_log(step: Step) -> Step:
-    """What a click means to a store that keeps logs: a write is sent, and a read polls from the
-    beginning."""
+    """Translate a step for a log store: a plain write becomes a send, and a read becomes a poll
+    from the start of the log.
+    """
     if step.do == "write" and step.old is None and not step.for_us:
         return msgspec.structs.replace(step, do="send")
     return msgspec.structs.replace(step, do="poll", value=0) if step.do == "read" else step
 
 
 def parse_scenes(lines: Sequence[str]) -> tuple[str, list[Scene]]:
-    """What is said before the first step; and the steps of these lines, each with what is said
-    after it. Raises InputError."""
+    """Parse the lines of a story into its opening comment and its scenes.
+
+    The comments after a step become that scene's remark. Raise InputError for an invalid step.
+    """
     said = [split_remark(line) for line in lines]
     steps = read_steps([step for step, _ in said if step])
     if len(steps) > MOST_STEPS:
@@ -283,12 +306,14 @@ def parse_scenes(lines: Sequence[str]) -> tuple[str, list[Scene]]:
 
 
 def format_scene_lines(opening: str, scenes: Sequence[Scene]) -> list[str]:
-    """The lines that `parse_scenes` reads so."""
+    """Format an opening comment and scenes as story lines. This is the inverse of
+    `parse_scenes`.
+    """
     first = [f"# {opening}"] if opening else []
     return first + [f"{s.line}  # {s.remark}" if s.remark else s.line for s in scenes]
 
 
 def split_remark(line: str) -> tuple[str, str]:
-    """A line up to a # that stands outside quotation marks, and what stands after it."""
+    """Split a story line into its step and its comment, at the first # outside double quotes."""
     step = re.match(r'(?:[^"#]|"(?:[^"\\]|\\.)*"|")*', line)[0]  # type: ignore[index]
     return step.strip(), line[len(step) :].lstrip("#").strip()

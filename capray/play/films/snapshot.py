@@ -1,6 +1,7 @@
-"""A film at one instant: who reaches whom, what each machine holds, who leads, who has a lock.
+"""Query the state of a film at one point in time.
 
-May not know: what is said or drawn of it.
+The static pages use `Instant` to look up the network partitions, the value on each node, the
+leaders and the lock holders for each picture.
 """
 
 from __future__ import annotations
@@ -13,35 +14,35 @@ from capray.play.films.write_outcomes import is_complete_partition
 from capray.record.record import FaultWindow
 
 LEADS = ("leader", "primary")
-KEEPS_NOTHING = "client"  # the role of a machine without a copy
+KEEPS_NOTHING = "client"  # The role of a node that holds no replica.
 
 
 class Instant:
-    """`film` at the microsecond `at`."""
+    """The state of `film` at time `at`, in microseconds."""
 
     def __init__(self, film: Film, at: int) -> None:
         self.film, self.at = film, at
 
     def look(self, node: int) -> NodeSnapshot:
-        """The newest look of a machine."""
+        """Return the snapshot of `node` that is current at this time."""
         looks = self.film.looks[node]
         return looks[max(0, bisect_right(looks, self.at, key=lambda look: look.at) - 1)]
 
     @property
     def cuts(self) -> list[FaultWindow]:
-        """The cuts that are there, the newest last."""
+        """The network partitions that are active at this time, with the newest last."""
         faults = self.film.faults
         return [one for one in faults if one.groups and self._is_during(one.at, one.until)]
 
     @property
     def groups(self) -> list[tuple[int, ...]]:
-        """The machines as the newest cut parts them; all in one where none does."""
+        """The sides of the newest complete network partition, or one group of all nodes."""
         whole = [cut.groups for cut in self.cuts if is_complete_partition(cut)]
         return [tuple(group) for group in whole[-1]] if whole else [tuple(range(self.count))]
 
     @property
     def links(self) -> list[tuple[int, int]]:
-        """The links between machines that are cut, where the sides still touch."""
+        """The pairs of nodes whose link is blocked by a partial or one-way network partition."""
         blocked = (
             link for cut in self.cuts if not is_complete_partition(cut) for link in cut.blocked
         )
@@ -49,12 +50,13 @@ class Instant:
 
     @property
     def count(self) -> int:
-        """The number of machines."""
+        """The number of nodes."""
         return len(self.film.names)
 
     def held(self, key: str) -> dict[int, list[str]]:
-        """By machine that is up and keeps a copy of the key, what it holds: nothing, a value, or
-        several side by side."""
+        """Map each running replica of `key` to its values as sorted strings. A replica may hold no
+        value, one value or several siblings.
+        """
         keepers = (self.film.judged.keepers or {}).get(key) or range(self.count)
         out = {}
         for node in keepers:
@@ -67,14 +69,14 @@ class Instant:
 
     @property
     def leaders(self) -> list[str]:
-        """The machines that take themselves for the leader."""
+        """The names of the running nodes that consider themselves the leader or primary."""
         looks = map(self.look, range(self.count))
         return [
             name for name, look in zip(self.film.names, looks) if look.up and look.role in LEADS
         ]
 
     def is_still(self, name: str) -> bool:
-        """Whether somebody's program stands still."""
+        """Return whether the remote client called `name` is paused at this time."""
         return any(
             what == STANDS_STILL and self._is_during(since, until)
             for person in self.film.people
@@ -84,7 +86,7 @@ class Instant:
 
     @property
     def owners(self) -> list[str]:
-        """Who takes a lock for their own, as a program that stands still does too."""
+        """The names of the clients that believe they hold a lock, including paused clients."""
         return [
             person.name
             for person in self.film.people
@@ -96,5 +98,5 @@ class Instant:
 
 
 def has_locks(film: Film) -> bool:
-    """Whether the story is about locks."""
+    """Return whether any named client holds a lock at some time in the film."""
     return any(person.holds for person in film.people)

@@ -1,8 +1,9 @@
-"""With what a story ends: whether one truth was told, and how far that reaches.
+"""Summarize in plain words whether the database in a story stayed consistent.
 
-Decides: the words of the terminal's last line, a table's last row, the player's figure and its
-moral.
-May not know: how any of them is drawn.
+The verdict answers the question "One truth told?", which is the beginners' wording for consistency
+(linearizability). It names the worst anomaly or, if there was none, the price or the limit of that
+result, such as failed requests. The terminal, the story tables and the player all show this
+verdict.
 """
 
 from __future__ import annotations
@@ -37,10 +38,17 @@ HARMLESS_ANOMALY = "The transactions were not serializable, but the stored data 
 
 
 class Verdict(msgspec.Struct, frozen=True, kw_only=True):
-    """`truth`: YES, NO, or OPEN where the answers do not decide it; `answer`: to `question`, in a
-    few words; `reach`: what that does not cover, in a sentence, or empty; `moral`: all of it as one
-    text. `figure`: from when on the answer so far is which, with its truth; the last is `answer`'s.
-    `rivals`: the positions of each two writes that were both told yes, and cannot both stand."""
+    """The conclusion of a story about the database's consistency.
+
+    Attributes:
+        question: The question that the verdict answers, such as "One truth told?".
+        truth: YES, NO, or OPEN if the history does not decide the question.
+        answer: The answer in a few words.
+        reach: A sentence that qualifies the answer, or "".
+        moral: The conclusion as a text that stands alone.
+        figure: (time, short answer, truth) for each change of the answer during the film.
+        rivals: The history indexes of each pair of acknowledged writes that conflict.
+    """
 
     question: str
     truth: str
@@ -52,17 +60,19 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def wrong(self) -> str:
-        """What speaks against one truth: `1 write was lost`; empty where nothing does."""
+        """The anomaly that the answer names, such as "1 write was lost", or "" if there is none."""
         return self.answer.partition(": ")[2]
 
     @property
     def line(self) -> str:
-        """`One truth told? No: 1 write was lost`."""
+        """The verdict as one line, such as "One truth told? No: 1 write was lost"."""
         return f"{self.question} {self.answer}{f'. {self.reach}' if self.reach else ''}"
 
 
 class ConsistencyViolation(NamedTuple):
-    """What speaks against one truth from `at` on, in the figure's words and in the answer's."""
+    """An anomaly that is visible from time `at` on. `short` is its text in the player's running
+    indicator, and `said` is its text in the final answer.
+    """
 
     at: int
     short: str
@@ -70,7 +80,9 @@ class ConsistencyViolation(NamedTuple):
 
 
 class WriteConflict(NamedTuple):
-    """Two were told yes at `at`; `until` a read decided it, null where none has."""
+    """Two conflicting writes that had both been acknowledged at time `at`. `until` is the time at
+    which a read showed the winner, or None if no read did.
+    """
 
     at: int
     until: int | None
@@ -81,8 +93,11 @@ class WriteConflict(NamedTuple):
 def verdict_of(
     whole: Record, found: TrialAnomalies, names: Sequence[str], gone: Mapping[int, int] = {}
 ) -> Verdict:
-    """The verdict on a trial up to its end. `found`: of its record without news; `gone`: by
-    position there, since when a lost write is so."""
+    """Return the verdict on the consistency of the trial `whole`.
+
+    `found` has the anomalies of the history without lock notifications. `gone` maps the index of
+    each lost write in that history to the time at which the write was lost.
+    """
     record = without_lock_notifications(whole)
     faults, doubts = [*_shared_locks(whole), *_faults(record, found, gone)], list(_doubts(record))
     faults[:0] = [
@@ -138,7 +153,7 @@ def _shared_locks(record: Record) -> Iterator[ConsistencyViolation]:
 def _faults(
     record: Record, found: TrialAnomalies, gone: Mapping[int, int]
 ) -> Iterator[ConsistencyViolation]:
-    """What speaks against one truth, the worst first."""
+    """Yield the trial's consistency violations, with the most severe kind first."""
     broken = found.judged.broken
     if found.lost:
         since = min(gone.get(i, record.end) for i in found.lost)
@@ -161,7 +176,7 @@ def _faults(
 
 
 def _counted(count: int, what: str) -> str:
-    """`1 write was`, `1,146 writes were`."""
+    """Format a count with its noun and verb, such as "1 write was" or "1,146 writes were"."""
     return f"{count:,} {what}{' was' if count == 1 else 's were'}"
 
 
@@ -170,7 +185,9 @@ def _first_answer(record: Record, positions: frozenset[int]) -> int:
 
 
 def _doubts(record: Record) -> Iterator[WriteConflict]:
-    """A read decides between two who were told yes, unless the cut between them is still there."""
+    """Yield each pair of conflicting acknowledged writes, with the first later read that shows the
+    winner. A read during the same network partition does not count.
+    """
     for first, second in find_conflicting_writes(record):
         one, other = record.history[first], record.history[second]
         cut = partition_active_at(record, other.invoke)
@@ -189,7 +206,7 @@ def _doubts(record: Record) -> Iterator[WriteConflict]:
 def _figure(
     faults: Sequence[ConsistencyViolation], doubts: Sequence[WriteConflict], unknown: bool
 ) -> list[tuple[int, str, str]]:
-    """The answer so far, each time that it changes."""
+    """Return (time, short answer, truth) for each time at which the running verdict changes."""
 
     def so_far(at: int) -> tuple[str, str]:
         if known := [one.short for one in faults if one.at <= at]:
@@ -207,10 +224,14 @@ def _figure(
     return figure
 
 
-# ---- how far a yes reaches -----------------------------------------------------------------------
+# ---- Qualifications of a positive verdict --------------------------------------------------------
 def _unserved(record: Record) -> str:
-    """Who was turned away, or kept waiting for as long as the network was cut; empty where nobody
-    was. Of many, those do not count who asked while the machines were still starting."""
+    """Describe the requests that failed or had to wait for a network partition to heal, or return
+    "" if there were none.
+
+    With a background workload, requests before the first success or the first fault are ignored,
+    because the cluster may still be starting.
+    """
     asked = [op for op in record.history if not op.final]
     if len(asked) > FEW:
         since = min((op.invoke for op in asked if is_ok(op)), default=0)
@@ -235,7 +256,9 @@ def _unserved(record: Record) -> str:
 
 
 def _unasked(record: Record, names: Sequence[str]) -> str:
-    """Why all were served and told one truth though the network was cut; empty where it was not."""
+    """Explain how a database could stay both available and consistent in a network partition, for
+    example because one side got no requests. Return "" if there was no partition.
+    """
     cuts = [fault for fault in record.faults if len(fault.groups) > 1]
     whole = [cut for cut in cuts if is_complete_partition(cut)]
     for cut in whole:

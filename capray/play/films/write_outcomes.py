@@ -1,11 +1,9 @@
-"""What became of a story's writes: which are lost, and which two were told yes unknown to each
-other.
+"""Find the lost writes and the conflicting writes of a story.
 
-Decides: what "lost" means wherever a story is told. A write is lost where it was answered ok,
-nobody can read it in the end, and nobody who could have seen it wrote over it. So of two that both
-sides of a cut took, the one that had to give way is lost, also where a store has only kept the
-newer one. Among many requests the measure `lost_writes` alone says which they are.
-May not know: what is said of it.
+In a story, an acknowledged write is lost if nobody can read it at the end and no write that could
+have seen it overwrote it. If both sides of a network partition accept a write, the losing write
+therefore counts as lost, even under last-write-wins. In a history with more than `FEW` operations,
+only the metric `lost_writes` decides which writes are lost.
 """
 
 from __future__ import annotations
@@ -17,12 +15,14 @@ from capray.checkers.value_equality import canonical
 from capray.measures.inputs.replica_values import replica_values_at
 from capray.record.record import FaultWindow, Operation, Record
 
-FEW = 60  # requests: of more, shares and counts are told, and not answers
+FEW = 60  # A story with more requests than this is summarized with totals and percentages.
 WRITES_OVER = ("write", "delete", "cas")
 
 
 def lost_writes(record: Record, measured: Collection[int]) -> frozenset[int]:
-    """The positions of the writes that are lost. `measured`: those that the measure counts."""
+    """Return the history indexes of a story's lost writes. `measured` has the indexes of the writes
+    that the metric `lost_writes` counts.
+    """
     if len(record.history) > FEW:
         return frozenset(measured)
     dropped = [record.history[i] for i in measured]
@@ -34,7 +34,9 @@ def lost_writes(record: Record, measured: Collection[int]) -> frozenset[int]:
 
 
 def _is_written_over(record: Record, write: Operation, by: list[Operation]) -> bool:
-    """Whether one of these came after a plain write, and could have seen it."""
+    """Return whether an operation in `by` overwrote the plain write `write` and could have seen its
+    value.
+    """
     return write.f == "write" and any(
         one.f in WRITES_OVER
         and one.key == write.key
@@ -45,7 +47,9 @@ def _is_written_over(record: Record, write: Operation, by: list[Operation]) -> b
 
 
 def _gave_way(record: Record, write: Operation) -> bool:
-    """Whether all copies hold another value in the end, which did not come after this write."""
+    """Return whether an acknowledged write lost a conflict: its value is not readable at the end,
+    although no write that could have seen it overwrote it.
+    """
     if write.f != "write" or write.type != "ok" or write.key is None:
         return False
     values = _readable(record, write.key)
@@ -60,8 +64,11 @@ def _gave_way(record: Record, write: Operation) -> bool:
 
 
 def _readable(record: Record, key: str) -> list[object]:
-    """What the copies hold in the end. Where each holds the same several values and a read was
-    given only one of them, the store picks that one."""
+    """Return the values of `key` that the replicas hold at the end of the trial.
+
+    If all replicas hold the same siblings and the last operation read only one of them, only that
+    value is returned, because the database picks it.
+    """
     held = list((replica_values_at(record, key, record.end) or {}).values())
     values: list[object] = [canonical(value) for own in held for value in own]
     last = next(op for op in reversed(record.history) if op.key == key)
@@ -76,7 +83,9 @@ def _value(write: Operation) -> object:
 
 
 def _is_unseen(record: Record, write: Operation, later: Operation) -> bool:
-    """Whether a cut stood between two writes, and no copy that had the first took the second."""
+    """Return whether `later` was made without knowledge of `write`: a network partition separated
+    the two writes, and no replica that had the first write applied the second.
+    """
     cut = partition_active_at(record, write.invoke)
     if cut is None or cut is not partition_active_at(record, later.invoke):
         return False
@@ -94,7 +103,7 @@ def _is_unseen(record: Record, write: Operation, later: Operation) -> bool:
 
 
 def partition_active_at(record: Record, at_us: int) -> FaultWindow | None:
-    """The newest cut that parts the machines at an instant."""
+    """Return the newest network partition that is active at time `at_us`, or None."""
     cuts = (
         fault
         for fault in reversed(record.faults)
@@ -104,14 +113,18 @@ def partition_active_at(record: Record, at_us: int) -> FaultWindow | None:
 
 
 def is_complete_partition(cut: FaultWindow) -> bool:
-    """Whether nothing passes from one side of a cut to another."""
+    """Return whether a network partition blocks every link between its sides in both directions."""
     links = {(a, b) for one, other in permutations(cut.groups, 2) for a in one for b in other}
     return links <= set(cut.blocked)
 
 
 def find_conflicting_writes(record: Record) -> Iterator[tuple[int, int]]:
-    """The positions of each two writes of one key that were answered ok, and cannot both stand:
-    a cut kept the first from the second, or two people wrote their own names."""
+    """Yield the history indexes of each pair of acknowledged writes that conflict.
+
+    Two writes of different values to one key conflict if a network partition hid the first from the
+    second, or if each client wrote its own name, as when claiming a seat. A history with more than
+    `FEW` operations yields nothing.
+    """
     if len(record.history) > FEW:
         return
     writes = [(i, op) for i, op in enumerate(record.history) if (op.f, op.type) == ("write", "ok")]

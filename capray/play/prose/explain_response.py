@@ -1,7 +1,9 @@
-"""Why a node answers its client or does not, in words for somebody who knows no protocol.
+"""Explain to a beginner why a node answered a request or failed to answer it.
 
-Decides: what it means to a client how many nodes must agree.
-May not know: which policy says so. Where it gives no numbers, its sentence stays as it is.
+A policy reports each node's status as a `Doing`, which may include quorum sizes. This module
+compares those sizes with the number of reachable nodes, and writes clauses such as "needs one other
+machine to agree, and can reach none". If a policy gives no quorum sizes, its own status text is
+used.
 """
 
 from __future__ import annotations
@@ -15,14 +17,14 @@ from capray.theme import join_names
 
 ALONE = "needs no other machine to agree"
 ENOUGH = "has asked others, and enough agreed"
-# where a store's error says more than what its node was doing, by the error's first word
+# Explanations for errors that say more than the node's status, keyed by the error's first word.
 REFUSALS = {"NOREPLICAS": "is heard by too few copies"}
 _WORDS = {
     r"\bnode": "machine",
     r"\bnodes": "machines",
     "its clients": "those who ask it",
 }
-# what a node does, in sentences of the present: where a clause begins, and anywhere
+# Past tenses. `_DOES` applies at the start of a clause, and `_MAY` applies anywhere.
 _DOES = {
     "answers": "answered", "are": "were", "asks": "asked", "copies": "copied",
     "follows": "followed", "has": "had", "is": "was", "keeps": "kept", "leads": "led",
@@ -40,16 +42,18 @@ _CLAUSE = re.compile(rf"(^|, and |[;:] |, which |\bit )({'|'.join(_DOES)})\b")
 _ANYWHERE = re.compile(rf"\b({'|'.join(_MAY)})\b")
 
 
-@lru_cache(maxsize=1000)  # nodes say the same again and again
+@lru_cache(maxsize=1000)  # Nodes repeat the same few status texts.
 def simplify_terms(says: str) -> str:
-    """A policy's sentence in the page's words for nodes and clients."""
+    """Replace technical terms in a policy's status text with plain words, such as "machine" for
+    "node".
+    """
     for word, plain in _WORDS.items():
         says = re.sub(rf"{word}\b", plain, says)
     return says
 
 
 def to_past_tense(says: str) -> str:
-    """The same sentence, told when it is over.
+    """Convert a node's status text from the present tense to the past tense.
 
     >>> to_past_tense("needs one other machine to agree, and can reach none")
     'needed one other machine to agree, and could reach none'
@@ -61,8 +65,9 @@ def to_past_tense(says: str) -> str:
 def describe_node_status(
     doing: Doing, node: int, names: Sequence[str], reached: Sequence[str]
 ) -> str:
-    """What a node does, with the nodes' names, and whom it awaits in vain; where it cannot get
-    enough others to agree, that alone."""
+    """Describe what a node is doing, which unreachable nodes it waits for, and which nodes it
+    considers down. If the node cannot reach a quorum, describe only that.
+    """
     if short := explain_missing_quorum(doing, reached):
         return short
     says = re.sub(r"\{(\d+)\}", lambda number: names[int(number[1])], simplify_terms(doing.says))
@@ -71,8 +76,9 @@ def describe_node_status(
 
 
 def _out_of_reach(doing: Doing, lost: Sequence[str]) -> str:
-    """What to add where a node awaits some that it cannot reach. Who goes on answering meanwhile
-    has not noticed."""
+    """Return a clause that names the unreachable nodes (`lost`) that a node waits for. A node that
+    still forwards writes is described as not having noticed yet.
+    """
     if not lost:
         return ""
     cannot = f"{join_names(lost)} cannot be reached"
@@ -80,15 +86,17 @@ def _out_of_reach(doing: Doing, lost: Sequence[str]) -> str:
 
 
 def describe_suspected_nodes(doing: Doing, names: Sequence[str], joined: str) -> str:
-    """Whom a node takes for down, as a clause that is `joined` to another; "" where nobody."""
+    """Return a clause, prefixed with `joined`, that names the nodes that a node considers down.
+    Return "" if it considers all nodes alive.
+    """
     alive = range(len(names)) if doing.alive is None else doing.alive
     dead = [name for peer, name in enumerate(names) if peer not in alive]
     return f"{joined}takes {join_names(dead)} for down" if dead else ""
 
 
 def explain_missing_quorum(doing: Doing, reached: Sequence[str]) -> str:
-    """Why a node cannot get as many to agree as it must, who reaches these others; "" where it can,
-    or gives no number.
+    """Explain why a node that can reach only the nodes in `reached` has no quorum. Return "" if it
+    can reach enough nodes, or if its policy gives no quorum size.
 
     >>> explain_missing_quorum(Doing("leads: 2 of 3 nodes must write it down, 1 did", needs=2), [])
     'needs one other machine to agree, and can reach none'
@@ -96,13 +104,15 @@ def explain_missing_quorum(doing: Doing, reached: Sequence[str]) -> str:
     others = doing.more or doing.needs - 1
     if others <= len(reached):
         return ""
-    if doing.lacks:  # not the request wants the others' word, but the election
+    if doing.lacks:  # The quorum is needed for an election, not for the request.
         return f"{doing.lacks}: to choose one it {_need(others, reached, '')}"
     return _need(others, reached)
 
 
 def explain_success(says: str, doing: Doing, f: str, reached: Sequence[str]) -> str:
-    """Why a node could answer an `f`, which did this until then, as the page `says`."""
+    """Explain why an operation of type `f` succeeded. `doing` is the node's status until then, and
+    `says` is that status as the page shows it.
+    """
     if doing.more:
         return ENOUGH
     needed = doing.needs or _needed(doing, f)
@@ -110,14 +120,16 @@ def explain_success(says: str, doing: Doing, f: str, reached: Sequence[str]) -> 
         return _need(needed - 1, reached)
     if not needed:
         return says.removesuffix(", and waits")
-    # what has a condition is agreed on by most copies
+    # A conditional operation, such as compare-and-set, needs a majority of the replicas.
     return ALONE if f in ("read", "write", "delete") or not reached else ENOUGH
 
 
 def explain_from_prior_status(
     says: str, doing: Doing, f: str, names: Sequence[str], reached: Sequence[str]
 ) -> str:
-    """Why a node could answer an `f`, which did this just before it was asked."""
+    """Explain why a remote client's operation of type `f` succeeded, from the status that its
+    server had just before. If the server forwards writes, name the node that it asked.
+    """
     if _passes_writes_on(doing) and f != "read":
         return f"has asked {names[doing.awaits[0]]}"
     return explain_success(says, doing, f, reached)
@@ -126,7 +138,7 @@ def explain_from_prior_status(
 def explain_failure(
     says: str, doing: Doing, f: str, names: Sequence[str], reached: Sequence[str]
 ) -> str:
-    """Why a node did not answer an `f`, which did this until then."""
+    """Explain why an operation of type `f` failed, from the node's status until then."""
     needed = _needed(doing, f)
     if needed - 1 > len(reached):
         return _need(needed - 1, reached)
@@ -139,7 +151,9 @@ def explain_failure(
 
 
 def _needed(doing: Doing, f: str) -> int:
-    """How many nodes must agree on an `f` that comes now; 0 where the policy does not say."""
+    """Return the quorum size for an operation of type `f`, or 0 if the policy does not report
+    it.
+    """
     return doing.reads if f == "read" else doing.writes
 
 

@@ -1,7 +1,7 @@
-"""A story's step as a sentence, for a page whose author has not remarked on it.
+"""Describe a step of a story in one plain sentence.
 
-Decides: the words for what somebody asks, and what breaks and mends.
-May not know: what comes of it.
+The player and the static pages show this sentence for steps that have no comment from the story's
+author. The sentence describes the request or the fault, but not its result.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ DOES = {
     "force-new-cluster": "{on} is made a cluster of its own.",
     "expect": "What must be so now: {expect}.",
 }
-CUTS = {  # by the name of their shape
+CUTS = {  # Keyed by the name of the partition topology.
     "majority": "A minority cannot reach the others",
     "leader-minority": "The leader is on the smaller side",
     "halves": "One half cannot reach the other",
@@ -43,7 +43,7 @@ CUTS = {  # by the name of their shape
     "bridge-leader-middle": "Only the leader reaches both halves",
     "flapping": "A minority is cut off by turns",
 }
-CREATES = "{who} creates {key} = {value}"  # a write where there is nothing yet
+CREATES = "{who} creates {key} = {value}"  # A write that requires the key to be absent.
 ASKS = {
     "write": "{who} writes {key} = {value}",
     "read": "{who} reads {key}",
@@ -61,7 +61,7 @@ ASKS = {
 
 
 def describe_step(step: Step) -> str:
-    """What a step does, in a sentence."""
+    """Return a sentence that describes a story's step, such as "Ann reads seat at A." """
     if step.do == "cut":
         return _cut(step.on)
     if step.do == "skew":
@@ -87,7 +87,9 @@ def describe_step(step: Step) -> str:
 
 
 def _cut(words: str) -> str:
-    """A cut whose sides are written out, or by its name."""
+    """Describe a network partition that is given as sides ("A|B,C"), as a link ("A-B") or as the
+    name of a topology.
+    """
     sides = [side.strip().replace(",", ", ") for side in words.split("|")]
     if len(sides) == 2 and not any("," in side or side == REST for side in sides):
         return f"The network breaks: {join_names(sides)} do not reach each other."

@@ -1,7 +1,7 @@
-"""Transactions in words: what each person was told, and what a whole trial came to.
+"""Describe the outcomes of transactions in plain words.
 
-Decides: those words.
-May not know: where they stand: in a story's lines, its table, the player, the terminal.
+An outcome combines what the client was told, such as "paid" or "try again", with any anomaly that
+the transaction was involved in. The terminal, the story tables and the player share these texts.
 """
 
 from __future__ import annotations
@@ -18,10 +18,11 @@ from capray.measures.inputs.transaction_ledger import (
 from capray.record.record import Operation, Record
 from capray.theme import format_duration, percent
 
-OK, WRONG, REFUSED, SILENT = "ok", "stale", "refused", "silent"  # kinds, as the player's styles
-LONG_US = 500_000  # a shorter wait for a row is not told
+# The kinds of outcome, which are also CSS classes of the player.
+OK, WRONG, REFUSED, SILENT = "ok", "stale", "refused", "silent"
+LONG_US = 500_000  # A shorter wait for a row lock is not mentioned.
 DONE = {"pay": ("paid", "not enough"), "leave": ("left", "stays"), "count": ("counted", "")}
-ERRORS = {  # by SQLSTATE
+ERRORS = {  # SQLSTATE -> (outcome, explanation)
     "40001": ("try again", "another has changed what it went by"),
     "40P01": ("try again", "two waited for each other's rows"),
     "55P03": ("try again", "its row stayed locked"),
@@ -36,7 +37,7 @@ MYSQL_ERRORS = {  # MySQL's error number -> the SQLSTATE with the same meaning
     "4031": "25P03", "1062": "23505", "1290": "25006",
 }  # fmt: skip
 ERRORS |= {number: ERRORS[state] for number, state in MYSQL_ERRORS.items()}
-HARMED = {  # what is added to what was told, and why
+HARMED = {  # anomaly -> (suffix of the outcome, explanation)
     bank_anomalies.LOST: (", but lost", "the server that leads in the end lacks it"),
     bank_anomalies.TWICE: (" twice", "the try before was done too"),
     bank_anomalies.CREATED: (", too", "it overwrote another's payment"),
@@ -50,7 +51,9 @@ HARMED = {  # what is added to what was told, and why
 
 
 class TransactionOutcome(NamedTuple):
-    """What came of a try: in a word or two, its kind, and what more there is to say."""
+    """The outcome of a transaction attempt: a short text (`told`), the kind that selects its style,
+    and an optional explanation (`more`).
+    """
 
     told: str
     kind: str
@@ -58,7 +61,7 @@ class TransactionOutcome(NamedTuple):
 
 
 def outcomes_by_attempt(record: Record) -> dict[int, TransactionOutcome]:
-    """What came of each try, by its number."""
+    """Return the outcome of each transaction attempt in a trial, keyed by the attempt's ID."""
     tries = transaction_attempts(record.history)
     if not tries:
         return {}
@@ -101,7 +104,9 @@ def _as_told(one: Operation, kept: set[int]) -> TransactionOutcome:
 
 
 def combine_attempt_outcomes(tries: Sequence[TransactionOutcome]) -> TransactionOutcome:
-    """What came of all tries of one thing."""
+    """Return the outcome of a transaction's last attempt, with a note on the first attempt if the
+    transaction was retried.
+    """
     first, last = tries[0], tries[-1]
     if len(tries) == 1:
         return first
@@ -109,7 +114,7 @@ def combine_attempt_outcomes(tries: Sequence[TransactionOutcome]) -> Transaction
 
 
 def outcomes_by_transaction(record: Record) -> dict[int, TransactionOutcome]:
-    """What came of each thing that was asked, by the number of its first try."""
+    """Return the overall outcome of each transaction, keyed by the ID of its first attempt."""
     each, tried = outcomes_by_attempt(record), dict[int, list[TransactionOutcome]]()
     for one in transaction_attempts(record.history):
         tried.setdefault(one.value["first_try"], []).append(each[one.value["id"]])
@@ -117,7 +122,9 @@ def outcomes_by_transaction(record: Record) -> dict[int, TransactionOutcome]:
 
 
 def summarize_transactions(measurement: Mapping[str, Any]) -> list[str]:
-    """What the transactions of a trial met, in a sentence; none where there are none."""
+    """Return a list with one line that summarizes a trial's aborts, lock waits, unknown commit
+    outcomes and isolation level. The list is empty if the trial had no transactions.
+    """
     if "aborted" not in measurement:
         return []
     longest, unknown = measurement["waited_for_locks_max_us"], measurement["unknown_outcomes"]

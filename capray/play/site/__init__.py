@@ -1,2 +1,4 @@
-"""Render the static site of `capray gallery`. Start with `gallery.py`, which writes its first
-page."""
+"""Render the static site of `capray gallery`.
+
+Start with `gallery.py`, which renders the front page.
+"""

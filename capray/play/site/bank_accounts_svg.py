@@ -1,8 +1,7 @@
-"""The accounts at one moment, as a small picture: a line for each server, with each row's value, a
-padlock and its holder's name where it is locked, and their sum.
+"""Draw the bank accounts of a film at one point in time as SVG.
 
-Decides: how that is drawn.
-May not know: what is said of it.
+Each server gets one line of boxes with the balances and their sum. A locked row has a padlock and
+the name of the lock holder. `machines_svg.py` uses this drawing for stories with transactions.
 """
 
 from __future__ import annotations
@@ -19,7 +18,9 @@ PADLOCK = "M-4 0v-3a4 4 0 0 1 8 0v3M-5.5 0h11v7h-11z"
 
 
 def draw_accounts(picture: MachinesDrawing, bank: Bank) -> None:
-    """All servers, parted as the cut parts them; a single one needs no name."""
+    """Draw the accounts of every server into `picture`, with a dashed line between the sides of a
+    network partition. Server names are omitted if there is only one server.
+    """
     now = picture.now
     groups = [[node for node in group if bank.sheets[node]] for group in now.groups]
     servers = [node for group in groups for node in group]
@@ -51,7 +52,7 @@ def draw_accounts(picture: MachinesDrawing, bank: Bank) -> None:
 
 
 def _line(picture: MachinesDrawing, bank: Bank, sheet: AccountsSnapshot, left: int, y: int) -> int:
-    """One server's rows. Returns how high they are."""
+    """Draw the balances, row locks and sum of one server, and return the height in pixels."""
     for i, (value, holder) in enumerate(zip(sheet.values, sheet.holders)):
         x = left + i * (BOX + GAP)
         said = ("home", "on call")[bool(value)] if bank.on_call else str(value)

@@ -1,8 +1,4 @@
-"""A told story as a file: its page, or its picture to share.
-
-Decides: what a file's ending means for a story.
-May not know: who asked for it, how a picture becomes a PNG.
-"""
+"""Render a story as an HTML page or as a picture, depending on the output file's extension."""
 
 from __future__ import annotations
 
@@ -16,5 +12,7 @@ PICTURES = (".svg", ".png", ".pdf")
 
 
 def render_story_for_path(told: StoryPresentation, path: Path) -> str:
-    """The SVG of the card for a file that is a picture, else the page."""
+    """Return the story's share card as SVG if `path` has an image extension, and otherwise its HTML
+    page. The caller converts the SVG to PNG or PDF.
+    """
     return render_share_card(told) if path.suffix.lower() in PICTURES else story_page(told)

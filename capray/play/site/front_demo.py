@@ -1,8 +1,7 @@
-""" "Make Redis lose a write": three clicks on the gallery's first page. They show a film of
-front_demo.toml, so nobody waits.
+"""Render "Make Redis lose a write", the three-click demo on the gallery's front page.
 
-Decides: which moments the clicks lead to, and what is said at each.
-May not know: the rest of the page.
+The story in `front_demo.toml` is simulated for Redis and etcd when the site is built. Each click
+only reveals the next prerendered picture, so the visitor does not wait for a simulation.
 """
 
 from __future__ import annotations
@@ -33,14 +32,19 @@ DONE = """<b>You did it.</b> Redis said ok to cleo, and threw her write away (a 
 partition), no database can answer everybody (availability) and keep its word (consistency). That is the CAP theorem.</small>"""
 AFTER = f"""<a class="also" href="{PICTURE}" download>The picture</a>
 <button class="also again" type="button">Once more</button>"""
-LIVE_CLUSTER = "play.html#policy=redis&amp;policy=etcd&amp;nodes=5"  # the cluster of the clicks
+# The same cluster as in the demo.
+LIVE_CLUSTER = "play.html#policy=redis&amp;policy=etcd&amp;nodes=5"
 TOUCH = f'<a class="go" href="{LIVE_CLUSTER}">Now break it your own way</a>'
 LESSON = '<a class="go" href="lesson.html">Why? The lesson</a>'
 
 
 class Step(NamedTuple):
-    """What stands above the machines at `at`, and on the button; `on`: what else takes the
-    click."""
+    """One screen of the front page's demo, which shows the nodes at time `at`.
+
+    `says` is the caption, `press` is the button's label, and `click` is the number of the click (0
+    on the last screen). `on` is a CSS class, which selects the part of the picture that is also
+    clickable.
+    """
 
     at: int
     click: int
@@ -50,12 +54,14 @@ class Step(NamedTuple):
 
 
 def load_demo_story() -> StoryPresentation:
-    """The story of the clicks, in both databases."""
+    """Simulate the story of the front page's demo for Redis and etcd."""
     return load_presentation(FILE)
 
 
 def render_front_demo(told: StoryPresentation, touch: bool = False) -> str:
-    """The part of the page. `touch`: the site has play.html."""
+    """Return the HTML section of the three-click demo. `touch` says whether the site includes the
+    interactive page play.html.
+    """
     shown, cast = told.sides[0].shown, ValueColours()
     free, cut, buys, _, asks = (scene.at for scene in shown.scenes)
     steps = (
@@ -108,7 +114,9 @@ def render_front_demo(told: StoryPresentation, touch: bool = False) -> str:
 
 
 def _told(film: Film, buys: int, step: Step) -> tuple[str, str]:
-    """What cleo is told, and in the end what became of it, with its kind."""
+    """Return the CSS class and the caption for the result of Cleo's write, which is made at time
+    `buys`. On the last screen, the caption says whether the write survived.
+    """
     [write] = [op for op in film.asked if op.at == buys]
     if step.at < buys:
         return "", ""

@@ -1,8 +1,8 @@
-"""The gallery's first page: three clicks that lose a write, six doors, all incidents as cards, a
-store of one's own, and what was measured. Any web server or a double click shows it.
+"""Render the front page of the gallery.
 
-Decides: what stands on it. Its links are relative, and it asks nobody for anything.
-May not know: where files are written, how the main figure is drawn.
+The page has the three-click demo, entry points for six kinds of reader, a card for each incident, a
+sample policy and the headline figure. All links are relative and the page makes no network
+requests, so it works from any web server and from the local disk.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from capray.play.site.story_page import static_page
 from capray.play.site.story_presentation import StoryPresentation
 from capray.theme import ValueColours, policy_name
 
-FRAMES = 7  # of a card
+FRAMES = 7  # The largest number of frames in a card's animation.
 TITLE = "Make Redis lose a write: capray, the CAP theorem measured"
 DESCRIPTION = (
     "capray is a simulator that shows what databases such as Redis, etcd, Kafka and PostgreSQL do "
@@ -86,14 +86,14 @@ CARD = """
 <a class="card" href="{name}.html" data-still="{still}" data-is="{harm}|{database}">
 <div class="film">{frames}<span class="bar"></span></div>
 <div class="about"><h3>{title}</h3><p>{line}</p><small>{database}</small></div></a>"""
-_IS = re.compile(r'data-is="(.*?)\|(.*?)"')  # a card's harm and database
+_IS = re.compile(r'data-is="(.*?)\|(.*?)"')  # Extracts a card's kind of failure and its database.
 FRAME = """<div class="frame {kind}{on}"><span class="says">{says}</span>{machines}
 <span class="heard">{told}</span></div>"""
 CHIP = '<button type="button" aria-pressed="false" data-is="{0}">{0} <small>{1}</small></button>'
 
 
 class HeadlineFigure(NamedTuple):
-    """The main figure: its sentence, and the figure for a wide and a narrow window, as SVG."""
+    """The headline result of the sweep: a sentence, and SVG figures for wide and narrow windows."""
 
     sentence: str
     wide: str
@@ -107,10 +107,13 @@ def index_page(
     met: str = "",
     touch: bool = False,
 ) -> str:
-    """`cards`: by incident; `lesson`: of capray.play.site.front_demo, or pictures by
-    `render_svg_versions`; `met`: what a cut did to the people of capray.play.site.sample_policy, in
-    a sentence; `touch`: the site has
-    own.html."""
+    """Return the HTML of the gallery's front page.
+
+    `cards` maps each incident's name to the HTML of its card. `lesson` is the HTML of the
+    three-click demo, or a mapping whose entry "lesson.svg" is shown instead. `met` is a sentence on
+    how the sample policy behaves in a network partition. `touch` says whether the site includes the
+    interactive pages play.html and own.html.
+    """
     kinds = _IS.findall("".join(cards.values()))
     order = dict.fromkeys([*(name for name in featured_incidents() if name in cards), *cards])
     code = sample_policy_code()
@@ -150,7 +153,9 @@ def _chips(counted: Iterable[tuple[str, int]]) -> str:
 
 
 def incident_card(told: StoryPresentation) -> str:
-    """An incident on the first page: a small film of its first database."""
+    """Return the HTML of an incident's card on the front page, which is a short animation of the
+    incident's first database.
+    """
     shown = told.sides[0].shown
     film, cast, moments = films_of(shown)[0], ValueColours(), moments_of(shown)
     still = worst_moment_index(moments)

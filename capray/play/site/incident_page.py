@@ -1,8 +1,7 @@
-"""An incident's page: what happened in a sentence and three pictures, the film, what helps, and
-where it happened.
+"""Render the gallery's page for one incident.
 
-Decides: the page's order and its words.
-May not know: which moments a story has, how what helps was run, where files are written.
+The page shows a summary with three pictures, an animation, the mitigations that were tried, a
+step-by-step table and the source of the incident.
 """
 
 from __future__ import annotations
@@ -68,8 +67,12 @@ PREVIEW = """
 def incident_page(
     told: StoryPresentation, url: str = "", picture: str = "", touch: bool = False
 ) -> str:
-    """`url`: where the site will stand, for sites that show previews; `picture`: the card's file;
-    `touch`: the site has play.html."""
+    """Return the HTML page of an incident.
+
+    `url` is the site's public address and `picture` is the file name of the share card, which are
+    both used for link previews. `touch` says whether the site includes the interactive page
+    play.html.
+    """
     after, side, cast = _after(told.name), told.sides[0], ValueColours()
     moments = moments_of(side.shown)
     frames = "".join(_frame(side, moment, cast) for moment in moments) + _end(side)
@@ -104,12 +107,12 @@ def incident_page(
 
 
 def player_file(name: str) -> str:
-    """What the page is called that plays an incident with every message."""
+    """Return the file name of the player page for the incident `name`."""
     return f"{name}.film.html"
 
 
 def player_page(told: StoryPresentation, touch: bool = False) -> str:
-    """The player of `capray play` with an incident's films."""
+    """Return the HTML of the `capray play` player with an incident's films embedded."""
     links = {f"{told.name}.html": "What helps"}
     links |= {f"play.html#story={told.name}": "Touch it here"} if touch else {}
     return render_player_page(
@@ -117,7 +120,7 @@ def player_page(told: StoryPresentation, touch: bool = False) -> str:
     )
 
 
-# ---- what happened -------------------------------------------------------------------------------
+# ---- Pictures and animation ----------------------------------------------------------------------
 def _says(moment: Moment) -> str:
     broke = f"<em>{escape(moment.broke)}</em> " if moment.broke else ""
     return broke + escape(moment.says)
@@ -155,13 +158,13 @@ def _frame(side: VariantGroup, moment: Moment, cast: ValueColours) -> str:
 
 
 def _end(side: VariantGroup) -> str:
-    """The film's last frame: the verdicts."""
+    """Render the last frame of the animation, which shows the verdict for each database."""
     films = films_of(side.shown)
     panels = (_panel(name, cell, "") for name, cell in zip(side.columns, map(verdict_cell, films)))
     return FRAME.format(at="In the end", says=films[0].verdict.question, sides="".join(panels))
 
 
-# ---- what helps ----------------------------------------------------------------------------------
+# ---- Mitigations ---------------------------------------------------------------------------------
 def _helps(table: MitigationTable) -> str:
     best = table.best
     first, stop, rest = table.says.partition(". ")
@@ -191,14 +194,14 @@ def _row(tried: Mitigation, heads: Sequence[str], cells: Sequence[MitigationCell
 
 
 def _after(name: str) -> Incident:
-    """The incident that follows in the gallery's order; after the last one the first."""
+    """Return the incident that follows `name` in the gallery. The first follows the last."""
     every = list(incidents().values())
     names = [one.file for one in every]
     return every[(names.index(name) + 1) % len(every)]
 
 
 def _linked(source: str) -> str:
-    """A source with its address as a link."""
+    """Render an incident's source as HTML, which is a link if the source contains a URL."""
     said, address = split_source_url(source)
     said = said.rstrip(".?")
     return f'<a href="{escape(address)}">{escape(said)}</a>' if address else escape(said)

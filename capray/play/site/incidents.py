@@ -1,6 +1,8 @@
-"""The incidents that capray tells: their files by name, and the gallery's table of them.
+"""The catalog of the incidents that ship with capray.
 
-May not know: how they are told.
+Each incident is a story file in `experiments/incidents`. `incidents.toml` groups the incidents into
+chapters and gives their titles for the gallery. Commands use this module to resolve an incident's
+name to its file.
 """
 
 from __future__ import annotations
@@ -15,7 +17,8 @@ import msgspec
 from capray.errors import invalid_value
 
 PACKAGE = Path(__file__).parents[2]
-# An installed package has them within it (setup.py); in a checkout they stand beside it.
+# setup.py copies the incidents into an installed package. In a checkout they are beside the
+# package.
 PLACES = (
     PACKAGE / "experiments" / "incidents",
     PACKAGE.parent / "experiments" / "incidents",
@@ -23,7 +26,7 @@ PLACES = (
 
 
 class Incident(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A line of incidents.toml, which says what each field means."""
+    """An entry of incidents.toml. That file documents the fields."""
 
     file: str
     title: str
@@ -33,14 +36,14 @@ class Incident(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Chapter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Incidents that went wrong in one way."""
+    """A group of incidents with the same kind of failure."""
 
     title: str
     incidents: tuple[Incident, ...]
 
 
 class IncidentCatalog(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """incidents.toml."""
+    """The contents of incidents.toml: the featured incidents (`first`) and all chapters."""
 
     first: tuple[str, ...]
     chapters: tuple[Chapter, ...]
@@ -53,28 +56,33 @@ def _table() -> IncidentCatalog:
 
 
 def chapters() -> tuple[Chapter, ...]:
-    """The gallery's table."""
+    """Return the gallery's chapters, each with its incidents."""
     return _table().chapters
 
 
 def featured_incidents() -> tuple[str, ...]:
-    """The incidents that the gallery shows before any is asked for."""
+    """Return the names of the incidents that the gallery shows before the visitor expands the
+    list.
+    """
     return _table().first
 
 
 def incidents() -> dict[str, Incident]:
-    """All of them by name, in the gallery's order."""
+    """Return all incidents keyed by name, in the order of the gallery."""
     return {one.file: one for chapter in chapters() for one in chapter.incidents}
 
 
 def file_of(name: str) -> Path:
-    """The story's file of an incident."""
+    """Return the path of the story file of the incident `name`."""
     return next(place for place in PLACES if place.is_dir()) / f"{name}.toml"
 
 
 def story_file(given: Path | None) -> Path | None:
-    """The file that a command line means: one that is there, or an incident by its name.
-    Raises InputError."""
+    """Resolve a command-line argument that is either a story file or the name of an incident.
+
+    None, an existing path and a path with an extension are returned unchanged. For an unknown name,
+    raise InputError with the most similar incident names.
+    """
     if given is None or given.exists() or given.suffix:
         return given
     names = list(incidents())

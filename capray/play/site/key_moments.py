@@ -1,8 +1,8 @@
-"""A story in moments: what happened, what each database told whom, and when its machines are looked
-at. The story's page, the cards of the gallery and the picture to share are drawn from these.
+"""Reduce the films of a story to a list of moments for the static pages.
 
-Decides: which moments a story has, and the words for what people were told.
-May not know: how a moment is drawn.
+A moment is a step of the story, or a notable event between steps such as a failover. For each
+database, it has a short text on what the clients saw and the time at which the nodes are drawn. The
+story page, the gallery's cards and the share card are all rendered from these moments.
 """
 
 from __future__ import annotations
@@ -24,20 +24,26 @@ from capray.record.record import FaultWindow
 from capray.scenario.membership_changes import CHANGES
 from capray.theme import join_names, percent
 
-MENDED_US = 20_000_000  # after a cut has healed, machines compare their copies for as long
-SLOW_US = 1_500_000  # a lock that comes later than this has a moment of its own
-APART_US = 300_000  # what happens nearer to a step belongs to it
-MOST_BETWEEN = 3  # moments that nobody asked for
-LETTERS = 90  # of an author's remark that stands as it is
+MENDED_US = 20_000_000  # The time that replicas get to converge after a network partition heals.
+SLOW_US = 1_500_000  # A lock that is granted later than this gets its own moment.
+APART_US = 300_000  # A leader change this close to a step counts as part of that step.
+MOST_BETWEEN = 3  # The largest number of moments that are not steps of the story.
+LETTERS = 90  # An author's remark is used as the caption only if it is shorter than this.
 BREAKS = ("crash", "crash-host", "pause", "unplug", "slow", "skew", "wipe")
-OK, WRONG, NONE = "ok", "stale", "none"  # kinds of a cell
+OK, WRONG, NONE = "ok", "stale", "none"  # The kinds of a `MomentOutcome`.
 
 
 class MomentOutcome(NamedTuple):
-    """What one database's people were told, with a smaller line below it. `kind`: OK, WRONG (out of
-    date, lost, two at once), NONE (refused, no answer), or empty; `at`: when its machines are
-    shown. If there are too many requests to show values, `answered` has the number of requests
-    that each machine answered until the next step."""
+    """What the clients of one database saw at one moment of a story.
+
+    Attributes:
+        told: The result in a few words.
+        small: An explanation that is shown in smaller type.
+        kind: OK, WRONG (an anomaly), NONE (a request failed or timed out), or "".
+        at: The time at which the nodes are drawn.
+        answered: The number of requests that each node answered until the next step. It is set only
+            if there are too many requests to show values.
+    """
 
     told: str = ""
     small: str = ""
@@ -47,22 +53,28 @@ class MomentOutcome(NamedTuple):
 
 
 class Moment(NamedTuple):
-    """One thing that happened: `broke` is the part of the sentence that says what broke."""
+    """One event of a story, with its outcome in each database (`cells`).
+
+    The caption consists of `broke`, which describes a fault and is emphasized, followed by `says`.
+    The pictures show the values of `key`.
+    """
 
     at: int
     broke: str
     says: str
     key: str
     cells: list[MomentOutcome]
-    between: bool = False  # none of the author's steps
+    between: bool = False  # True for an event that is not a step of the story.
 
 
 def moments_of(shown: PlayerData) -> list[Moment]:
-    """The author's steps, and between them who takes over or gets a lock late."""
+    """Return a story's moments in time order: its steps, and notable events between the steps, such
+    as a leader change or a lock that is granted late.
+    """
     films = films_of(shown)
     scenes = [scene for scene in shown.scenes if scene.do != "expect"]
     key = shown.keys[0]
-    if not scenes:  # nothing happens but what people ask
+    if not scenes:  # The story has only a background workload.
         last = max((op.at for op in films[0].asked), default=0)
         cells = [_load(film, 0, last + 1, last) for film in films]
         calm = Moment(0, "", "People write and read. Nothing is broken.", key, cells)
@@ -100,24 +112,28 @@ def _with_answer_counts(moment: Moment, films: Sequence[Film], until: int) -> Mo
 
 
 def films_of(shown: PlayerData) -> list[Film]:
-    """The film of each database."""
+    """Return the film of each database in the player's data."""
     return [store["film"] for store in shown.stores]
 
 
 def is_busy(film: Film) -> bool:
-    """Whether so many ask that shares are told, and not answers."""
+    """Return whether a film has so many requests that pages show totals instead of single
+    results.
+    """
     return len(film.asked) > FEW
 
 
 def verdict_cell(film: Film) -> MomentOutcome:
-    """The last row: whether one truth was told, and how far that reaches."""
+    """Return a film's consistency verdict as the cell for the last row of the story's table."""
     return MomentOutcome(
         film.verdict.answer, film.verdict.reach, WRONG * (film.verdict.truth == NO)
     )
 
 
 def _words(scene: Scene) -> tuple[str, str]:
-    """What broke, and the rest of the sentence: the author's remark, or the step's own."""
+    """Return a step's caption as (fault description, remaining text). A short remark by the author
+    takes precedence over the generated sentence.
+    """
     if scene.remark and len(scene.remark) < LETTERS:
         return "", scene.remark
     if scene.do == "cut":
@@ -126,9 +142,9 @@ def _words(scene: Scene) -> tuple[str, str]:
     return (scene.says, "") if scene.do in BREAKS else ("", scene.says)
 
 
-# ---- what people were told -----------------------------------------------------------------------
+# ---- Outcomes of steps ---------------------------------------------------------------------------
 def _cell(film: Film, scene: Scene, key: str, after: int) -> MomentOutcome:
-    """What came of a step in one database; `after`: when the next one begins."""
+    """Return the outcome of a step in one database. `after` is the time of the next step."""
     mends = scene.do == "heal" or (scene.do == "restart" and after == film.until)
     at = min(after - 1, scene.at + (MENDED_US if mends else CALM_US))
     asked = (op for op in film.asked if (op.at, op.f) == (scene.at, scene.f))
@@ -149,12 +165,14 @@ def _cell(film: Film, scene: Scene, key: str, after: int) -> MomentOutcome:
 
 
 def _is_refused(fault: FaultWindow, scene: Scene) -> bool:
-    """Whether it is a change of the members that this step asked for in vain."""
+    """Return whether `fault` is a membership change that this step requested and that was
+    rejected.
+    """
     return fault.kind in CHANGES and fault.at == fault.until == scene.at and bool(fault.note)
 
 
 def _told(film: Film, op: FilmOperation, at: int, after: int) -> MomentOutcome:
-    """What somebody was told who asked for one thing."""
+    """Describe the result of one client operation, including whether it was stale or later lost."""
     if op.all_tries:
         told, kind, more = op.all_tries
         return MomentOutcome(
@@ -203,8 +221,9 @@ def _value(result: Any) -> str:
 
 
 def _newer(film: Film, read: FilmOperation, result: str) -> str:
-    """The value that a read which was out of date should have had: the last that was answered
-    ok."""
+    """Return the value that a stale read missed, which is that of the latest earlier acknowledged
+    write with another value. Return "" if there is no such write.
+    """
     writes = (
         str(op.value)
         for op in reversed(film.asked)
@@ -214,7 +233,9 @@ def _newer(film: Film, read: FilmOperation, result: str) -> str:
 
 
 def _load(film: Film, since: int, until: int, at: int) -> MomentOutcome:
-    """What all who ask were told meanwhile."""
+    """Summarize the availability, lost writes and stale reads of the requests that were invoked
+    between `since` and `until`.
+    """
     asked = [op for op in film.asked if since <= op.at < until]
     if not asked:
         return MomentOutcome(at=at)
@@ -229,7 +250,9 @@ def _load(film: Film, since: int, until: int, at: int) -> MomentOutcome:
 
 
 def _mended(film: Film, key: str, at: int) -> MomentOutcome:
-    """What the copies say once the network works again."""
+    """Describe whether the replicas of `key` have converged after recovery, and which writes were
+    lost.
+    """
     key = ROWS if film.bank else key
     held = {" + ".join(values) or "nothing" for values in Instant(film, at).held(key).values()}
     if not held:
@@ -245,16 +268,18 @@ def _mended(film: Film, key: str, at: int) -> MomentOutcome:
     return MomentOutcome(all_say, "", OK, at)
 
 
-# ---- what nobody did, and what decides the story -------------------------------------------------
+# ---- Events between steps ------------------------------------------------------------------------
 class SpontaneousEvent(NamedTuple):
-    """Something that happened by itself, in the first database that has it."""
+    """An event that is not a step of the story, such as a leader change."""
 
     at: int
     says: str
 
 
 def _between(films: Sequence[Film], moments: Sequence[Moment]) -> Iterator[Moment]:
-    """Moments between the steps: of the first database, with what the others had then."""
+    """Yield moments for the first database's events between steps. Each moment also shows the state
+    of the other databases at that time.
+    """
     steps = [moment.at for moment in moments]
     for turn in sorted(_turns(films[0], steps))[:MOST_BETWEEN]:
         key = next(
@@ -291,13 +316,17 @@ def _turns(film: Film, steps: Sequence[int]) -> Iterator[SpontaneousEvent]:
 
 
 def _is_in_sight(film: Film, at: int) -> bool:
-    """Whether the machines are drawn, and somebody still asks after an instant."""
+    """Return whether a leader change at time `at` is worth showing, because the pictures include
+    the nodes and a client sends a request later.
+    """
     drawn = not has_locks(film) or any(fault.groups for fault in film.faults)
     return drawn and any(op.at > at for op in film.asked)
 
 
 def _state(film: Film, at: int) -> MomentOutcome:
-    """Who has the lock, or who leads."""
+    """Describe which clients hold the lock at time `at` or, without locks, which nodes are
+    leaders.
+    """
     now, locks = Instant(film, at), has_locks(film)
     own = now.owners if locks else now.leaders
     if not own:

@@ -1,8 +1,8 @@
-"""A database's machines at one moment, as a small picture: each with what it holds, a star for who
-leads, a dashed line where the network is cut, and below them who has a lock.
+"""Draw the nodes of a database at one point in time as a small SVG picture.
 
-Decides: how that is drawn, in a page's colours or written out for a file of its own.
-May not know: what is said of it.
+Each node is a circle with its value. A star marks a leader, a dashed line marks a network
+partition, and lock holders appear below the nodes. Colours are CSS variables for pictures in a
+page, and literal values for standalone files.
 """
 
 from __future__ import annotations
@@ -15,19 +15,20 @@ from capray.play.films.snapshot import KEEPS_NOTHING, Instant, has_locks
 from capray.play.site.bank_accounts_svg import draw_accounts
 from capray.theme import DARK, LIGHT, LOOK, ValueColours
 
-STEP, GAP, R = 50, 13, 20  # pixels: from machine to machine, room for a cut, a machine's radius
-HIGH, MIDDLE = 68, 27  # of the row of machines
-OWNER = 88  # pixels of somebody who may have a lock
-Colours = Callable[[str], str]  # from a name of theme.toml, or `ann-edge`
+STEP, GAP, R = 50, 13, 20  # Node spacing, partition gap and node radius, in pixels.
+HIGH, MIDDLE = 68, 27  # The height and the centre line of the row of nodes, in pixels.
+OWNER = 88  # The width of a client's lock badge, in pixels.
+# Maps a colour name of theme.toml, or one like "ann-edge", to a CSS colour.
+Colours = Callable[[str], str]
 
 
 def css_colour_variable(name: str) -> str:
-    """A colour as a variable of the page."""
+    """Return a reference to the page's CSS variable for the colour `name`."""
     return f"var(--{name})"
 
 
 def make_literal_colours(dark: bool = False) -> Colours:
-    """Colours for a file of its own."""
+    """Return a function that maps colour names to literal values, for standalone SVG files."""
 
     def colour(name: str) -> str:
         person, _, edge = name.partition("-")
@@ -39,14 +40,16 @@ def make_literal_colours(dark: bool = False) -> Colours:
 
 
 class MachinesDrawing:
-    """The drawing, from left to right."""
+    """An SVG picture of nodes that is built from left to right. `parts` collects the elements, and
+    `x` and `high` are the width and the height so far.
+    """
 
     def __init__(self, now: Instant, cast: ValueColours, colour: Colours) -> None:
         self.now, self.cast, self.colour = now, cast, colour
         self.x, self.high, self.parts = 4.0, 0.0, list[str]()
 
     def text(self, x: float, y: float, said: str, size: float, colour: str, bold: bool) -> None:
-        """Centred at x."""
+        """Draw the text `said`, centred horizontally at `x`."""
         weight = ' font-weight="700"' if bold else ""
         self.parts.append(
             f'<text x="{x:g}" y="{y:.4g}" font-size="{size:.3g}"{weight} '
@@ -76,7 +79,9 @@ class MachinesDrawing:
         self.high = HIGH
 
     def machine(self, node: int, values: list[str], shows: bool) -> None:
-        """One machine with its name."""
+        """Draw one node with its name, its values and a star if it is a leader. If `shows` is true,
+        a node without a value is drawn as an empty circle.
+        """
         look, x = self.now.look(node), self.x + STEP / 2
         r, width = (7, 1.5) if look.role == KEEPS_NOTHING else (R, 2.5)
         who = self.cast(" + ".join(values)) if values else "free"
@@ -111,7 +116,7 @@ class MachinesDrawing:
             self.text(x, MIDDLE + 14, "ok", 10, colour, bold=False)
 
     def owners(self) -> None:
-        """Who has the lock: filled; who has it not: a rim."""
+        """Draw a badge for each client, which is filled if the client believes it holds a lock."""
         people, has, y = self.now.film.people, self.now.owners, self.high + 6
         left = max(0.0, (self.x - OWNER * len(people)) / 2)
         for i, person in enumerate(people):
@@ -135,7 +140,9 @@ def draw_machines(
     colour: Colours = css_colour_variable,
     answered: Sequence[int] = (),
 ) -> tuple[str, float, float]:
-    """The inside of an SVG whose texts are centred, its width and its height."""
+    """Draw a film's nodes, accounts or lock holders at time `at`, and return (SVG elements, width,
+    height). The enclosing element must set `text-anchor="middle"`.
+    """
     picture = MachinesDrawing(Instant(film, at), cast, colour)
     parted = any(fault.groups for fault in film.faults)
     if film.bank:
@@ -150,7 +157,7 @@ def draw_machines(
 def machines_svg(
     film: Film, key: str, at: int, cast: ValueColours, answered: Sequence[int] = ()
 ) -> str:
-    """The picture for a page."""
+    """Return an inline `<svg>` element that shows a film's nodes at time `at`."""
     inside, wide, high = draw_machines(film, key, at, cast, answered=answered)
     size = f'viewBox="0 0 {wide:g} {high:g}" width="{wide:g}" height="{high:g}"'
     kind = "machines low" if high < HIGH else "machines"

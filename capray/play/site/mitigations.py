@@ -1,8 +1,9 @@
-"""What helps against an incident: what its file says was tried, and what runs of that have shown.
+"""Build the "What helps" table of an incident, which compares mitigations.
 
-Decides: the form of `[helps]` in an incident's file, the form of the runs that are kept beside it,
-and the words for their numbers.
-May not know: how they are run (capray.commands.maintenance.run_mitigations), how they are laid out.
+The `[helps]` table of an incident's file lists the configurations to try.
+`capray.commands.maintenance.run_mitigations` simulates them and stores the results in a
+`.helps.json` file beside the incident. This module defines both formats and turns the stored
+numbers into the texts of the table.
 """
 
 from __future__ import annotations
@@ -19,20 +20,20 @@ from capray.scenario.stories.story import apply_variant
 from capray.theme import format_duration, percent
 
 AS_IT_WAS = "As it happened"
-SEEDS = 3  # of each outage
-WRITES_A_SECOND = 30  # as three machines get in `capray run`
-WAITED_US = 120_000_000  # for a new leader
+SEEDS = 3  # The number of trials for each outage.
+WRITES_A_SECOND = 30  # The rate that `capray run` uses for three nodes.
+WAITED_US = 120_000_000  # How long a trial waits for a new leader.
 METHOD = (
     f"The first column is the story itself. Cuts and deaths are the mean of {SEEDS} runs with "
     f"{WRITES_A_SECOND} writes and as many reads a second. Out of date is a share of the reads "
     "that were answered, no answer one of all requests."
 )
-FEW = 0.005  # of requests: a smaller share is not told
-WRONG = "stale"  # the kind of a cell that says that something was lost or out of date
+FEW = 0.005  # A smaller fraction of unanswered requests is not mentioned.
+WRONG = "stale"  # The CSS class of a cell that reports lost writes or stale reads.
 
 
 class MitigationSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """`[helps]` of an incident's file; docs/incidents.md says what each field means."""
+    """The `[helps]` table of an incident's file. docs/incidents.md documents the fields."""
 
     says: str
     about: str
@@ -42,8 +43,11 @@ class MitigationSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Mitigation(NamedTuple):
-    """One way to tell an incident. `raw`: the story's plain data; `lines`: what is to be set for
-    it, by the file in which that stands."""
+    """One configuration under which an incident is replayed.
+
+    `raw` is the story with that configuration, as parsed TOML. `lines` maps the name of each
+    configuration file of the real database to the lines that an operator would set.
+    """
 
     name: str
     raw: dict[str, Any]
@@ -53,9 +57,12 @@ class Mitigation(NamedTuple):
 
 
 class PartitionImpact(msgspec.Struct, frozen=True):
-    """What a cut did under load: writes lost, and shares of the reads out of date and of the
-    requests not answered while it lasted; `conflicts`: some writes were taken unknown to each
-    other."""
+    """The effect of a network partition on a cluster under load.
+
+    `lost` is the mean number of lost writes. `stale` is the fraction of reads that were stale, and
+    `unanswered` is the fraction of requests that did not succeed during the partition. `conflicts`
+    says whether conflicting writes were accepted.
+    """
 
     lost: float
     stale: float
@@ -64,10 +71,18 @@ class PartitionImpact(msgspec.Struct, frozen=True):
 
 
 class MitigationResult(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What came of one thing tried. `came`: of what is watched; `wrong`: what spoke against one
-    truth, if anything. `leads`: the store has a leader; `again_us`: after its death the first write
-    is answered so late, null for never; `answered`: without leaders, the share that the others
-    answer once a machine has died."""
+    """The stored results of simulating one mitigation.
+
+    Attributes:
+        name: The name of the mitigation.
+        came: The outcome of the request or the metric that the incident watches.
+        wrong: The consistency anomaly in the story, or "".
+        outages: The effect of each network partition that `[helps]` lists.
+        leads: Whether the database has a leader.
+        again_us: The time from the leader's crash to the next acknowledged write, or None if no
+            write was acknowledged.
+        answered: For a leaderless database, the availability of the other nodes after a crash.
+    """
 
     name: str
     came: str
@@ -79,7 +94,7 @@ class MitigationResult(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class MitigationCell(NamedTuple):
-    """A cell of the table: the worst of what happened, the rest in small, and its kind."""
+    """A cell of the mitigation table: the main result, details in small type, and a CSS class."""
 
     said: str
     small: str = ""
@@ -87,8 +102,11 @@ class MitigationCell(NamedTuple):
 
 
 class MitigationTable(NamedTuple):
-    """All that is told of what helps. `alike`: in a sentence each, the columns that were left out,
-    since all that was tried fared the same in them; `method`: how the numbers were made."""
+    """The contents of an incident's "What helps" section.
+
+    `says` is the recommendation. A column in which all mitigations have the same result is replaced
+    by a sentence in `alike`. `method` explains how the numbers were measured.
+    """
 
     says: str
     tried: list[Mitigation]
@@ -99,12 +117,14 @@ class MitigationTable(NamedTuple):
 
     @property
     def best(self) -> Mitigation | None:
-        """What the sentence proposes."""
+        """The recommended mitigation, or None if none is marked as the best."""
         return next((one for one in self.tried if one.best), None)
 
 
 def parse_mitigation_spec(raw: Mapping[str, Any]) -> MitigationSpec | None:
-    """What a story's plain data says that helps; null where it does not. Raises InputError."""
+    """Return the `[helps]` table of a parsed story, or None if the story has none. Raise InputError
+    if the table is invalid.
+    """
     try:
         return msgspec.convert(raw.get("helps"), MitigationSpec | None)
     except msgspec.ValidationError as error:
@@ -112,7 +132,9 @@ def parse_mitigation_spec(raw: Mapping[str, Any]) -> MitigationSpec | None:
 
 
 def list_mitigations(raw: dict[str, Any], helps: MitigationSpec) -> list[Mitigation]:
-    """The incident as it happened, then each thing tried. Raises InputError."""
+    """Return the incident's original configuration, followed by each mitigation. Raise InputError
+    if a mitigation is invalid.
+    """
     others = [_tried(raw, helps, dict(one)) for one in helps.tried]
     moved = {name for one in others for name in changed_settings(raw, one.raw)}
     had = {name: value for name, value in settings_of(raw).items() if name in moved}
@@ -135,24 +157,28 @@ def _tried(raw: dict[str, Any], helps: MitigationSpec, changes: dict[str, Any]) 
 
 
 def settings_of(raw: Mapping[str, Any]) -> dict[str, Any]:
-    """A story's settings, with those of its clients."""
+    """Return the policy settings of a parsed story, merged with the settings of its clients."""
     own = [group.get("settings", {}) for group in raw.get("clients", ())]
     return {name: value for one in (raw.get("settings", {}), *own) for name, value in one.items()}
 
 
 def changed_settings(raw: Mapping[str, Any], other: Mapping[str, Any]) -> dict[str, Any]:
-    """The settings that the second story has otherwise than the first."""
+    """Return the settings of the story `other` whose values differ from those in the story
+    `raw`.
+    """
     had = settings_of(raw)
     return {name: value for name, value in settings_of(other).items() if had.get(name) != value}
 
 
 def mitigation_results_path(incident: Path) -> Path:
-    """Where the runs of an incident's file are kept."""
+    """Return the path of the JSON file that stores the mitigation results of an incident file."""
     return incident.with_suffix(".helps.json")
 
 
 def build_mitigation_table(incident: Path, raw: dict[str, Any]) -> MitigationTable | None:
-    """What helps against the incident of this file; null where it has no runs of what it names."""
+    """Build an incident's table of mitigations from its stored results. Return None if the incident
+    has no `[helps]` table, or if the results are missing or list other mitigations.
+    """
     helps, kept = parse_mitigation_spec(raw), mitigation_results_path(incident)
     if helps is None or not kept.exists():
         return None
@@ -184,7 +210,9 @@ def _came(run: MitigationResult, was: MitigationResult) -> MitigationCell:
 
 
 def _outage(outage: PartitionImpact) -> MitigationCell:
-    """The loss comes first, then what was out of date, then who got no answer."""
+    """Describe the effect of a network partition in a table cell: first lost writes, then stale
+    reads, then unanswered requests.
+    """
     lost = max(1, round(outage.lost)) if outage.lost else 0
     said = [f"{lost:,} write{'s' * (lost > 1)} lost"] * bool(lost)
     said += [f"{percent(outage.stale)} out of date"] * (outage.stale > 0)

@@ -1,4 +1,4 @@
-"""The smallest store: the gallery's first page shows these lines, and what a cut does to them."""
+"""A minimal policy, which the gallery's front page shows with its result in a network partition."""
 
 from capray.replica import Message, Replica, Request
 

@@ -1,8 +1,8 @@
-"""A story as one picture to share, 1200 x 630: what happened, and three moments of its first
-database: the one that went wrong, what came of it, and the end.
+"""Render a story as a 1200 x 630 pixel SVG picture for slides and link previews.
 
-Decides: which moments those are, and where they stand.
-May not know: how machines are drawn. Everything in it is written out: it needs no page.
+The card has a heading and up to three moments of the story's first database, which are usually the
+failure, its consequence and the end. Colours and fonts are written into the SVG, so it needs no
+style sheet.
 """
 
 from __future__ import annotations
@@ -18,16 +18,17 @@ from capray.play.site.story_presentation import StoryPresentation
 from capray.theme import FONT, LIGHT, ValueColours, format_duration, policy_name
 
 WIDTH, HEIGHT, EDGE, GAP = 1200, 630, 48, 24
-SIZES = ((48, 46), (40, 56), (32, 70))  # of the title, by how many letters fit
-LINES = ((32, 57), (28, 66))  # of what happened
-LETTER_PX = 12.2  # of what happened, in a wide type
-LETTER = 0.6  # of a bold letter's height
+SIZES = ((48, 46), (40, 56), (32, 70))  # (font size, maximum characters) for the title
+LINES = ((32, 57), (28, 66))  # (font size, characters per line) for the summary
+LETTER_PX = 12.2  # The width of a caption's character in a wide font, in pixels.
+LETTER = 0.6  # The width of a bold character as a fraction of the font size.
 COLOURS = {WRONG: "said", OK: "answered"}
 
 
 def worst_moment_index(moments: Sequence[Moment], database: int = 0) -> int:
-    """The moment that a still picture shows: the first at which two truths were told, else one at
-    which somebody got no answer, else the last."""
+    """Return the index of the moment that best represents a story: the first with an anomaly,
+    otherwise the first with a failed request, otherwise the last.
+    """
     kinds = [moment.cells[database].kind for moment in moments]
     return next((kinds.index(kind) for kind in (WRONG, NONE) if kind in kinds), len(kinds) - 1)
 
@@ -35,8 +36,12 @@ def worst_moment_index(moments: Sequence[Moment], database: int = 0) -> int:
 def pick_key_moments(
     moments: Sequence[Moment], still: int | None = None, shows: Sequence[str] = ()
 ) -> list[Moment]:
-    """The moment that went wrong, what came of it, and how it ended; where that is less, what led
-    to it. `still`: another moment to begin at; `shows`: the times of three others."""
+    """Choose up to three moments that summarize a story: the failure, its consequence and the end.
+
+    If that gives fewer than three, earlier moments are added. `still` is the index of a moment to
+    use instead of the failure. If `shows` lists times, the moments nearest to those times are
+    returned instead.
+    """
     if shows:
         times = [duration_us(at, "shows") for at in shows]
         return [min(moments, key=lambda one: abs(one.at - at)) for at in times]
@@ -54,11 +59,11 @@ def pick_key_moments(
 
 
 def render_share_card(told: StoryPresentation) -> str:
-    """The picture as SVG."""
+    """Return the SVG of a story's share card, which has a heading and up to three key moments."""
     drawing = Card()
     [side, *_] = told.sides
     film, cast, moments = films_of(side.shown)[0], ValueColours(), moments_of(side.shown)
-    for moment in moments:  # colours are those of the story's page
+    for moment in moments:  # Assign colours to values in the same order as the story's page.
         draw_machines(film, moment.key, moment.cells[0].at, cast)
     chosen = pick_key_moments(moments, told.still, told.shows)
     wrong = any(moment.cells[0].kind == WRONG for moment in chosen)
@@ -79,7 +84,7 @@ def render_share_card(told: StoryPresentation) -> str:
 
 
 class Card:
-    """The drawing."""
+    """A share card under construction, as a list of SVG elements."""
 
     def __init__(self) -> None:
         self.parts: list[str] = []
@@ -94,14 +99,14 @@ class Card:
         weight: int = 400,
         anchor: str = "start",
     ) -> None:
-        """One line of text."""
+        """Draw one line of text on the card."""
         self.parts.append(
             f'<text x="{x:.0f}" y="{y:.0f}" font-size="{size:.3g}" font-weight="{weight}" '
             f'fill="{LIGHT[colour]}" text-anchor="{anchor}">{escape(said)}</text>'
         )
 
     def heading(self, title: str, line: str, colour: str) -> float:
-        """The title, and what happened in at most two lines. Returns where the moments begin."""
+        """Draw the title and up to two lines of summary, and return the y coordinate below them."""
         y = 84.0 if title else 36.0
         if title:
             size = next((size for size, most in SIZES if len(title) <= most), 26)
@@ -120,7 +125,7 @@ class Card:
         moment: Moment,
         machines: tuple[str, float, float],
     ) -> None:
-        """What happened, the machines, and what somebody was told."""
+        """Draw the panel of one moment, with its caption, its nodes and the client's result."""
         cell, high = moment.cells[0], 548 - y
         wrong = cell.kind == WRONG
         fill, edge = ("warn", "stale") if wrong else ("card", "rule")
@@ -144,7 +149,7 @@ class Card:
         self.text(x + wide / 2, y + high - 26, cell.told, size, colour, 700, "middle")
 
     def svg(self, title: str) -> str:
-        """The whole picture."""
+        """Return the finished card as an SVG document."""
         return (
             f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" '
             f'width="{WIDTH}" height="{HEIGHT}" font-family="{FONT}"><title>{escape(title)}</title>'

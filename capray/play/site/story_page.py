@@ -1,8 +1,8 @@
-"""A told story as a page: steps are rows, databases are columns, and a cell says what somebody was
-told beside what each machine held.
+"""Render a story as a static HTML table.
 
-Decides: the page's order and its words.
-May not know: which moments a story has, how machines are drawn.
+Each row is a moment of the story and each column is a database. A cell shows the client's result
+beside a picture of the nodes. The module also has the HTML skeleton that the gallery's static pages
+share.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ PAGE = """<!doctype html>
 <style>{style}</style></head>
 <body>{body}{script}</body></html>
 """
-# a page asks nobody for anything
+# The Content-Security-Policy keeps a page from loading anything from other sites.
 POLICY = (
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; "
     "frame-src 'self'"
@@ -52,7 +52,7 @@ CELL = """
 
 
 def static_page(title: str, body: str, style: str = "", script: str = "", head: str = "") -> str:
-    """A page of one file, in the colours of theme.toml and the styles of web/."""
+    """Wrap `body` in a self-contained HTML document with capray's colours and shared styles."""
     return PAGE.format(
         policy=POLICY,
         title=escape(title),
@@ -64,7 +64,7 @@ def static_page(title: str, body: str, style: str = "", script: str = "", head: 
 
 
 def story_page(told: StoryPresentation) -> str:
-    """The whole page of a story."""
+    """Return a standalone HTML page that shows a story step by step."""
     body = TOLD.format(
         title=escape(told.title),
         line=escape(told.line),
@@ -75,7 +75,7 @@ def story_page(told: StoryPresentation) -> str:
 
 
 def render_story_tables(told: StoryPresentation) -> str:
-    """The story as a table, and one for each variant with steps of its own."""
+    """Return the HTML table of a story, followed by a table for each variant with its own steps."""
     drawn = []
     for i, side in enumerate(told.sides):
         heading = f"<h2>{escape(side.columns[0])}</h2>" if i else ""
@@ -97,7 +97,7 @@ def _key(side: VariantGroup) -> str:
 
 
 def render_story_table(side: VariantGroup) -> str:
-    """Steps as rows, databases as columns."""
+    """Return an HTML grid with a row for each moment of a story and a column for each database."""
     films, cast = films_of(side.shown), ValueColours()
     parts = ["<div></div>", *(f'<div class="head">{escape(name)}</div>' for name in side.columns)]
     for moment in moments_of(side.shown):
@@ -117,13 +117,15 @@ def render_story_table(side: VariantGroup) -> str:
 
 
 def render_event_row(moment: Moment) -> str:
-    """What happened, and when."""
+    """Return the first cell of a story table's row, which has the moment's time and caption."""
     broke = f"<b>{escape(moment.broke)}</b> " if moment.broke else ""
     return ROW.format(at=format_duration(moment.at), broke=broke, says=escape(moment.says))
 
 
 def _cells(names: Sequence[str], cells: Sequence[MomentOutcome], drawn: Sequence[str]) -> list[str]:
-    """A row of databases. Where all had the same, a telephone shows it once."""
+    """Render a row's cell for each database. Identical cells get CSS classes that let a narrow
+    screen show only the first.
+    """
     seen = {(cell[:3], picture) for cell, picture in zip(cells, drawn)}
     alike = len(seen) == 1 and len(cells) > 1
     return [

@@ -1,7 +1,7 @@
-"""A story's file, or an incident, as pages tell it: its words, and its databases side by side.
+"""Simulate a story file or an incident, and collect everything that the static pages show of it.
 
-Decides: which variants stand beside each other. One with steps of its own is another story.
-May not know: how a story is drawn.
+Variants that share the story's steps form one group and are shown side by side. A variant with its
+own steps forms a separate group.
 """
 
 from __future__ import annotations
@@ -21,16 +21,24 @@ from capray.scenario.toml_format import read_toml
 
 
 class VariantGroup(NamedTuple):
-    """Databases under the same steps, each with what its column is called."""
+    """The films of databases that ran the same steps, with a column heading for each database."""
 
     columns: tuple[str, ...]
     shown: PlayerData
 
 
 class StoryPresentation(NamedTuple):
-    """All that a page tells of one story. `name`: by which `capray play` finds it; `title` may be
-    empty; `line`: what happened, in a sentence; `shows`: when its picture's moments are, if the
-    table of incidents says so; `story`: the file's own sentence; `helps`: of an incident."""
+    """The texts and films from which the pages of one story are rendered.
+
+    Attributes:
+        name: The argument with which `capray play` finds the story.
+        title: The incident's title, or "" for a story that is not an incident.
+        line: A sentence that summarizes what happened.
+        sides: The groups of databases that ran the same steps.
+        shows: The times of the moments on the share card, if incidents.toml specifies them.
+        story: The `story` field of the file.
+        helps: The incident's table of mitigations, if it has one.
+    """
 
     name: str
     title: str
@@ -38,24 +46,28 @@ class StoryPresentation(NamedTuple):
     source: str
     policy: str
     sides: tuple[VariantGroup, ...]
-    still: int | None = None  # the moment that its picture begins at, if not the worst
+    still: int | None = None  # The index of a moment that replaces the worst on the share card.
     shows: tuple[str, ...] = ()
     story: str = ""
     helps: MitigationTable | None = None
 
 
 def load_presentation(file: Path, variant: str = "") -> StoryPresentation:
-    """A story with its variants, or one `variant` alone. Raises InputError."""
+    """Read a story file and simulate it with all its variants, or only with `variant`. Raise
+    InputError if the story is invalid.
+    """
     return presentation_from_dict(read_toml(file), file, variant)
 
 
 def presentation_from_dict(raw: dict[str, Any], file: Path, variant: str = "") -> StoryPresentation:
-    """The same from the plain data of a story; `file` is where it stood. Raises InputError."""
+    """Simulate a story that was parsed from `file` with all its variants, or only with `variant`.
+    Raise InputError if the story is invalid.
+    """
     incident = incidents().get(file.stem)
     variants = variants_of(raw)
     names = dict(zip(("", *variants), incident.columns)) if incident else {}
     if len(names) != 1 + len(variants) or (incident and len(incident.columns) != len(names)):
-        names = {}  # one variant alone, as a command line has it
+        names = {}  # The incident's column names do not match this story's variants.
     beside = [name for name, one in variants.items() if "steps" not in one]
     alone = [name for name, one in variants.items() if "steps" in one]
     if variant:
@@ -78,7 +90,7 @@ def presentation_from_dict(raw: dict[str, Any], file: Path, variant: str = "") -
 
 
 def build_player_data(told: StoryPresentation) -> PlayerData:
-    """The films of the first side, their databases called as in its table."""
+    """Return the player's data for a story's first group of databases, titled as in its table."""
     side = told.sides[0]
     stores = [{**store, "title": name} for store, name in zip(side.shown.stores, side.columns)]
     opening = side.shown.opening or f"{told.story}."
@@ -86,7 +98,7 @@ def build_player_data(told: StoryPresentation) -> PlayerData:
 
 
 def split_source_url(source: str) -> tuple[str, str]:
-    """A source's name and its address; the address is empty where there is none."""
+    """Split a citation into its text and its trailing https URL, which is "" if there is none."""
     said, scheme, address = source.rpartition("https://")
     if not scheme:
         return source, ""
@@ -95,9 +107,11 @@ def split_source_url(source: str) -> tuple[str, str]:
 
 
 def _whole(stage: Stage) -> PlayerData:
-    """The films to the end of the story: what is lost is known only then. A film goes on for a
-    while after its last step; where others ask all the time it ends with the story, and counts as
-    that."""
+    """Record the films to the end of the story, because lost writes are known only then.
+
+    A film normally continues beyond the last step. With a background workload it stops at the
+    story's end instead, so that its counts match those of a normal run.
+    """
     ends = [_end(store.story) for store in stage.stores]
     shown = stage.show(until=max(ends))
     stores = list(shown.stores)

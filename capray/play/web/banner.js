@@ -1,19 +1,20 @@
-// What stands above a cluster that is the visitor's own: a task, what has just happened, and what to
-// try next.
+// Chooses the banner that is shown while the visitor controls the cluster. The banner sets a task,
+// reports what has just happened, and suggests what to try next.
 
 import {isAnswered, leadersAt, plain, writes, wrote} from "./ring.js";
 
 /** @typedef {import("./types.js").Store} Store */
-/** @typedef {{bold: string, says: string, kind?: string}} Banner  `kind`: warn, or done */
+/** @typedef {{bold: string, says: string, kind?: string}} Banner  `kind` is "warn" or "done". */
 
 const HOW = "Click a machine to write or read there. Draw a line across the links to cut them, or click one link.";
 const HOW_TO_TAP = "Tap a machine to write or read there; draw a line across the links to cut them.";
 const BESIDE = " The same clicks at etcd: capray play --policy redis --policy etcd --nodes 5";
 
-/** A store's name without its settings. @param {Store} store */
+/** Return a database's name without its settings. @param {Store} store */
 const brand = ({title}) => title.split(/, | with | under /)[0];
 
-/** A write that is gone, or a read that was out of date. @param {Store} store */
+/** Describe a lost write or a stale read that the visitor has caused, or return "".
+ * @param {Store} store */
 function won({film}, {since, at}) {
   const lost = film.asked.findLast((op) => op.at >= since && op.gone <= at);
   if (lost) return `The write of ${plain(wrote(lost))} was answered ok, and it is gone.`;
@@ -21,7 +22,8 @@ function won({film}, {since, at}) {
   return old && !film.asked.some((op) => op.at >= since && op.at <= at && op.lost) ? `A read found ${plain(old.result)}, which was out of date.` : "";
 }
 
-/** What there is to say while the network is cut. @param {Store} store @returns {Banner | undefined} */
+/** Return the banner for one database during a network partition, if there is news.
+ * @param {Store} store @returns {Banner | undefined} */
 function whileCut({film, decides}, {at, cut, fresh}) {
   const asked = film.asked.filter((op) => op.at >= cut.at && op.ended <= at), leaders = leadersAt(film, at);
   const [old] = leadersAt(film, cut.at), small = cut.groups.reduce((least, side) => (side.length < least.length ? side : least), cut.groups[0] ?? []);
@@ -40,7 +42,7 @@ function whileCut({film, decides}, {at, cut, fresh}) {
   return undefined;
 }
 
-/** The first task. @param {Store[]} stores @returns {Banner} */
+/** Return the banner with the visitor's first task. @param {Store[]} stores @returns {Banner} */
 function task(stores, {at, phone}) {
   const store = stores.find(({decides}) => decides === "primary") ?? stores[0], {names} = store.film;
   const how = phone ? HOW_TO_TAP : HOW, first = names[leadersAt(store.film, at)[0] ?? 0], click = phone ? "tap" : "click";
@@ -49,8 +51,10 @@ function task(stores, {at, phone}) {
   return {bold: "", says: phone ? how : `${how} Try this: click ${first} and choose “Cut off”. Click it again, and write something.`};
 }
 
-/** `now`: {at; since: when the visitor took over; cut: the newest that is there; fresh: the value
- * that would be written next; phone}. @param {Store[]} stores @returns {Banner} */
+/** Return the banner for the current state. `now` has the time (`at`), the time at which the
+ * visitor took control (`since`), the newest active network partition (`cut`), the next value to
+ * write (`fresh`), and whether the screen is narrow (`phone`).
+ * @param {Store[]} stores @returns {Banner} */
 export function banner(stores, now) {
   const within = (store) => (stores.length > 1 ? `${store.title}: ` : "");
   for (const store of stores) {

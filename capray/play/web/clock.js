@@ -1,23 +1,26 @@
-// Virtual time on a screen: slow while messages of a client's operation are on their way, quick
-// while nothing happens.
+// Maps virtual time to screen time. Playback slows down while the messages of a client operation
+// are in flight, and speeds up while nothing happens.
 
 export const SECOND = 1_000_000;
-const FLIGHT_S = 0.85; // for so long a message is seen on its way
+const FLIGHT_S = 0.85; // A message takes this many screen seconds to cross a link.
 const LONGEST_GAP_S = 3;
-const LONGEST_US = SECOND / 2; // an operation is watched for so long at most
-const AFTER_US = SECOND / 25; // what an answer sets off is over by then, and the clock shows its second still
+const LONGEST_US = SECOND / 2; // At most this much of an operation is shown in slow motion.
+// The messages that follow a response end within this time, which is too short to change the
+// displayed clock.
+const AFTER_US = SECOND / 25;
 
 const SLOW = SECOND / 20;
 
-/** @typedef {{from: number, to: number, pace: number}} Stretch  `pace`: microseconds a second */
+/** @typedef {{from: number, to: number, pace: number}} Stretch  `pace` is virtual µs per second. */
 
-/** The middle one of some numbers; 0 of none. @param {number[]} numbers */
+/** Return the upper median of some numbers, or 0 if there are none. @param {number[]} numbers */
 export function median(numbers) {
   const ordered = [...numbers].sort((a, b) => a - b);
   return ordered.length ? ordered[ordered.length >> 1] : 0;
 }
 
-/** When something is to be watched: the flights of what clients' operations set off.
+/** Return the periods to show in slow motion, in which messages are in flight just after a step's
+ * request.
  * @param {import("./types.js").Shown} shown @returns {Stretch[]} */
 function watched(shown) {
   const found = [], steps = new Set(shown.scenes.map((scene) => scene.at));
@@ -33,14 +36,15 @@ function watched(shown) {
   return found.sort((a, b) => a.from - b.from);
 }
 
-/** When people with names were told something, or had a lock and had it no more.
+/** Return the times at which a named client got a response, or gained or lost a lock.
  * @param {import("./types.js").Shown} shown */
 export const turnsOf = ({stores, until}) => stores.flatMap(({film: {asked, people}}) => [
   ...asked.filter(({who}) => who).map(({ended}) => ended ?? until),
   ...people.flatMap(({holds}) => holds.flatMap(([since, end]) => [since, end ?? until])),
 ]);
 
-/** All of time as stretches, each with its pace. @param {import("./types.js").Shown} shown */
+/** Divide all of virtual time into consecutive periods, each with its playback speed.
+ * @param {import("./types.js").Shown} shown */
 export function stretches(shown) {
   const slow = [];
   for (const one of watched(shown)) {
@@ -72,9 +76,10 @@ export function stretches(shown) {
   return out;
 }
 
-/** When what a step asked is answered, and what it set off is over; `end` where it asks nothing, or
- * is not over by then.
- * @param {import("./types.js").Shown} shown @param {Stretch[]} stretches @param {number} at @param {number} end */
+/** Return the time by which the request at `at` has been answered and its messages have arrived,
+ * but at most `end`. Return `end` if no request starts at `at`.
+ * @param {import("./types.js").Shown} shown @param {Stretch[]} stretches @param {number} at
+ * @param {number} end */
 export function settled(shown, stretches, at, end) {
   const answers = shown.stores.flatMap(({film}) =>
     film.asked.filter((op) => op.at === at).map((op) => op.ended ?? end));
@@ -83,7 +88,8 @@ export function settled(shown, stretches, at, end) {
   return Math.min(end, Math.max(...answers, ...flights.map((one) => one.to)) + AFTER_US);
 }
 
-/** Where time stands after `seconds` on the screen.
+/** Return the virtual time after playing from `at` for `seconds` of screen time. `hurry` multiplies
+ * the speed, except in slow motion.
  * @param {Stretch[]} stretches @param {number} at @param {number} seconds */
 export function later(stretches, at, seconds, hurry = 1) {
   let i = stretches.findIndex((one) => at < one.to);
@@ -98,11 +104,11 @@ export function later(stretches, at, seconds, hurry = 1) {
   return at;
 }
 
-/** Whether time is slowed down there. */
+/** Return whether playback is in slow motion at time `at`. */
 export const isSlow = (stretches, at) => stretches.find((one) => at < one.to).pace < SLOW;
 
-/** Whether time hurries there. */
+/** Return whether playback is much faster than real time at time `at`. */
 export const isFast = (stretches, at) => stretches.find((one) => at < one.to).pace > 1.5 * SECOND;
 
-/** A time for a reader. */
+/** Format microseconds as seconds with one decimal, such as "1.5 s". */
 export const seconds = (us) => `${(us / SECOND).toFixed(1)} s`;

@@ -1,11 +1,11 @@
-// What the report measures, as it was at an instant: who was answered, what was stale, whether
-// the copies are alike, and whether one copy could have given these answers.
+// The running metrics below each cluster: availability, stale reads, whether the replicas have
+// converged, and whether the history is linearizable so far.
 
 import {seconds} from "./clock.js";
 import {copies} from "./outcome.js";
 import {PHONE, answered, isAnswered, newest, plain, reads, request} from "./ring.js";
 
-const MOST_VALUES = 2; // of copies that differ; where there are more, they are counted
+const MOST_VALUES = 2; // If replicas hold more distinct values, only their number is shown.
 const TITLES = [
   ["answered", "Answered", "Of all that was asked since the start, how much was answered; below, what was asked while the network was cut, by side"],
   ["stale", "Out of date", "Of all reads answered since the start, how many said what had been overwritten before"],
@@ -13,7 +13,7 @@ const TITLES = [
   ["one", "One truth?", "Whether a single copy could have given all the answers so far (linearizability), and no write that was answered ok is lost. It says nothing of who did not ask"],
 ];
 
-/** An element of the page. */
+/** Create an HTML element with attributes, event listeners ("onclick") and children. */
 export function make(name, attributes = {}, ...inside) {
   const element = document.createElement(name);
   for (const [key, value] of Object.entries(attributes)) {
@@ -27,8 +27,9 @@ export function make(name, attributes = {}, ...inside) {
 
 const sideName = (side, names) => side.split(",").map((node) => names[Number(node)]).join(",");
 
-/** Who was answered so far: of all who asked, and of those on each side of the cuts; `failed`: who
- * will not be. @param {import("./types.js").Film} film @param {number} at */
+/** Count the requests up to time `at` and their successes, in total and for each side of a network
+ * partition. The total also counts failures, reads and stale reads.
+ * @param {import("./types.js").Film} film @param {number} at */
 export function served(film, at) {
   const total = {ok: 0, all: 0, failed: 0, stale: 0, reads: 0}, sides = new Map();
   for (const op of film.asked) {
@@ -47,8 +48,9 @@ export function served(film, at) {
   return {total, sides};
 }
 
-/** The operations that prove that a history is broken: a sentence each, and what one copy would
- * have said where that decides it. @param {import("./types.js").Film} film @returns {[string, string][]} */
+/** Describe the operations that prove a history not linearizable. Each entry is a sentence and, for
+ * the decisive read, what a linearizable store would have returned.
+ * @param {import("./types.js").Film} film @returns {[string, string][]} */
 export function proof(film) {
   const {operations, proof: decisive, instead} = film.judged.broken;
   return [...operations].sort((a, b) => film.asked[a].at - film.asked[b].at).map((i) => {
@@ -59,7 +61,7 @@ export function proof(film) {
 }
 
 export class Figures {
-  /** `why`: shows what proves that no single copy gave a film's answers. */
+  /** `why` is called with a film to show the evidence that it is not linearizable. */
   constructor(why) {
     this.why = why;
     this.element = make("dl", {class: "figures"});
@@ -73,7 +75,7 @@ export class Figures {
     this.said = {};
   }
 
-  /** Tell of another film, or key. @param {import("./types.js").Film} film @param {string} key */
+  /** Switch to another film or key. @param {import("./types.js").Film} film @param {string} key */
   load(film, key) {
     this.film = film;
     this.key = key;
@@ -87,14 +89,14 @@ export class Figures {
     this.rows[name].textContent = text;
   }
 
-  /** Whether the copies in the picture say the same, and what they say where not. */
+  /** Show whether the replicas agree at time `at`, and their values if they differ. */
   _alike(at) {
     const said = copies(this.film, this.key, at), differ = said.length > 1;
     const values = said.length > MOST_VALUES ? `${said.length} values` : said.map(plain).join(", ");
     this._say("alike", differ ? (PHONE.matches ? "no" : `no: ${values}`) : said.length ? "yes" : "–");
   }
 
-  /** `ended`: the story is over, and its verdict stands. */
+  /** Show the metrics at time `at`. If the story has `ended`, show its final verdict. */
   show(at, ended) {
     const {total, sides} = served(this.film, at);
     this.element.classList.toggle("empty", !total.all);
@@ -114,7 +116,7 @@ export class Figures {
   }
 }
 
-/** What the nodes do now: [their names, a sentence], those together that do the same.
+/** Return [node names, status] for each distinct node status at time `at`.
  * @param {import("./types.js").Film} film @param {number} at */
 export function doings(film, at) {
   const said = new Map();

@@ -1,5 +1,6 @@
-// A card plays while it is pointed at or has the focus; on a telephone the one nearest to the middle
-// of the screen does. Who wants less motion sees its still picture alone.
+// The script of the gallery's front page. A card is animated while it has the pointer or the focus.
+// On a touch screen, the card nearest to the middle is animated. Cards stay still if the visitor
+// prefers reduced motion.
 const STILL = matchMedia("(prefers-reduced-motion: reduce)").matches, EACH_MS = 1700;
 let playing = null, timer = 0;
 
@@ -42,7 +43,7 @@ if (matchMedia("(hover: none)").matches) {
   }, {passive: true});
 }
 
-// The three clicks: the button, or the machines themselves.
+// The three-click demo advances when its button or its picture is clicked.
 const ALONE_MS = 1800, steps = [...document.querySelectorAll(".step")];
 
 function turnTo(number) {
@@ -59,7 +60,7 @@ steps.forEach((step, i) => {
   };
 });
 
-// The incidents by what broke and by database; a few at first.
+// Filter the incidents by kind of failure and by database. Only a few are shown at first.
 const FEW = 8, all = document.querySelector(".all"), chips = [...document.querySelectorAll(".chips button")];
 
 function sift(most) {

@@ -1,20 +1,20 @@
-// What a person does to the cluster: by mouse or finger, and by keyboard.
+// Turns mouse, touch and keyboard input into story steps, such as writes and network partitions.
 
 import {PHONE, draw, writtenValues} from "./ring.js";
 import {make} from "./figures.js";
 import {dealings} from "./money.js";
 import {keysTo} from "./people.js";
 
-const SHORT = 30; // a shorter stroke is a click
-const EDGE = 8; // between the menu and what is beside it
-const LOCK = "door", COUNTER = "likes"; // what is locked, and counted, by hand
+const SHORT = 30; // A shorter stroke counts as a click.
+const EDGE = 8; // The margin around the menu, in pixels.
+const LOCK = "door", COUNTER = "likes"; // The keys for the menu's locks and increments.
 const NAMES = ["ann", "bob", "cleo", "dan", "eva", "finn", "gina", "hugo", "ida", "jack", "kim", "leo"];
 
-/** A value as a story writes it. */
+/** Format a value for a story step, in quotes unless it is an integer or a single word. */
 const written = (text) => /^(-?\d+|[^\W\d][\w-]*)$/u.test(text) ? text : JSON.stringify(text);
 
-/** The nodes of either side of a stroke: those within it where it is closed, else left and right of
- * the line from its start to its end. */
+/** Divide the nodes into two groups by a drawn stroke. A closed stroke separates inside from
+ * outside. An open stroke separates left from right of the line between its ends. */
 export function sidesOf(stroke, places) {
   const [x1, y1] = stroke[0], [x2, y2] = stroke.at(-1);
   const length = stroke.reduce((sum, [x, y], i) => i ? sum + Math.hypot(x - stroke[i - 1][0], y - stroke[i - 1][1]) : 0, 0);
@@ -30,7 +30,7 @@ export function sidesOf(stroke, places) {
   return sides;
 }
 
-/** A value that nobody has written yet: a name, or a number where numbers are added up. */
+/** Return a value that has not been written yet: a name, or a number for a counter. */
 export function fresh(shown) {
   const used = new Set(writtenValues(shown)), name = NAMES.find((one) => !used.has(one));
   if (name && !shown.counts) return name;
@@ -39,13 +39,14 @@ export function fresh(shown) {
   return value;
 }
 
-/** Whether a key that was pressed is the page's, and not that of a field, a button or the browser. */
+/** Return whether a key press is meant for the player, and not for a field, a button or the
+ * browser. */
 export const isForPage = ({key, target, ctrlKey, metaKey, altKey}) =>
   !(ctrlKey || metaKey || altKey || target.closest?.("input, select")
     || ([" ", "Enter"].includes(key) && target.closest?.("button, summary")));
 
 export class Hands {
-  /** `act`: does a step, in a story's words. */
+  /** `act` is called with each step that the user performs, in the story language. */
   constructor(page, act) {
     this.page = page;
     this.act = act;
@@ -97,7 +98,7 @@ export class Hands {
     } else if (sides.every((side) => side.length)) this.act(`cut ${this._sides(sides)}`);
   }
 
-  /** What a click on a link does: cut it, or end the cut that it is in. */
+  /** Return the step for a click on a link, which cuts the link or heals its network partition. */
   _link(a, b) {
     const {names} = this.page;
     const cut = this.page.cutBetween(a, b);
@@ -109,7 +110,7 @@ export class Hands {
     return sides.sort((a, b) => a[0] - b[0]).map((side) => side.map((node) => names[node]).join()).join("|");
   }
 
-  /** What can be done at a node. */
+  /** Open the menu of actions for a node, next to the element `near`. */
   open(node, near) {
     const {names} = this.page;
     const name = names[node], rest = names.map((_, other) => other).filter((other) => other !== node);
@@ -148,7 +149,8 @@ export class Hands {
     value.select();
   }
 
-  /** Put the menu beside the cluster, on the node's side where there is room; else below the node. */
+  /** Place the menu beside the cluster, preferably on the node's side. If neither side has room,
+   * place the menu below the node. */
   _place(near) {
     const at = near.getBoundingClientRect(), all = near.parentElement.getBoundingClientRect(), size = this.menu.getBoundingClientRect();
     const sides = [all.left - size.width - EDGE, all.right + EDGE];
@@ -159,7 +161,7 @@ export class Hands {
     this.menu.style.top = `${Math.max(EDGE, Math.min(top, innerHeight - size.height - EDGE))}px`;
   }
 
-  /** On a telephone: three choices from below, and the others behind "More". */
+  /** Show the menu as a bottom sheet for phones, with the rarer actions behind "More". */
   _sheet(node, {name, rest, does, value, key, button, deals}, others, near) {
     const isOff = rest.length > 0 && rest.every((other) => this.page.cutBetween(node, other) !== null);
     this.menu.replaceChildren(make("b", {}, name), make("div", {class: "three"}, ...deals ?? [
@@ -172,7 +174,8 @@ export class Hands {
     this.from = near;
   }
 
-  /** What somebody with a name can ask, where all stores have it: a write on a condition, an increment, a lock. */
+  /** Return the controls for compare-and-set, increments and locks, each only if all databases
+   * support that operation. */
   _more(name, key, value, does) {
     const {shown, at} = this.page, {answers, stores} = shown, [{film}] = stores, more = [];
     if (film.bank) return more;

@@ -1,10 +1,11 @@
-// "Watch it happen": the poster gives way to the film, which goes from moment to moment by itself.
+// The script of an incident's page. "Watch it happen" replaces the three pictures with an animation
+// that advances automatically.
 const EACH_MS = 2600;
 const movie = document.querySelector(".movie"), moments = [...movie.querySelectorAll(".moment")], last = moments.length - 1;
 const pause = movie.querySelector('[data-by="0"]'), dots = moments.map(() => document.createElement("i"));
 let at = 0, timer = 0;
 
-/** Show a moment, and go on from there or not. */
+/** Show the moment with the index `number`, and keep advancing if `runs` is true. */
 function show(number, runs) {
   at = Math.max(0, Math.min(last, number));
   moments.forEach((moment, i) => { moment.hidden = i !== at; });

@@ -1,4 +1,5 @@
-// The page: films of stores side by side, time, and what is told of it.
+// The player's entry point. It shows the films of several databases side by side, and controls
+// playback and captions.
 
 import {SECOND, isFast, isSlow, later, seconds, settled, stretches, turnsOf} from "./clock.js";
 import {PHONE, Ring, answer, answered, decider, newest, takeover} from "./ring.js";
@@ -10,19 +11,20 @@ import {Accounts} from "./money.js";
 import {LACKS, bothTold, mended, outcome, reason} from "./outcome.js";
 import {Server} from "./server.js";
 
-/** An element by its id. @param {string} id @returns {any} */
+/** Return the element with this ID. @param {string} id @returns {any} */
 const $ = (id) => document.getElementById(id);
 const FAST = 10;
-const AHEAD = 20 * SECOND; // films are asked for so long before they are needed
-const TOLD_NEXT = /\s*[^.]*:$/; // how a remark ends that leads to what was told
+const AHEAD = 20 * SECOND; // Films are requested this far ahead of the current time.
+const TOLD_NEXT = /\s*[^.]*:$/; // Matches a remark's closing lead-in, such as "She is told:".
 
 class Page {
   /** @param {import("./types.js").Shown} shown */
   constructor(shown) {
     this.server = new Server((text) => this.note(text));
     this.running = this.fast = false;
-    this.since = 0; // from when on the story is the visitor's
-    this.told = shown.scenes.length > 0; // from step to step, as its author tells it; else time runs on
+    this.since = 0; // The time at which the visitor took control.
+    // True while the player follows the author's story step by step. Otherwise time runs freely.
+    this.told = shown.scenes.length > 0;
     this.columns = shown.stores.map((store) => this._column(shown, store));
     $("stores").style.setProperty("--count", shown.stores.length);
     this.key = shown.keys[0];
@@ -41,7 +43,7 @@ class Page {
     return {ring, people: new People(ring), figures, accounts, doing, moral, said: "", ended: ""};
   }
 
-  /** Show other films of the same stores. @param {import("./types.js").Shown} shown */
+  /** Load new films of the same databases. @param {import("./types.js").Shown} shown */
   load(shown) {
     this.shown = shown;
     this.stretches = stretches(shown);
@@ -58,31 +60,33 @@ class Page {
     });
   }
 
-  // ---- time ---------------------------------------------------------------------------------------
-  /** The number of the scene that is on; -1 before the first. */
+  // ---- Playback ---------------------------------------------------------------------------------
+  /** The index of the current scene, or -1 before the first. */
   get step() {
     return newest(this.shown.scenes, this.at, (scene) => scene.at);
   }
 
-  /** The last instant before the next scene begins; after the last one, when all is quiet. */
+  /** Return the last instant of a scene. The final scene lasts until its effects are over. */
   _last(step) {
     const {scenes, until} = this.shown;
     if (scenes[step + 1]) return scenes[step + 1].at - 1;
     return scenes[step].do === "heal" ? until : Math.min(until, Math.max(scenes[step].at, ...turnsOf(this.shown)) + 2 * SECOND);
   }
 
-  /** When there is no more to see of a scene; before the first one, when that begins. */
+  /** Return the time at which playback of a scene pauses, because its effects have been shown. For
+   * step -1, return the instant before the first scene. */
   _end(step) {
     const {scenes} = this.shown, scene = scenes[step];
     if (!scene) return scenes[0].at - 1;
-    const isLastWrite = step === scenes.length - 1 && !["read", "poll"].includes(scene.do); // its copies are under way
+    // Its replication is still to be shown.
+    const isLastWrite = step === scenes.length - 1 && !["read", "poll"].includes(scene.do);
     const last = this._last(step);
     if (isLastWrite) return last;
     const turns = this.shown.stores.map(({film}) => takeover(film, scene.at, last)?.[0] ?? 0);
     return Math.max(settled(this.shown, this.stretches, scene.at, last), ...turns);
   }
 
-  /** Go on to the next scene, and run until there is no more to see of it. */
+  /** Play the next scene. After the last scene, hand control to the visitor. */
   next() {
     const scene = this.shown.scenes[this.step + 1];
     if (!scene) return this.takeOver();
@@ -90,13 +94,13 @@ class Page {
     return this.play(this._end(this.step));
   }
 
-  /** Back to the scene before the one that is on; from what is one's own, to the story that it began as. */
+  /** Go back one scene. If the visitor has taken control, reload the original story. */
   previous() {
     if (this.told) this.go(this._end(this.step - 1));
     else location.reload();
   }
 
-  /** To the next moment at which something happened, or (-1) the one before. */
+  /** Jump to the next event if `way` is 1, or to the previous event if it is -1. */
   moment(way) {
     const at = newest(this.moments, this.at, (moment) => moment);
     const there = way > 0 ? this.moments[at + 1] : this.moments[this.moments[at] === this.at ? at - 1 : at];
@@ -142,7 +146,7 @@ class Page {
     if (this.running) requestAnimationFrame((then) => this._frame(then));
   }
 
-  /** Have films that last longer; where there are none, time ends. */
+  /** Request longer films. If the films cannot be extended, stop at their end. */
   async _goOn() {
     const {live, until, longest} = this.shown;
     if (!live || until >= longest) {
@@ -158,14 +162,14 @@ class Page {
     }
   }
 
-  /** Ask the server for one thing after the other, each knowing what came of the last. */
+  /** Queue `does` behind earlier server requests, so that each request sees the previous result. */
   _inTurn(does) {
     this.turn = (this.turn ?? Promise.resolve()).then(does);
     return this.turn;
   }
 
-  // ---- what a person does -------------------------------------------------------------------------
-  /** Do a step now. What stood later in the story is gone. */
+  // ---- User actions -----------------------------------------------------------------------------
+  /** Perform a step at the current time, and discard all later steps. */
   act(words) {
     return this._inTurn(() => this._act(words));
   }
@@ -186,7 +190,7 @@ class Page {
     this.play(Infinity);
   }
 
-  /** From here on the story is the visitor's. */
+  /** Leave the author's story and hand control to the visitor. */
   takeOver() {
     this.since = this.at;
     this.told = false;
@@ -198,12 +202,12 @@ class Page {
     if (this.shown.live && this.isCut()) this.act("heal");
   }
 
-  /** The nodes' names; where one store has more nodes, that one's. */
+  /** The node names of the database that has the most nodes. */
   get names() {
     return this.shown.stores.map(({film}) => film.names).reduce((most, names) => (names.length > most.length ? names : most));
   }
 
-  /** The cuts that are there now. */
+  /** Return the network partitions that are active now. */
   cuts() {
     return this.shown.stores[0].film.faults.filter((fault) =>
       fault.kind === "partition" && fault.shape !== "unplug" && fault.at <= this.at && (fault.until === null || this.at < fault.until));
@@ -213,7 +217,8 @@ class Page {
     return this.cuts().length > 0;
   }
 
-  /** The words of a cut between two nodes; null where there is none. */
+  /** Return the story's notation for the network partition between two nodes, or null if the nodes
+   * are connected. */
   cutBetween(a, b) {
     const cut = this.cuts().findLast(({blocked}) =>
       blocked.some(([from, to]) => (from === a && to === b) || (from === b && to === a)));
@@ -221,14 +226,15 @@ class Page {
     return this.shown.scenes.find((scene) => scene.do === "cut" && scene.at === cut.at)?.on ?? "";
   }
 
-  /** Whether a node is up, and paused, now: faults meet all stores alike. */
+  /** Return whether a node is up and whether it is paused now. All databases get the same faults,
+   * so the first film is used. */
   state(node) {
     const looks = this.shown.stores[0].film.looks[node];
     const [, up, paused] = looks[Math.max(0, newest(looks, this.at))];
     return {up, paused};
   }
 
-  /** What a key does; whether it does anything. */
+  /** Run the keyboard shortcut for `key`, and return whether there is such a shortcut. */
   press(key) {
     const does = {" ": () => this.toggle(), ArrowRight: () => this.moment(1), ArrowLeft: () => this.moment(-1),
       f: () => this.hurry(), h: () => this.heal(), n: () => this.next()}[key];
@@ -255,7 +261,7 @@ class Page {
     $("key").addEventListener("change", () => { this.key = $("key").value; this.load(this.shown); this.draw(); });
   }
 
-  /** On a telephone: show speed, time and saving, or hide them. */
+  /** Toggle the controls for speed, time and saving, which are hidden on phones. */
   _more() {
     const open = document.body.classList.toggle("more");
     $("more").setAttribute("aria-expanded", String(open));
@@ -267,14 +273,14 @@ class Page {
     this.noted = setTimeout(() => { $("note").textContent = ""; }, 15_000);
   }
 
-  /** Show which answers no single copy could have given. */
+  /** Open the dialog with the operations that prove a film not linearizable. */
   why(film) {
     $("operations").replaceChildren(...proof(film).map(([line, instead]) =>
       make("li", {class: instead && "proves"}, line, instead ? make("b", {}, instead) : "")));
     $("proof").showModal();
   }
 
-  // ---- what there is to see -----------------------------------------------------------------------
+  // ---- Rendering --------------------------------------------------------------------------------
   draw(before) {
     this._follow();
     this.furthest = Math.max(this.furthest, this.at);
@@ -298,12 +304,13 @@ class Page {
     this._line();
   }
 
-  /** Whether the story waits to be begun, and its first step only puts down what is there at first. */
+  /** Return whether the story has not started yet and begins with a write, whose value is then
+   * shown as the initial state. */
   _opensWithValue() {
     return this.told && this.step < 0 && this.shown.scenes[0].do === "write";
   }
 
-  /** In a told story the machines show what its step is about. */
+  /** While following a story, switch to the key that the current step uses. */
   _follow() {
     const scene = this.told ? this.shown.scenes[this.step] : undefined;
     if (scene === this.followed) return;
@@ -334,8 +341,8 @@ class Page {
     $("previous").textContent = this.told ? "Back" : "Start over";
   }
 
-  /** What the author says of the step that is on. A telephone has no room for each store's answer, but
-   * says where two were told yes. */
+  /** Return the caption of the current step. Phones have no room for each database's response, so
+   * there the caption mentions conflicting acknowledged writes. */
   _remark() {
     const {scenes, opening, title, stores} = this.shown, scene = scenes[this.step];
     if (!scene) return {bold: "", says: opening || title};
@@ -351,19 +358,21 @@ class Page {
     return banner(shown.stores, {at, since, cut: this.cuts().at(-1), fresh: fresh(shown), phone: PHONE.matches});
   }
 
-  /** On a screen without a pointer, what a title says is told by a tap. */
+  /** Show an element's tooltip when it is tapped, because touch screens cannot hover. */
   _tap(event) {
     const told = event.target.closest?.("[title]")?.title;
     if (told && matchMedia("(hover: none), (max-width: 760px)").matches && !event.target.closest("button, [data-node]")) this.note(told);
   }
 
-  /** What a scene asked of a store. @param {import("./types.js").Film} film */
+  /** Return the operation that a scene started in a film, if any.
+   * @param {import("./types.js").Film} film */
   _asked(film, scene) {
     return film.asked.findLast(({at, f, key, who = ""}) =>
       at === scene?.at && f === scene.f && key === scene.key && who === scene.who);
   }
 
-  /** What came of the scene that is on, in each store; before the first, which store is where. */
+  /** Show each database's result for the current scene. Before the first scene, show which database
+   * is on the left and which is on the right. */
   _came(scene) {
     const {stores} = this.shown;
     const told = !this.told || !scene ? []
@@ -376,7 +385,7 @@ class Page {
         make("span", {class: kind}, `${title}: `, make("b", {}, said), more ? make("b", {class: "both"}, `: ${more}`) : "")));
   }
 
-  /** What came of it in one store, its kind, and what there is to say of that. */
+  /** Return [text, CSS class, detail] for the result of a scene in one database. */
   _cameOf(store, scene) {
     const {film} = store, op = this._asked(film, scene);
     if (scene.do === "heal") return mended(store, this.key, scene.at, this.at, this.running);
@@ -402,7 +411,7 @@ class Page {
       make("i", {class: "turn", onclick: () => { this.go(turn.at); this.note(turn.says); }, style: `left:${(100 * turn.at) / end}%`, title: turn.says})));
   }
 
-  /** Whether a told story has come to its end. */
+  /** Whether the author's story has been played to its end. */
   get ended() {
     const last = this.shown.scenes.length - 1;
     return this.told && this.step === last && !this.running && this.at >= this._end(last);
@@ -432,7 +441,7 @@ class Page {
   }
 }
 
-/** Above a store's ring: its name, its settings for who wants them, and what a dot is.
+/** Build the heading above a cluster: the database's name, its settings and the legend.
  * @param {import("./types.js").Store} store */
 function heading({title, about, film}) {
   const settings = make("details", {}, make("summary", {}, "settings"),
@@ -442,13 +451,13 @@ function heading({title, about, film}) {
       make("span", {class: "stopped"}, make("i"), "stopped")));
 }
 
-/** Which of two stores stands where.
+/** Build the note that says which of two databases is on the left and which is on the right.
  * @param {import("./types.js").Store[]} stores */
 function places([one, other]) {
   return [make("span", {}, `Left: ${one.title}. Right: ${other.title}.`)];
 }
 
-/** Every instant at which a node changed, or a client asked or was told.
+/** Return the sorted times of all steps, node changes, requests and responses.
  * @param {import("./types.js").Shown} shown */
 function momentsOf(shown) {
   const all = [...shown.scenes.map((scene) => scene.at), ...turnsOf(shown)];
@@ -459,14 +468,14 @@ function momentsOf(shown) {
   return [...new Set(all)].sort((a, b) => a - b);
 }
 
-/** Large films, which stand in the page gzipped.
- * @param {string} text base64
- * @returns {Promise<import("./types.js").Shown>} */
+/** Decode film data that was embedded in the page as gzip in base64 (`text`).
+ * @param {string} text base64 @returns {Promise<import("./types.js").Shown>} */
 function unpacked(text) {
   const bytes = Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
   return new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream("gzip"))).json();
 }
 
-document.body.classList.toggle("within", globalThis.top !== globalThis.self); // a page that has a title
+// The enclosing page already has a title.
+document.body.classList.toggle("within", globalThis.top !== globalThis.self);
 const data = JSON.parse($("shown").textContent);
 globalThis.page = new Page(typeof data === "string" ? await unpacked(data) : data);

@@ -1,27 +1,30 @@
-// The accounts of a story with transactions, as the primary shows them: each with its balance, a
-// padlock with its holder's name where it is locked, and their sum.
+// Shows the bank accounts of a story with transactions as the primary sees them: each balance, a
+// padlock with the holder's name on each locked row, and the sum.
 
 import {WIDTH, draw, newest} from "./ring.js";
 import {make} from "./figures.js";
 
 const PADLOCK = "M4 8V5a4 4 0 0 1 8 0v3M2.5 8h11v7h-11z";
-const ABOVE = 3.2; // people, for whom there is room above a machine in a row
-const PAID = 30; // by hand
+const ABOVE = 3.2; // This many clients fit above a node in the row layout.
+const PAID = 30; // The amount of a payment from the menu.
 
-/** The primary's sheet at an instant. @param {import("./types.js").Bank} bank @param {number} at */
+/** Return the primary's snapshot of the accounts at time `at`.
+ * @param {import("./types.js").Bank} bank @param {number} at */
 function sheetAt({sheets, primaries}, at) {
   const own = sheets[primaries[Math.max(0, newest(primaries, at))][1]];
   return own[Math.max(0, newest(own, at))];
 }
 
-/** Who has a row that a transaction waits for; undefined where nobody else has one.
- * @param {import("./types.js").Film} film @param {import("./types.js").Asked} op @param {number} at */
+/** Return the name of another client that has locked a row which the transaction `op` needs, or
+ * undefined.
+ * @param {import("./types.js").Film} film @param {import("./types.js").Asked} op
+ * @param {number} at */
 export function blocker({bank}, op, at) {
   const holders = bank && op.f !== "check" ? sheetAt(bank, at)[2] : [];
   return holders.find((who, i) => who && who !== op.who && op.key.split(",").includes(bank.rows[i]));
 }
 
-/** What people can do by hand, each as a button's text and a story's words.
+/** Return the menu's actions for a story with transactions, as [button label, story step].
  * @param {import("./types.js").Film} film @param {string} server @returns {[string, string][]} */
 export function dealings({bank, people}, server) {
   const [one, other] = bank.rows, names = people.map(({name}) => name), some = names.slice(0, 2);
@@ -32,12 +35,13 @@ export function dealings({bank, people}, server) {
 }
 
 export class Accounts {
-  /** One machine, or two, leave most of a ring empty: the accounts get that room.
+  /** Shrink the drawing of a cluster with one or two nodes, to make room for the accounts.
    * @param {import("./ring.js").Ring} ring */
   constructor(ring) {
     this.element = make("div", {class: "accounts"});
     if (!ring.film.bank) return;
-    if (ring.row) ring.large = Math.min(ring.large, ABOVE / ring.film.people.length); // all stand at one machine
+    // All clients are drawn at the same node.
+    if (ring.row) ring.large = Math.min(ring.large, ABOVE / ring.film.people.length);
     if (!ring.row && ring.count < 3) ring.svg.setAttribute("viewBox", `0 115 ${ring.count > 1 ? WIDTH : 300} 250`);
   }
 

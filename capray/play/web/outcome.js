@@ -1,5 +1,5 @@
-// What became of the clients' requests, in sentences: why one was answered or not, what a cut's two
-// sides took, and with what a story ends.
+// Explains results in sentences: why a request succeeded or failed, and what became of the writes
+// that were made during a network partition.
 
 import {seconds} from "./clock.js";
 import {bothHeld} from "./people.js";
@@ -9,10 +9,12 @@ import {answer, decider, newest, plain, reads, request, writes, wrote} from "./r
 /** @typedef {import("./types.js").Store} Store */
 /** @typedef {import("./types.js").Asked} Asked */
 
-const OPEN = /^(needs |has no \w+:)/; // so begins whom a node needs, and it wants its end
-export const LACKS = /^(needs |has no )|until it notices/; // what a cut does to a node that nobody asks
+// Matches an explanation that still needs its consequence, such as ", so it refuses".
+const OPEN = /^(needs |has no \w+:)/;
+// Matches the status of a node that lacks a quorum, a leader or a peer.
+export const LACKS = /^(needs |has no )|until it notices/;
 
-/** Why a client was told what it was told, without its node's name.
+/** Explain the result of an operation in a clause whose subject, the node's name, is left out.
  * @param {Asked} op @param {number} at */
 export function reason(op, at) {
   const [, kind] = answer(op, at);
@@ -21,8 +23,8 @@ export function reason(op, at) {
   return OPEN.test(op.why ?? "") ? op.why + so : op.why ?? "";
 }
 
-/** What the copies of a key say, as the picture shows them: each value once. Of the nodes that keep
- * one, those that are up. @param {Film} film @param {string} key @param {number} at @returns {any[]} */
+/** Return the distinct values of `key` on the replicas that are up at time `at`.
+ * @param {Film} film @param {string} key @param {number} at @returns {any[]} */
 export function copies(film, key, at) {
   const keepers = film.judged.keepers?.[key], said = new Map();
   film.looks.forEach((looks, node) => {
@@ -34,33 +36,39 @@ export function copies(film, key, at) {
   return [...said.values()];
 }
 
-/** What all copies say, siblings apart, nothing where they are empty; null where they differ.
+/** Return the values that all replicas of `key` agree on (none, one or several siblings), or null
+ * if the replicas differ.
  * @param {Film} film @param {string} key @param {number} at */
 function agreed(film, key, at) {
   const said = copies(film, key, at);
   return said.length === 1 ? [said[0] ?? []].flat().map(plain) : null;
 }
 
-/** The write whose value stands alone in the end; undefined where there is none, as in a log.
+/** Return the write whose value is the only final value (`last`). Return undefined if there is no
+ * such write, as in a log.
  * @param {Film} film @param {string} key @param {string[] | null} last */
 const winner = (film, key, last) => last?.length === 1
   ? film.asked.findLast((op) => writes(op) && op.f !== "append" && op.key === key && plain(wrote(op)) === last[0]) : undefined;
 
-/** Why one value replaced another. @param {Store} store @param {Asked} op @param {Asked} by */
+/** Explain why the write `by` replaced the write `op`.
+ * @param {Store} store @param {Asked} op @param {Asked} by */
 function replaced({decides}, op, by) {
   const what = {newer: by.at >= op.at ? "the newer note" : "the note dated later", primary: "the primary's note"}[decides];
   const [old, value] = [plain(wrote(op)), plain(wrote(by))];
   return what ? `${value} is ${what}, so it replaces ${old}` : `${value} replaces ${old}`;
 }
 
-/** Both values, where a write was told yes after a rival. @param {Film} film @param {Asked} op @param {number} at */
+/** Return both values if `op` was acknowledged after a conflicting write, and otherwise [].
+ * @param {Film} film @param {Asked} op @param {number} at */
 export function bothTold(film, op, at) {
   const pair = film.verdict.rivals.findLast(([, second]) => film.asked[second] === op);
   return pair && op.ended <= at ? pair.map((i) => plain(wrote(film.asked[i]))) : [];
 }
 
-/** What became of the nodes' copies after a cut, and its kind; `runs`: time does.
- * @param {Store} store @param {string} key @param {number} healed @param {number} at @param {boolean} runs */
+/** Return [text, CSS class] for the state of the replicas after a network partition has healed.
+ * `runs` says whether playback is running.
+ * @param {Store} store @param {string} key @param {number} healed @param {number} at
+ * @param {boolean} runs */
 export function mended(store, key, healed, at, runs) {
   const {film} = store, last = agreed(film, key, at), by = winner(film, key, last);
   if (!last) return [runs ? "the copies still differ\u00a0…" : "the copies still differ", "waits"];
@@ -71,8 +79,8 @@ export function mended(store, key, healed, at, runs) {
   return [`${values} ${gone.length > 1 ? "are" : "is"} gone`, "stale"];
 }
 
-/** What came of one write, and its kind: stale where it was answered ok and is lost. `last`: what is
- * held in the end, if that is known, and somebody wrote it.
+/** Return [text, CSS class] for the final outcome of one write. The class is "stale" for a lost
+ * write. `last` has the final values of the key, or is null if they are unknown.
  * @param {Store} store @param {Asked} op @param {string[] | null} last */
 function fate(store, op, last) {
   const {film} = store, why = `${decider(film, op)} ${op.then}`;
@@ -88,8 +96,10 @@ function fate(store, op, last) {
   return [last && stands ? `got no answer: ${why}. It took effect all the same` : `got no answer: ${why}`, "silent"];
 }
 
-/** The writes that a story's steps asked during a cut, each with what came of it, and who held one lock.
- * @param {Store} store @param {string} key @param {number} at @param {import("./types.js").Scene[]} scenes */
+/** Return the closing lines of a story as [subject, text, CSS class]. There is a line for each
+ * step's write during a network partition, and for each lock that two clients held at once.
+ * @param {Store} store @param {string} key @param {number} at
+ * @param {import("./types.js").Scene[]} scenes */
 export function outcome(store, key, at, scenes) {
   const {film} = store;
   const during = film.asked.filter((op) => op.side && op.at <= at && op.ended !== undefined && op.ended <= at);

@@ -1,18 +1,19 @@
-// People with names: each stands beside the server that they asked last, and walks when the next
-// request goes to another one. A key marks who takes a lock for their own.
+// Draws the named remote clients. Each client stands beside the server that it contacted last, and
+// walks over when it switches servers. A key icon marks a client that believes it holds a lock.
 
 import {blocker} from "./money.js";
 import {HEIGHT, PHONE, WIDTH, clientBox, draw, fillBox, newest} from "./ring.js";
 
-const LINE = 21; // the height of each line above a person's box
-const LARGER = 1.5; // in a ring on a telephone
-const MOST_ASKING = 3; // are offered a lock
-const APART = 8; // between two who stand at one place
+const LINE = 21; // The height of each line of text above a client's box.
+const LARGER = 1.5; // The scale of a client in the ring layout on a phone.
+const MOST_ASKING = 3; // The menu offers a lock to at most this many clients.
+const APART = 8; // The gap between two clients at the same node.
 
-/** What two people take for their own at an instant. @param {import("./types.js").Film} film @param {number} at */
+/** Return the locks that two clients both believe they hold at time `at`.
+ * @param {import("./types.js").Film} film @param {number} at */
 export const holdTogether = (film, at) => bothHeld(film, at).filter(({until}) => at < until);
 
-/** Each lock that two took for their own at once, up to an instant: who, and from when to when.
+/** Return each overlap, begun by time `at`, in which two clients held the same lock.
  * @param {import("./types.js").Film} film @param {number} at */
 export function bothHeld({people}, at) {
   const all = people.flatMap(({name, holds}) => holds.map(([since, until, lock]) => ({name, since, until: until ?? Infinity, lock})));
@@ -21,11 +22,14 @@ export function bothHeld({people}, at) {
     ({lock: later.lock, names: [earlier.name, later.name], since: later.since, until: Math.min(earlier.until, later.until)})));
 }
 
-/** Beside which server somebody stands; null: beside none. @param {import("./types.js").Person} person @param {number} at */
+/** Return the server that a client uses at time `at`, or null.
+ * @param {import("./types.js").Person} person @param {number} at */
 const server = ({stands}, at) => stands[Math.max(0, newest(stands, at))][1];
 
-/** Who takes a lock for their own, and who could ask for it: the others, and somebody new.
- * @param {import("./types.js").Film} film @param {string} lock @param {number} at @param {string[]} names */
+/** Return [clients that hold `lock`, clients that could request it]. The second list may include
+ * one new client from `names`.
+ * @param {import("./types.js").Film} film @param {string} lock @param {number} at
+ * @param {string[]} names */
 export function keysTo({people}, lock, at, names) {
   const has = people.filter(({holds}) => holds.some(([since, until, held]) => held === lock && since <= at && at < (until ?? Infinity)))
     .map(({name}) => name);
@@ -34,8 +38,9 @@ export function keysTo({people}, lock, at, names) {
   return [has, [...others, newcomer].slice(0, MOST_ASKING)];
 }
 
-/** Why somebody with a name waits, and whose state that is.
- * @param {import("./types.js").Film} film @param {import("./types.js").Asked} op @param {number} at */
+/** Return [subject, clause] that explains why a named client is waiting.
+ * @param {import("./types.js").Film} film @param {import("./types.js").Asked} op
+ * @param {number} at */
 export function whyWaits(film, op, at) {
   const person = film.people.find(({name}) => name === op.who), node = server(person, at);
   if (node === null) return [op.who, "has no server to ask"];
@@ -59,7 +64,7 @@ export class People {
     this.drawn = new Map();
   }
 
-  /** Show another film's people; who was there before stays where they are, and walks from there.
+  /** Load the clients of another film. Clients that are already drawn keep their position.
    * @param {import("./types.js").Film} film */
   load(film) {
     this.film = film;
@@ -95,7 +100,7 @@ export class People {
     for (const {x, y, those} of stacks) this._place(x, y, those);
   }
 
-  /** Write what there is to say of somebody now. Returns how high that is. */
+  /** Update a client's labels and box for time `at`, and return their total height. */
   _write({name, holds, ails}, at, together) {
     const drawn = this.drawn.get(name), ops = this.asked.get(name), op = ops[newest(ops, at, (one) => one.at)];
     const locks = holds.filter(([since, until]) => since <= at && at < (until ?? Infinity)).map(([, , lock]) => lock);
@@ -115,7 +120,8 @@ export class People {
     return top + (op ? Number(drawn.box.box.getAttribute("height")) + more / 2 : 0);
   }
 
-  /** Where those stand who are beside one node (null: beside none), one below the other. */
+  /** Return the position of the stack of clients at `node`, which is null for clients without a
+   * server. */
   _stack(node, those) {
     const high = those.reduce((sum, [, its]) => sum + its + APART, -APART);
     const {row, large} = this.ring;
@@ -136,7 +142,7 @@ export class People {
   }
 }
 
-/** Push the stacks of one side apart: down, and from the lower edge up again. */
+/** Move overlapping stacks of clients apart: first downwards, then up from the lower edge. */
 function apart(stacks) {
   stacks.sort((one, other) => one.y + one.high / 2 - other.y - other.high / 2);
   let free = 0;

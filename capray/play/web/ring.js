@@ -1,13 +1,15 @@
-// One store: its nodes in a ring, its links, what is on its way, what clients were told.
+// Draws one database as SVG: its nodes in a ring (or a row on narrow screens), its links, the
+// messages in flight and the clients' results. It also has the helpers that describe operations.
 
 const SVG = "http://www.w3.org/2000/svg";
 export const WIDTH = 760, HEIGHT = 480;
 export const PHONE = matchMedia("(max-width: 760px)");
-// in a column narrower than so many pixels a told story's few machines stand in a row, as the cut parts them
-const NARROW = 470, MOST_IN_ROW = 5, MOST_TO_CUT = 3, END = 118, PARTED = 0.4; // room at its ends, and for a cut, in steps
-// whose colours a value takes, as theme.toml has them: people their own, other values the next free ones
+// In a column narrower than NARROW pixels, a small cluster is drawn as a row. The limit is
+// MOST_IN_ROW nodes for a story, and MOST_TO_CUT nodes for a cluster without steps.
+const NARROW = 470, MOST_IN_ROW = 5, MOST_TO_CUT = 3, END = 118, PARTED = 0.4;
+// The names that have their own colours in theme.toml. Other values take the unused colours.
 const PEOPLE = ["free", "ann", "bob", "cleo", "dan", "eve"];
-// a node's role in the protocol: how it is called here, and what that means
+// Maps a node's role in the protocol to its label and its explanation.
 const ROLES = {
   leader: ["leader", "all writes go through it"], primary: ["leader", "all writes go through it"],
   follower: ["follower", "it copies what the leader decides"],
@@ -15,12 +17,12 @@ const ROLES = {
   "pre-candidate": ["no leader", "it asks whether it could become one"],
   client: ["no copy", "it passes everything on to the leader"],
 };
-export const BOX = 132; // what a client was told stands in a box so wide
+export const BOX = 132; // The width of the box with a client's request and result.
 const MOST_BOXES = 5;
-const SIDE_GAP = 14; // between the outlines of two sides of a cut
-const GAP = 0.5; // where on a link a message meets a cut
+const SIDE_GAP = 14; // The gap between the outlines of two sides of a network partition.
+const GAP = 0.5; // The position along a link at which a network partition stops a message.
 
-/** An element of a drawing. */
+/** Create an SVG element with attributes and optional text. */
 export function draw(name, attributes = {}, text = "") {
   const element = document.createElementNS(SVG, name);
   for (const [key, value] of Object.entries(attributes)) element.setAttribute(key, String(value));
@@ -28,7 +30,8 @@ export function draw(name, attributes = {}, text = "") {
   return element;
 }
 
-/** The last of some things that began at or before `at`; they are in order. */
+/** Return the index of the last item that begins at or before `at`, or -1. The items must be
+ * sorted. */
 export function newest(things, at, begins = (thing) => thing[0]) {
   let low = 0, high = things.length;
   while (low < high) {
@@ -39,14 +42,15 @@ export function newest(things, at, begins = (thing) => thing[0]) {
   return low - 1;
 }
 
-/** A value as a reader sees it. */
+/** Format a stored value for display. An absent value is "nothing", and siblings are joined by "+". */
 export function plain(value) {
   if (value === null || value === undefined) return "nothing";
   if (Array.isArray(value)) return value.length ? value.map(plain).join(" + ") : "nothing";
   return typeof value === "object" ? JSON.stringify(value) : String(value);
 }
 
-/** Whose colours each written value has. @param {string[]} written @returns {Map<string, string>} */
+/** Map each written value to the name of its colour.
+ * @param {string[]} written @returns {Map<string, string>} */
 export function castOf(written) {
   const cast = new Map(written.filter((value) => PEOPLE.includes(value)).map((value) => [value, value]));
   for (const value of written) {
@@ -55,7 +59,7 @@ export function castOf(written) {
   return cast;
 }
 
-/** What a client was told, in a word or two; its kind; and what is wrong with it.
+/** Return [short text, CSS class, optional warning] for an operation's result at time `at`.
  * @param {import("./types.js").Asked} op @param {number} at @returns {[string, string, string?]} */
 export function answer(op, at) {
   if (op.ended === undefined || op.ended === null || at < op.ended) return ["waits …", "waits"];
@@ -67,13 +71,15 @@ export function answer(op, at) {
   return ["✗ refused", "refused"];
 }
 
-/** The same as one text. @param {import("./types.js").Asked} op @param {number} at */
+/** Return an operation's result at time `at` as one text, including any warning.
+ * @param {import("./types.js").Asked} op @param {number} at */
 export function answered(op, at) {
   const [told, , wrong] = answer(op, at);
   return wrong ? `${told} (${wrong})` : told;
 }
 
-/** What a client asked, in a word or two. @param {import("./types.js").Asked} op */
+/** Describe a request in a few words, such as "write ann".
+ * @param {import("./types.js").Asked} op */
 export function asked({f, key, value}) {
   const locks = {acquire: "lock", release: "unlock"}[f];
   if (f === "cas") return `write ${plain(value[1])} if ${plain(value[0])}`;
@@ -83,15 +89,16 @@ export function asked({f, key, value}) {
   return locks ? `${locks} ${key}` : ["write", "remove", "pay"].includes(f) ? `${f} ${plain(value)}` : f;
 }
 
-/** The same, with who asked whom. @param {import("./types.js").Film} film @param {import("./types.js").Asked} op */
+/** Describe a request with its client and its server, such as "ann: read at A".
+ * @param {import("./types.js").Film} film @param {import("./types.js").Asked} op */
 export const request = (film, op) =>
   `${op.who ? `${op.who}: ` : ""}${asked(op)}${op.node === null ? "" : ` at ${film.names[op.node]}`}`;
 
-/** Whose state decided what a client was told: the server's, or where none was asked the client's own.
+/** Return the name of the server that handled `op`, or of the client if it contacted no server.
  * @param {import("./types.js").Film} film @param {import("./types.js").Asked} op */
 export const decider = (film, op) => (op.node === null ? op.who || "the client" : film.names[op.node]);
 
-/** A box for what a client asked, and was told. */
+/** Create the SVG box that shows a client's request and its result. */
 export function clientBox() {
   const group = draw("g", {class: "client", visibility: "hidden"});
   const [said, told, wrong] = [["asked", 20], ["told", 41], ["wrong", 60]].map(([name, y]) =>
@@ -101,7 +108,8 @@ export function clientBox() {
   return {group, box, said, told, wrong};
 }
 
-/** Write into a client's box what there is to say of an operation; `old`: something came after it.
+/** Show an operation in a client's box, or hide the box if there is none. `old` marks an operation
+ * that later events have superseded.
  * @param {import("./types.js").Asked | undefined} op @param {number} at @param {boolean} old */
 export function fillBox(drawn, op, at, old) {
   drawn.group.setAttribute("visibility", op ? "visible" : "hidden");
@@ -123,11 +131,12 @@ export class Ring {
     const narrow = PHONE.matches || innerWidth / shown.stores.length < NARROW;
     this.row = narrow && this.count <= (shown.scenes.length ? MOST_IN_ROW : MOST_TO_CUT);
     this.high = !this.row ? HEIGHT : store.film.people.length ? 400 : 290;
-    this.large = this.row ? (this.count > 3 ? 1.15 : store.film.people.length ? 1.35 : 1.7) : 1; // what clients were told
+    // The scale of the clients' boxes.
+    this.large = this.row ? (this.count > 3 ? 1.15 : store.film.people.length ? 1.35 : 1.7) : 1;
     if (this.row) this.places = inRow(store.film);
     this.radius = this.row ? 60 : this.count <= 5 ? 57 : this.count <= 9 ? 34 : this.count <= 16 ? 22 : 16;
     this.spread = this.count <= 5 ? 162 : 174;
-    this.small = this.radius < 30; // too small for its value, which stands outside then
+    this.small = this.radius < 30; // The value is then drawn outside the node.
     this.svg = draw("svg", {viewBox: `0 0 ${WIDTH} ${this.high}`, class: `ring ${this.count > 9 ? "many" : ""} ${this.row ? "row" : ""}`, role: "group",
       "aria-label": `${store.title}: ${this.count} machines`});
     this.layers = Object.fromEntries(["sides", "links", "messages", "nodes", "clients", "stroke"].map((name) => {
@@ -138,13 +147,14 @@ export class Ring {
     this._links();
     this._nodes();
     this.dots = [];
-    this.sides = []; // of the cut that is there
+    this.sides = []; // The sides of the active network partition.
     this.was = {};
     this.load(shown, store, shown.keys[0]);
   }
 
-  /** Show another film of the same store.
-   * @param {import("./types.js").Shown} shown @param {import("./types.js").Store} store @param {string} key */
+  /** Load another film of the same database.
+   * @param {import("./types.js").Shown} shown @param {import("./types.js").Store} store
+   * @param {string} key */
   load(shown, store, key) {
     this.film = store.film;
     this.key = key;
@@ -153,7 +163,7 @@ export class Ring {
     this.idle = this._idle(this.film);
     this.flight = Math.max(0, ...this.film.messages.map(([sent, arrived]) =>
       arrived === null || arrived - sent > 1e6 ? 0 : arrived - sent));
-    this.stuck = new Map(); // by link and way, what a cut stopped
+    this.stuck = new Map(); // The dropped or delayed messages of each directed link.
     for (const message of this.film.messages) {
       const [sent, arrived, src, dst] = message, way = src * this.count + dst;
       if (arrived !== null && arrived - sent <= 1e6) continue;
@@ -162,7 +172,7 @@ export class Ring {
     }
   }
 
-  /** Where a node stands. */
+  /** Return the [x, y] position of a node. */
   at(node, far = 1) {
     if (this.row) return [this.places[node], this.high - this.radius - 12];
     const angle = Math.PI + (2 * Math.PI * node) / this.count;
@@ -193,7 +203,8 @@ export class Ring {
         y: this.small ? (y - HEIGHT / 2) * out + 5 : this.radius * 0.2});
       const role = draw("text", {class: "role", y: this.radius * 0.62});
       const title = draw("title");
-      group.append(title, " ", disc, called, " ", value, " ", role, " ", star); // the spaces separate the words for screen readers
+      // The spaces separate the words for screen readers.
+      group.append(title, " ", disc, called, " ", value, " ", role, " ", star);
       this.layers.nodes.append(group);
       return {group, disc, value, role, title, star};
     });
@@ -205,7 +216,7 @@ export class Ring {
     });
   }
 
-  /** The mark of who leads, on the rim, clear of the name. */
+  /** Create the star that marks a leader, on the rim of the node. */
   _star() {
     const [x, y] = [this.radius * 0.86, -this.radius * 0.86], size = Math.max(9, this.radius * 0.3);
     const star = draw("g", {class: "star", transform: `translate(${x} ${y}) scale(${size / 17})`, visibility: "hidden"});
@@ -213,14 +224,17 @@ export class Ring {
     return star;
   }
 
-  /** Where the box of a client begins who stands beside a node, and the height of its middle. */
+  /** Return the left edge of a client's box at `node`, and the y coordinate of its middle. In the
+   * row layout, y is the bottom edge of the box. */
   beside(node) {
-    if (this.row) return [this.at(node)[0] - (BOX * this.large) / 2, this.at(node)[1] - this.radius - 8]; // above it
+    // The box is above the node.
+    if (this.row) return [this.at(node)[0] - (BOX * this.large) / 2, this.at(node)[1] - this.radius - 8];
     const [x, y] = this.at(node), side = x < WIDTH / 2 - 5 ? -1 : 1, gap = this.small ? 34 : 14;
     return [x + side * (this.radius + gap) - (side < 0 ? BOX : 0), y];
   }
 
-  /** Draw the store as it was at an instant; `before`: the instant that was drawn last; `held`: the one of which the nodes show their values. */
+  /** Draw the database at time `at`. `before` is the time of the previous frame, and `held` is the
+   * time whose state the nodes show. */
   show(at, before, held = at) {
     this._showSides(at);
     const led = leadersAt(this.film, at).length > 0;
@@ -241,7 +255,7 @@ export class Ring {
     for (const [pair, link] of this.links) {
       const [a, b] = [Math.floor(pair / this.count), pair % this.count];
       const ways = Number(blocked.has(pair)) + Number(blocked.has(b * this.count + a));
-      // where two sides are drawn, and many links are cut between them, these need not be seen
+      // In a large cluster, the many blocked links between two outlined sides are hidden.
       const hidden = ways === 2 && this.sides.length && this.count > 5 ? "between" : "";
       link.setAttribute("class", `link ${["", "half", "cut"][ways]} ${down[a] || down[b] ? "dead" : ""} ${hidden}`);
     }
@@ -251,7 +265,7 @@ export class Ring {
     const room = this.row ? 10 : this.count <= 3 ? 30 : Math.max(0, Math.min(10, free));
     for (const wide of groups.length ? [room + 4, room] : []) {
       for (const group of groups) {
-        // a lone node's hull has no length, and would not be drawn
+        // The outline of a single node has no length, so it needs a second point to be drawn.
         const places = this._outline(group), [x, y] = places[0];
         const points = [...places, [x + 0.1, y]].map((place) => place.join()).join(" ");
         const shape = draw("polygon", {points, "stroke-width": 2 * (this.radius + wide), class: wide > room ? "edge" : "side"});
@@ -271,7 +285,7 @@ export class Ring {
     });
   }
 
-  /** The sides of a cut, where nothing passes between them.
+  /** Return the sides of the active network partition if it is complete, and otherwise [].
    * @param {import("./types.js").Fault[]} cuts @param {Set<number>} blocked */
   _parts(cuts, blocked) {
     const groups = cuts.length === 1 ? cuts[0].groups : [];
@@ -307,14 +321,15 @@ export class Ring {
   }
 
   _showClients(at) {
-    const last = new Map(); // each node's newest, the newest of all first
+    const last = new Map(); // The latest operation of each node, newest first.
     for (let i = newest(this.film.asked, at, (op) => op.at); i >= 0 && last.size < MOST_BOXES; i -= 1) {
       const op = this.film.asked[i];
       if (!op.who && op.node !== null && !last.has(op.node)) last.set(op.node, op);
     }
     const turns = this.film.faults.flatMap((fault) => [fault.at, fault.until ?? 0]).filter((turn) => turn <= at);
     const latest = this.film.asked[newest(this.film.asked, at, (op) => op.at)];
-    this.newestAt = Math.max(latest?.at ?? 0, ...turns); // what was asked before is over
+    // Operations before this time are drawn as old.
+    this.newestAt = Math.max(latest?.at ?? 0, ...turns);
     this.clients.forEach((drawn, node) => {
       const op = last.get(node);
       fillBox(drawn, op, at, op?.at < this.newestAt);
@@ -334,7 +349,8 @@ export class Ring {
     this._pulse(at, before);
   }
 
-  /** What a cut has stopped: one mark a link, or one between two sides. */
+  /** Return the dots for messages that a network partition has stopped. There is one dot for each
+   * link or, in a large cluster, for each pair of sides. */
   _stopped(at) {
     const flight = Math.max(this.flight, 1), links = new Map();
     for (const [way, messages] of this.stuck) {
@@ -351,14 +367,15 @@ export class Ring {
       [src, dst, Math.min(GAP - 0.04, (at - sent) / flight / 1.2), label, "stopped"]);
   }
 
-  /** The two nodes of two sides that stand nearest to each other. */
+  /** Return the closest pair of nodes from two sides of a network partition. */
   _nearest(one, other) {
     const far = ([a, b]) => Math.hypot(this.at(a)[0] - this.at(b)[0], this.at(a)[1] - this.at(b)[1]);
     const pairs = this.sides[one].flatMap((a) => this.sides[other].map((b) => [a, b]));
     return pairs.reduce((least, pair) => (far(pair) < far(least) - 1 ? pair : least));
   }
 
-  /** What nodes say to each other while nobody asks: such messages are not named.
+  /** Return the labels of the messages that nodes send while no request is pending, such as
+   * heartbeats. These messages are drawn without a label.
    * @param {import("./types.js").Film} film */
   _idle({asked, messages}) {
     const idle = new Set();
@@ -392,7 +409,7 @@ export class Ring {
     if (text.textContent !== said) text.textContent = said;
   }
 
-  /** Links light up where messages came and went between two pictures. */
+  /** Highlight the links on which a message was sent since the previous frame. */
   _pulse(at, before) {
     const {messages} = this.film;
     const busy = new Set();
@@ -406,7 +423,7 @@ export class Ring {
   }
 }
 
-/** Where each machine stands in a row, parted as the first cut parts them.
+/** Return the x position of each node in the row layout, grouped by the first network partition.
  * @param {import("./types.js").Film} film @returns {number[]} */
 function inRow({names, faults}) {
   const cut = faults.find(({kind, groups}) => kind === "partition" && groups.flat().length === names.length);
@@ -423,31 +440,35 @@ function inRow({names, faults}) {
   return places;
 }
 
-/** The nodes that take themselves for the leader. @param {import("./types.js").Film} film @param {number} at */
+/** Return the running nodes that consider themselves the leader at time `at`.
+ * @param {import("./types.js").Film} film @param {number} at */
 export const leadersAt = ({looks}, at) => looks.flatMap((own, node) => {
   const [, up, , role] = own[Math.max(0, newest(own, at))];
   return up && ROLES[role]?.[0] === "leader" ? [node] : [];
 });
 
-/** When a node takes over while another still leads, between two instants: [when, who]; else undefined.
+/** Return [time, node] for the first node that becomes a leader between `from` and `to` while
+ * another node still leads (split brain), or undefined.
  * @param {import("./types.js").Film} film @param {number} from @param {number} to */
 export const takeover = (film, from, to) => film.looks.flatMap((own, node) => own
   .filter(([at, , , role], i) => from < at && at < to && ROLES[role]?.[0] === "leader" && own[i - 1]?.[3] !== role && leadersAt(film, at).length > 1)
   .map(([at]) => [at, node])).sort(([a], [b]) => a - b)[0];
 
-/** Whether a client was answered, be it by a no. @param {import("./types.js").Asked} op */
+/** Return whether a request got a valid response, which includes a failed condition.
+ * @param {import("./types.js").Asked} op */
 export const isAnswered = ({type, no}) => type === "ok" || Boolean(no);
 
-/** Whether an operation writes a value, on a condition or without. */
+/** Return whether an operation writes a value, conditionally or not. */
 export const writes = ({f}) => ["write", "cas", "write-for", "append"].includes(f);
 
-/** Whether an operation asks what is there. @param {import("./types.js").Asked} op */
+/** Return whether an operation is a read or a poll. @param {import("./types.js").Asked} op */
 export const reads = ({f}) => ["read", "poll"].includes(f);
 
-/** The value that an operation writes. @param {import("./types.js").Asked} op */
+/** Return the value that an operation writes. @param {import("./types.js").Asked} op */
 export const wrote = ({f, value}) => (f === "cas" ? value[1] : f === "write-for" ? value[0] : value);
 
-/** All values that clients wrote, the first first. @param {import("./types.js").Shown} shown */
+/** Return the distinct values that clients wrote, in the order of their first write.
+ * @param {import("./types.js").Shown} shown */
 export function writtenValues(shown) {
   const ops = shown.stores[0].film.asked.filter((op) => op.f !== "increment" && op.value !== undefined && op.value !== null);
   return [...new Set(ops.map((op) => plain(wrote(op))))];

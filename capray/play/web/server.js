@@ -1,10 +1,10 @@
-// What the page asks of the server that gave it, and of no other.
+// The player's client for its own server, from which it requests films and files to save.
 
-/** Carries a question as fetch does. A page around this one may do so in place of a server. */
+/** Send a request with `fetch`, or through the enclosing page if that page provides `carry`. */
 const carry = (path, question) => (/** @type {any} */ (globalThis.frameElement)?.carry ?? fetch)(path, question);
 
 export class Server {
-  /** `complain`: is told, in a line, what went wrong. */
+  /** `complain` is called with a message for the user, such as an error. */
   constructor(complain) {
     this.complain = complain;
   }
@@ -23,7 +23,7 @@ export class Server {
     return null;
   }
 
-  /** The films of a story's opening and scenes; null where there are none, and why is told. */
+  /** Request the films of a story. If that fails, report the error and return null. */
   async films(story, until) {
     return (await this._ask("/films", story, until))?.json() ?? null;
   }
@@ -42,7 +42,7 @@ export class Server {
   }
 }
 
-/** Have the browser save a file. */
+/** Make the browser download `text` as a file. */
 function keep(name, text, type) {
   const link = document.createElement("a");
   link.href = URL.createObjectURL(new Blob([text], {type}));

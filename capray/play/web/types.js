@@ -1,5 +1,5 @@
-// What the server says: capray/play/films/film.py, play/films/anomalies.py and play/films/side_by_side_state.py in the words of JSDoc. Times are
-// microseconds of virtual time. Nothing here runs, and the page leaves it out.
+// JSDoc types for the data that the server sends. They mirror the classes in capray/play/films/.
+// Times are microseconds of virtual time. This file has no code and is not included in the page.
 
 /** @typedef {[at: number, up: boolean, paused: boolean, role: string, holds: Record<string, any>,
  *   doing: string, alive: number[] | null]} Look */

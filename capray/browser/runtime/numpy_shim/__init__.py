@@ -1,8 +1,10 @@
-"""What trials, checkers and measures ask of numpy, in plain Python: for a page whose histories have
-hundreds of operations. numpy itself would be a third of the download, and of the start.
+"""A pure-Python replacement for the parts of numpy that trials, checkers and metrics use.
 
-Integers do not wrap around, and a single value is one of Python's. Whatever is not here raises
-AttributeError; tests/browser/runtime/test_numpy_shim.py says when capray asks for more.
+Histories in the browser have only hundreds of operations, and numpy would account for a third of
+the download and of the start-up time. Start with `arrays.py`.
+
+Unlike in numpy, integers do not overflow and scalars are Python's own types. A missing function
+raises AttributeError, and tests/browser/runtime/test_numpy_shim.py fails if capray needs it.
 """
 
 from __future__ import annotations
@@ -11,7 +13,7 @@ import sys
 
 
 def in_place_of_numpy() -> None:
-    """From now on `import numpy` gives the stand-in. Call it before anything imports numpy."""
+    """Make `import numpy` return this replacement. Call it before anything imports numpy."""
     from capray.browser.runtime.numpy_shim import functions
 
     sys.modules["numpy"] = sys.modules["numpy.typing"] = functions

@@ -1,6 +1,6 @@
-"""An array as numpy has it: a list of values, and the steps by which each axis goes through it.
+"""A pure-Python `ndarray`, stored as a flat list with a stride for each axis.
 
-So a slice or a row is a view, and who changes it changes the whole.
+As in numpy, a slice or a row is a view, so changing it also changes the original array.
 """
 
 from __future__ import annotations
@@ -17,7 +17,9 @@ Kind = Callable[[Any], Any]  # bool, int or float
 
 
 class ndarray:
-    """The values of `base` from `start` on, `steps` apart along each axis (default: row by row)."""
+    """A view of the list `base` that begins at index `start` and has the strides `steps`. The
+    default strides are row-major.
+    """
 
     __slots__ = ("base", "shape", "start", "steps")
 
@@ -58,7 +60,7 @@ class ndarray:
         return bool(only)
 
     def values(self) -> list[Any]:
-        """All values row by row, as a new list."""
+        """Return all elements in row-major order as a new list."""
         if self.steps == _row_by_row(self.shape):
             return self.base[self.start : self.start + self.size]
         return list(map(self.base.__getitem__, _sums(self.start, _offsets(self))))
@@ -99,7 +101,7 @@ class ndarray:
             self.base[place] = kind(one)
 
     def lines(self, axis: int) -> list[list[Any]]:
-        """The values along one axis, for each place on the others."""
+        """Return the elements along `axis` as one list for each position on the other axes."""
         offsets = _offsets(self)
         along = offsets.pop(axis)
         return [[self.base[first + on] for on in along] for first in _sums(self.start, offsets)]
@@ -144,7 +146,7 @@ class ndarray:
 
 
 def asarray(given: Any, dtype: Kind | None = None) -> ndarray:
-    """An array of a value, or of lists that may lie within lists."""
+    """Convert a scalar or nested sequences to an array, as `numpy.asarray` does."""
     if not isinstance(given, ndarray):
         values, shape = [given], list[int]()
         while values and isinstance(values[0], (list, tuple, range, ndarray)):
@@ -156,7 +158,7 @@ def asarray(given: Any, dtype: Kind | None = None) -> ndarray:
 
 
 def each(does: Callable[..., Any], *given: Any) -> Any:
-    """A function of values, value by value; along axes that one of them lacks it is repeated."""
+    """Apply the function `does` element by element, with numpy's broadcasting of the arguments."""
     arrays = [asarray(one) for one in given]
     shape = _common_shape(arrays)
     if not shape:
@@ -182,7 +184,7 @@ def _within(index: int, length: int) -> int:
 
 
 def _offsets(array: ndarray) -> list[Sequence[int]]:
-    """For each axis, how far each of its places is from the first."""
+    """Return for each axis the offsets of its positions in the array's base list."""
     return [
         range(0, length * step, step) if step else [0] * length
         for length, step in zip(array.shape, array.steps)
@@ -190,7 +192,7 @@ def _offsets(array: ndarray) -> list[Sequence[int]]:
 
 
 def _sums(start: int, offsets: Sequence[Sequence[int]]) -> list[int]:
-    """Every sum of one offset of each axis, row by row."""
+    """Return `start` plus each combination of one offset from every axis, in row-major order."""
     places = [start]
     for axis in offsets:
         places = [place + on for place in places for on in axis]
@@ -206,7 +208,7 @@ def _common_shape(arrays: Sequence[ndarray]) -> Shape:
 
 
 def _spread(array: ndarray, shape: Shape) -> list[Any]:
-    """An array's values, repeated to fill a shape."""
+    """Broadcast an array to `shape`, and return its elements in row-major order."""
     if array.shape == shape:
         return array.values()
     lacks = len(shape) - array.ndim
@@ -217,8 +219,9 @@ def _spread(array: ndarray, shape: Shape) -> list[Any]:
 
 
 def _indexed(array: ndarray, at: Any) -> tuple[ndarray, dict[int, ndarray]]:
-    """The view that an index's numbers, slices and Nones make; and by its axes the places that the
-    index's arrays choose."""
+    """Apply the integers, slices and Nones of an index (basic indexing). Return the resulting view,
+    and the index arrays that remain to be applied, keyed by the view's axis.
+    """
     parts: list[Any] = []
     for part in at if type(at) is tuple else (at,):
         part = asarray(part) if isinstance(part, (list, range)) else part
@@ -243,7 +246,9 @@ def _indexed(array: ndarray, at: Any) -> tuple[ndarray, dict[int, ndarray]]:
 
 
 def _chosen_places(view: ndarray, chosen: dict[int, ndarray]) -> tuple[list[int], Shape]:
-    """Where in its base the chosen values of a view are, and their shape."""
+    """Apply index arrays to a view (advanced indexing). Return the positions of the selected
+    elements in the base list, and the shape of the result.
+    """
     offsets = _offsets(view)
     if not chosen:
         return _sums(view.start, offsets), view.shape

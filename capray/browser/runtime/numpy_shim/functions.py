@@ -1,4 +1,6 @@
-"""numpy's functions, as far as capray calls them on its way from a story to films and measures."""
+"""Pure-Python versions of the numpy functions that capray needs to record films and compute
+metrics. In the browser, this module is imported as `numpy`.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ float64, bool_ = float, bool
 
 
 class _Choice:
-    """`maximum` or `minimum`: of two arrays, or of all that came so far along the first axis."""
+    """The replacement for `numpy.maximum` or `numpy.minimum`, including its `accumulate` method."""
 
     def __init__(self, does: Callable[[Any, Any], Any]) -> None:
         self.does = does
@@ -38,7 +40,7 @@ class _Choice:
 maximum, minimum = _Choice(max), _Choice(min)
 
 
-# ---- making arrays -------------------------------------------------------------------------------
+# ---- Array creation ------------------------------------------------------------------------------
 def array(given: Any, dtype: Kind | None = None) -> ndarray:
     return asarray(given, dtype).copy()
 
@@ -68,7 +70,7 @@ def fromiter(given: Iterable[Any], dtype: Kind, count: int = -1) -> ndarray:
 
 
 def frombuffer(given: bytes, dtype: Kind) -> ndarray:
-    """Of one byte a value."""
+    """Convert bytes to a Boolean array with one element for each byte. Other types are rejected."""
     if dtype is not bool:
         raise TypeError("the stand-in for numpy reads bytes as flags only")
     return fromiter(given, bool)
@@ -94,7 +96,7 @@ def array_split(given: ndarray, count: int) -> list[ndarray]:
     return [given[begin:end] for begin, end in pairwise(ends)]
 
 
-# ---- order ---------------------------------------------------------------------------------------
+# ---- Sorting and searching -----------------------------------------------------------------------
 def sort(given: Any) -> ndarray:
     return ndarray(sorted(given))
 
@@ -118,7 +120,7 @@ def searchsorted(line: Any, values: Any, side: str = "left") -> Any:
     return each(lambda one: find(ordered, one), values)
 
 
-# ---- counting ------------------------------------------------------------------------------------
+# ---- Counting ------------------------------------------------------------------------------------
 def shape(given: Any) -> Shape:
     return asarray(given).shape
 
@@ -156,7 +158,7 @@ def diff(given: Any) -> ndarray:
     return ndarray([later - earlier for earlier, later in pairwise(values)])
 
 
-# ---- value by value ------------------------------------------------------------------------------
+# ---- Element-wise functions ----------------------------------------------------------------------
 def where(which: Any, one: Any, other: Any) -> Any:
     return each(lambda is_one, yes, no: yes if is_one else no, which, one, other)
 
