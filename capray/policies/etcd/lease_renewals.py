@@ -1,18 +1,20 @@
-"""Renewals of leases, whose time the leader keeps: etcd 3.4, server/etcdserver/v3_server.go,
-LeaseRenew; server.go, revokeExpiredLeases; apply.go.
+"""Lease renewal and expiry, which the etcd leader handles.
 
-Decides: when a lease is renewed, and when its revocation is proposed.
-May not know: what goes with a lease (leases.py).
-A lease is renewed by the leader alone, without the log: any other member passes the question on,
-and waits while there is no leader, or one that has not applied all entries of earlier terms yet (it
-asks again each 50 ms; here it is answered as soon as that is done). It has run out when both of the
-leader's clocks say so (lessor.go: expireExists compares the time of day, Lease.expired the
-monotonic clock). So a clock that is set forward ends no lease early, and one that is set back keeps
-them all for as long.
+The sources are server/etcdserver/v3_server.go (LeaseRenew), server.go (revokeExpiredLeases) and
+apply.go of etcd 3.4.
 
-A member learns that it leads no more from its next Ready, so after the write that it is at. In
-3.4.23, which `version = "3.4"` stands for, one whose disk stalls goes on revoking leases that its
-successor renews (issue 15247). Since 3.4.31 and 3.5.13 it makes sure first that it leads.
+The leader renews a lease without writing to the log, and other members forward renewals to the
+leader. A renewal waits while there is no leader, or while the leader has not applied all entries of
+earlier terms. etcd retries every 50 ms in that case, whereas the model responds as soon as it can.
+
+A lease expires only when both the leader's wall clock and its monotonic clock say so (lessor.go,
+expireExists and Lease.expired). Setting the clock forward therefore ends no lease early, and
+setting it back extends all leases.
+
+A member learns that it is no longer the leader from its next Ready, which follows the current disk
+write. In 3.4.23, which `version = "3.4"` models, a former leader with a stalled disk keeps revoking
+leases that its successor renews (etcd issue 15247). Since 3.4.31 and 3.5.13, a member checks first
+that it is still the leader.
 """
 
 from __future__ import annotations
@@ -28,11 +30,11 @@ from capray.replica import RESPONSE, Message
 if TYPE_CHECKING:
     from capray.policies.etcd.replica import Etcd
 
-EXPIRY_US = 500_000  # server.go, how often the leader looks for leases whose time is up
+EXPIRY_US = 500_000  # the interval at which the leader looks for expired leases (server.go)
 
 
 class LeaseRenew(Message, frozen=True):
-    """A member asks the leader to renew a lease, for its call `id`."""
+    """A lease renewal that a member forwards to the leader. `id` identifies the client's call."""
 
     client: ClassVar[bool] = True
     between_servers: ClassVar[bool] = True
@@ -41,7 +43,9 @@ class LeaseRenew(Message, frozen=True):
 
 
 class LeaseRenewed(Message, frozen=True):
-    """How long its holder may be silent now, microseconds; 0: there is no such lease."""
+    """The leader's response to a renewal, with the TTL in microseconds, or 0 if the lease is
+    gone.
+    """
 
     kind: ClassVar[int] = RESPONSE
     client: ClassVar[bool] = True
@@ -51,28 +55,31 @@ class LeaseRenewed(Message, frozen=True):
 
 
 class Renewals:
-    """A member's part in keeping leases. `revoke(lease)` proposes the end of one."""
+    """An etcd member's handling of lease renewals and expiry.
+
+    The callback `revoke(lease)` proposes the revocation of a lease through the log.
+    """
 
     def __init__(self, member: Etcd, lessor: Lessor, revoke: Callable[[int], None]) -> None:
         self.member = member
         self.lessor = lessor
         self.revoke = revoke
-        # who waits for a leader: a member, its call, the lease
+        # renewals that wait for a leader, as (member, call ID, lease)
         self.waiting: list[tuple[int, int, int]] = []
-        self.run_out: set[int] = set()  # leases whose time is up by the monotonic clock
+        self.run_out: set[int] = set()  # leases that have expired by the monotonic clock
         member.handlers[LeaseRenew] = self._on_renew
         member.handlers[LeaseRenewed] = self._on_renewed
         member.renewals = self
 
     def count(self, lease: int, lasts_us: int) -> int:
-        """The lease's time begins anew. Returns how long it lasts."""
+        """Restart a lease's monotonic expiry timer on the leader, and return its duration."""
         self.run_out.discard(lease)
         if self.lessor.counts and lasts_us:
             self.member.later(lasts_us, self._runs_out, lease)
         return lasts_us
 
     def renew(self, call: int, lease: int) -> None:
-        """A client keeps its lease; answered with the time that it has."""
+        """Handle a client's request to renew a lease. The response carries the lease's TTL."""
         self._renew_for(self.member.node, call, lease)
 
     def _on_renew(self, src: int, message: LeaseRenew) -> None:
@@ -95,7 +102,10 @@ class Renewals:
         self.member.reply(message.id, "ok", message.ttl_us)
 
     def promoted(self) -> None:
-        """This member leads, and has applied all entries of earlier terms (applyEntryNormal)."""
+        """Start expiring leases, now that this leader has applied all entries of earlier terms.
+
+        etcd does this in applyEntryNormal.
+        """
         extend_us = self.member.settings.election_timeout_us
         self.lessor.promote(self.member.now, extend_us)
         for lease, held in self.lessor.leases.items():
@@ -103,8 +113,9 @@ class Renewals:
         self.member.later(EXPIRY_US, self.look_for_expired)
 
     def settle(self) -> None:
-        """A handler is at its end: what waited for a leader goes to it; one that leads no more
-        leaves the leases alone."""
+        """Stop expiring leases if leadership was lost, and retry renewals that waited for a
+        leader.
+        """
         raft = self.member.raft
         if self.lessor.counts and raft.state != LEADER and not self._is_unaware():
             self.lessor.demote()
@@ -115,15 +126,17 @@ class Renewals:
                 self._renew_for(*asked)
 
     def _is_unaware(self) -> bool:
-        """Whether its disk keeps from the lessor what Raft knows."""
+        """Return whether a pending disk write hides a loss of leadership from the lessor (3.4)."""
         return self.member.ready.saving and self.member.settings.version == "3.4"
 
     def _runs_out(self, lease: int) -> None:
-        """Its time is up by the clock that nobody sets."""
+        """Record that a lease has expired by the monotonic clock."""
         self.run_out.add(lease)
 
     def look_for_expired(self) -> None:
-        """Look for leases whose time is up."""
+        """Propose to revoke each lease that has expired by both clocks, and schedule the next
+        check.
+        """
         self.member.later(EXPIRY_US, self.look_for_expired)
         for lease in self.lessor.expired(self.member.now):
             if lease in self.run_out:

@@ -1,18 +1,16 @@
-"""Leases: etcd's lessor (server/lease/lessor.go; 3.4).
+"""etcd's table of leases, called the lessor (server/lease/lessor.go of version 3.4).
 
-Decides: when a lease has run out, and which keys go with it.
-May not know: Raft, messages, timers. Every member knows each lease and its keys, from the log; only
-the leader's lessor, the primary one, counts time. A new leader gives all of them their whole time
-again, and an election time-out on top (`Promote`): so a lease whose holder is gone outlives a
-change of leader.
+Every member knows each lease and its keys from the log, but only the leader tracks expiry. A new
+leader gives every lease its full TTL again, plus one election timeout (`Promote`). A lease whose
+holder has died therefore survives a leader change. This module uses no messages or timers.
 
     lessor = Lessor()
-    lessor.grant(7, 30_000_000)         # from the log, on every member
+    lessor.grant(7, 30_000_000)         # applied from the log on every member
     lessor.attach(7, "leader")
-    lessor.promote(now, 1_000_000)      # this member leads
-    lessor.renew(7, now)                # its holder lives: the time that it has again
-    lessor.expired(now)                 # whose time is up: propose to revoke these
-    lessor.revoke(7)                    # from the log: its keys, to be deleted
+    lessor.promote(now, 1_000_000)      # this member has become the leader
+    lessor.renew(7, now)                # returns the TTL
+    lessor.expired(now)                 # returns the leases that should be revoked
+    lessor.revoke(7)                    # applied from the log; returns the keys to delete
 """
 
 from __future__ import annotations
@@ -23,7 +21,7 @@ from capray.replica import NEVER_US
 
 
 class Lease(msgspec.Struct):
-    """A lease of `ttl_us`; `until_us`: when it runs out, by the leader's clock."""
+    """An etcd lease with its TTL, its keys, and its expiry time on the leader's clock."""
 
     ttl_us: int
     until_us: int = NEVER_US
@@ -31,45 +29,46 @@ class Lease(msgspec.Struct):
 
 
 class Lessor:
-    """One member's leases."""
+    """The leases that one etcd member knows."""
 
     def __init__(self) -> None:
         self.leases: dict[int, Lease] = {}
-        self.counts = False  # this member leads
+        self.counts = False  # whether this member is the leader and therefore tracks expiry
 
-    # ---- what the log says -----------------------------------------------------------------------
+    # ---- changes applied from the log ------------------------------------------------------------
     def grant(self, lease: int, ttl_us: int, now: int = 0) -> None:
-        """A new lease, whose time begins now where this member leads."""
+        """Create a lease. If this member is the leader, the lease's TTL starts at `now`."""
         self.leases[lease] = Lease(ttl_us, now + ttl_us if self.counts else NEVER_US)
 
     def attach(self, lease: int, key: str) -> None:
-        """A key goes with this lease from now on, and with no other; 0: with none."""
+        """Attach a key to `lease` and detach it from any other lease. Lease 0 only detaches it."""
         for held in self.leases.values():
             held.keys.discard(key)
         if lease in self.leases:
             self.leases[lease].keys.add(key)
 
     def revoke(self, lease: int) -> list[str]:
-        """The lease is over: the keys that go with it."""
+        """Remove a lease, and return the keys that were attached to it."""
         ended = self.leases.pop(lease, None)
         return [] if ended is None else sorted(ended.keys)
 
-    # ---- what the leader's clock says ------------------------------------------------------------
+    # ---- expiry on the leader --------------------------------------------------------------------
     def promote(self, now: int, extend_us: int) -> None:
-        """Count the leases' time from now on: this member leads."""
+        """Start tracking expiry as the new leader, and give each lease its TTL plus `extend_us`."""
         self.counts = True
         for held in self.leases.values():
             held.until_us = now + held.ttl_us + extend_us
 
     def demote(self) -> None:
-        """Stop counting: another member leads."""
+        """Stop tracking lease expiry, because this member is no longer the leader."""
         self.counts = False
         for held in self.leases.values():
             held.until_us = NEVER_US
 
     def renew(self, lease: int, now: int) -> int:
-        """The holder lives: how long it may be silent, microseconds; 0: there is no such lease, or
-        its time is up."""
+        """Renew a lease and return its TTL in microseconds, or 0 if it is unknown or has
+        expired.
+        """
         held = self.leases.get(lease)
         if held is None or held.until_us <= now:
             return 0

@@ -1,26 +1,24 @@
-"""Members of etcd that come and go (etcd 3.4 to 3.6, server/etcdserver/server.go: AddMember,
-RemoveMember, PromoteMember, configure, applyConfChange; api/membership/cluster.go; etcd-io/raft,
-raft.go, stepLeader and applyConfChange).
+"""Membership changes in etcd 3.4 to 3.6, and the administrator who requests them.
 
-Decides: which changes a member refuses, what an administrator does next, when a newcomer starts.
-May not know: elections, logs.
+The sources are server/etcdserver/server.go (AddMember, RemoveMember, PromoteMember, configure,
+applyConfChange), api/membership/cluster.go, and raft.go of etcd-io/raft (stepLeader,
+applyConfChange).
 
-- A change is an entry of the log. Each member goes by it once it has applied it.
-- One at a time: while one is not applied, the leader puts an empty entry in place of the next, and
-  that request times out.
-- A member refuses what would endanger the quorum (`--strict-reconfig-check`): see `may_add` and
-  `may_remove`.
-- A learner takes the log and has no vote. It can be promoted once it has nine tenths of it.
+- A membership change is a log entry, and takes effect on each member when that member applies it.
+- Only one change may be pending. The leader replaces a second change with an empty entry, so its
+  request times out.
+- A member rejects a change that would endanger the quorum (`--strict-reconfig-check`).
+- A learner receives the log but does not vote. It can be promoted once it has 90% of the log.
 
-The administrator, who is no part of etcd: adds a member first and starts its process then; replaces
-one by removing it first, as etcd's documentation says ("How to replace a failed member"); repeats
-`member promote` each second; gives a command up after 5 s (etcdctl, --command-timeout).
+The modelled administrator adds a member before starting its process. To replace a member, the
+administrator removes it first, as in "How to replace a failed member" in etcd's documentation.
+`member promote` is repeated every second, and a command times out after 5 s (etcdctl
+--command-timeout). The new process starts as soon as a member connects to it.
 
-A disk that was lost (server.go, NewServer; cluster_util.go, isMemberBootstrapped): started as of a
-`new` cluster, a member asks the others whether it was there before, and exits if one says so within
-1 s. Started as of an `existing` one it takes part, until a leader that remembers its log names an
-index that it does not have: raft/log.go, commitTo, panics.
-Simplified: a newcomer is started as soon as one of the members dials it.
+A member that has lost its disk follows server.go (NewServer) and cluster_util.go
+(isMemberBootstrapped). With the initial cluster state `new`, it exits if another member reports
+within 1 s that it was bootstrapped before. With `existing`, it takes part until the leader sends a
+commit index beyond its log, and then panics (raft/log.go, commitTo).
 """
 
 from __future__ import annotations
@@ -50,28 +48,28 @@ BOOTSTRAPPED = "member {} has already been bootstrapped"
 
 
 class Members:
-    """A member's view of the others, and the changes that its administrator has under way."""
+    """An etcd member's view of the membership, and the changes that were requested through it."""
 
     def __init__(self, server: Etcd) -> None:
         self.server = server
         self.raft = server.raft
-        self.started = set(range(server.nodes))  # those that have published themselves
+        self.started = set(range(server.nodes))  # members that have published their attributes
         self.removed: set[int] = set()
-        self.commands: dict[int, Change] = {}  # what an administrator waits for here, by its number
-        self.dormant = False  # an empty disk, and its process is not started yet
-        self.founds = False  # it takes itself for one of a new cluster
-        self.joins = False  # it has not applied its own addition yet
-        self.fetched = 0  # bytes of the others' log and snapshots since it began to join
+        self.commands: dict[int, Change] = {}  # pending commands, by the index of their fault
+        self.dormant = False  # the disk is empty and the process has not started yet
+        self.founds = False  # the member believes that it is bootstrapping a new cluster
+        self.joins = False  # the member has not yet applied the entry that adds it
+        self.fetched = 0  # bytes of entries and snapshots received while joining
 
     def go_by(self, members: tuple[int, ...]) -> None:
-        """The members as the trial begins."""
+        """Set the initial membership, if some nodes of the trial are not members at first."""
         if len(members) < self.server.nodes:
             self.started = set(members)
             self.raft.configure(members, ())
 
-    # ---- an administrator asks -------------------------------------------------------------------
+    # ---- administrator commands ------------------------------------------------------------------
     def on_change(self, change: Change) -> None:
-        """A command comes in at this member."""
+        """Start the membership change that an administrator has requested at this member."""
         if change.what == "force-new-cluster":
             self.stand_alone()
             self.server.changed(change)
@@ -80,7 +78,7 @@ class Members:
         self.ask(change.fault, "add" if change.what == "add" else "remove", change.node)
 
     def ask(self, fault: int, how: str, node: int) -> None:
-        """Propose one change, or refuse it."""
+        """Propose adding or removing `node`, or report why etcd rejects the change."""
         server = self.server
         learner = server.settings.new_members == "learner"
         why = self.may_add(node, learner) if how == "add" else self.may_remove(node)
@@ -95,8 +93,11 @@ class Members:
         self.server.propose(self.server.elapsed + COMMAND_US, entry)
 
     def may_add(self, node: int, learner: bool) -> str:
-        """Why a node may not be added now; "": it may. mayAddMember: a new quorum must have been
-        started, and this member connected to all voters for 5 s."""
+        """Return etcd's error for adding `node` now, or "" if it may be added (mayAddMember).
+
+        A quorum of the enlarged cluster must have started, and this member must have been connected
+        to all voters for 5 s.
+        """
         voters = self.raft.voters
         if node in voters or node in self.raft.learners:
             return EXISTS
@@ -109,9 +110,12 @@ class Members:
         return "" if self.connected() == len(voters) else UNHEALTHY
 
     def may_remove(self, node: int) -> str:
-        """Why a node may not be removed now; "": it may. mayRemoveMember: of those that stay a
-        quorum must have been started; who is not connected may always go, another only where those
-        that stay are a quorum by themselves."""
+        """Return etcd's error for removing `node` now, or "" if it may be removed
+        (mayRemoveMember).
+
+        A quorum of the remaining voters must have started. A voter that is still connected may be
+        removed only if the other connected voters form a quorum.
+        """
         voters = self.raft.voters
         if node not in voters and node not in self.raft.learners:
             return NOT_FOUND
@@ -125,7 +129,7 @@ class Members:
         return "" if self.connected() - 1 >= majority(len(voters) - 1) else UNHEALTHY
 
     def connected(self) -> int:
-        """With how many voters this member has been connected for 5 s, itself included."""
+        """Count the voters that have been connected to this member for 5 s, including itself."""
         server, since = self.server, self.server.elapsed - HEALTH_US
         return sum(
             one == server.node or server.streams.connected_since(one, since)
@@ -133,8 +137,7 @@ class Members:
         )
 
     def on_timeout(self, fault: int) -> None:
-        """A command has waited for too long. Where a member was removed to be replaced, the other
-        half is tried again."""
+        """Fail a membership command that timed out, or retry the "add" step of a replacement."""
         change = self.commands.get(fault)
         if change is not None and change.what == "replace" and change.node in self.removed:
             self.ask(fault, "add", change.by)
@@ -142,14 +145,14 @@ class Members:
             self.server.changed(self.commands.pop(fault), TIMED_OUT)
 
     def ask_for_promotion(self) -> None:
-        """`member promote`, which only the leader can answer: it knows how far a learner is."""
+        """Send `member promote` to the leader every second while this member is a learner."""
         if self.server.node in self.raft.learners:
             self.server.later(PROMOTE_US, self.ask_for_promotion)
             if self.raft.lead != NONE:
                 self.server.send(self.raft.lead, PROMOTE)
 
     def on_promote(self, src: int, message: Promote) -> None:
-        """May this learner vote?"""
+        """Propose promoting a learner if it has caught up and enough members have started."""
         raft = self.raft
         progress = raft.progress.get(src)
         if progress is None or src not in raft.learners:
@@ -161,9 +164,9 @@ class Members:
         ):
             self.propose(-1, "promote", src)
 
-    # ---- a change takes effect -------------------------------------------------------------------
+    # ---- applying a change -----------------------------------------------------------------------
     def apply(self, entry: Entry) -> None:
-        """This member goes by a change from now on."""
+        """Apply a committed membership change to Raft and to the peer connections."""
         server, raft, how, (node, fault) = self.server, self.raft, entry.key, entry.value
         voters, learners = {*raft.voters} - {node}, {*raft.learners} - {node}
         if how != "promote":
@@ -187,9 +190,11 @@ class Members:
             self.go_on(fault, how)
 
     def on_own_change(self, how: str) -> None:
-        """This member has heard of its own addition, so it has all that came before; or of its
-        removal, and stops 1 s later."""
-        if how == "remove" and not self.joins:  # else it was another under the same name
+        """Handle a membership change that concerns this member itself.
+
+        An added member has now caught up. A removed member stops 1 s later.
+        """
+        if how == "remove" and not self.joins:  # a joining member ignores its predecessor's removal
             self.server.later(STOP_US, self.server.exit, REMOVED, True)
         elif how != "remove" and self.joins:
             self.joins = False
@@ -198,7 +203,7 @@ class Members:
             self.server.later(PROMOTE_US, self.ask_for_promotion)
 
     def go_on(self, fault: int, how: str) -> None:
-        """An administrator's command is done: what is the next?"""
+        """Complete an administrator's command, or continue a replacement with its "add" step."""
         server, change = self.server, self.commands[fault]
         server.never(self.on_timeout, fault)
         if how == "remove" and change.what == "replace":
@@ -207,17 +212,21 @@ class Members:
             server.changed(self.commands.pop(fault))
 
     def stand_alone(self) -> None:
-        """--force-new-cluster (raft.go, restartAsStandaloneNode): what is not committed is
-        discarded, and all others are removed without being asked."""
+        """Discard uncommitted entries and remove all other members, as --force-new-cluster does.
+
+        The source is restartAsStandaloneNode in raft.go.
+        """
         raft = self.raft
         others = [one for one in (*raft.voters, *raft.learners) if one != self.server.node]
         raft.overrule([Entry(raft.term, NONE, CONFIGURE, "remove", [one, -1]) for one in others])
         raft.start_clock()
 
-    # ---- a newcomer, and an empty disk under an old name -----------------------------------------
+    # ---- starting with an empty disk -------------------------------------------------------------
     def on_join(self, wiped: bool) -> None:
-        """The disk is empty. Its process starts when there is somebody to join; one that was a
-        member before may take itself for the first of a new cluster, if nobody says otherwise."""
+        """Prepare a member with an empty disk, which stays dormant until a peer connects.
+
+        A wiped member with the initial cluster state `new` starts by itself after 1 s.
+        """
         server = self.server
         self.go_by(server.first_members)
         self.dormant = self.joins = True
@@ -226,7 +235,9 @@ class Members:
             server.later(BOOTSTRAP_US, self.start)
 
     def on_first_contact(self) -> None:
-        """One of the members has dialled this one."""
+        """Start a dormant member when a peer connects, or exit if it was bootstrapping a
+        cluster.
+        """
         server = self.server
         if self.founds:
             server.exit(BOOTSTRAPPED.format(server.node))
@@ -235,6 +246,6 @@ class Members:
             self.start()
 
     def start(self) -> None:
-        """The process starts, with an empty log."""
+        """Start the member's process with an empty log."""
         self.dormant = False
         self.server.begin_again()

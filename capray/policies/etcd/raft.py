@@ -1,26 +1,22 @@
-"""Raft's log: replication, commitment, snapshots (Ongaro and Ousterhout, ATC 2014, extended
-version, 5.3, 5.4.2, 7), and reads without it: ReadIndex (Ongaro's thesis, 6.4), as etcd-io/raft has
-them (raft.go, read_only.go, tracker).
+"""Raft's log replication, commitment, snapshots and ReadIndex, as in etcd-io/raft.
 
-Decides: what a leader sends to whom, what a follower takes over, when an entry is committed, which
-reads a leader confirms.
-May not know: what an entry means to the store, clients, connections, disks.
-What comes of it stands in `outbox`, `unsaved`, `commit`, `snapshot` and `read_state` until the
-server's next Ready takes it (ready.py).
+The sources are raft.go, read_only.go and the tracker package, sections 5.3, 5.4.2 and 7 of the
+extended Raft paper (Ongaro and Ousterhout, ATC 2014), and section 6.4 of Ongaro's thesis.
 
-A leader counts itself as soon as it has appended an entry (raft.go, appendEntry: MaybeUpdate),
-since 3.6 when it is saved (a MsgAppResp to itself). Either way nothing shows before the entry is on
-its disk: what comes of it is for the Ready after the one that holds it.
+`Raft` does no I/O. It leaves its output in `outbox`, `unsaved`, `commit`, `snapshot` and
+`read_state`, where the next Ready collects it (ready.py).
 
-Refusals carry a hint. Since etcd 3.5 it goes by term; before, it is the last index, so that a log
-which ends in entries of an old term is probed back one by one:
+A leader counts its own copy of an entry as soon as it has appended the entry (appendEntry). Since
+3.6 it waits until the entry is saved, and then sends itself a MsgAppResp. In both cases no effect
+is visible before the entry is on the leader's disk, because the effects belong to the next Ready.
 
-    leader    1 1 1 4 4 5 5        refuses (index 7, term 5); its hint by term is 5,
-    follower  1 1 1 4 4 4 4        the last index where both can agree; before 3.5: 7
+A follower that rejects an append includes a hint where to retry. Before etcd 3.5 the hint is the
+follower's last index, so the leader probes back one entry at a time. Since 3.5 the hint skips the
+entries whose terms cannot match.
 
-For a read a leader notes its commit index, makes sure by heartbeats that a quorum still takes it
-for the leader, and hands the index back. One that has not yet committed an entry of its own term
-keeps such requests until it has.
+For a linearizable read, the leader notes its commit index, confirms its leadership with a round of
+heartbeats, and returns the index. A new leader postpones reads until it has committed an entry of
+its own term.
 """
 
 from __future__ import annotations
@@ -55,28 +51,28 @@ FORGOTTEN = (
 
 
 class Raft(Elections):
-    """One member's Raft."""
+    """The Raft state machine of one etcd member, which adds log replication to `Elections`."""
 
     def __init__(
         self, node: int, nodes: int, settings: EtcdSettings, stream: Stream, host: Host
     ) -> None:
         super().__init__(node, nodes, settings, stream, host)
         self.commit = 0
-        self.applied_to = 0  # up to where the server's store has taken it
-        self.stable = 0  # up to where the log has been given to the disk
-        # a leader's, that the next Ready is to save and restore
+        self.applied_to = 0  # the last index applied to the store
+        self.stable = 0  # the last index handed to the disk
+        # a snapshot from the leader, which the next Ready saves and restores
         self.snapshot: InstallSnapshot | None = None
         self.progress: dict[int, Progress] = {}
-        # a leader's: up to where each voter's log agrees, on disk; its own: in memory (since 3.6
-        # on disk too)
+        # On the leader, the last matching index on each voter's disk. Before 3.6, the leader's own
+        # index includes entries that are only in memory.
         self.matches: dict[int, int] = dict.fromkeys(self.voters, 0)
-        self.pending_change = 0  # leader: the newest entry that may change the members
-        # leader: (reader, round) -> [commit index, bits of who confirmed], oldest first
+        self.pending_change = 0  # on the leader, the last index that may be a membership change
+        # On the leader, maps (reader, round) to [commit index, bit mask of confirmations], oldest
+        # first.
         self.unconfirmed: dict[tuple[int, int], list[int]] = {}
-        # leader: reads that wait for the first commit of its term
+        # on the leader, reads that wait for the first commit of its term
         self.postponed: list[tuple[int, int]] = []
-        # a round that is confirmed, and its index: the next Ready hands it out, of several the
-        # newest
+        # the newest confirmed read round and its index, which the next Ready delivers
         self.read_state: tuple[int, int] | None = None
         self.handlers.update(
             {
@@ -91,8 +87,10 @@ class Raft(Elections):
 
     # ---- leading ---------------------------------------------------------------------------------
     def lead_begins(self) -> None:
-        """Everyone is probed, and an empty entry of the new term is appended (5.4.2 and thesis,
-        6.4)."""
+        """Start leading by probing all followers with an empty entry of the new term.
+
+        See section 5.4.2 of the Raft paper and section 6.4 of the thesis.
+        """
         limit = self.settings.max_inflight
         self.progress = {peer: Progress(self.log.last + 1, limit) for peer in self.peers}
         self.matches = dict.fromkeys(self.voters, 0)
@@ -105,9 +103,11 @@ class Raft(Elections):
         self.postponed = []
 
     def lead_append(self, entry: Entry) -> None:
-        """Append one's own entry, and count oneself. While a change of members may be
-        under way, the next becomes an empty entry; a leader that was removed drops what comes
-        (stepLeader, MsgProp)."""
+        """Append an entry to the leader's log, and send it to the followers (stepLeader, MsgProp).
+
+        A membership change becomes an empty entry while another change may be pending. A leader
+        that has been removed from the cluster drops the entry.
+        """
         if not self.promotable:
             return
         if entry.request == CONFIGURE:
@@ -125,8 +125,9 @@ class Raft(Elections):
         self.append_to_all()
 
     def count_own(self, index: int) -> bool:
-        """This leader has all up to `index` itself; one that was removed does not count. Returns
-        whether something is committed by it."""
+        """Count the leader's own log up to `index`, and return whether the commit index
+        advanced.
+        """
         if self.promotable:
             self.matches[self.node] = index
         return self.maybe_commit(index)
@@ -136,8 +137,10 @@ class Raft(Elections):
             self.send_append(peer, True)
 
     def send_append(self, peer: int, even_if_empty: bool) -> bool:
-        """Send what `peer` lacks, or a snapshot where the log no longer has it. Returns whether
-        anything was sent."""
+        """Send a follower the entries that it lacks, and return whether anything was sent.
+
+        If those entries have been compacted, a snapshot is sent instead.
+        """
         progress = self.progress[peer]
         before = progress.next - 1
         if (before == self.log.last and not even_if_empty) or progress.paused():
@@ -153,7 +156,9 @@ class Raft(Elections):
         return True
 
     def send_snapshot(self, peer: int, progress: Progress) -> bool:
-        """The follower lags behind compaction: the store itself is sent (section 7)."""
+        """Send a snapshot to a recently active follower, and return whether it was sent (section
+        7).
+        """
         if not progress.active:
             return False
         index, rows = self.applied_to, self.host.rows()
@@ -166,8 +171,10 @@ class Raft(Elections):
         self.beat_with(*self.newest_read())
 
     def beat_with(self, reader: int, round: int) -> None:
-        """A heartbeat to all. A follower is told no more of the commit index than its log is known
-        to hold."""
+        """Send all followers a heartbeat that carries the given read round.
+
+        The commit index in each heartbeat is capped at the follower's last matching index.
+        """
         commit = self.commit
         for peer in self.peers:
             match = self.progress[peer].match
@@ -181,7 +188,7 @@ class Raft(Elections):
         return active >= self.quorum
 
     def unreachable(self, peer: int) -> None:
-        """Probe `peer` again: entries on their way to it may be lost."""
+        """Return a follower to the probe state, because messages to it may have been lost."""
         progress = self.progress.get(peer)
         if progress is None:
             return
@@ -190,15 +197,17 @@ class Raft(Elections):
         self.snapshot_lost(peer)
 
     def snapshot_lost(self, peer: int) -> None:
-        """A snapshot, which travels by a request of its own, is not taken: ReportSnapshot."""
+        """Record that the snapshot being sent to `peer`, if any, has failed (ReportSnapshot)."""
         progress = self.progress.get(peer)
         if progress is not None and progress.state == SNAPSHOT:
             progress.snapshot_failed()
 
     # ---- commitment ------------------------------------------------------------------------------
     def maybe_commit(self, index: int) -> bool:
-        """A member's log has come to agree up to `index`. Only entries of the leader's own term are
-        committed by counting (5.4.2)."""
+        """Advance the commit index after a log matched up to `index`, and return whether it moved.
+
+        Only entries of the leader's own term are committed by counting replicas (section 5.4.2).
+        """
         if index <= self.commit:
             return False
         agreed = committed_index(self.matches.values())
@@ -211,7 +220,9 @@ class Raft(Elections):
         return True
 
     def commit_to(self, index: int) -> None:
-        """Entries up to `index` are committed: the next Ready has the store take them."""
+        """Raise the commit index to `index`, or exit as etcd does if the log is shorter than
+        that.
+        """
         if index > self.log.last:  # raft/log.go, commitTo
             self.host.exit(FORGOTTEN.format(index, self.log.last))
             return
@@ -220,7 +231,7 @@ class Raft(Elections):
     def on_append_response(self, src: int, message: AppendResponse) -> None:
         if self.state != LEADER:
             return
-        if src == self.node:  # since 3.6: this leader's own disk has what it appended
+        if src == self.node:  # since 3.6, the leader acknowledges its own disk write
             if self.count_own(message.index):
                 self.append_to_all()
             return
@@ -274,8 +285,11 @@ class Raft(Elections):
 
     # ---- members ---------------------------------------------------------------------------------
     def configure(self, voters: tuple[int, ...], learners: tuple[int, ...]) -> None:
-        """Go by these members from now on (switchToConfig). A newcomer is probed from the last
-        entry on, and taken for active at first, so that no quorum check ends the leader's term."""
+        """Switch Raft to a new set of voters and learners (switchToConfig).
+
+        The leader probes a new member from the last entry. It counts the new member as active at
+        first, so that the next quorum check does not make the leader step down.
+        """
         self.voters, self.learners = voters, learners
         self.quorum = majority(len(voters))
         self.peers = [one for one in sorted((*voters, *learners)) if one != self.node]
@@ -296,7 +310,9 @@ class Raft(Elections):
                 self.send_append(peer, False)
 
     def overrule(self, entries: list[Entry]) -> None:
-        """Put these after what is committed, and take them for committed, whoever else there is."""
+        """Replace the uncommitted end of the log with `entries`, and commit them without a
+        quorum.
+        """
         if self.state != FOLLOWER:
             self.become_follower(self.term, NONE)
         self.log.truncate(self.commit)
@@ -309,7 +325,7 @@ class Raft(Elections):
 
     # ---- following -------------------------------------------------------------------------------
     def hear_leader(self, src: int) -> None:
-        """The leader lives.  A candidate gives way to it (5.2)."""
+        """Accept `src` as the leader and restart the election timer (Raft paper, section 5.2)."""
         if self.state != FOLLOWER:
             self.become_follower(self.term, src)
         else:
@@ -359,14 +375,21 @@ class Raft(Elections):
 
     # ---- reads: the leader's part ----------------------------------------------------------------
     def on_read_index(self, src: int, message: ReadIndex) -> None:
-        """A read's round comes in.  Who does not lead passes it on, or drops it."""
+        """Handle a ReadIndex request as the leader, or forward this member's own request.
+
+        Any other request is dropped.
+        """
         if self.state == LEADER:
             self.confirm(src, message.round)
         elif self.lead != NONE and src == self.node:
             self.say(self.lead, message)
 
     def confirm(self, reader: int, round: int) -> None:
-        """Confirm by a quorum's heartbeats that this is still the leader."""
+        """Start confirming leadership for a read, or postpone the read until this term has a
+        commit.
+
+        A single voter, or a leader that uses lease reads, responds without sending heartbeats.
+        """
         if self.log.term(self.commit) != self.term:
             self.postponed.append((reader, round))
         elif self.quorum == 1 or self.settings.read_only_option == "lease":
@@ -379,8 +402,9 @@ class Raft(Elections):
         return next(reversed(self.unconfirmed), (NONE, 0))
 
     def confirmed(self, peer: int, reader: int, round: int) -> None:
-        """One more member took this one for the leader after the read had come; a quorum confirms
-        it and all before it."""
+        """Count a heartbeat response for a read. A quorum confirms that read and all earlier
+        ones.
+        """
         read = self.unconfirmed.get((reader, round))
         if read is None or peer in self.learners:
             return
@@ -404,15 +428,16 @@ class Raft(Elections):
             self.confirm(reader, round)
 
     def on_read_index_response(self, src: int, message: ReadIndexResponse) -> None:
-        """Only a follower takes it (raft.go, stepFollower): a member that asks for votes meanwhile
-        does not."""
+        """Accept the leader's read index, but only as a follower (raft.go, stepFollower)."""
         if self.state == FOLLOWER:
             self.read_state = (message.round, message.index)
 
     # ---- restart ---------------------------------------------------------------------------------
     def replay(self, journal: list[Any]) -> tuple[InstallSnapshot | None, int]:
-        """Read the write-ahead log. Returns the newest snapshot, which the store is to take, and up
-        to where it is to apply what follows."""
+        """Rebuild Raft's state from the write-ahead log after a restart.
+
+        Return the newest snapshot, if there is one, and the commit index.
+        """
         snapshot, commit = None, 0
         for record in journal:
             if isinstance(record, Append):

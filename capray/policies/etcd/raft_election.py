@@ -1,11 +1,10 @@
-"""Raft's terms and elections (Ongaro and Ousterhout, ATC 2014, 5.1, 5.2, 5.4.1; Ongaro's thesis,
-9.6), as etcd-io/raft has them (raft.go).
+"""Raft's terms and leader elections, with pre-vote and check-quorum, as in etcd-io/raft.
 
-Decides: the term, the vote, who leads, when to stand; pre-vote, check-quorum and the lease it
-gives; what of them is to be on disk.
-May not know: what a log entry means, clients, connections, disks.
-Time is counted in ticks of the heartbeat interval, as etcd does, or (`election_timeout_max`) by a
-timer of its own, as in the paper.
+The sources are raft.go, sections 5.1, 5.2 and 5.4.1 of the Raft paper (Ongaro and Ousterhout, ATC
+2014), and section 9.6 of Ongaro's thesis. `Raft` in raft.py extends the class defined here.
+
+As in etcd, time is counted in ticks of one heartbeat interval. If `election_timeout_max` is set,
+the election timeout uses a separate timer instead, as in the paper.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ FROM_LEADER = (Append, Heartbeat, InstallSnapshot)
 
 
 class Host(Protocol):
-    """The server around Raft: its steady clock, and its store for a snapshot."""
+    """The interface that Raft needs from its server: a monotonic clock, timers and the store."""
 
     elapsed: int
 
@@ -50,13 +49,13 @@ class Host(Protocol):
 
 
 class Elections:
-    """The part of Raft that knows terms and leaders."""
+    """The part of a member's Raft state machine that handles terms, votes and roles."""
 
-    # what the log's part adds (raft.py)
-    lead_begins: Callable[[], None]  # this member has been elected
-    lead_ends: Callable[[], None]  # it leads no longer
-    beat: Callable[[], None]  # a leader's heartbeat is due
-    quorum_active: Callable[[], bool]  # whether a leader has heard a quorum since it last asked
+    # These methods are implemented by `Raft` in raft.py.
+    lead_begins: Callable[[], None]  # called when this member is elected
+    lead_ends: Callable[[], None]  # called when this member steps down
+    beat: Callable[[], None]  # sends the leader's heartbeats
+    quorum_active: Callable[[], bool]  # whether a quorum has responded since the last call
 
     def __init__(
         self, node: int, nodes: int, settings: EtcdSettings, stream: Stream, host: Host
@@ -67,7 +66,7 @@ class Elections:
         self.host = host
         self.voters: tuple[int, ...] = tuple(range(nodes))
         self.learners: tuple[int, ...] = ()
-        self.promotable = True  # it has a vote, and may stand
+        self.promotable = True  # whether this member is a voter and may become a candidate
         self.peers = [peer for peer in range(nodes) if peer != node]
         self.quorum = majority(nodes)
         self.log = Log()
@@ -75,16 +74,16 @@ class Elections:
         self.vote = NONE
         self.lead = NONE
         self.state = FOLLOWER
-        self.saved_term = 0  # what the journal holds
+        self.saved_term = 0  # the term and vote in the write-ahead log
         self.saved_vote = NONE
         self.votes: dict[int, bool] = {}
         self.ticking = not settings.election_timeout_max_us
         # ticks since the election timer was restarted (a leader: since its last quorum check)
         self.elapsed = 0
-        self.timeout = 0  # after so many ticks this member stands
-        self.led_at = 0  # without ticks: when the leader was last heard
-        self.unsaved: list[Any] = []  # what the next Ready is to journal
-        self.outbox: list[tuple[int, Message]] = []  # what it is to send: to whom, what
+        self.timeout = 0  # the randomized election timeout, in ticks
+        self.led_at = 0  # when the leader was last heard, if ticks are not used
+        self.unsaved: list[Any] = []  # records that the next Ready writes to disk
+        self.outbox: list[tuple[int, Message]] = []  # (recipient, message) for the next Ready
         self.handlers: dict[type[Message], Callable[[int, Any], None]] = {
             PreVote: self.on_pre_vote,
             PreVoteResponse: self.on_pre_vote_response,
@@ -94,10 +93,13 @@ class Elections:
 
     # ---- time ------------------------------------------------------------------------------------
     def start_clock(self) -> None:
-        """A member boots: its ticks begin somewhere in a tick, and its first election comes soon
-        (adjustTicks in etcdserver/server.go). Simplified: at once; etcd looks each 50 ms for 5 s
-        whether it hears two others and advances its ticks then, so that one that boots cut off
-        stands later."""
+        """Start a booting member's election timer, with its ticks at a random phase.
+
+        The timer is fast-forwarded so that the first election comes soon (adjustTicks in
+        etcdserver/server.go). The model does this at once. etcd first checks every 50 ms, for up to
+        5 s, whether it hears two other members, so a real member that boots in isolation campaigns
+        later.
+        """
         settings = self.settings
         self.redraw_timeout()
         if self.ticking:
@@ -116,14 +118,16 @@ class Elections:
             self.host.later(self.stream.between(shortest, longest), self.on_election_timer)
 
     def restart_timer(self) -> None:
-        """A sign of the leader, or a vote granted: restart the election timer."""
+        """Restart the election timer after hearing from the leader or granting a vote."""
         if self.ticking:
             self.elapsed = 0
         else:
             self.redraw_timeout()
 
     def tick(self) -> None:
-        """A heartbeat interval has passed on this member's clock."""
+        """Advance Raft's clock by one tick, which may trigger an election or a leader's
+        heartbeat.
+        """
         self.elapsed += 1
         if self.state != LEADER:
             if self.elapsed >= self.timeout and self.promotable:
@@ -137,7 +141,7 @@ class Elections:
             self.beat()
 
     def on_election_timer(self) -> None:
-        """Without ticks: the election timeout has passed, or a leader's quorum check is due."""
+        """Start an election, or check the quorum as the leader, if ticks are not used."""
         if self.state == LEADER:
             self.host.later(self.settings.election_timeout_us, self.on_election_timer)
             self.check_quorum()
@@ -147,19 +151,21 @@ class Elections:
                 self.stand()
 
     def on_beat_timer(self) -> None:
-        """Without ticks: a leader's heartbeat is due."""
+        """Send the leader's heartbeats and schedule the next ones, if ticks are not used."""
         if self.state == LEADER:
             self.host.later(self.settings.heartbeat_interval_us, self.on_beat_timer)
             self.beat()
 
     def check_quorum(self) -> None:
-        """A leader that no quorum answers steps down."""
+        """Step down if check-quorum is on and no quorum has responded since the last check."""
         if self.settings.check_quorum and not self.quorum_active():
             self.become_follower(self.term, NONE)
 
     def in_lease(self) -> bool:
-        """Whether a leader was heard within an election timeout: then candidates are ignored
-        (thesis, 4.2.3 and 6.4.1)."""
+        """Return whether vote requests are ignored because a leader was heard recently.
+
+        This requires check-quorum, and lasts one election timeout (thesis, 4.2.3 and 6.4.1).
+        """
         if not self.settings.check_quorum or self.lead == NONE:
             return False
         if self.ticking:
@@ -171,7 +177,7 @@ class Elections:
 
     # ---- roles -----------------------------------------------------------------------------------
     def become_follower(self, term: int, lead: int) -> None:
-        """Follow `lead` (NONE: nobody yet) in `term`."""
+        """Become a follower of `lead` in `term`. `lead` is NONE if no leader is known."""
         was = self.state
         if term != self.term:
             self.term, self.vote = term, NONE
@@ -187,7 +193,7 @@ class Elections:
             self.host.role(FOLLOWER)
 
     def become_candidate(self) -> None:
-        """Stand for the next term, and vote for oneself."""
+        """Become a candidate in the next term, and vote for this member."""
         self.term += 1
         self.vote = self.node
         self.lead = NONE
@@ -198,7 +204,7 @@ class Elections:
         self.host.role(CANDIDATE)
 
     def become_pre_candidate(self) -> None:
-        """Ask first; neither term nor vote changes."""
+        """Enter the pre-vote phase, which changes neither the term nor the vote."""
         self.lead = NONE
         self.votes = {}
         self.state = PRE_CANDIDATE
@@ -216,26 +222,29 @@ class Elections:
         self.host.role(LEADER)
         self.lead_begins()
 
-    # ---- what the next Ready takes ---------------------------------------------------------------
+    # ---- output for the next Ready ---------------------------------------------------------------
     def save(self) -> None:
-        """Journal term and vote where they have changed."""
+        """Queue the term and the vote for the write-ahead log if either has changed."""
         if self.saved_term != self.term or self.saved_vote != self.vote:
             self.saved_term, self.saved_vote = self.term, self.vote
             self.unsaved.append(HardState(self.term, self.vote))
 
     def say(self, peer: int, message: Message) -> None:
-        """Have the next Ready send it: Raft's own queue, r.msgs (ready.py says when that is)."""
+        """Queue a Raft message for the next Ready to send (r.msgs in etcd-io/raft)."""
         self.outbox.append((peer, message))
 
     # ---- terms (5.1) -----------------------------------------------------------------------------
     def step(self, src: int, message: Any) -> None:
-        """Handle a message of a member's Raft, once the two agree on the term (raft.go, Step)."""
+        """Check the term of a Raft message, and dispatch the message to its handler (raft.go,
+        Step).
+        """
         if message.term == self.term or self.admit(src, message):
             self.handlers[type(message)](src, message)
 
     def admit(self, src: int, message: Any) -> bool:
-        """A message of another term: take over a higher one, turn a lower one away. Returns whether
-        the message is to be handled."""
+        """Return whether to handle a message from another term, and adopt a higher term if
+        required.
+        """
         kind = type(message)
         if message.term < self.term:
             self.turn_away(src, kind)
@@ -250,8 +259,11 @@ class Elections:
         return True
 
     def turn_away(self, src: int, kind: type[Any]) -> None:
-        """A message of a lower term. With check-quorum its leader is told of the higher term:
-        candidates are ignored, nothing else would."""
+        """Reject a message from a lower term, and tell a stale leader or pre-candidate the term.
+
+        A stale leader is told only with check-quorum or pre-vote, because it would then not learn
+        the term from this member's vote requests.
+        """
         if kind is Heartbeat or kind is Append:
             if self.settings.check_quorum or self.settings.asks_first:
                 self.say(src, AppendResponse(self.term, 0))
@@ -260,7 +272,7 @@ class Elections:
 
     # ---- elections (5.2) -------------------------------------------------------------------------
     def stand(self) -> None:
-        """The election timeout has passed without a leader."""
+        """Start an election, with a pre-vote phase first if pre-vote is on."""
         if self.settings.asks_first:
             self.become_pre_candidate()
             for peer in self.other_voters():
@@ -270,8 +282,11 @@ class Elections:
             self.campaign()
 
     def campaign(self) -> None:
-        """Ask everybody for their vote; by the time they read it one's own is on disk: who does not
-        lead saves before it sends."""
+        """Become a candidate, and request the votes of all other voters.
+
+        The candidate's own vote is on disk before the requests leave, because only a leader sends
+        before it saves.
+        """
         self.become_candidate()
         for peer in self.other_voters():
             self.say(peer, Vote(self.term, self.log.last, self.log.last_term))
@@ -281,15 +296,16 @@ class Elections:
         return [peer for peer in self.peers if peer not in self.learners]
 
     def count_itself(self, yes: PreVoteResponse | VoteResponse) -> None:
-        """A candidate counts its own vote at once; since 3.6 when the Ready that holds it is saved
-        (raft.go, campaign)."""
+        """Count a candidate's own vote at once, or since 3.6 after it is saved (raft.go,
+        campaign).
+        """
         if self.settings.hears_itself:
             self.say(self.node, yes)
         else:
             self.count(self.node, True)
 
     def may_vote_for(self, src: int) -> bool:
-        """Whether nobody else has this member's vote, or leads."""
+        """Return whether this member has voted for `src`, or has not voted and knows no leader."""
         return self.vote == src or (self.vote == NONE and self.lead == NONE)
 
     def on_vote(self, src: int, message: Vote) -> None:

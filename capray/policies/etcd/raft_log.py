@@ -1,10 +1,8 @@
-"""Raft's log (Ongaro and Ousterhout, ATC 2014, extended version, sections 5.3, 5.4 and 7), as
-etcd-io/raft keeps it.
+"""Raft's in-memory log, as etcd-io/raft keeps it.
 
-Decides: whether two logs agree at a place, what is cut off, which log is more up to date, what
-compaction leaves.
-May not know: messages, quorums, disks. Indices count from 1; entry i of the log is `entries[i -
-offset - 1]`; `offset` is the index of the last compacted entry.
+See sections 5.3, 5.4 and 7 of the extended Raft paper (Ongaro and Ousterhout, ATC 2014). Indices
+start at 1. `offset` is the index of the last compacted entry, so entry i is `entries[i - offset -
+1]`.
 """
 
 from __future__ import annotations
@@ -17,7 +15,7 @@ COMPACTED = -1  # the term of an entry that is no longer, or not yet, in the log
 
 
 class Log:
-    """The entries after the newest compaction."""
+    """A Raft log, which holds the entries after the most recent compaction."""
 
     __slots__ = ("entries", "last", "last_term", "offset", "offset_term")
 
@@ -29,7 +27,9 @@ class Log:
         self.last_term = 0
 
     def term(self, index: int) -> int:
-        """The term of the entry at `index`; COMPACTED where the log does not say."""
+        """Return the term of the entry at `index`, or COMPACTED if the log does not know that
+        term.
+        """
         if index == self.last:
             return self.last_term
         if self.offset < index < self.last:
@@ -37,11 +37,11 @@ class Log:
         return self.offset_term if index == self.offset else COMPACTED
 
     def entry(self, index: int) -> Entry:
-        """The entry at `index`, which must be there."""
+        """Return the log entry at `index`, which must exist."""
         return self.entries[index - self.offset - 1]
 
     def after(self, index: int, limit: int) -> tuple[Entry, ...]:
-        """At most `limit` entries that follow `index`."""
+        """Return at most `limit` log entries that follow `index`."""
         start = index - self.offset
         return tuple(self.entries[start : start + limit])
 
@@ -51,15 +51,17 @@ class Log:
         self.last_term = self.entries[-1].term
 
     def matches(self, index: int, term: int) -> bool:
-        """Whether the entry at `index` is of `term`: then, by log matching, all before it agree
-        too."""
+        """Return whether the entry at `index` has `term`, which implies that earlier entries
+        match.
+        """
         return index >= self.offset and self.term(index) == term
 
     def merge(self, index: int, entries: Sequence[Entry]) -> int:
-        """Take over what follows `index`, where the logs agree: skip what is here already, cut off
-        from the first conflict on. Returns how many entries were taken (figure 2: "If an existing
-        entry conflicts with a new one (same index but different terms), delete the existing entry
-        and all that follow it")."""
+        """Merge the leader's entries that follow `index`, and return how many were appended.
+
+        Entries that the log already has are skipped. The log is truncated at the first entry whose
+        term conflicts (Raft paper, figure 2).
+        """
         for skipped, entry in enumerate(entries):
             if self.term(index + skipped + 1) != entry.term:
                 self.truncate(index + skipped)
@@ -68,34 +70,37 @@ class Log:
         return 0
 
     def truncate(self, index: int) -> None:
-        """Forget all after `index`."""
+        """Delete all log entries after `index`."""
         if index < self.last:
             del self.entries[index - self.offset :]
             self.last = index
             self.last_term = self.entries[-1].term if self.entries else self.offset_term
 
     def up_to_date(self, index: int, term: int) -> bool:
-        """Whether a log that ends at (`index`, `term`) is at least as up to date as this one
-        (5.4.1)."""
+        """Return whether a log ending at (`index`, `term`) is at least as up to date as this log.
+
+        See section 5.4.1 of the Raft paper.
+        """
         return term > self.last_term or (term == self.last_term and index >= self.last)
 
     def find_by_term(self, index: int, term: int) -> int:
-        """The largest index at or before `index` whose entry is of `term` or earlier: where two
-        logs may agree. 0 where compaction hides it."""
+        """Return the last index up to `index` whose term is at most `term`, or 0 if it is
+        compacted.
+        """
         index = min(index, self.last)
         while index > self.offset and self.term(index) > term:
             index -= 1
         return index if index > self.offset or self.offset_term <= term else 0
 
     def compact(self, index: int) -> None:
-        """Forget all up to `index`; a snapshot stands for it (section 7)."""
+        """Discard the entries up to `index`, which a snapshot covers (Raft paper, section 7)."""
         if index > self.offset:
             self.offset_term = self.term(index)
             del self.entries[: index - self.offset]
             self.offset = index
 
     def restore(self, index: int, term: int) -> None:
-        """Replace everything by a snapshot of `index`."""
+        """Empty the log, so that it continues after a snapshot taken at `index`."""
         self.entries = []
         self.offset = self.last = index
         self.offset_term = self.last_term = term

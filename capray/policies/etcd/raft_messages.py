@@ -1,10 +1,11 @@
-"""Raft's messages and journal records as etcd-io/raft has them (raftpb/raft.proto; Ongaro and
-Ousterhout, ATC 2014, figure 2).
+"""The messages between etcd members, and the records of the write-ahead log.
 
-Decides: nothing. Sizes are nominal: a message's head, and 64 bytes for each entry or row (etcd's
-benchmark: 8-byte keys, small values). Journal records are what etcd's write-ahead log holds:
-HardState (term, vote), entries (kept as the Append that brought them), Committed, and a snapshot
-(kept as the InstallSnapshot that brought it).
+They follow raftpb/raft.proto of etcd-io/raft and figure 2 of the Raft paper (Ongaro and Ousterhout,
+ATC 2014). A message's size is a fixed header plus 64 bytes for each entry or row, after the 8-byte
+keys and small values of etcd's benchmark.
+
+The write-ahead log holds `HardState`, `Committed`, entries (stored as the `Append` that delivered
+them) and snapshots (stored as their `InstallSnapshot`).
 """
 
 from __future__ import annotations
@@ -15,15 +16,17 @@ import msgspec
 
 from capray.replica import ACK, READ, RESPONSE, WRITE, Message, messages_in
 
-CONFIGURE = -2  # the request of an entry that changes the members: `key` says how, `value` whom
+# `Entry.request` of a membership change, whose `key` is the action and whose `value` names the node
+CONFIGURE = -2
 NONE = -1  # no node: no leader known, no vote cast
 ROW_BYTES = 64
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One log entry: `key` = `value`, asked as `request` at `node`. A new leader's empty entry has
-    node -1 and no key; a negative request is none of a client's (replica.py, members.py). Its index
-    is its place in the log."""
+    """A Raft log entry that sets `key` to `value`, for the client request `request` at `node`.
+
+    A new leader's empty entry has node -1 and no key. A negative `request` marks an internal entry.
+    """
 
     term: int
     node: int
@@ -41,20 +44,20 @@ class Row(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class HardState(msgspec.Struct, frozen=True, array_like=True, tag=True, gc=False):
-    """Journal: the current term, and whom this node voted for in it."""
+    """The write-ahead log record of a member's current term and of its vote in that term."""
 
     term: int
     vote: int
 
 
 class Committed(msgspec.Struct, frozen=True, array_like=True, tag=True, gc=False):
-    """Journal, not synced by itself (etcd: MustSync is false where only the commit index moved)."""
+    """The write-ahead log record of the commit index, which needs no fsync by itself (MustSync)."""
 
     index: int
 
 
 class OfLog(Message, frozen=True):
-    """About a log whose entry at `index` is of `log_term`."""
+    """The base class of Raft messages that name a log position by `index` and `log_term`."""
 
     term: int
     index: int
@@ -62,7 +65,7 @@ class OfLog(Message, frozen=True):
 
 
 class OfVote(Message, frozen=True):
-    """The answer to a candidate."""
+    """The base class of the responses to vote and pre-vote requests."""
 
     kind: ClassVar[int] = ACK
     term: int
@@ -70,24 +73,32 @@ class OfVote(Message, frozen=True):
 
 
 class PreVote(OfLog, frozen=True):
-    """Would you vote for me in `term`, if I stood?  Nobody's term changes (thesis, 9.6)."""
+    """A query whether the receiver would vote in `term`, which changes no term (thesis, 9.6)."""
 
 
 class PreVoteResponse(OfVote, frozen=True):
-    """Granted: `term` is the one asked about.  Refused: it is the answerer's."""
+    """A pre-vote response. `term` is the requested term if granted, and otherwise the sender's
+    term.
+    """
 
 
 class Vote(OfLog, frozen=True):
-    """RequestVote: a candidate for `term`, whose log ends there."""
+    """Raft's RequestVote from a candidate whose log ends at `index` and `log_term`."""
 
 
 class VoteResponse(OfVote, frozen=True):
-    """Sent when the vote is on disk. To itself (since 3.6): the candidate's own vote is."""
+    """A response to RequestVote, sent once the vote is on disk.
+
+    Since etcd 3.6, a candidate also sends this message to itself.
+    """
 
 
 class Heartbeat(Message, frozen=True):
-    """The leader lives. `reader`, `round`: the newest read that waits for a quorum to confirm the
-    leader (-1: none)."""
+    """The leader's heartbeat.
+
+    `reader` and `round` identify the newest read that awaits confirmation. `reader` is -1 if there
+    is no such read.
+    """
 
     term: int
     commit: int
@@ -96,7 +107,7 @@ class Heartbeat(Message, frozen=True):
 
 
 class HeartbeatResponse(Message, frozen=True):
-    """Heard; the read is handed back."""
+    """A follower's response to a heartbeat, which echoes the heartbeat's read round."""
 
     kind: ClassVar[int] = ACK
     term: int
@@ -117,8 +128,11 @@ class Append(OfLog, frozen=True):
 
 
 class AppendResponse(Message, frozen=True):
-    """The log agrees with the leader's up to `index`, on disk (to itself, since 3.6: the leader's
-    own does); or, `reject`: it does not at `index`, try at `hint`, which is of `log_term` here."""
+    """A response to AppendEntries, which says that the log on disk matches up to `index`.
+
+    If `reject` is set, the log does not match at `index`, and the leader should retry at `hint`,
+    where the follower has `log_term`. Since 3.6, the leader also acknowledges to itself.
+    """
 
     kind: ClassVar[int] = ACK
     term: int
@@ -129,11 +143,11 @@ class AppendResponse(Message, frozen=True):
 
 
 class InstallSnapshot(OfLog, frozen=True):
-    """The store as it was when the entry at `index` had been applied."""
+    """A snapshot of the store after the entry at `index` was applied."""
 
     kind: ClassVar[int] = WRITE
     rows: tuple[Row, ...]
-    voters: tuple[int, ...] = ()  # the members then
+    voters: tuple[int, ...] = ()  # the membership at the time of the snapshot
     learners: tuple[int, ...] = ()
 
     @property
@@ -142,7 +156,7 @@ class InstallSnapshot(OfLog, frozen=True):
 
 
 class Propose(Message, frozen=True):
-    """A follower hands its client's write to the leader (MsgProp; it carries no term)."""
+    """A client's write that a follower forwards to the leader (MsgProp). It carries no term."""
 
     kind: ClassVar[int] = WRITE
     size: ClassVar[int] = 100 + ROW_BYTES
@@ -150,15 +164,16 @@ class Propose(Message, frozen=True):
 
 
 class ReadIndex(Message, frozen=True):
-    """A follower asks the leader up to where it must have applied to answer the reads of its
-    `round` (it carries no term)."""
+    """A request for the index that a member must apply before serving the reads of `round`."""
 
     kind: ClassVar[int] = READ
     round: int
 
 
 class ReadIndexResponse(Message, frozen=True):
-    """The leader's commit index when it was asked, confirmed by a quorum since."""
+    """The leader's commit index at the time of a ReadIndex request, after leadership is
+    confirmed.
+    """
 
     kind: ClassVar[int] = RESPONSE
     term: int
@@ -167,33 +182,35 @@ class ReadIndexResponse(Message, frozen=True):
 
 
 class Promote(Message, frozen=True):
-    """`member promote` for the learner that sends it."""
+    """A request to promote the sending learner to a voter (`member promote`)."""
 
 
 class Gone(Message, frozen=True):
-    """rafthttp's answer to a member that was removed (410)."""
+    """rafthttp's response to a member that has been removed from the cluster (HTTP 410)."""
 
 
 class Persisted(Message, frozen=True):
-    """A member to itself: the Ready that was being saved is on disk."""
+    """A message that a member sends to itself to learn when the current Ready is on disk."""
 
     kind: ClassVar[int] = ACK
 
 
 class LinkHeartbeat(Message, frozen=True):
-    """rafthttp's own sign of life on a stream; Raft does not see it."""
+    """rafthttp's keepalive on a stream, which Raft does not see."""
 
     size: ClassVar[int] = 20
 
 
 class Attach(Message, frozen=True):
-    """rafthttp's GET of a stream: from now on the sender reads what it is written."""
+    """rafthttp's GET request, which opens a stream from which the sender reads a peer's
+    messages.
+    """
 
     size: ClassVar[int] = 300
 
 
 class Attached(Message, frozen=True):
-    """The stream's head: its reader is served."""
+    """The response header that tells a member that its requested rafthttp stream is open."""
 
     size: ClassVar[int] = 150
 

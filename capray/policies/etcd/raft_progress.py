@@ -1,10 +1,8 @@
-"""A follower as its Raft leader knows it: etcd-io/raft, package `tracker` (progress.go,
-inflights.go) and design.md.
+"""The Raft leader's record of each follower's replication progress.
 
-Decides: which entries go next, and whether they may go now.
-May not know: logs, quorums, messages. Probe: one append a heartbeat interval, until one is
-answered. Replicate: optimistic, `next` runs ahead, up to so many appends in flight. Snapshot:
-nothing until the snapshot has been taken.
+It follows progress.go, inflights.go and design.md of etcd-io/raft. In the probe state, the leader
+sends one append per heartbeat interval until one is accepted. In the replicate state, it pipelines
+appends up to a limit. In the snapshot state, it sends no appends until the snapshot has arrived.
 """
 
 from __future__ import annotations
@@ -17,8 +15,11 @@ PROBE, REPLICATE, SNAPSHOT = "probe", "replicate", "snapshot"
 
 
 class Progress(msgspec.Struct, eq=False):
-    """One follower as its leader sees it. `match`: its log agrees up to there; `next`: the first
-    entry to send; `active`: it has been heard since the last quorum check."""
+    """The replication progress of one follower, as its Raft leader knows it.
+
+    `match` is the last index known to match, and `next` is the next index to send. `active` says
+    whether the follower has responded since the last quorum check.
+    """
 
     next: int
     limit: int
@@ -30,7 +31,7 @@ class Progress(msgspec.Struct, eq=False):
     inflight: deque[int] = msgspec.field(default_factory=deque)
 
     def paused(self) -> bool:
-        """Whether nothing more may be sent for now."""
+        """Return whether the leader must wait before sending this follower more entries."""
         if self.state == REPLICATE:
             return len(self.inflight) >= self.limit
         return self.probed if self.state == PROBE else True
@@ -56,8 +57,7 @@ class Progress(msgspec.Struct, eq=False):
         self.inflight.clear()
 
     def sent(self, entries: int) -> None:
-        """An append with so many entries has gone out. An empty one only carries the commit index,
-        and does not count as a probe."""
+        """Record that an append with `entries` entries was sent. An empty append is not a probe."""
         if not entries:
             return
         if self.state == REPLICATE:
@@ -67,7 +67,7 @@ class Progress(msgspec.Struct, eq=False):
             self.probed = True
 
     def update(self, index: int) -> bool:
-        """The follower's log agrees up to `index`; False where that is old news."""
+        """Record that the follower's log matches up to `index`, and return whether that is new."""
         if index >= self.next:
             self.next = index + 1
         if index <= self.match:
@@ -77,14 +77,15 @@ class Progress(msgspec.Struct, eq=False):
         return True
 
     def arrived(self, index: int) -> None:
-        """Appends up to `index` are no longer in flight."""
+        """Remove the appends up to `index` from the list of appends in flight."""
         inflight = self.inflight
         while inflight and inflight[0] <= index:
             inflight.popleft()
 
     def refused(self, rejected: int, hint: int) -> bool:
-        """The follower's log does not agree at `rejected`; it may at `hint`. False where the
-        refusal is stale."""
+        """Move `next` back after the follower rejected an append. Return False for a stale
+        rejection.
+        """
         if rejected <= self.match:
             return False
         if self.state == REPLICATE:
@@ -97,7 +98,7 @@ class Progress(msgspec.Struct, eq=False):
         return True
 
     def snapshot_failed(self) -> None:
-        """The snapshot did not arrive; try again at the next heartbeat."""
+        """Return to the probe state after a failed snapshot, and pause until the next heartbeat."""
         self.pending_snapshot = 0
         self.become_probe()
         self.probed = True

@@ -1,8 +1,7 @@
-"""Raft (Ongaro and Ousterhout, ATC 2014), sections 5.2 to 5.4 and 6: quorum arithmetic, pure and
-apart.
+"""Raft's quorum arithmetic for commitment and elections.
 
-Decides: how many are enough.
-May not know: terms, messages, time.  After etcd-io/raft's package `quorum`.
+It follows the `quorum` package of etcd-io/raft, and sections 5.2 to 5.4 and 6 of the Raft paper
+(Ongaro and Ousterhout, ATC 2014).
 """
 
 from __future__ import annotations
@@ -15,13 +14,14 @@ WON, LOST, PENDING = "won", "lost", "pending"
 
 
 def committed_index(matches: Collection[int]) -> int:
-    """The largest index that a majority holds; `matches`: for each voter, the index up to which its
-    log is known to agree."""
+    """Return the largest log index that a majority holds, given each voter's last matching
+    index.
+    """
     return sorted(matches)[len(matches) - majority(len(matches))]
 
 
 def tally(granted: int, refused: int, voters: int) -> str:
-    """An election's state: won, lost (a majority can no longer be had) or pending."""
+    """Return whether an election is won, lost (no majority is possible any more) or pending."""
     if granted >= majority(voters):
         return WON
     return LOST if voters - refused < majority(voters) else PENDING

@@ -1,15 +1,14 @@
-"""Raft in mid-life, for measuring elections: Ongaro and Ousterhout, ATC 2014, extended version, 9.3
-and figure 16; Ongaro's thesis, 9.2 to 9.4.
+"""A prepared Raft cluster that reproduces the published measurements of election time.
 
-Decides: what five servers hold when a trial begins; from then on they are
-capray.policies.etcd.replica's members and nothing else. Node 0 leads term 1. It has appended a
-second entry that some of its followers lack, so that they cannot win ("servers in each trial had
-different log lengths"), sends all of them a heartbeat at once ("a synchronized broadcast of
-heartbeat RPCs from the leader before terminating its process"), does nothing more, and at a random
-time within the heartbeat interval announces the role `doomed`, upon which a scenario's fault (`kind
-= crash-host`, `on_role = doomed`) kills it one lookahead later. So the interval counts from about
-when the heartbeat is heard: the heartbeats come `heard_after` after the lookahead in the mean, and
-so much later the interval begins.
+The experiment is from section 9.3 and figure 16 of the extended Raft paper (Ongaro and Ousterhout,
+ATC 2014), and sections 9.2 to 9.4 of Ongaro's thesis. Apart from their initial state, the followers
+are ordinary etcd members.
+
+Node 0 leads term 1. Some followers lack its second entry and therefore cannot win an election. As
+in the paper, the leader sends one heartbeat to all followers at once and then does nothing more. At
+a random time within one heartbeat interval, it announces the role `doomed`. The scenario's fault
+(`kind = crash-host`, `on_role = doomed`) then kills the leader one lookahead later. The interval is
+shifted by `heard_after`, so that on average it begins when the heartbeats arrive.
 """
 
 from __future__ import annotations
@@ -25,21 +24,22 @@ OLD_LEADER = 0
 
 
 class StagedSettings(EtcdSettings, frozen=True, kw_only=True):
-    """The further settings of a staged scene.
+    """The additional settings of the prepared election experiment.
 
-    heard_after: what the last heartbeats take over the least latency, in the mean: when the
-        heartbeat interval in which the leader dies begins; microseconds; half the width of figure
-        16's one-way latency, U(2, 3) ms
+    heard_after: The mean time by which the last heartbeats exceed the minimum latency. The
+        heartbeat interval in which the leader dies begins this much later. The default is 0.5 ms,
+        which is half the range of the one-way latency of 2 to 3 ms used for figure 16 of the Raft
+        paper.
     """
 
     heard_after_us: Whole = 500
 
 
 class Staged(Etcd):
-    """Half of the leader's followers, the last, have shorter logs."""
+    """A member of the prepared Raft cluster, in which the last half of the followers lag behind."""
 
     claims = "etcd's members at the moment before their leader dies (Raft, ATC 2014, figure 16)"
-    datagrams = True  # the published simulation's messages keep no order
+    datagrams = True  # the published simulation may reorder messages
     Settings = StagedSettings
     settings: StagedSettings
     uneven: ClassVar[bool] = True
@@ -66,7 +66,7 @@ class Staged(Etcd):
             super().on_message(src, message)
 
     def on_request(self, request: Request) -> None:
-        """There are no clients: only elections are measured."""
+        """Ignore client requests, because this experiment measures only elections."""
 
     def on_timer(self, name: Any) -> None:
         if self.node != OLD_LEADER:
@@ -76,6 +76,6 @@ class Staged(Etcd):
 
 
 class StagedAlike(Staged):
-    """All logs are alike: every survivor can win (thesis, 9.2's model of split votes)."""
+    """A prepared Raft cluster with identical logs, in which any follower can win (thesis, 9.2)."""
 
     uneven = False

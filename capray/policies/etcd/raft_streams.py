@@ -1,23 +1,20 @@
-"""How etcd's members stay connected: rafthttp's streams (etcd, server/etcdserver/api/rafthttp:
-peer.go, stream.go, pipeline.go).
+"""The connections between etcd members, which rafthttp calls streams.
 
-Decides: when a stream is given up and asked for again, and what is not even sent.
-May not know: Raft.
+The sources are peer.go, stream.go and pipeline.go in server/etcdserver/api/rafthttp.
 
-- A member reads a peer's messages from a stream that it has asked for itself (a GET), and writes on
-  the one that the peer has asked for: each direction of a pair comes and goes by itself.
-- A writer shows life every third of `stream_timeout`.
-- A reader that hears nothing for `stream_timeout` hangs up and dials, a new dial every
-  `dial_timeout` while nobody answers. So after a long cut both ends must have dialled again before
-  a question is answered.
-- A writer whose reader has hung up does not know it. What it writes is lost, until the peer
-  attaches a new stream or answers with a reset.
+- A member reads a peer's messages from a stream that it has requested itself with a GET. The two
+  directions between a pair of members therefore connect and fail independently.
+- The writer sends a keepalive three times per `stream_timeout`.
+- A reader that receives nothing for `stream_timeout` disconnects, and then tries to reconnect every
+  `dial_timeout`. After a long network partition, both members must reconnect before a request gets
+  a response.
+- A writer does not notice that its reader has disconnected. Its messages are lost until the peer
+  opens a new stream or resets the connection.
 
-Simplified:
-- Of the two streams of a direction (entries, and everything else) the second is here, since terms,
-  votes and heartbeats come by it. Entries go on it too, but do not count as life.
-- The pipeline, which carries single messages by POST while no stream is attached, and snapshots, is
-  the connection without a name. Nothing waits there for a dial.
+etcd has two streams in each direction, one for entries and one for all other messages. The model
+has only the second stream. Entries also travel on it, but do not count as keepalives. The pipeline,
+which carries snapshots and any messages sent while no stream is open, is modelled as the unnamed
+connection. Messages are not queued while the pipeline reconnects.
 """
 
 from __future__ import annotations
@@ -30,14 +27,14 @@ from capray.replica import LONG_AGO_US, Message
 if TYPE_CHECKING:
     from capray.policies.etcd.replica import Etcd
 
-# a process that only waits asks epoll for whole milliseconds (runtime/netpoll_epoll.go), so that
-# its timers end up to one late
+# An idle Go process waits in epoll for whole milliseconds (runtime/netpoll_epoll.go), so its timers
+# fire up to 1 ms late.
 GO_LATE_US = 1_000
 LINK_HEARTBEAT, ATTACH, ATTACHED = LinkHeartbeat(), Attach(), Attached()
 
 
 def stream_name(reader: int) -> str:
-    """The name of the connection by which a member reads what a peer writes."""
+    """Return the name of the connection on which the member `reader` reads a peer's messages."""
     return f"raft stream of {reader}"
 
 
@@ -50,17 +47,20 @@ class Streams:
         self.name = stream_name(server.node)
         self.names = list(map(stream_name, range(nodes)))  # by reader
         self.peers = [peer for peer in range(nodes) if peer != server.node]
-        # rafthttp's peerStatus: what was last seen of the peer was good
+        # whether each peer is considered active (rafthttp's peerStatus)
         self.connected = [True] * nodes
-        self.active_since = [LONG_AGO_US] * nodes  # since when
-        self.reads = [True] * nodes  # what the peer writes
-        self.writes = [True] * nodes  # the peer reads, as far as is known here
-        self.pipes = [True] * nodes  # the pipeline gets through
+        self.active_since = [LONG_AGO_US] * nodes  # when each peer became active
+        self.reads = [True] * nodes  # whether the stream from each peer is open
+        self.writes = [True] * nodes  # whether the stream to each peer seems to be open
+        self.pipes = [True] * nodes  # whether the pipeline to each peer is connected
         self.heard = [0] * nodes
 
     def start(self, whole: bool) -> None:
-        """Begin to show life and to listen. Where the cluster boots as a `whole` all streams are
-        there; else the peers are dialled."""
+        """Start the keepalive and timeout timers of the peer streams.
+
+        If the `whole` cluster boots together, all streams start open. Otherwise this member
+        connects to each peer.
+        """
         server = self.server
         self.peers = list(server.raft.peers)
         if not self.peers:
@@ -75,7 +75,9 @@ class Streams:
 
     # ---- sending and receiving -------------------------------------------------------------------
     def post(self, peer: int, message: Message) -> bool:
-        """Send, or drop, and return False: then Raft is told."""
+        """Send a message to a peer by stream or pipeline. Return False if the peer is
+        unreachable.
+        """
         if peer not in self.peers:
             return True
         if self.writes[peer]:
@@ -86,15 +88,14 @@ class Streams:
         return self.pipes[peer]
 
     def show_life(self) -> None:
-        """A writer's tick."""
+        """Send a keepalive on every open outgoing stream, and schedule the next keepalive."""
         self.server.later(self.server.settings.stream_timeout_us // 3, self.show_life)
         for peer in self.peers:
             if self.writes[peer]:
                 self.post(peer, LINK_HEARTBEAT)
 
     def check_silence(self) -> None:
-        """Hang up on every peer that has been silent for too long; look again when the next could
-        be."""
+        """Reconnect to each peer whose stream has timed out, and schedule the next check."""
         limit = self.server.settings.stream_timeout_us
         oldest = self.server.elapsed
         for peer in self.peers:
@@ -110,7 +111,7 @@ class Streams:
 
     # ---- streams ---------------------------------------------------------------------------------
     def dial(self, peer: int) -> None:
-        """Ask for a stream, on a new connection; after dial_patience again."""
+        """Request a stream from `peer` on a new connection, and retry after the dial timeout."""
         self.connected[peer] = self.reads[peer] = False
         patience = self.server.settings.dial_patience_us + self.server.stream.below(GO_LATE_US)
         self.server.later(patience, self.dial, peer)
@@ -121,7 +122,7 @@ class Streams:
             self.server.connect(peer)
 
     def on_attach(self, src: int, message: Attach) -> None:
-        """The peer reads what is written to it from now on."""
+        """Open the stream that a peer has requested, or tell the peer that it has been removed."""
         if src in self.server.members.removed:
             self.server.send_named(src, stream_name(src), Gone())
         else:
@@ -130,28 +131,32 @@ class Streams:
             self.server.send_named(src, stream_name(src), ATTACHED)
 
     def on_attached(self, src: int, message: Attached) -> None:
-        """This member reads what the peer writes."""
+        """Mark the stream from a peer as open, and stop trying to reconnect."""
         self.reads[src] = True
         self.stream_stands(src)
         self.server.never(self.dial, src)
 
     def stream_stands(self, peer: int) -> None:
-        """A stream with the peer is active (peerStatus.activate)."""
+        """Mark a peer as active because a stream has opened (peerStatus.activate)."""
         if not self.connected[peer]:
             self.connected[peer], self.active_since[peer] = True, self.server.elapsed
 
     def connected_since(self, peer: int, since: int) -> bool:
-        """Whether a stream was active before `since`, and has been all the time
-        (etcdserver/util.go, isConnectedSince)."""
+        """Return whether `peer` has been connected continuously since before `since`.
+
+        The source is isConnectedSince in etcdserver/util.go.
+        """
         return self.connected[peer] and self.active_since[peer] < since
 
     def pipe_lost(self, peer: int) -> None:
-        """The pipeline does not reach the peer, nor does a snapshot that was on its way."""
+        """Mark the pipeline to `peer` as down, and fail any snapshot that was being sent on it."""
         self.pipes[peer] = False
         self.server.raft.snapshot_lost(peer)
 
     def on_disconnected(self, peer: int, name: str) -> None:
-        """The peer's process is gone, it hung up, or it refused."""
+        """Handle a closed or refused peer connection, and schedule a reconnect of an incoming
+        stream.
+        """
         if not name:
             self.pipe_lost(peer)
             return
@@ -164,16 +169,16 @@ class Streams:
             self.writes[peer] = False
             self.server.raft.unreachable(peer)
 
-    # ---- members that come and go ----------------------------------------------------------------
+    # ---- membership changes ----------------------------------------------------------------------
     def add_peer(self, peer: int) -> None:
-        """A member is new: dial it (transport.go, AddPeer)."""
+        """Connect to a member that has been added to the cluster (transport.go, AddPeer)."""
         if peer not in self.peers:
             self.peers.append(peer)
             self.writes[peer] = self.pipes[peer] = False
             self.dial(peer)
 
     def remove_peer(self, peer: int) -> None:
-        """A member is none any more: hang up on it (RemovePeer)."""
+        """Close all connections to a member that has been removed from the cluster (RemovePeer)."""
         if peer in self.peers:
             self.peers.remove(peer)
             self.server.never(self.dial, peer)

@@ -1,8 +1,7 @@
-"""etcd's settings: command-line flags, and constants of its source code that a partition shows.
+"""The settings of the `etcd` policy: command-line flags, and constants that affect partitions.
 
-Decides: defaults and what is refused. Sources: etcd 3.4 and 3.5, server/embed/config.go,
-server/etcdserver/{server,raft,v3_server}.go, server/etcdserver/api/rafthttp/peer.go; etcd-io/raft's
-Config.
+The defaults come from server/embed/config.go, server/etcdserver/{server,raft,v3_server}.go and
+server/etcdserver/api/rafthttp/peer.go of etcd 3.4 and 3.5, and from Config in etcd-io/raft.
 """
 
 from __future__ import annotations
@@ -19,59 +18,68 @@ Positive = Annotated[int, Meta(ge=1)]
 
 
 class EtcdSettings(Settings, frozen=True):
-    """The options that an etcd member is started with.
+    """The settings of an etcd member.
 
-    version: release whose defaults hold where they differ: pre_vote (off in 3.4, on since 3.5),
-        snapshot_count (100000; 10000 since 3.6), and hints of refused appends (by term since 3.5),
-        and when a member counts itself (when it has saved since 3.6); the measured runs are of
-        3.4.23
-    read_consistency: linearizable: by ReadIndex; serializable: from the local store, may be stale;
-        etcd API, RangeRequest.serializable, off
-    pre_vote: ask before raising the term (thesis 9.6); flag --pre-vote; default by version: false
-        in 3.4, true since 3.5
-    check_quorum: a leader that has not heard a quorum for an election timeout steps down, and who
-        heard a leader within one ignores candidates; always on in etcd (etcdserver/raft.go,
-        CheckQuorum: true)
-    heartbeat_interval: a tick, and the leader's heartbeat; microseconds; flag --heartbeat-interval,
-        100 ms
-    election_timeout: the least election timeout; microseconds; flag --election-timeout, 1000 ms
-    election_timeout_max: 0: as etcd, a whole number of ticks drawn from [election_timeout, 2 x
-        election_timeout) at each change of term or role; else, as in the Raft paper, 9.3, uniform
-        on [election_timeout, this] and drawn anew at each restart of the timer; microseconds; 0
-    reset_timer_on_new_term: a higher term restarts the election timer whoever brings it
-        (etcd-io/raft, reset()); false: only a leader's message or a vote granted does (Raft paper,
-        figure 2)
-    initial_election_tick_advance: a booting member fast-forwards its election timer to 2 ticks
-        before election_timeout (1 tick where it is alone); flag --initial-election-tick-advance,
-        true
-    read_only_option: safe: the leader confirms each read by a round of heartbeats; lease: it trusts
-        its clock for an election timeout (etcd-io/raft, ReadOnlyOption; etcd always takes safe)
-    snapshot_count: entries applied between snapshots, after which the log is compacted; flag
-        --snapshot-count; 0: by version, 100000, and 10000 since 3.6
-    snapshot_catchup_entries: entries kept behind a snapshot for slow followers; server.go,
-        DefaultSnapshotCatchUpEntries, 5000
-    max_inflight: appends in flight to one follower; etcdserver/raft.go, maxInflightMsgs, 512
-    max_entries: entries in one append; etcdserver/raft.go, maxSizePerMsg, 1 MiB of entries of 64
-        bytes: 16384
-    request_timeout: how long a member waits for a proposal or for one round of ReadIndex;
-        microseconds; 0: 5 s + 2 x election_timeout (config.go, ReqTimeout)
-    read_index_retry: a round of ReadIndex without an answer is asked again; microseconds;
-        v3_server.go, readIndexRetryTime, 500 ms
-    stream_timeout: a peer silent on its stream for so long is hung up on; signs of life are sent
-        thrice as often; microseconds; rafthttp/peer.go, ConnReadTimeout, 5 s
-    dial_timeout: a dial without an answer is begun anew; microseconds; 0: 1 s + election_timeout
-        (config.go, peerDialTimeout)
-    dial_retry: pause before a peer that hung up or refused is dialled again; microseconds;
-        rafthttp, DialRetryFrequency, 10 a second
-    strict_reconfig_check: refuse a change of members that would endanger the quorum; flag
-        --strict-reconfig-check, true
-    new_members: as what a member is added: voter at once, or learner (member add --learner) until
-        it is promoted; etcdctl's default, voter
-    initial_cluster_state: what a member is started with again whose disk was lost; flag
-        --initial-cluster-state, new
+    version: The etcd release to model. It selects the defaults of pre_vote and snapshot_count,
+        whether a rejected append carries a hint by term (since 3.5), and whether a member counts
+        its own vote and entries only after saving them (since 3.6). The default is 3.4, because the
+        real servers were measured with 3.4.23.
+    read_consistency: Whether reads are linearizable, which uses ReadIndex, or serializable, which
+        uses the local store and can be stale. The default is linearizable, as for
+        RangeRequest.serializable in the etcd API.
+    pre_vote: Whether a member checks that it could win an election before it raises its term
+        (Ongaro's thesis, 9.6). etcd calls it --pre-vote. The default is false in 3.4 and true since
+        3.5.
+    check_quorum: Whether a leader steps down after an election timeout without hearing from a
+        quorum. Members that have heard from a leader within that time also ignore candidates. The
+        default is true, because etcd always sets CheckQuorum (etcdserver/raft.go).
+    heartbeat_interval: The time between the leader's heartbeats, which is also one tick. etcd calls
+        it --heartbeat-interval, and its default is 100 ms.
+    election_timeout: The minimum time without a leader after which a member starts an election.
+        etcd calls it --election-timeout, and its default is 1000 ms.
+    election_timeout_max: The maximum election timeout. If it is set, the timeout is sampled
+        uniformly from election_timeout to this value whenever the timer restarts (Raft paper, 9.3).
+        The default of 0 behaves like etcd, which samples a whole number of ticks below twice
+        election_timeout at each change of term or role.
+    reset_timer_on_new_term: Whether any message with a higher term restarts the election timer. If
+        it is false, only a leader's message or a granted vote does (Raft paper, figure 2). The
+        default is true, as in reset() of etcd-io/raft.
+    initial_election_tick_advance: Whether a booting member fast-forwards its election timer to 2
+        ticks before election_timeout, or to 1 tick if it has no peers. etcd calls it
+        --initial-election-tick-advance, and its default is true.
+    read_only_option: How the leader confirms a linearizable read. With safe, it uses a round of
+        heartbeats. With lease, it trusts its clock for an election timeout. etcd-io/raft calls it
+        ReadOnlyOption. The default is safe, which etcd always uses.
+    snapshot_count: The number of applied entries between snapshots, after which the log is
+        compacted. etcd calls it --snapshot-count. The default of 0 selects 100000, or 10000 since
+        3.6.
+    snapshot_catchup_entries: The number of entries that compaction keeps for slow followers. The
+        default is 5000, as in DefaultSnapshotCatchUpEntries of server.go.
+    max_inflight: The maximum number of appends in flight to one follower. The default is 512, as in
+        maxInflightMsgs of etcdserver/raft.go.
+    max_entries: The maximum number of entries in one append. The default is 16384, which is 1 MiB
+        of 64-byte entries (maxSizePerMsg in etcdserver/raft.go).
+    request_timeout: How long a member waits for a write or for one ReadIndex round. The default of
+        0 selects 5 s plus twice election_timeout, as in ReqTimeout of config.go.
+    read_index_retry: The time after which an unanswered ReadIndex request is repeated. The default
+        is 500 ms, as in readIndexRetryTime of v3_server.go.
+    stream_timeout: The time without a message after which a member disconnects from a peer.
+        Keepalives are sent three times as often. The default is 5 s, as in ConnReadTimeout of
+        rafthttp/peer.go.
+    dial_timeout: The time after which an unanswered connection attempt is repeated. The default of
+        0 selects 1 s plus election_timeout, as in peerDialTimeout of config.go.
+    dial_retry: The pause before reconnecting to a peer that closed or refused the connection. The
+        default is 100 ms, as in DialRetryFrequency of rafthttp.
+    strict_reconfig_check: Whether a membership change that would endanger the quorum is rejected.
+        etcd calls it --strict-reconfig-check, and its default is true.
+    new_members: Whether a new member is added as a voter, or as a learner that is promoted later
+        (member add --learner). The default is voter, as in etcdctl.
+    initial_cluster_state: Whether a member that has lost its disk restarts as part of a new or an
+        existing cluster. etcd calls it --initial-cluster-state, and its default is new.
     """
 
-    # tuning guide: an election time-out of ten heartbeats, and of ten round trips at least
+    # etcd's tuning guide recommends an election timeout of ten heartbeats and at least ten round
+    # trips.
     usual: ClassVar = {
         "heartbeat_interval election_timeout": (
             "100ms 1s",
@@ -108,44 +116,49 @@ class EtcdSettings(Settings, frozen=True):
 
     @property
     def asks_first(self) -> bool:
-        """Whether pre-vote is on."""
+        """Return whether pre-vote is on, which by default depends on the etcd version."""
         return self.version != "3.4" if self.pre_vote is None else self.pre_vote
 
     @property
     def hints_by_term(self) -> bool:
-        """Whether a refused append is answered with where the terms may agree (etcd-io/raft's
-        findConflictByTerm, since 3.5), not with the last index."""
+        """Return whether a rejected append carries a hint by term (findConflictByTerm, since
+        3.5).
+        """
         return self.version != "3.4"
 
     @property
     def hears_itself(self) -> bool:
-        """Whether a member's own vote and entries count once they are saved, by a message to itself
-        (etcd-io/raft since 3.6, msgsAfterAppend), not at once."""
+        """Return whether a member counts its own vote and entries only after saving them.
+
+        etcd-io/raft has done so since 3.6, with a message to itself (msgsAfterAppend).
+        """
         return self.version == "3.6"
 
     @property
     def entries_between_snapshots(self) -> int:
-        """snapshot_count, the version's where it is 0."""
+        """Return snapshot_count, or the etcd version's default if the setting is 0."""
         return self.snapshot_count or (10_000 if self.version == "3.6" else 100_000)
 
     @property
     def patience_us(self) -> int:
-        """How long a member waits for a proposal or a round of ReadIndex."""
+        """Return how long a member waits for a write or a ReadIndex round, in microseconds."""
         return self.request_timeout_us or 5_000_000 + 2 * self.election_timeout_us
 
     @property
     def dial_patience_us(self) -> int:
-        """How long one dial may take."""
+        """Return the timeout of one connection attempt to a peer, in microseconds."""
         return self.dial_timeout_us or 1_000_000 + self.election_timeout_us
 
     @property
     def election_ticks(self) -> int:
-        """election_timeout in whole ticks."""
+        """Return the election timeout as a whole number of heartbeat intervals."""
         return self.election_timeout_us // self.heartbeat_interval_us
 
     def problems(self, nodes: int) -> list[str]:
-        """Complaints; that the election timeout be five heartbeats is etcd's own rule
-        (embed/config.go, Validate)."""
+        """Return error messages for an invalid election timeout.
+
+        The minimum of five heartbeat intervals is etcd's own rule (embed/config.go, Validate).
+        """
         shortest, longest = self.election_timeout_us, self.election_timeout_max_us
         if longest and not 0 < shortest <= longest:
             return [

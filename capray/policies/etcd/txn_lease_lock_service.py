@@ -1,18 +1,15 @@
-"""Clients on other machines, and their requests beside reads and writes: transactions on a
-condition, leases, locks (etcd 3.4: clientv3/concurrency, session.go and mutex.go;
-etcdserver/apply.go).
+"""etcd's compare-and-set transactions, leases and locks, which remote clients use.
 
-Decides: what such a command does to the store, and when a lock is granted.
-May not know: how a client chooses its member (capray/clients/etcd.py).
-- A command travels in the log as a write does, as a list in place of a value: every member carries
-  it out on the same state.
-- A lock is a line of leases (policies/common/distributed_locks.py); its place is the revision at
-  which a lease joined. A lease that is revoked leaves all lines.
-- A key that ends is put with a lease of its own, which nobody renews; at its end the key is deleted
-  through the log. A lease lasts as long as two elections at least (server.go, MinLeaseTTL).
-- Simplified: that lease is granted by the entry that puts the key, where the real client asks
-  first; `acquire` is one question, answered when its turn has come, where the real client puts its
-  key, reads who is before it, and watches that one.
+The sources are session.go and mutex.go in clientv3/concurrency, and etcdserver/apply.go, of etcd
+3.4. The client's side is in capray/clients/etcd.py.
+
+- A command is replicated like a write whose value is a list, so every member executes the command
+  on the same state.
+- A lock is a queue of leases, ordered by the revision at which each joined
+  (policies/common/distributed_locks.py). A revoked lease leaves all queues.
+- A key with a TTL gets its own lease, which is never renewed. When the lease expires, the key is
+  deleted through the log. The TTL is at least 1.5 election timeouts, rounded up to whole seconds
+  (server.go, MinLeaseTTL).
 """
 
 from __future__ import annotations
@@ -35,7 +32,7 @@ COMMANDS = ("cas", "write-for", "grant", "acquire", "release")
 
 
 class RemoteClientService:
-    """A member's leases, locks, and who waits for them here."""
+    """An etcd member's leases and locks, and the lock requests that wait at this member."""
 
     def __init__(self, member: Etcd) -> None:
         self.member = member
@@ -45,7 +42,9 @@ class RemoteClientService:
         self.in_line: dict[tuple[int, str], int] = {}  # lease, lock -> the request that waits
 
     def ask(self, request: Request) -> None:
-        """A client on another machine asks."""
+        """Handle a remote client's request as a lease renewal, a log command or a plain
+        operation.
+        """
         if request.f == "keepalive":
             self.renewals.renew(request.id, request.value)
             self.member.finish()
@@ -64,7 +63,9 @@ class RemoteClientService:
 
     # ---- the store -------------------------------------------------------------------------------
     def carry_out(self, index: int, entry: Entry) -> tuple[str, Any, str | None] | None:
-        """Carry out a command of the log: what its client is told, None for nothing yet."""
+        """Execute a committed command, and return the client's response, or None if none is due
+        here.
+        """
         what, value = entry.value
         if what == "cas":
             return self._compare(index, entry.key, value)
@@ -88,7 +89,7 @@ class RemoteClientService:
         return "ok", None, None
 
     def _compare(self, index: int, key: str, value: Any) -> tuple[str, Any, str | None]:
-        """A Txn: set the key if it has the value that is expected."""
+        """Set a key if it has the expected value, as an etcd Txn does, and return the response."""
         expected, new = value
         if self.member.peek(key) != expected:
             return "fail", None, COMPARED
@@ -106,7 +107,7 @@ class RemoteClientService:
         self.renewals.count(lease, ttl_us)
 
     def _grant(self, grants: list[Grant]) -> None:
-        """Tell those whose turn has come, if they wait here."""
+        """Respond to the lock requests that have been granted, if they wait at this member."""
         for grant in grants:
             waiting = self.in_line.pop((grant.owner, grant.key), None)
             if waiting is not None and not self.member.replaying:
@@ -115,14 +116,14 @@ class RemoteClientService:
 
     # ---- snapshots -------------------------------------------------------------------------------
     def rows(self) -> tuple[list[Any], list[Any]]:
-        """Leases and lines, for a snapshot."""
+        """Return the leases and the lock queues in the form that a snapshot stores."""
         leases = [
             [lease, held.ttl_us, *sorted(held.keys)] for lease, held in self.lessor.leases.items()
         ]
         return leases, [list(row) for row in self.locks.rows()]
 
     def restore(self, leases: list[Any], lines: list[Any]) -> None:
-        """Take over a snapshot's."""
+        """Replace the leases and the lock queues with those from a snapshot."""
         self.lessor.leases.clear()
         for lease, ttl_us, *keys in leases:
             self.lessor.grant(lease, ttl_us, self.member.now)
