@@ -1,1 +1,23 @@
-"""Kafka with KRaft, part by part; `replica` holds the policy."""
+"""Apache Kafka 4.1 with KRaft: brokers, controllers and the Java client.
+
+Start reading at `replica.py`, which dispatches a node's events to the parts below. In the code,
+`Partition` always means a topic partition, and ISR stands for its in-sync replicas.
+
+    quorum.py           KRaft, which elects the active controller and replicates the metadata log
+    metadata_log.py     one node's copy of the metadata log
+    metadata.py         the metadata records, and the cluster state that they produce
+    controller.py       the active controller: broker sessions, leaders and ISR changes
+    elections.py        the rules for choosing the leader of a topic partition
+    lifecycle.py        a broker's registration and heartbeats
+    broker.py           a broker's handling of produce, fetch and metadata requests
+    partition.py        one replica of a topic partition, with its high watermark and ISR
+    log.py              a replica's log of record batches
+    fetcher.py          a follower's fetcher thread
+    client.py           metadata handling that the producer and the consumer share
+    producer.py         the producer
+    consumer.py         the consumer
+    client_dispatch.py  a process with one producer and one consumer
+    connections.py      connections, request timeouts and reconnect backoff
+    messages.py         requests and responses
+    status_text.py      a node's status line on the play pages
+"""

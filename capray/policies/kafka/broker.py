@@ -1,9 +1,7 @@
-"""A broker's replicas and what is asked of them: core, ReplicaManager and KafkaApis.
+"""A Kafka broker's replicas and request handling, after ReplicaManager and KafkaApis.
 
-Decides: who is answered at once, who waits, and which partitions are fetched from whom.
-May not know: clients' libraries, how controllers agree.
-
-Simplified: a request names one partition, and those of one connection do not wait for one another.
+The broker serves producers, consumers and followers, and delays a response until data is committed
+or available. It also starts and stops fetcher threads as leadership moves between brokers.
 """
 
 from __future__ import annotations
@@ -46,26 +44,26 @@ from capray.policies.kafka.partition import PartitionReplica
 if TYPE_CHECKING:
     from capray.policies.kafka.replica import Kafka
 
-CREATION_US = 60_000_000  # BrokerServer: the forwarding channel's
+CREATION_US = 60_000_000  # the timeout of BrokerServer's forwarding channel
 
 
 class Broker:
-    """The partitions of one broker."""
+    """A Kafka broker, with its replicas of topic partitions and its channels to the controller."""
 
     def __init__(self, owner: Kafka, image: Image) -> None:
         self.owner = owner
         self.node = owner.node
         self.settings = settings = owner.settings
         self.image = image
-        self.up = False  # it has its partitions, and takes requests
+        self.up = False  # whether the broker has loaded its replicas and accepts requests
         self.life = Lifecycle(owner, owner.quorum, settings, self.come_up)
         timeout, for_ever = settings.controller_socket_timeout_us, 1 << 60
         self.alter = ControllerChannel(owner, "alter", owner.quorum, timeout, for_ever)
         self.create = ControllerChannel(owner, "create", owner.quorum, timeout, CREATION_US)
         self.partitions: dict[str, PartitionReplica] = {}
         self.fetchers: dict[int, Fetcher] = {}
-        self.parked: dict[int, Fetch] = {}  # followers that wait for something new
-        self.created: set[str] = set()  # what was asked for
+        self.parked: dict[int, Fetch] = {}  # delayed fetch requests, by follower
+        self.created: set[str] = set()  # topic partitions whose creation is pending
 
     @property
     def elapsed(self) -> int:
@@ -73,8 +71,10 @@ class Broker:
 
     # ---- the metadata ----------------------------------------------------------------------------
     def come_up(self) -> None:
-        """A broker that starts waits for the metadata to have its registration; then it takes its
-        partitions, and asks not to be fenced."""
+        """Finish starting the broker once its registration appears in the committed metadata.
+
+        The broker then loads its topic partitions, and sends a heartbeat in order to be unfenced.
+        """
         if self.up or self.life.epoch == NOBODY or self.owner.quorum.commit <= self.life.epoch:
             return
         self.up = True
@@ -84,13 +84,15 @@ class Broker:
         self.life.beat()
 
     def start(self) -> None:
-        """The broker has been up for a while."""
+        """Start the broker as already registered, and schedule its first check for lagging
+        replicas.
+        """
         self.up = True
         self.life.go_on(self.image.brokers[self.node].epoch)
         self.owner.later(self.owner.stream.below(self._laggards_us()), self._shrink)
 
     def restart(self, journal: list[Any]) -> None:
-        """What the page cache kept, or the disk."""
+        """Rebuild the broker's logs from the records that survived in the page cache or on disk."""
         for what, name, about in journal:
             replica = self.replica(name)
             if what == "log":
@@ -107,7 +109,7 @@ class Broker:
         return self.partitions[name]
 
     def learn(self, partition: Partition) -> None:
-        """applyDelta: lead, follow another, or wait for a leader."""
+        """Apply new metadata of a topic partition, as its leader or as a follower (applyDelta)."""
         if not self.up or self.node not in partition.replicas:
             return
         replica = self.replica(partition.name)
@@ -119,13 +121,16 @@ class Broker:
         self._answer_parked(partition.name)
 
     def wait_for_no_more(self) -> None:
-        """A broker is fenced: who is not in sync does not hold up what is committed any more."""
+        """Recompute the high watermarks, because a newly fenced broker may have held them back."""
         for replica in self.partitions.values():
             if replica.leads:
                 replica.raise_high_watermark()
 
     def _fetch_from(self, old: int, new: int, replica: PartitionReplica) -> None:
-        """A thread without partitions ends (shutdownIdleFetcherThreads)."""
+        """Move a replica from the old leader's fetcher thread to the new leader's fetcher thread.
+
+        A thread with no topic partitions left is stopped (shutdownIdleFetcherThreads).
+        """
         if old in self.fetchers:
             self.fetchers[old].partitions.pop(replica.name, None)
             if not self.fetchers[old].partitions:
@@ -141,7 +146,10 @@ class Broker:
         return max(1, self.settings.replica_lag_time_max_us // 2)
 
     def _look_for_laggards(self) -> None:
-        """Every half of replica.lag.time.max.ms (ReplicaManager.startup, isr-expiration)."""
+        """Schedule the next check for lagging replicas, after half of replica.lag.time.max.ms.
+
+        This is the isr-expiration task of ReplicaManager.startup.
+        """
         self.owner.later(self._laggards_us(), self._shrink)
 
     def _shrink(self) -> None:
@@ -151,7 +159,7 @@ class Broker:
 
     # ---- followers -------------------------------------------------------------------------------
     def on_fetch(self, src: int, asked: Fetch) -> None:
-        """A follower's fetch is answered when there is anything for it, or after a while."""
+        """Respond to a follower's fetch, or delay it until there is data or the wait time ends."""
         parts, has_news = tuple(map(self._read, asked.positions)), False
         for position, part in zip(asked.positions, parts):
             if not (part.error or part.parts):
@@ -185,14 +193,17 @@ class Broker:
         self.owner.answer(src, asked, FetchAnswer, "", parts)
 
     def _answer_parked(self, name: str) -> None:
-        """There is news of a partition."""
+        """Respond to the delayed follower fetches that include the topic partition `name`."""
         for src, asked in list(self.parked.items()):
             if any(position.name == name for position in asked.positions):
                 self._answer_fetch(src)
 
     # ---- producers -------------------------------------------------------------------------------
     def on_produce(self, src: int, asked: Produce) -> None:
-        """appendRecordsToLeader; a batch that is there already is answered as it was."""
+        """Append a producer's batch, and acknowledge it as `acks` requires (appendRecordsToLeader).
+
+        A duplicate batch is not appended again, and is acknowledged with its original offset.
+        """
         error, at = self._may_append(asked)
         if error:
             self._refuse(src, asked, error)
@@ -210,7 +221,7 @@ class Broker:
             self._answer_committed(src, asked, replica, at)
 
     def _may_append(self, asked: Produce) -> tuple[str, int]:
-        """What is wrong, and where the batch is already."""
+        """Return the error for a produce request ("" if none), and a duplicate's offset (or -1)."""
         replica = self.partitions.get(asked.name)
         if replica is None or not replica.leads:
             return NOT_LEADER, -1
@@ -219,7 +230,7 @@ class Broker:
         return ("", -1) if asked.batch.producer == NO_PRODUCER else replica.log.check(asked.batch)
 
     def _refuse(self, src: int, asked: Produce, error: str) -> None:
-        """Say who leads instead. With acks=0 nobody is told: the connection is closed."""
+        """Reject a produce request and name the current leader, or disconnect if acks=0."""
         if asked.acks:
             self.owner.answer(src, asked, Produced, error, -1, *self.image.leader_of(asked.name))
         else:
@@ -228,7 +239,9 @@ class Broker:
     def _answer_committed(
         self, src: int, asked: Produce, replica: PartitionReplica, at: int
     ) -> None:
-        """DelayedProduce: when all in sync have it, or when the producer's time is up."""
+        """Respond to an acks=all request once the ISR has the batch, or on timeout
+        (DelayedProduce).
+        """
 
         def then(error: str) -> None:
             if not error and replica.lacks_replicas:
@@ -243,17 +256,24 @@ class Broker:
     def _wait(
         self, replica: PartitionReplica, end: int, then: Callable[[str], None], us: int, error: str
     ) -> None:
-        """Until the high watermark is there, or time is up; then say `error`. A thread looks each
-        millisecond. The way through the others takes two, as between acks=0 and 1 in a real one."""
+        """Call `then` once the high watermark reaches `end`, or with `error` after `us`
+        microseconds.
+
+        The timeout fires 2 to 3 ms late. Kafka checks for expired operations every millisecond, and
+        its other threads add 2 ms, which is the difference between acks=0 and acks=1 on a real
+        broker.
+        """
         if end <= replica.high_watermark:
             then("")
             return
         late = 2 * MS + self.owner.stream.below(MS)
         self.owner.later(us + late, replica.stop_waiting, replica.wait_for(end, then), error)
 
-    # ---- consumers and questions of clients ------------------------------------------------------
+    # ---- consumer and metadata requests ----------------------------------------------------------
     def on_consume(self, src: int, asked: Consume) -> None:
-        """What is committed from an offset on."""
+        """Respond to a consumer's fetch with committed records, waiting briefly if there are
+        none.
+        """
         replica = self.partitions.get(asked.name)
         error = UNKNOWN_PARTITION if replica is None else replica.wrong_epoch(asked.leader_epoch)
         if replica is None or error:
@@ -285,7 +305,9 @@ class Broker:
         self.owner.answer(src, asked, EpochEnd, error, *found)
 
     def on_metadata(self, src: int, asked: AskMetadata) -> None:
-        """As this broker knows it. A partition that is named for the first time is made."""
+        """Respond with this broker's metadata, and request the creation of unknown topic
+        partitions.
+        """
         known = self.image.partitions
         for name in asked.names:
             if name not in known and name not in self.created:

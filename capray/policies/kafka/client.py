@@ -1,16 +1,14 @@
-"""What a producer and a consumer of Kafka's Java client have in common: clients, Metadata and
-NetworkClient (leastLoadedNode, DefaultMetadataUpdater).
+"""The metadata handling that the producer and the consumer of Kafka's Java client share.
 
-Decides: who is taken for a partition's leader, when that is asked anew, and of whom.
-May not know: records, offsets.
+The sources are Metadata and NetworkClient (leastLoadedNode, DefaultMetadataUpdater).
 
-- It asks for metadata when a connection is lost, when somebody says that he does not lead, and every
-  metadata.max.age.ms; of a broker to which it has an idle connection before all others. That is often
-  the leader itself, which does not know either that it was replaced. Without any it waits for one that
-  is being dialled.
-- The first answer names the brokers. The connection that it came by belongs to none of them, and is not
-  used again.
-- Of two answers the one with the newer leader epoch counts.
+- The client refreshes its metadata when a connection is lost, when a broker says that it is not the
+  leader, and every metadata.max.age.ms.
+- It prefers to ask a broker to which it has an idle connection. That is often the old leader, which
+  may not know that it has been replaced. Without an open connection, the client waits for one that
+  is being opened.
+- The first response lists the brokers. The bootstrap connection is then closed.
+- If two responses disagree, the one with the newer leader epoch wins.
 """
 
 from __future__ import annotations
@@ -36,14 +34,14 @@ Leader = tuple[int, int]  # a broker, and its leader epoch
 
 
 class RequestListener(Protocol):
-    """Who has asked, and is told what came of it."""
+    """The interface through which a Kafka client reports each request's broker and outcome."""
 
     def done(self, request: int, outcome: str, result: Any, error: str | None) -> None: ...
     def asks(self, request: int, server: int) -> None: ...
 
 
 class Client:
-    """One client of Kafka's: `servers` are its bootstrap.servers."""
+    """The base class of the Kafka producer and consumer. `servers` is their bootstrap.servers."""
 
     channel = ""
 
@@ -63,27 +61,27 @@ class Client:
         self.net = Connections(owner, self.channel, self.act, timeout, in_flight)
         self.net.lost = self.want_metadata
         self.leaders: dict[str, Leader] = {}
-        self.names: set[str] = set()  # the partitions that it has to do with
+        self.names: set[str] = set()  # the topic partitions that this client uses
         self.wants_metadata = False
         self.asks_metadata = False
         self.bootstrapped = False
         self.refreshed = LONG_AGO_US
-        self.fruitless = 0  # answers, one after another, that told nothing new
+        self.fruitless = 0  # consecutive metadata refreshes that brought nothing new
 
     @property
     def elapsed(self) -> int:
         return self.owner.elapsed
 
     def act(self) -> None:
-        """Do what can be done now."""
+        """Run one iteration of the client's network thread, and send any requests that are due."""
         raise NotImplementedError
 
     def want_metadata(self) -> None:
         self.wants_metadata = True
 
-    # ---- who leads -------------------------------------------------------------------------------
+    # ---- leaders of topic partitions -------------------------------------------------------------
     def leader(self, name: str) -> Leader | None:
-        """A partition's leader; where none is known, that is asked."""
+        """Return a topic partition's leader, or request a metadata refresh and return None."""
         self.names.add(name)
         found = self.leaders.get(name)
         if found is None or found[0] == NOBODY:
@@ -92,7 +90,9 @@ class Client:
         return found
 
     def hear_leader(self, name: str, node: int, epoch: int) -> bool:
-        """Somebody says who leads.  Whether that is news."""
+        """Record a topic partition's leader unless its epoch is older, and return whether it
+        changed.
+        """
         old = self.leaders.get(name, (NOBODY, NOBODY))
         if epoch < old[1] or (node, epoch) == old:
             return False
@@ -123,8 +123,11 @@ class Client:
             self.net.wake_in(RECONNECT_US[0])
 
     def least_loaded(self) -> int:
-        """An open connection with the least under way; else one that is being dialled; else whom it
-        has not tried for longest. It begins anywhere in the list."""
+        """Choose a broker for a metadata request, starting at a random position in the list.
+
+        The first choice is the open connection with the fewest requests in flight. The second is a
+        connection being opened, and the third is the broker that was tried least recently.
+        """
         first = self.owner.stream.below(len(self.nodes))
         nodes = self.nodes[first:] + self.nodes[:first]
         links = {node: self.net.link(node) for node in nodes}

@@ -1,7 +1,4 @@
-"""The clients beside a node, or on a machine of their own: a producer and a consumer.
-
-Decides: which of the two is asked.  May not know: how they are served.
-"""
+"""A Kafka client process, which runs either on a cluster node or on a separate machine."""
 
 from __future__ import annotations
 
@@ -14,7 +11,7 @@ from capray.replica import Replica, Request
 
 
 class JavaClient:
-    """A process with both, each with connections of its own."""
+    """A process with one Kafka producer and one consumer, each with its own connections."""
 
     def __init__(
         self,
@@ -29,12 +26,12 @@ class JavaClient:
         self.parts: dict[str, Client] = {one.channel: one for one in both}
 
     def ask(self, request: Request) -> None:
-        """`append` a value to a partition, or `poll` it."""
+        """Pass an `append` request to the producer, and any other request to the consumer."""
         if request.f == "append":
             self.producer.send(request)
         else:
             self.consumer.poll(request)
 
     def net(self, channel: str) -> Connections:
-        """The connections of the one that goes by this channel."""
+        """Return the connections of the producer or of the consumer, selected by channel name."""
         return self.parts[channel].net

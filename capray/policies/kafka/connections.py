@@ -1,15 +1,15 @@
-"""A thread of Kafka's with its connections to other nodes: clients, NetworkClient (poll,
+"""The connections of one Kafka network thread, with their timeouts and reconnect backoff.
+
+Brokers, controllers and clients all use this module. The sources are NetworkClient (poll,
 handleTimedOutRequests, handleTimedOutConnections), ClusterConnectionStates and InFlightRequests.
 
-Decides: when a node is dialled, and when a connection is given up with all that was asked on it.
-May not know: what is asked.
-
-- The thread sleeps until something comes, for request.timeout.ms at most. Then it closes connections
-  on which an answer is overdue: for *more* than that time, in whole milliseconds. So one that woke
-  just in time can sleep as long again: four times in five where a follower's thread asks, which is
-  asleep 0.2 ms after it has looked at the clock, and seldom where a producer's does.
-- What dials goes on for socket.connection.setup.timeout.ms, the next time for twice as long. A
-  connection is ready when the other side has answered ApiVersions.
+- The thread sleeps until an event arrives, for at most request.timeout.ms. It then closes each
+  connection whose request has waited *longer* than the timeout, in whole milliseconds.
+- A thread that wakes exactly on time can therefore sleep for a second timeout. That happens four
+  times in five to a follower's thread, which sleeps 0.2 ms after reading the clock, and rarely to a
+  producer's thread.
+- A connection attempt times out after socket.connection.setup.timeout.ms, and the next attempt
+  after twice as long. A connection is ready once the peer has responded to ApiVersions.
 """
 
 from __future__ import annotations
@@ -26,56 +26,58 @@ from capray.replica import LONG_AGO_US, Replica
 from capray.replica.tcp import JIFFY_US
 
 MS = 1_000
-SLACK_US = 100_000  # select.c, MAX_SLACK; below it, a thousandth
+SLACK_US = 100_000  # Linux's timer slack is 0.1% of a sleep, up to this limit (select.c, MAX_SLACK)
 DIAL_US = (10_000_000, 30_000_000)  # socket.connection.setup.timeout.ms, and its .max
 RECONNECT_US = (50_000, 1_000_000)  # reconnect.backoff.ms, and its .max
 CLOSED, DIALLED, GREETED, OPEN = range(4)
-Then = Callable[[Any], None]  # is told the answer; None: there will be none
+Then = Callable[[Any], None]  # receives the response, or None if the request failed
 
 
 def backoff(owner: Replica, bounds: tuple[int, int], failures: int) -> int:
-    """A pause that doubles with each failure, more or less by a fifth (ExponentialBackoff)."""
+    """Return a pause that doubles with each failure, with 20% jitter (ExponentialBackoff)."""
     least, most = bounds
     pause = min(least << min(failures, 20), most)
     return pause * (800 + owner.stream.below(401)) // 1000
 
 
 def sample_wakeup_delay_us(owner: Replica) -> int:
-    """How much later than meant a thread's sleep ends, for it does other things before."""
+    """Sample how many microseconds late a Kafka thread wakes from a sleep."""
     return owner.stream.below(MS) + owner.stream.below(JIFFY_US)
 
 
 @cache
 def connection_name(channel: str, node: int) -> str:
-    """The connections that a process on `node` has dialled for this channel."""
+    """Return the name of the connections that the process on `node` opens for `channel`."""
     return f"{channel} of {node}"
 
 
 class Asked(msgspec.Struct, frozen=True):
-    """A question under way."""
+    """A request in flight, with the time at which it was sent and the callback for its response."""
 
     at: int
     then: Then
 
 
 class Link:
-    """What a thread knows of its connection with one node."""
+    """The state of one Kafka thread's connection to one node."""
 
     __slots__ = ("asked", "dials", "failures", "not_before", "patience", "state", "tried")
 
     def __init__(self) -> None:
         self.state = CLOSED
-        self.tried = LONG_AGO_US  # when it was last dialled, or lost
-        self.patience = 0  # for how long it is dialled
+        self.tried = LONG_AGO_US  # when the connection was last attempted or lost
+        self.patience = 0  # the timeout of the current connection attempt
         self.not_before = LONG_AGO_US
-        self.failures = 0  # since it last stood
-        self.dials = 0  # that were given up, one after another
+        self.failures = 0  # failures since the connection was last open
+        self.dials = 0  # consecutive connection attempts that failed
         self.asked: dict[int, Asked] = {}
 
 
 class Connections:
-    """One thread: `act` is called whenever it may have something to do, `lost` when a connection
-    is gone."""
+    """The connections of one Kafka network thread.
+
+    The callback `act` runs whenever the thread may have work, and `lost` when a connection closes.
+    """
 
     def __init__(
         self,
@@ -87,8 +89,11 @@ class Connections:
         reconnect_us: tuple[int, int] = RECONNECT_US,
         blocks: bool = False,
     ) -> None:
-        """`blocks`: it does one thing at a time, and remembers nothing of a connection that failed
-        (BrokerBlockingSender)."""
+        """Create the thread's state.
+
+        If `blocks` is set, the thread models BrokerBlockingSender, which skips ApiVersions and does
+        not lengthen its connection timeout after failures.
+        """
         self.owner = owner
         self.channel = channel
         self.name = connection_name(channel, owner.node)
@@ -99,18 +104,18 @@ class Connections:
         self.reconnect_us = reconnect_us
         self.blocks = blocks
         self.slack = owner.settings.timer_slack
-        self.phase = owner.stream.below(MS)  # of its clock's milliseconds
+        self.phase = owner.stream.below(MS)  # the offset of the thread's millisecond clock
         self.links: dict[int, Link] = {}
         self.number = 0
         self.awake = 0  # when the thread last went to sleep
-        self.calm_until = LONG_AGO_US  # nothing is overdue before
-        self.watched = False  # whether it is to wake for what is overdue
-        self.due = 0  # when it is to wake else; 0: it is not
+        self.calm_until = LONG_AGO_US  # no timeout can expire before this time
+        self.watched = False  # whether a wake-up to check timeouts is scheduled
+        self.due = 0  # the time of the wake-up requested by `wake_in`, or 0
         self.closed = False
 
     # ---- sleeping --------------------------------------------------------------------------------
     def wake_in(self, us: int) -> None:
-        """Act after so long, or earlier; each `poll` forgets it."""
+        """Wake the thread within `us` microseconds. The next `poll` cancels this wake-up."""
         us = us if us > 0 else 1
         due = self.owner.elapsed + us
         if not self.due or due < self.due:
@@ -123,8 +128,9 @@ class Connections:
             self.act()
 
     def poll(self) -> None:
-        """The thread is awake: connections on which an answer is overdue are closed, and dials that
-        took too long are given up."""
+        """Record that the thread is awake, and close connections whose request or setup timed
+        out.
+        """
         self.awake = self.owner.elapsed
         if self.due:
             self.due = 0
@@ -136,7 +142,7 @@ class Connections:
             self.calm_until = min([self.awake + self.timeout_us, *self._ends()]) - MS
 
     def _ends(self) -> Iterator[int]:
-        """When each dial and each link's oldest question are overdue, within a millisecond."""
+        """Yield the deadline of each connection attempt and of each connection's oldest request."""
         for link in self.links.values():
             if link.state == DIALLED:
                 yield link.tried + link.patience
@@ -152,16 +158,16 @@ class Connections:
         return self._ms_since(asked.at) > self.timeout_us // MS
 
     def _ms_since(self, then: int) -> int:
-        """As the difference of two readings of a clock that has whole milliseconds."""
+        """Return the time since `then` as measured by a clock that counts whole milliseconds."""
         return (self.awake + self.phase) // MS - (then + self.phase) // MS
 
     def _sleeps_us(self) -> int:
-        """For how long at most."""
+        """Return the longest time for which the network thread may sleep, in microseconds."""
         dials = [link.patience for link in self.links.values() if link.state == DIALLED]
         return min([self.timeout_us, *dials])
 
     def _watch(self) -> None:
-        """Wake when the thread has slept for its longest."""
+        """Schedule a timeout check for the end of the network thread's longest sleep."""
         if not self.watched:
             self.watched = True
             sleeps = self._sleeps_us()
@@ -169,8 +175,11 @@ class Connections:
             self.owner.later(ends, self._look)
 
     def _late(self, sleeps: int) -> int:
-        """How much later than meant such a sleep ends. Measured with 4.1.1: a follower's thread is
-        asleep 0.13 to 0.28 ms after it has looked at the clock, or 0.45 to 0.75 where it dials."""
+        """Sample how many microseconds late the thread wakes from a sleep of `sleeps` microseconds.
+
+        In measurements of Kafka 4.1.1, a follower's thread went to sleep 0.13 to 0.28 ms after
+        reading the clock, or 0.45 to 0.75 ms after if it was connecting.
+        """
         slack = min(sleeps // 1000, SLACK_US) if self.slack else 0
         if not self.blocks:
             return slack + sample_wakeup_delay_us(self.owner)
@@ -187,7 +196,7 @@ class Connections:
         if any(link.asked or link.state == DIALLED for link in self.links.values()):
             self._watch()
 
-    # ---- asking ----------------------------------------------------------------------------------
+    # ---- sending requests ------------------------------------------------------------------------
     def link(self, node: int) -> Link:
         found = self.links.get(node)
         if found is None:
@@ -195,7 +204,7 @@ class Connections:
         return found
 
     def can_ask(self, node: int) -> bool:
-        """Whether the connection stands, with room for a question."""
+        """Return whether the connection to `node` is open and has room for another request."""
         link = self.link(node)
         return link.state == OPEN and len(link.asked) < self.in_flight
 
@@ -203,7 +212,9 @@ class Connections:
         return any(link.state in (DIALLED, GREETED) for link in self.links.values())
 
     def ready(self, node: int) -> bool:
-        """`can_ask`; where there is no connection it is dialled, unless that just failed."""
+        """Return whether a request can be sent to `node`, and connect first if backoff allows
+        it.
+        """
         link = self.link(node)
         if link.state == CLOSED:
             left = link.not_before - self.owner.elapsed
@@ -233,7 +244,9 @@ class Connections:
         link.failures = link.dials = 0
 
     def ask(self, node: int, then: Then, kind: type[Question], *about: Any) -> None:
-        """Ask what `kind` and its fields say, and tell `then` the answer."""
+        """Send a request of type `kind` with the fields `about`, and pass its response to
+        `then`.
+        """
         self.awake = self.owner.elapsed
         self.tell(node, kind, *about)
         (self.links.get(node) or self.link(node)).asked[self.number] = Asked(self.awake, then)
@@ -241,8 +254,9 @@ class Connections:
             self._watch()
 
     def tell(self, node: int, kind: type[Question], *about: Any) -> None:
-        """Ask what nobody answers."""
-        # by the clock: a late answer to an earlier thread or process is not taken for this one's
+        """Send a request without waiting for a response."""
+        # Request numbers follow the clock, so that a late response to an earlier thread or process
+        # cannot match a request of this thread.
         self.number = max(self.number + 1, self.awake)
         message = kind(self.channel, self.number, *about)
         if node == self.owner.node:
@@ -250,7 +264,7 @@ class Connections:
         else:
             self.owner.send_named(node, self.name, message)
 
-    # ---- what comes ------------------------------------------------------------------------------
+    # ---- responses and connection events ---------------------------------------------------------
     def answered(self, node: int, answer: Answer) -> None:
         asked = self.link(node).asked.pop(answer.number, None)
         if asked is not None:
@@ -266,19 +280,21 @@ class Connections:
             self.act()
 
     def disconnected(self, node: int) -> None:
-        """The other side has closed the connection, or refuses."""
+        """Handle a connection that the peer has closed or refused."""
         if self.link(node).state != CLOSED:
             self._lose(node)
             self.act()
 
     def close(self, node: int) -> None:
-        """Close the connection, or stop dialling."""
+        """Close the connection to `node`, or abandon the attempt to connect."""
         if node != self.owner.node:
             self.owner.close_named(node, self.name)
         self._lose(node)
 
     def _lose(self, node: int) -> None:
-        """The connection is gone, and what was asked on it has no answer."""
+        """Mark a connection as closed, start its reconnect backoff, and fail its pending
+        requests.
+        """
         link = self.link(node)
         link.dials += link.state == DIALLED and not self.blocks
         link.state = CLOSED
@@ -291,12 +307,12 @@ class Connections:
             one.then(None)
 
     def forget(self, node: int) -> None:
-        """This connection is not needed any more."""
+        """Close the connection to `node` and discard its state, without calling any callback."""
         if self.links.pop(node).state != CLOSED and node != self.owner.node:
             self.owner.close_named(node, self.name)
 
     def end(self) -> None:
-        """The thread ends, and its connections with it."""
+        """Stop the network thread and close all of its connections."""
         self.closed = True
         for node in list(self.links):
             self.forget(node)

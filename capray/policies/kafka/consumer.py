@@ -1,16 +1,16 @@
-"""Kafka's consumer, with its partitions assigned: clients, KafkaConsumer, Fetcher, SubscriptionState.
+"""Kafka's consumer with manually assigned topic partitions.
 
-Decides: from where it reads, and where it goes on when a log was truncated.
-May not know: what is committed; the broker shows no more than that.
+The sources are KafkaConsumer, Fetcher and SubscriptionState.
 
-- It fetches ahead: a poll returns what is there already, else what comes within its time, else
-  nothing.
+- A poll returns records that were already fetched. Otherwise it returns the records that arrive
+  before its timeout, which may be none.
 - The real poll() returns nothing both if the consumer is up to date and if no broker can be
   reached. The history tells the two apart, so that availability means the same as for other
-  databases. An empty poll succeeds if the leader answers the consumer's fetch, and otherwise it
-  is recorded as a timeout.
-- Where a partition has a new leader it asks that one up to where its log has the epoch of the last
-  record read (OffsetsForLeaderEpoch). If that is before its place it goes back, without an error.
+  databases. An empty poll succeeds if the leader answers the consumer's fetch, and otherwise it is
+  recorded as a timeout.
+- After a leader change, the consumer asks the new leader where the epoch of its last record ends
+  (OffsetsForLeaderEpoch). If the log was truncated before the consumer's position, the consumer
+  moves back without reporting an error.
 """
 
 from __future__ import annotations
@@ -34,11 +34,13 @@ from capray.replica import Replica, Request
 
 IN_FLIGHT = 100  # ConsumerNetworkClient
 NO_EPOCH = -1
-NOWHERE = -1  # no valid place: the broker says so, and auto.offset.reset decides
+NOWHERE = -1  # an invalid offset, which the broker rejects so that auto.offset.reset applies
 
 
 class Poll:
-    """A user's poll that waits. `to_end`: it wants all that there is."""
+    """A pending call of the consumer's poll(). If `to_end` is set, it reads to the end of the
+    log.
+    """
 
     __slots__ = ("found", "reached_leader", "request", "to_end")
 
@@ -50,11 +52,11 @@ class Poll:
 
 
 class TopicPartitionState:
-    """Where a consumer stands in a partition."""
+    """A consumer's position, fetched records and pending polls for one topic partition."""
 
     def __init__(self) -> None:
         self.offset = 0  # the next record to be returned
-        self.epoch = NO_EPOCH  # of the last one
+        self.epoch = NO_EPOCH  # the leader epoch of the last record returned
         self.checked = NO_EPOCH  # the leader epoch in which the offset is known to be valid
         self.fetched: list[tuple[int, int, Any]] = []  # offset, epoch, value: not yet returned
         self.asking = False
@@ -62,11 +64,11 @@ class TopicPartitionState:
         self.polls: list[Poll] = []
         # Polls that ended empty. The request in flight decides whether they count as successful.
         self.undecided: list[Poll] = []
-        self.again = 0  # after an error: when it may ask again
+        self.again = 0  # the earliest time for a retry after an error
 
     @property
     def next(self) -> int:
-        """The next record to be fetched."""
+        """Return the offset of the next record to fetch."""
         return self.fetched[-1][0] + 1 if self.fetched else self.offset
 
     def go_to(self, offset: int, epoch: int = NO_EPOCH) -> None:
@@ -74,7 +76,7 @@ class TopicPartitionState:
 
 
 class Consumer(Client):
-    """One consumer."""
+    """A Kafka consumer, which fetches committed records from the leaders of topic partitions."""
 
     channel = "consumer"
 
@@ -87,10 +89,10 @@ class Consumer(Client):
     ) -> None:
         super().__init__(owner, desk, servers, settings, IN_FLIGHT)
         self.places: dict[str, TopicPartitionState] = {}
-        self.polled: dict[str, TopicPartitionState] = {}  # those that somebody waits for
+        self.polled: dict[str, TopicPartitionState] = {}  # topic partitions with a pending poll
 
     def poll(self, request: Request) -> None:
-        """The user's poll(); with an offset, seek() before it, and all that there is from there."""
+        """Start a poll. If the request has an offset, seek there and read to the end of the log."""
         if request.key not in self.places:
             self.places[request.key] = TopicPartitionState()
             if self.settings.auto_offset_reset == "latest":
@@ -148,7 +150,7 @@ class Consumer(Client):
             self._end_empty_poll(poll, reached_leader)
 
     def act(self) -> None:
-        """Fetch for who waits, where nothing is there."""
+        """Send a fetch for each topic partition that has a pending poll and no buffered records."""
         self.net.poll()
         for name, place in list(self.polled.items()):
             if not place.polls:
@@ -180,7 +182,9 @@ class Consumer(Client):
     def _check(
         self, name: str, place: TopicPartitionState, leader: Leader, answer: EpochEnd | None
     ) -> None:
-        """maybeCompleteValidation"""
+        """Move the consumer back if the new leader's log was truncated
+        (maybeCompleteValidation).
+        """
         self._end_request(place, answer is not None and not answer.error)
         if answer is None or answer.error:
             self._fail(place)
@@ -197,7 +201,9 @@ class Consumer(Client):
         leader: Leader,
         answer: Consumed | None,
     ) -> None:
-        """What a fetch from `offset` on has brought."""
+        """Handle the response to a fetch from `offset`: buffer its records, or react to its
+        error.
+        """
         self._end_request(place, answer is not None and answer.error in ("", OUT_OF_RANGE))
         if answer is None or answer.error in (NOT_LEADER, UNKNOWN_EPOCH):
             if answer is not None:
@@ -225,8 +231,10 @@ class Consumer(Client):
         self.wants_metadata = True
 
     def _return(self, place: TopicPartitionState, end: int = -1) -> None:
-        """Hand out what is there, to who has waited longest. `end`: there is no more than up to
-        here."""
+        """Deliver buffered records to the pending polls, oldest poll first.
+
+        `end` is the high watermark if it is known, at which a poll that reads to the end completes.
+        """
         while place.polls and (place.fetched or place.polls[0].to_end):
             poll = place.polls[0]
             most = len(place.fetched) if poll.to_end else self.settings.max_poll_records

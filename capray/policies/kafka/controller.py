@@ -1,11 +1,8 @@
-"""The active controller: metadata, QuorumController, ReplicationControlManager,
-ClusterControlManager, BrokerHeartbeatManager.
+"""Kafka's active controller, which tracks live brokers and assigns leaders and in-sync replicas.
 
-Decides: which brokers live, who leads each partition, and who is in sync.
-May not know: what partitions hold; it goes by what brokers say.
-
-It acts on what it has written at once, and answers when that is committed. Who is not active refuses
-with NOT_CONTROLLER.
+The sources are QuorumController, ReplicationControlManager, ClusterControlManager and
+BrokerHeartbeatManager. The controller applies its own metadata records at once, but responds only
+after they are committed. An inactive controller rejects requests with NOT_CONTROLLER.
 """
 
 from __future__ import annotations
@@ -41,18 +38,18 @@ from capray.replica import LONG_AGO_US, Replica
 DUPLICATE_BROKER = "DUPLICATE_BROKER_REGISTRATION"
 INELIGIBLE = "INELIGIBLE_REPLICA"
 NOBODY_THERE = "INVALID_REPLICATION_FACTOR"
-LOOKS = 8  # times in a session (QuorumController.maybeFenceStaleBrokerPeriodNs)
-AT_ONCE_US = 10_000  # until a task that has found work runs again (PeriodicTask, immediatePeriodNs)
+LOOKS = 8  # checks per session timeout (QuorumController.maybeFenceStaleBrokerPeriodNs)
+AT_ONCE_US = 10_000  # the pause after a task that found work (PeriodicTask, immediatePeriodNs)
 
 
 class Responder(Protocol):
-    """Who sends the answers."""
+    """The interface through which the controller sends its responses."""
 
     def answer(self, src: int, question: Question, kind: Any, *about: Any) -> None: ...
 
 
 class Controller:
-    """One node's controller; `image` is None while another is active."""
+    """One node's Kafka controller. `image` is None while this controller is not active."""
 
     def __init__(
         self, owner: Replica, server: Responder, settings: KafkaSettings, quorum: Quorum
@@ -73,10 +70,13 @@ class Controller:
     def look_us(self) -> int:
         return self.settings.broker_session_timeout_us // LOOKS
 
-    # ---- a term ----------------------------------------------------------------------------------
+    # ---- becoming active -------------------------------------------------------------------------
     def activate(self, image: Image, passed: int = 0) -> None:
-        """Every broker gets a fresh session (ClusterControlManager.activate). `passed`: of the time to
-        the first look for silent ones."""
+        """Become the active controller, and give every broker a fresh session.
+
+        The first check for expired sessions comes `passed` microseconds early. The source is
+        ClusterControlManager.activate.
+        """
         self.image = image.copy()
         self.heard = dict.fromkeys(image.brokers, self.owner.elapsed)
         self.owner.later(self.look_us - passed, self._fence_silent)
@@ -95,7 +95,11 @@ class Controller:
     def _answers(
         self, src: int, asked: Question, kind: Any, *about: Any, refused: tuple[Any, ...] = ()
     ) -> Callable[[bool], None]:
-        """Answer when it is committed; `refused`: what the answer says of nothing."""
+        """Return a callback that responds to a request once the outcome of its write is known.
+
+        If the write is not committed, the response is NOT_CONTROLLER, with the fields `refused` if
+        any are given.
+        """
 
         def then(committed: bool) -> None:
             if committed:
@@ -111,8 +115,10 @@ class Controller:
         return self.owner.elapsed - last < self.settings.broker_session_timeout_us
 
     def on_register(self, src: int, asked: RegisterBroker) -> None:
-        """A process that was killed has not shut down cleanly: its successor is in sync with nobody
-        at first (ClusterControlManager.registerBroker)."""
+        """Register a broker as fenced, and remove it from every ISR and set of eligible leaders.
+
+        Every restart counts as an unclean shutdown (ClusterControlManager.registerBroker).
+        """
         if self.image is None:
             self.server.answer(src, asked, BrokerRegistered, NOT_CONTROLLER, -1)
             return
@@ -127,7 +133,9 @@ class Controller:
         self._write(records, self._answers(src, asked, BrokerRegistered, epoch))
 
     def on_heartbeat(self, src: int, asked: BrokerHeartbeat) -> None:
-        """A fenced broker that has caught up with the metadata may lead again."""
+        """Renew a broker's session, and unfence the broker once it has caught up with the
+        metadata.
+        """
         if self.image is None:
             self.server.answer(src, asked, HeartbeatHeard, NOT_CONTROLLER, True)
             return
@@ -146,7 +154,11 @@ class Controller:
             self.server.answer(src, asked, HeartbeatHeard, "", broker.fenced)
 
     def _fence_silent(self) -> None:
-        """One broker at a time, and after one it looks again at once (maybeFenceOneStaleBroker)."""
+        """Fence one broker whose session has expired, and schedule the next check.
+
+        After fencing a broker, the controller checks again almost at once
+        (maybeFenceOneStaleBroker).
+        """
         if self.image is None:
             return
         brokers = self.image.brokers.values()
@@ -156,13 +168,15 @@ class Controller:
             self._write([*self._changes(broker.node), replace(broker, fenced=True)], lambda _: None)
 
     def _changes(self, gone: int, lost: int = NOBODY) -> list[Record]:
-        """What becomes of the partitions with a broker that is gone, or has lost what it had."""
+        """Return the records that update topic partitions after a broker is fenced or restarts."""
         assert self.image is not None
         partitions = self.image.partitions.values()
         return self._changed([p for p in partitions if gone in (*p.isr, *p.elr)], gone, lost)
 
     def _changed(self, partitions: Iterable[Partition], gone: int, lost: int) -> list[Record]:
-        """generateLeaderAndIsrUpdates"""
+        """Return the leader and ISR changes of the topic partitions
+        (generateLeaderAndIsrUpdates).
+        """
         assert self.image is not None
         lives = self.image.lives
         found: list[Record] = []
@@ -175,9 +189,9 @@ class Controller:
                 found.append(new)
         return found
 
-    # ---- partitions ------------------------------------------------------------------------------
+    # ---- topic partitions ------------------------------------------------------------------------
     def on_create(self, src: int, asked: CreatePartition) -> None:
-        """A client has named a partition that there is not yet (auto.create.topics.enable)."""
+        """Create a topic partition that a client has named (auto.create.topics.enable)."""
         image = self.image
         if image is None:
             self.server.answer(src, asked, PartitionCreated, NOT_CONTROLLER)
@@ -192,7 +206,9 @@ class Controller:
         self._write([new], self._answers(src, asked, PartitionCreated))
 
     def on_alter(self, src: int, asked: AlterPartition) -> None:
-        """A leader says who is in sync (ReplicationControlManager.alterPartition)."""
+        """Handle a leader's request to change the ISR
+        (ReplicationControlManager.alterPartition).
+        """
         error = self._wrong(src, asked)
         if error or self.image is None:
             self.server.answer(src, asked, PartitionAltered, error, None)
@@ -207,7 +223,9 @@ class Controller:
             self._write([new], answer)
 
     def _wrong(self, src: int, asked: AlterPartition) -> str:
-        """Why a leader's wish is refused (validateAlterPartitionData)."""
+        """Return the error for an ISR change request, or "" if valid
+        (validateAlterPartitionData).
+        """
         if self.image is None:
             return NOT_CONTROLLER
         broker, old = self.image.brokers.get(src), self.image.partitions.get(asked.partition)
@@ -229,7 +247,7 @@ class Controller:
         return "" if fine else INELIGIBLE
 
     def _balance(self) -> None:
-        """Leadership goes back to the first of the list (maybeBalancePartitionLeaders)."""
+        """Move leadership back to the preferred replicas (maybeBalancePartitionLeaders)."""
         if self.image is None:
             return
         self.owner.later(self.settings.leader_imbalance_check_interval_us, self._balance)

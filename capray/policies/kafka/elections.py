@@ -1,13 +1,12 @@
-"""Who is to lead a partition: metadata, PartitionChangeBuilder of Kafka 4.1.
+"""The rules by which Kafka 4.1 chooses the leader of a topic partition (PartitionChangeBuilder).
 
-Decides: how a partition changes when its set of replicas in sync does, or a broker comes or goes.
-May not know: why it does.
+The controller uses the first rule that yields a live broker:
 
-1. The first of the replica list that is in sync and lives; whoever leads stays if that fits.
-2. Without any in sync: an eligible leader replica (who left the set when it fell below
-   min.insync.replicas, and so has all that was committed since).
-3. Without those, too: who led last, when it is back.
-4. `unclean`: any that lives. What only others had is lost.
+1. The current leader stays if it is in the ISR. Otherwise the first in-sync replica leads.
+2. If the ISR is empty, an eligible leader replica leads. Such a replica left the ISR when that fell
+   below min.insync.replicas, so it has every committed record.
+3. If there are no eligible leader replicas either, the last leader leads when it returns.
+4. With unclean leader election, any live replica leads. Records that it lacks are lost.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from capray.policies.kafka.metadata import NOBODY, Partition
 
 
 class Rules(NamedTuple):
-    """What the topic's and the controller's settings say."""
+    """The topic and controller settings that affect the election of a topic partition's leader."""
 
     min_isr: int
     unclean: bool
@@ -29,8 +28,11 @@ class Rules(NamedTuple):
 
 
 def _eligible(old: Partition, isr: tuple[int, ...], rules: Rules, lost: int) -> tuple[int, ...]:
-    """maybePopulateTargetElr; `lost`: who may have lost what it had not written to disk. The
-    minimum is at most the number of replicas (getTopicEffectiveMinIsr)."""
+    """Return the eligible leader replicas that go with a new ISR (maybePopulateTargetElr).
+
+    The broker `lost` is excluded, because it may have lost unsynced records. The minimum ISR size
+    is capped at the number of replicas (getTopicEffectiveMinIsr).
+    """
     if not rules.eligible or len(isr) >= min(rules.min_isr, len(old.replicas)):
         return ()
     candidates = {*old.elr, *old.isr} - {*isr, lost}
@@ -45,7 +47,10 @@ def elect(
     lives: Callable[[int], bool],
     preferred: bool = False,
 ) -> tuple[int, bool]:
-    """Who leads, and whether that is unclean (electAnyLeader, electPreferredLeader)."""
+    """Return a topic partition's new leader, and whether the election is unclean.
+
+    The sources are electAnyLeader and electPreferredLeader.
+    """
     able = [node for node in old.replicas if node in (isr or elr) and lives(node)]
     if able and not (preferred and able[0] == old.replicas[0]) and old.leader in able:
         return old.leader, False
@@ -66,14 +71,14 @@ def build_partition_change(
     lost: int = NOBODY,
     preferred: bool = False,
 ) -> Partition | None:
-    """The partition when these are in sync; None: it stays as it is."""
+    """Return a topic partition's state after its ISR becomes `isr`, or None if nothing changes."""
     elr = _eligible(old, isr, rules, lost)
     leader, unclean = elect(old, isr, elr, rules, lives, preferred)
     last = old.last_leader
     if leader != old.leader and leader != NOBODY and leader not in isr:
         isr, elr = (leader,), () if unclean else tuple(node for node in elr if node != leader)
     if not isr and not rules.eligible:
-        isr = old.isr  # it never shrinks to nothing
+        isr = old.isr  # without eligible leader replicas, the ISR never becomes empty
     if leader != NOBODY:
         last = NOBODY
     elif last == NOBODY:

@@ -1,11 +1,8 @@
-"""A follower's thread that fetches from one leader: core, AbstractFetcherThread, ReplicaFetcherThread,
-BrokerBlockingSender.
+"""The thread with which a Kafka follower fetches records from one leader.
 
-Decides: what is asked for, when it is asked again, where a log that parts from the leader's is cut.
-May not know: who leads.
-
-The thread does one thing at a time: it waits for its connection, or for an answer, for up to
-replica.socket.timeout.ms.
+The sources are AbstractFetcherThread, ReplicaFetcherThread and BrokerBlockingSender. The thread
+blocks on one connection attempt or response at a time, for up to replica.socket.timeout.ms. It
+truncates the follower's log where that log diverges from the leader's log.
 """
 
 from __future__ import annotations
@@ -21,13 +18,13 @@ if TYPE_CHECKING:
 
 
 class Fetcher:
-    """Fetches the partitions that one broker leads."""
+    """A follower's thread that fetches all topic partitions that one other broker leads."""
 
     def __init__(self, broker: Broker, leader: int) -> None:
         self.broker = broker
         self.leader = leader
         self.partitions: dict[str, PartitionReplica] = {}
-        self.paused: dict[str, int] = {}  # after an error: until when
+        self.paused: dict[str, int] = {}  # the end of each topic partition's backoff after an error
         timeout, name = broker.settings.replica_socket_timeout_us, f"fetch from {leader}"
         at_once = (0, 0)
         self.net = Connections(
@@ -61,12 +58,15 @@ class Fetcher:
                 self._take(replica, part)
 
     def _pause(self, *names: str) -> None:
-        """delayPartitions"""
+        """Stop fetching these topic partitions for replica.fetch.backoff.ms (delayPartitions)."""
         until = self.broker.elapsed + self.broker.settings.replica_fetch_backoff_us
         self.paused |= dict.fromkeys(names, until)
 
     def _take(self, replica: PartitionReplica, part: Fetched) -> None:
-        """processPartitionData, or truncateOnFetchResponse"""
+        """Append the fetched batches, or truncate the follower's log if it has diverged.
+
+        The sources are processPartitionData and truncateOnFetchResponse.
+        """
         self.paused.pop(replica.name, None)
         if part.parts is not None:
             epoch, end = part.parts

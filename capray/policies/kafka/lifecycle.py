@@ -1,7 +1,6 @@
-"""A broker and the active controller: core, NodeToControllerChannelManager, BrokerLifecycleManager.
+"""A Kafka broker's channels to the active controller, its registration and its heartbeats.
 
-Decides: which controller a broker asks, when it registers, and when it sends heartbeats.
-May not know: partitions.
+The sources are NodeToControllerChannelManager and BrokerLifecycleManager.
 """
 
 from __future__ import annotations
@@ -25,12 +24,12 @@ from capray.policies.kafka.quorum import Quorum
 from capray.policies.kafka.settings import KafkaSettings
 from capray.replica import Replica
 
-LOOK_US = 100_000  # without a controller: doWork's pollOnce
+LOOK_US = 100_000  # the retry interval while no controller is reachable (doWork, pollOnce)
 RECONNECT_US = (50_000, 50_000)
 
 
 class QueuedRequest(NamedTuple):
-    """A question that waits for a controller."""
+    """A broker's request that waits to be sent to the active controller."""
 
     until: int
     then: Then
@@ -39,13 +38,15 @@ class QueuedRequest(NamedTuple):
 
 
 class ControllerChannel:
-    """Questions to the active controller, one at a time; where the connection breaks, or another is
-    active, they are asked again."""
+    """A broker's queue of requests to the active controller, which are sent one at a time.
+
+    A request is repeated if the connection breaks or another controller has become active.
+    """
 
     def __init__(
         self, owner: Replica, name: str, quorum: Quorum, timeout_us: int, patience_us: int
     ) -> None:
-        """`patience_us`: for how long a question may wait for a controller."""
+        """Create a channel on which a request waits at most `patience_us` for a controller."""
         self.owner = owner
         self.quorum = quorum
         self.patience_us = patience_us
@@ -74,7 +75,9 @@ class ControllerChannel:
             self._look_again()
 
     def _look_again(self) -> None:
-        """A dial that failed leaves the channel without a controller (checkDisconnects)."""
+        """Schedule a retry, and forget the controller if its connection failed
+        (checkDisconnects).
+        """
         link = self.net.links.get(self.controller)
         if link is not None and link.state == CLOSED:
             self.controller = NOBODY
@@ -100,12 +103,14 @@ class Lifecycle:
         settings: KafkaSettings,
         registered: Callable[[], None],
     ) -> None:
-        """`registered` is called when the controller has taken this process up."""
+        """Prepare a broker's registration. `registered` is called once the controller accepts
+        it.
+        """
         self.owner = owner
         self.quorum = quorum
         self.settings = settings
         self.registered = registered
-        self.epoch = NOBODY  # what the controller gave it
+        self.epoch = NOBODY  # the broker epoch that the controller assigned
         self.incarnation = 0
         self.failures = 0
         session = settings.broker_session_timeout_us
@@ -113,7 +118,9 @@ class Lifecycle:
         self.channel = ControllerChannel(owner, "heartbeat", quorum, timeout, session)
 
     def go_on(self, epoch: int) -> None:
-        """The broker has been up for a while: where it is between two heartbeats is chance."""
+        """Start the heartbeats of an already registered broker at a random point in their
+        interval.
+        """
         self.epoch = epoch
         self.channel.net.ready(self.quorum.leader)
         self.owner.later(
@@ -121,7 +128,7 @@ class Lifecycle:
         )
 
     def register(self) -> None:
-        """A new process has a new incarnation."""
+        """Ask the controller to register this broker, with a random incarnation ID per process."""
         if not self.incarnation:
             self.incarnation = 1 + self.owner.stream.below(1 << 31)
         self.channel.ask(self._registered, RegisterBroker, self.incarnation)
@@ -142,7 +149,7 @@ class Lifecycle:
         self.channel.ask(self._heard, BrokerHeartbeat, self.epoch, self.quorum.commit)
 
     def _heard(self, answer: HeartbeatHeard | None) -> None:
-        """One that is fenced asks again soon."""
+        """Schedule the next heartbeat, with backoff after an error and after 10 ms while fenced."""
         if answer is None or answer.error:
             self.owner.later(self._pause(), self.beat)
         else:

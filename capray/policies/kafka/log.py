@@ -1,8 +1,7 @@
-"""A partition's log on one broker: batches of records, each at its offset (storage, UnifiedLog,
-ProducerStateManager).
+"""The log of one topic partition on one Kafka broker, after UnifiedLog and ProducerStateManager.
 
-Decides: what follows what, what is cut off, and whether a producer's batch is there already.
-May not know: who leads, who asks.
+The log holds record batches by offset. It also remembers each idempotent producer's latest batches,
+in order to detect duplicates and gaps in their sequence numbers.
 """
 
 from __future__ import annotations
@@ -24,8 +23,11 @@ FENCED_PRODUCER = "INVALID_PRODUCER_EPOCH"
 
 
 class Batch(msgspec.Struct, frozen=True, array_like=True):
-    """Records that were written at once. `epoch` is that of the leader who took them, `offset` the
-    first record's; `sequence` counts what an idempotent `producer` writes to this partition."""
+    """A batch of Kafka records that were written together.
+
+    `offset` belongs to the first record, and `epoch` is the epoch of the leader that appended the
+    batch. `sequence` numbers an idempotent producer's records in this topic partition.
+    """
 
     offset: int
     epoch: int
@@ -40,13 +42,13 @@ class Batch(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Log:
-    """The batches of one replica."""
+    """The record batches that one replica of a topic partition holds."""
 
     def __init__(self) -> None:
         self.batches: list[Batch] = []
         self.epochs = Epochs()
         self.end = 0
-        self.producers: dict[int, deque[Batch]] = {}  # their last batches
+        self.producers: dict[int, deque[Batch]] = {}  # the latest batches of each producer
 
     def append(self, batch: Batch) -> None:
         self.batches.append(batch)
@@ -61,7 +63,7 @@ class Log:
             self.producers[batch.producer].append(batch)
 
     def truncate(self, end: int) -> list[Batch]:
-        """Drop all from this offset on.  Returns what was dropped, the newest first."""
+        """Remove the batches that extend beyond offset `end`, and return them, newest first."""
         dropped = []
         while self.batches and self.batches[-1].end > end:
             dropped.append(self.batches.pop())
@@ -74,7 +76,7 @@ class Log:
         return dropped
 
     def read(self, offset: int, end: int) -> tuple[Batch, ...]:
-        """The batches from `offset` on that begin before `end`."""
+        """Return the batches that contain offsets from `offset` up to, but not including, `end`."""
         if offset >= self.end:
             return ()
         first = bisect_right(self.batches, offset, key=OFFSET)
@@ -83,9 +85,11 @@ class Log:
         return tuple(self.batches[first : bisect_right(self.batches, end - 1, key=OFFSET)])
 
     def check(self, batch: Batch) -> tuple[str, int]:
-        """Whether an idempotent producer's batch may be appended: what is wrong with it ("":
-        nothing), and where it is already (-1: nowhere). Of a producer that is not known any number
-        will do (ProducerAppendInfo.checkSequence)."""
+        """Validate an idempotent producer's batch (ProducerAppendInfo.checkSequence).
+
+        Return the error ("" if none) and the batch's offset if it is a duplicate (otherwise -1). An
+        unknown producer may start with any sequence number.
+        """
         known = self.producers.get(batch.producer)
         if not known:
             return "", -1

@@ -1,10 +1,8 @@
-"""What brokers, controllers and clients of Kafka say to each other (clients, common/message).
+"""The requests and responses between Kafka's brokers, controllers and clients.
 
-Decides: the form of each question and answer.
-May not know: who asks when.
-
-Both carry the `channel` that they go by, which is a connection of its own, and the question's
-`number` there. An `error` is the name that Kafka's protocol gives it; "": there is none.
+They follow the schemas in Kafka's clients module (common/message). Each message carries the
+`channel` that names its connection, and the `number` that matches a response to its request.
+`error` is the error's name in Kafka's protocol, or "" on success.
 """
 
 from __future__ import annotations
@@ -30,14 +28,14 @@ INVALID_VERSION = "INVALID_UPDATE_VERSION"
 
 
 class Question(Message, frozen=True):
-    """Somebody asks."""
+    """The base class of all Kafka requests."""
 
     channel: str
     number: int
 
 
 class Answer(Message, frozen=True):
-    """And is answered."""
+    """The base class of all Kafka responses."""
 
     channel: str
     number: int
@@ -45,16 +43,16 @@ class Answer(Message, frozen=True):
 
 
 class AskVersions(Question, frozen=True):
-    """The first question on a new connection (ApiVersions): is there a server?"""
+    """The ApiVersions request, which is the first request on a new connection."""
 
 
 class Versions(Answer, frozen=True):
     pass
 
 
-# ---- among controllers, and by all who follow their log ------------------------------------------
+# ---- KRaft voters and observers ------------------------------------------------------------------
 class Vote(Question, frozen=True):
-    """For an epoch, by who stands for it and has a log up to `end`; `pre`: would you?"""
+    """A KRaft vote request from a node whose log ends at `end`. `pre` marks a pre-vote."""
 
     epoch: int
     last_epoch: int
@@ -69,7 +67,7 @@ class Voted(Answer, frozen=True):
 
 
 class BeginQuorumEpoch(Question, frozen=True):
-    """Who asks has been elected."""
+    """The announcement that the sender has been elected leader of the KRaft quorum."""
 
     epoch: int
 
@@ -80,7 +78,7 @@ class QuorumEpochBegun(Answer, frozen=True):
 
 
 class FetchMetadata(Question, frozen=True):
-    """What comes after `end`? `commit`: what is known of that."""
+    """A request for the metadata log from offset `end`. `commit` is the sender's commit offset."""
 
     epoch: int
     last_epoch: int
@@ -89,7 +87,9 @@ class FetchMetadata(Question, frozen=True):
 
 
 class FetchedMetadata(Answer, frozen=True):
-    """`parts`: up to where the asker's log is the same, if it is not."""
+    """A response with metadata log entries. If the logs diverge, `parts` is the epoch and
+    offset.
+    """
 
     epoch: int
     leader: int
@@ -98,7 +98,7 @@ class FetchedMetadata(Answer, frozen=True):
     entries: tuple[Entry, ...]
 
 
-# ---- of a broker to the active controller --------------------------------------------------------
+# ---- from a broker to the active controller ------------------------------------------------------
 class RegisterBroker(Question, frozen=True):
     incarnation: int
 
@@ -108,7 +108,7 @@ class BrokerRegistered(Answer, frozen=True):
 
 
 class BrokerHeartbeat(Question, frozen=True):
-    """`offset`: up to where this broker knows the metadata."""
+    """A broker's heartbeat to the controller. `offset` is how far it has read the metadata log."""
 
     epoch: int
     offset: int
@@ -119,7 +119,7 @@ class HeartbeatHeard(Answer, frozen=True):
 
 
 class AlterPartition(Question, frozen=True):
-    """A leader wants these to be in sync; `broker_epochs` are theirs as it knows them."""
+    """A leader's request to change a topic partition's ISR, with each member's broker epoch."""
 
     broker_epoch: int
     partition: str
@@ -143,7 +143,7 @@ class PartitionCreated(Answer, frozen=True):
 
 # ---- between replicas ----------------------------------------------------------------------------
 class Position(msgspec.Struct, frozen=True, array_like=True):
-    """Up to where a follower has a partition, which acknowledges that."""
+    """A follower's fetch offset in a topic partition, which acknowledges all earlier records."""
 
     name: str
     offset: int
@@ -158,7 +158,7 @@ class Fetch(Question, frozen=True):
 
 
 class Fetched(msgspec.Struct, frozen=True, array_like=True):
-    """One partition's part of the answer; `parts` as in FetchedMetadata."""
+    """One topic partition's part of a fetch response. `parts` is set if the logs diverge."""
 
     name: str
     error: str
@@ -176,22 +176,26 @@ class FetchAnswer(Answer, frozen=True):
         return 100 + 100 * sum(len(b.values) for part in self.partitions for b in part.batches)
 
 
-# ---- of clients to brokers -----------------------------------------------------------------------
+# ---- from clients to brokers ---------------------------------------------------------------------
 class AskMetadata(Question, frozen=True):
-    """Who leads these partitions, and who is there?"""
+    """A client's request for the live brokers and for the leaders of the named topic partitions."""
 
     names: tuple[str, ...]
 
 
 class ClusterMetadata(Answer, frozen=True):
-    """`leaders`: of each partition its name, who leads it, and since which epoch."""
+    """A metadata response. `leaders` holds each topic partition's name, leader and leader epoch."""
 
     nodes: tuple[int, ...]
     leaders: tuple[tuple[str, int, int], ...]
 
 
 class Produce(Question, frozen=True):
-    """`acks`: 0 none, 1 the leader's, -1 that of all in sync, awaited for `timeout` microseconds."""
+    """A producer's request to append a batch.
+
+    `acks` is 0 for no response, 1 for the leader's acknowledgement, or -1 to wait up to `timeout`
+    microseconds for all in-sync replicas.
+    """
 
     kind = WRITE
     name: str
@@ -201,7 +205,9 @@ class Produce(Question, frozen=True):
 
 
 class Produced(Answer, frozen=True):
-    """The first record's offset; where another leads, that one and its epoch."""
+    """A produce response, with the first record's offset, or with the current leader on an
+    error.
+    """
 
     kind = RESPONSE
     offset: int
@@ -210,7 +216,9 @@ class Produced(Answer, frozen=True):
 
 
 class Consume(Question, frozen=True):
-    """What is committed from `offset` on? `wait`: for so many microseconds if there is nothing."""
+    """A consumer's fetch from `offset`, which waits up to `wait` microseconds for committed
+    records.
+    """
 
     kind = READ
     name: str
@@ -228,7 +236,7 @@ class Consumed(Answer, frozen=True):
 
 
 class AskEpochEnd(Question, frozen=True):
-    """Up to where does the log hold this epoch? (OffsetsForLeaderEpoch)"""
+    """A request for the offset at which a leader epoch ends in the log (OffsetsForLeaderEpoch)."""
 
     name: str
     leader_epoch: int

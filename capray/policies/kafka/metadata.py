@@ -1,7 +1,7 @@
-"""What all nodes of a Kafka cluster know: brokers and partitions, as the controllers' log has them.
+"""The records of Kafka's metadata log, and the state of brokers and topic partitions they produce.
 
-Decides: what a record of that log changes (metadata, MetadataImage; PartitionRegistration.merge).
-May not know: who writes records, and when they are committed.
+Every node builds an `Image` from the committed records, as in MetadataImage and
+PartitionRegistration.merge. `Epochs` is used by both the metadata log and the brokers' logs.
 """
 
 from __future__ import annotations
@@ -12,8 +12,10 @@ NOBODY = -1
 
 
 class Broker(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """A broker's registration. Each new one has a new `epoch`; who is `fenced` leads nothing and is
-    in sync with nobody."""
+    """The metadata record of a broker's registration.
+
+    Each registration has a new `epoch`. A `fenced` broker cannot lead or join an ISR.
+    """
 
     node: int
     epoch: int
@@ -22,11 +24,11 @@ class Broker(msgspec.Struct, frozen=True, array_like=True, tag=True):
 
 
 class Partition(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """A partition: who has a replica, who of them is in sync (`isr`), who leads.
+    """The metadata record of a topic partition: its replicas, in-sync replicas (`isr`) and leader.
 
-    `elr`: who is not in sync any more, and has all that was ever committed (eligible leader
-    replicas). `last_leader`: who led last, while nobody does. `leader_epoch` grows with each new
-    leader, or none; `epoch` with each change.
+    `elr` lists the eligible leader replicas, which have left the ISR but hold every committed
+    record. `last_leader` is the previous leader while there is no leader. `leader_epoch` increases
+    whenever the leader changes, and `epoch` increases with every change.
     """
 
     name: str
@@ -39,18 +41,18 @@ class Partition(msgspec.Struct, frozen=True, array_like=True, tag=True):
     last_leader: int = NOBODY
 
 
-Record = Broker | Partition | None  # None: a new controller's first, which changes nothing
+Record = Broker | Partition | None  # None is a new controller's first record, which is a no-op
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True):
-    """A place in the controllers' log."""
+    """An entry of the KRaft metadata log."""
 
-    epoch: int  # of the controller that wrote it
+    epoch: int  # the epoch of the controller that wrote the entry
     record: Record
 
 
 class Image:
-    """The state that records lead to."""
+    """The state of all brokers and topic partitions that results from the metadata records."""
 
     def __init__(self, brokers: dict[int, Broker], partitions: dict[str, Partition]) -> None:
         self.brokers = brokers
@@ -66,20 +68,22 @@ class Image:
             self.partitions[record.name] = record
 
     def lives(self, node: int) -> bool:
-        """Whether a broker is registered and not fenced."""
+        """Return whether a broker is registered and not fenced."""
         return node in self.brokers and not self.brokers[node].fenced
 
     def alive(self) -> tuple[int, ...]:
         return tuple(node for node in self.brokers if self.lives(node))
 
     def leader_of(self, name: str) -> tuple[int, int]:
-        """Who leads a partition, and since which leader epoch."""
+        """Return a topic partition's leader and leader epoch, or -1 for both if it does not
+        exist.
+        """
         found = self.partitions.get(name)
         return (NOBODY, NOBODY) if found is None else (found.leader, found.leader_epoch)
 
 
 class Epochs:
-    """Where in a log each leader's epoch begins (storage, LeaderEpochFileCache)."""
+    """The offset at which each leader epoch begins in a log (LeaderEpochFileCache)."""
 
     def __init__(self) -> None:
         self.starts: list[tuple[int, int]] = []  # epoch, its first offset
@@ -93,12 +97,14 @@ class Epochs:
             self.starts.append((epoch, offset))
 
     def cut(self, end: int) -> None:
-        """The log ends here."""
+        """Forget the leader epochs that begin at or after `end`, where the log was truncated."""
         while self.starts and self.starts[-1][1] >= end:
             self.starts.pop()
 
     def end_of(self, epoch: int, log_end: int) -> tuple[int, int]:
-        """The newest epoch that is no newer than this one, and where it ends (endOffsetFor)."""
+        """Return the log's newest epoch up to `epoch`, and the offset where it ends
+        (endOffsetFor).
+        """
         known, end = 0, log_end
         for started, offset in reversed(self.starts):
             if started <= epoch:
@@ -108,7 +114,9 @@ class Epochs:
         return known, end
 
     def parts(self, epoch: int, offset: int, log_end: int) -> tuple[int, int] | None:
-        """Where a log that ends at `offset` with this epoch parts from this one; None: it is the
-        same so far (Partition.readRecords, divergingEpoch)."""
+        """Return the epoch and offset at which a follower's log diverges, or None if it matches.
+
+        The follower's log ends at `offset` in `epoch` (Partition.readRecords, divergingEpoch).
+        """
         known, end = self.end_of(epoch, log_end)
         return (known, end) if known < epoch or end < offset else None

@@ -1,8 +1,4 @@
-"""The controllers' log on one node (raft, KafkaRaftLog).
-
-Decides: what stands where in it, and who hears of what is committed.
-May not know: who leads, what a record means.
-"""
+"""One node's copy of the KRaft metadata log, after KafkaRaftLog."""
 
 from __future__ import annotations
 
@@ -13,8 +9,11 @@ from capray.replica import Replica
 
 
 class MetadataLog:
-    """`commit`: up to where a majority has it; `committed` is told each record's offset, and the
-    record."""
+    """The entries of the KRaft metadata log on one node.
+
+    The entries before offset `commit` are committed. The callback `committed` receives the offset
+    and the record of each newly committed entry.
+    """
 
     def __init__(self, owner: Replica, committed: Callable[[int, Record], None]) -> None:
         self.owner = owner
@@ -28,7 +27,7 @@ class MetadataLog:
         return len(self.entries)
 
     def take(self, offset: int, entries: tuple[Entry, ...]) -> None:
-        """These stand from `offset` on, and nothing behind them."""
+        """Replace everything from `offset` onward with `entries`, in memory only."""
         del self.entries[offset:]
         self.epochs.cut(offset)
         for entry in entries:
@@ -36,7 +35,7 @@ class MetadataLog:
             self.entries.append(entry)
 
     def save(self, offset: int, entries: tuple[Entry, ...]) -> None:
-        """Both leader and followers flush what they append."""
+        """Replace everything from `offset` onward with `entries`, and sync the change to disk."""
         self.take(offset, entries)
         self.owner.persist(("metadata", offset, entries))
 

@@ -1,12 +1,9 @@
-"""Kafka's producer: clients, KafkaProducer, RecordAccumulator, Sender, TransactionManager.
+"""Kafka's producer, after KafkaProducer, RecordAccumulator, Sender and TransactionManager.
 
-Decides: which records go together, when they are sent and sent again, when they are given up.
-May not know: what becomes of them at the broker.
-
-- A record waits linger.ms for others. A batch is sent to the leader, and again after a pause where
-  that failed, until delivery.timeout.ms has passed: then nobody knows.
-- Idempotent batches have numbers. One that is sent again goes before those behind it; where a broker
-  has lost what was before it, the numbers begin anew in a new epoch.
+- A record waits linger.ms for other records to join its batch. The batch is sent to the leader and
+  retried with backoff. After delivery.timeout.ms, it expires with an unknown outcome.
+- An idempotent producer gives batches sequence numbers, and retries them in order. If a broker has
+  lost earlier batches, the sequence numbers restart in a new producer epoch.
 """
 
 from __future__ import annotations
@@ -36,7 +33,7 @@ WRONG_METADATA = (NOT_LEADER, FENCED_EPOCH, UNKNOWN_PARTITION)
 
 
 class ProducerBatch:
-    """A batch that is not done. `records`: who asked, and what for."""
+    """A producer's batch that has not completed. `records` holds (request ID, value) pairs."""
 
     __slots__ = ("created", "epoch", "not_before", "on_its_way", "records", "sequence", "tries")
 
@@ -46,16 +43,16 @@ class ProducerBatch:
         self.on_its_way = False
         self.tries = 0
         self.not_before = 0
-        self.epoch = 0  # the leader's that was last asked
+        self.epoch = 0  # the leader epoch of the last attempt
         self.sequence = NEVER_SENT
 
 
 class PartitionQueue:
-    """The batches of one partition, and an idempotent producer's numbers there."""
+    """A producer's pending batches and sequence numbers for one topic partition."""
 
     def __init__(self) -> None:
         self.batches: list[ProducerBatch] = []
-        self.unresolved: list[ProducerBatch] = []  # given up, and still on their way
+        self.unresolved: list[ProducerBatch] = []  # expired batches that are still in flight
         self.epoch = 0
         self.next = 0
 
@@ -66,7 +63,9 @@ class PartitionQueue:
         return batch.sequence
 
     def begin_anew(self) -> None:
-        """startSequencesAtBeginning"""
+        """Start a new producer epoch and renumber the batches from 0
+        (startSequencesAtBeginning).
+        """
         self.epoch += 1
         self.next = 0
         for batch in self.batches:
@@ -76,7 +75,7 @@ class PartitionQueue:
 
 
 class Producer(Client):
-    """One producer."""
+    """A Kafka producer, which batches records and sends them to the leaders of topic partitions."""
 
     channel = "producer"
 
@@ -92,10 +91,10 @@ class Producer(Client):
         self.acks = ACKS.get(str(settings.acks), settings.acks)
         self.id = owner.stream.below(1 << 31) if settings.idempotent else NO_PRODUCER
         self.lines: dict[str, PartitionQueue] = {}
-        self.busy: dict[str, PartitionQueue] = {}  # those with batches
+        self.busy: dict[str, PartitionQueue] = {}  # the queues that have pending batches
 
     def send(self, request: Request) -> None:
-        """The user's send()."""
+        """Add a record to the open batch of its topic partition, as KafkaProducer.send() does."""
         if request.key not in self.lines:
             self.lines[request.key] = PartitionQueue()
         line = self.busy[request.key] = self.lines[request.key]
@@ -106,7 +105,9 @@ class Producer(Client):
         self.act()
 
     def act(self) -> None:
-        """Sender.runOnce"""
+        """Expire old batches, send the batches that are due, and refresh metadata
+        (Sender.runOnce).
+        """
         self.net.poll()
         now, most = self.net.awake, self.settings.delivery_timeout_us
         for name, line in list(self.busy.items()):
@@ -130,7 +131,9 @@ class Producer(Client):
             line.begin_anew()
 
     def _drain(self, name: str, line: PartitionQueue) -> None:
-        """Send what may go now, in its order (RecordAccumulator.drainBatchesForOneNode)."""
+        """Send a topic partition's due batches in order
+        (RecordAccumulator.drainBatchesForOneNode).
+        """
         for batch in [] if line.unresolved and self.id != NO_PRODUCER else list(line.batches):
             if batch.on_its_way:
                 continue
@@ -147,7 +150,10 @@ class Producer(Client):
             self._send(name, line, batch, leader)
 
     def _due(self, batch: ProducerBatch, leader: Leader) -> int:
-        """When a batch may go: after linger.ms; after a pause, unless there is a new leader."""
+        """Return when a batch may be sent: after linger.ms, or for a retry after its backoff.
+
+        A retry skips the backoff if there is a new leader.
+        """
         if not batch.tries:
             return batch.created + self.settings.linger_us
         return batch.not_before if leader[1] <= batch.epoch else 0
@@ -171,7 +177,9 @@ class Producer(Client):
     def _answered(
         self, name: str, line: PartitionQueue, batch: ProducerBatch, answer: Produced | None
     ) -> None:
-        """completeBatch"""
+        """Complete a batch that the broker has acknowledged, or schedule a retry
+        (completeBatch).
+        """
         batch.on_its_way = False
         if batch in line.unresolved:  # maybeResolveSequences
             line.unresolved.remove(batch)

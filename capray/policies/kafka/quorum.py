@@ -1,14 +1,13 @@
-"""KRaft: the controllers' log, and who of them leads; Raft in which followers fetch (raft,
-KafkaRaftClient, QuorumState, LeaderState, FollowerState, ProspectiveState).
+"""KRaft, the pull-based Raft variant that elects Kafka's controller and replicates its metadata.
 
-Decides: the epoch, the vote, who leads; what is committed.
-May not know: what a record means.
+The sources are KafkaRaftClient, QuorumState, LeaderState, FollowerState and ProspectiveState.
 
-- A follower that its leader does not answer for controller.quorum.fetch.timeout.ms becomes
-  *prospective* and asks whether it would be elected. Who has fetched from a leader says no. With a
-  majority it becomes a *candidate*, and raises the epoch.
-- A leader from which no majority has fetched for one and a half times as long resigns.
-- Brokers without a controller follow as observers: where the leader is silent they ask others.
+- A follower that gets no response for controller.quorum.fetch.timeout.ms becomes *prospective* and
+  requests pre-votes. A voter that has fetched from its current leader refuses. With a majority of
+  pre-votes, the node becomes a *candidate* and raises the epoch.
+- A leader resigns if no majority has fetched from it for 1.5 times that timeout.
+- A node without a controller follows as an observer, and asks a random voter if the leader does not
+  respond.
 """
 
 from __future__ import annotations
@@ -42,7 +41,7 @@ RECONNECT_US = (50_000, 500_000)  # KafkaRaftManager.buildNetworkClient
 
 
 class QuorumListener(Protocol):
-    """What the log's owner does with it."""
+    """The interface through which KRaft reports commits and leadership, and sends responses."""
 
     def committed(self, offset: int, record: Record) -> None: ...
     def leads(self) -> None: ...
@@ -51,7 +50,7 @@ class QuorumListener(Protocol):
 
 
 class Quorum:
-    """One node's part, as a voter or an observer."""
+    """One node's KRaft state machine, as a voter or as an observer."""
 
     def __init__(self, owner: Replica, server: QuorumListener, settings: KafkaSettings) -> None:
         self.owner = owner
@@ -67,16 +66,17 @@ class Quorum:
         self.leader = NOBODY
         self.voted = NOBODY
         self.log = MetadataLog(owner, server.committed)
-        self.has_fetched = False  # from the leader of this epoch
-        self.guide = NOBODY  # an observer's: whom it asks
-        self.calm = 0  # until then nothing is fetched: somebody has just refused
-        self.granted: dict[int, bool] = {}  # prospective and candidate: the answers
-        self.elections = 0  # that were lost, one after another
-        self.ends: dict[int, int] = {}  # leader: up to where each voter has the log
-        self.heard: set[int] = set()  # leader: who has fetched since the quorum was last checked
-        self.greeted: set[int] = set()  # leader: who needs not be told of it now
-        self.parked: dict[int, FetchMetadata] = {}  # leader: who waits for what comes next
-        self.writes: list[tuple[int, Callable[[bool], None]]] = []  # leader: up to where, who waits
+        self.has_fetched = False  # whether a fetch from the current leader has succeeded
+        self.guide = NOBODY  # the voter from which an observer fetches
+        self.calm = 0  # the end of the backoff after a rejected fetch
+        self.granted: dict[int, bool] = {}  # the responses in the current vote or pre-vote
+        self.elections = 0  # consecutive elections lost
+        self.ends: dict[int, int] = {}  # on the leader, each voter's log end offset
+        self.heard: set[int] = set()  # on the leader, voters heard since the last quorum check
+        self.greeted: set[int] = set()  # on the leader, voters recently sent BeginQuorumEpoch
+        self.parked: dict[int, FetchMetadata] = {}  # on the leader, delayed fetch requests
+        # on the leader, the end offset and callback of each uncommitted write
+        self.writes: list[tuple[int, Callable[[bool], None]]] = []
 
     @property
     def others(self) -> list[int]:
@@ -88,7 +88,9 @@ class Quorum:
 
     # ---- the log ---------------------------------------------------------------------------------
     def begin(self, entries: tuple[Entry, ...], leader: int) -> None:
-        """The cluster has been up for a while: all have these, and follow this leader."""
+        """Start as part of a running quorum, with `entries` committed and `leader` leading epoch
+        1.
+        """
         self.log.take(0, entries)
         self.log.commit_to(self.log.end)
         self.epoch = 1
@@ -98,7 +100,7 @@ class Quorum:
             self.follow(1, leader)
 
     def restart(self, entries: tuple[Entry, ...], journal: list[Any]) -> None:
-        """Go on from what the disk has: the log, and quorum-state."""
+        """Restore the metadata log and the quorum state from disk, and rejoin the quorum."""
         self.log.take(0, entries)
         self.log.commit_to(self.log.end)
         for what, *about in journal:
@@ -116,7 +118,9 @@ class Quorum:
             self.follow(self.epoch, self.leader)
 
     def append(self, records: list[Record], then: Callable[[bool], None]) -> None:
-        """The leader writes; `then` is told whether it was committed."""
+        """Append metadata records as the leader. `then` later receives whether they were
+        committed.
+        """
         self.log.save(self.log.end, tuple(Entry(self.epoch, record) for record in records))
         self.writes.append((self.log.end, then))
         self.owner.when_synced(self._flushed, self.epoch, self.log.end)
@@ -128,8 +132,10 @@ class Quorum:
             self._maybe_commit()
 
     def _maybe_commit(self) -> None:
-        """The newest offset that a majority has; a leader commits nothing before a record of its
-        own epoch (LeaderState.maybeUpdateHighWatermark)."""
+        """Commit up to the offset that a majority holds, if that includes a record of this epoch.
+
+        The source is LeaderState.maybeUpdateHighWatermark.
+        """
         agreed = sorted(self.ends.values(), reverse=True)[self.majority - 1]
         if agreed <= self.commit or agreed <= self.log.epochs.starts[-1][1]:
             return
@@ -143,7 +149,9 @@ class Quorum:
 
     # ---- roles -----------------------------------------------------------------------------------
     def _become(self, state: str, epoch: int, leader: int, voted: int = NOBODY) -> None:
-        """Leave one state for another; what must not be forgotten goes to disk."""
+        """Change the KRaft state, and persist the epoch, the vote and the leader if they
+        changed.
+        """
         was, before = self.state, (self.epoch, self.voted, self.leader)
         if epoch == self.epoch and voted == NOBODY:
             voted = self.voted
@@ -165,7 +173,7 @@ class Quorum:
             then(False)
 
     def _wait(self, us: int) -> None:
-        """The state's own timer: there is one at a time."""
+        """Restart the timer of the current KRaft state, which replaces any earlier timer."""
         self.owner.later(us, self._time_is_up)
 
     def _election_us(self) -> int:
@@ -183,12 +191,12 @@ class Quorum:
         self._wait(self._election_us())
 
     def _stand(self) -> None:
-        """Ask whether there would be a majority."""
+        """Become prospective, and request pre-votes without raising the epoch."""
         self._become(PROSPECTIVE, self.epoch, self.leader)
         self._collect()
 
     def _run(self) -> None:
-        """There would: stand for the next epoch."""
+        """Become a candidate in the next epoch, and request votes."""
         self._become(CANDIDATE, self.epoch + 1, NOBODY, self.owner.node)
         self._collect()
 
@@ -210,7 +218,9 @@ class Quorum:
         self._greet()
 
     def _check_us(self) -> int:
-        """LeaderState.CHECK_QUORUM_TIMEOUT_FACTOR"""
+        """Return the check-quorum timeout in microseconds
+        (LeaderState.CHECK_QUORUM_TIMEOUT_FACTOR).
+        """
         return self.settings.controller_quorum_fetch_timeout_us * 3 // 2
 
     def _resign(self) -> None:
@@ -226,12 +236,14 @@ class Quorum:
             self._lose_election()
         elif self.state == LEADER:
             self._resign()
-        elif self.state == RESIGNED:  # in its own epoch others would go on asking it (pollResigned)
+        # The epoch is raised because other nodes would otherwise keep fetching from this node
+        # (pollResigned).
+        elif self.state == RESIGNED:
             self._lose_leader(self.epoch + 1)
 
-    # ---- what is asked ---------------------------------------------------------------------------
+    # ---- outgoing requests -----------------------------------------------------------------------
     def act(self) -> None:
-        """Ask what this state has to ask, of whoever can be asked now (pollCurrentState)."""
+        """Send the vote, announcement or fetch requests of the current state (pollCurrentState)."""
         self.net.poll()
         if self.state in (PROSPECTIVE, CANDIDATE):
             for node in self.others:
@@ -252,14 +264,16 @@ class Quorum:
             self._fetch()
 
     def _greet(self) -> None:
-        """Tell all voters who leads, each half of their time-out."""
+        """Announce this node's leadership to all voters, and repeat after half the fetch
+        timeout.
+        """
         if self.state == LEADER:
             self.greeted = set()
             self.owner.later(self.settings.controller_quorum_fetch_timeout_us // 2, self._greet)
             self.act()
 
     def _fetch(self) -> None:
-        """Ask the leader for what comes next; an observer can ask any voter."""
+        """Fetch new metadata entries from the leader, or as an observer from the chosen voter."""
         node = self.leader if self.votes else self.guide
         if self.owner.elapsed < self.calm:
             self.net.wake_in(self.calm - self.owner.elapsed)
@@ -268,14 +282,17 @@ class Quorum:
             self.net.ask(node, partial(self._fetched, self.log.end), FetchMetadata, *about)
 
     def _ask_another(self) -> None:
-        """An observer's leader is silent, or is none: any voter can say who leads."""
+        """Make an observer fetch from a random voter, which can name the current leader."""
         self.guide = self.voters[self.owner.stream.below(len(self.voters))]
         self._wait(self.settings.controller_quorum_fetch_timeout_us)
         self.act()
 
     # ---- elections -------------------------------------------------------------------------------
     def _hear(self, epoch: int, leader: int) -> bool:
-        """Somebody says who leads: whether that is news (maybeHandleCommonResponse)."""
+        """Adopt a newer epoch or leader from a message, and return whether the state changed.
+
+        The source is maybeHandleCommonResponse.
+        """
         if epoch > self.epoch or (epoch == self.epoch and self.leader == NOBODY != leader):
             if leader in (NOBODY, self.owner.node):
                 self._lose_leader(epoch)
@@ -298,8 +315,9 @@ class Quorum:
             self._lose_election()
 
     def _lose_election(self) -> None:
-        """A prospective one goes back to its leader, if it knows one; a candidate pauses, then asks
-        again whether it should stand."""
+        """Back off after a lost election, or return to the known leader, if any, after a
+        pre-vote.
+        """
         if self.state == CANDIDATE:
             most = self.settings.controller_quorum_election_backoff_max_us
             self._wait(backoff(self.owner, (BACKOFF_US, most), self.elections))
@@ -310,7 +328,11 @@ class Quorum:
             self._lose_leader(self.epoch)
 
     def on_vote(self, src: int, asked: Vote) -> None:
-        """Who has a leader, or has voted, grants nothing; nor to a shorter log (handleVoteRequest)."""
+        """Respond to a vote or pre-vote request (handleVoteRequest).
+
+        A node with a less up-to-date log is refused. A vote also requires that this node knows no
+        leader and has not voted for another node, and a pre-vote requires that no leader is active.
+        """
         if asked.epoch > self.epoch:
             self._lose_leader(asked.epoch)
         newer = (asked.last_epoch, asked.end) >= (self.log.epochs.last, self.log.end)
@@ -335,7 +357,9 @@ class Quorum:
 
     # ---- fetching --------------------------------------------------------------------------------
     def on_fetch(self, src: int, asked: FetchMetadata) -> None:
-        """The leader answers at once what is new, else when something is, or after half a second."""
+        """Respond to a metadata fetch as the leader, waiting up to 500 ms if there is nothing
+        new.
+        """
         if self.state != LEADER or asked.epoch != self.epoch:
             self._refuse_fetch(src, asked)
             return
@@ -379,7 +403,7 @@ class Quorum:
         self.server.answer(src, asked, FetchedMetadata, FENCED_EPOCH, *about)
 
     def _fetched(self, end: int, answer: FetchedMetadata | None) -> None:
-        """Take over what the leader has, or cut off what it has not."""
+        """Append the fetched metadata entries, or truncate the log where it diverges."""
         if answer is None or self._hear(answer.epoch, answer.leader):
             return
         if answer.error:

@@ -1,14 +1,30 @@
-"""Apache Kafka 4.1 with KRaft: brokers and controllers, combined or apart, and Java clients.
+"""Apache Kafka 4.1 with KRaft controllers and the Java client, after Kafka's source code and
+section 4.7, "Replication", of its documentation.
 
-Decides: which parts a node has, and which of them hears of what.
-May not know: what they decide.
+- Each key is a topic partition, whose leader appends records while its followers fetch them. A
+  record is committed, and visible to consumers, once all in-sync replicas (ISR) have it.
+- With acks=all, the leader acknowledges a record once it is committed. With acks=1, it acknowledges
+  as soon as it has appended the record. With acks=0, the producer waits for no response.
+- The controllers elect an active controller with KRaft. The active controller fences a broker after
+  9 s without a heartbeat, elects new leaders, and approves every change of an ISR. A node can run a
+  broker, a controller or both.
+- Kafka does not fsync records. The operating system writes them to disk every 30 s.
 
-- controllers: quorum.py (who is active), metadata_log.py, controller.py, elections.py
-- brokers: lifecycle.py (registration, heartbeats), broker.py, partition.py, log.py, fetcher.py
-- clients: client.py, producer.py, consumer.py
-- all: connections.py (who is dialled, and given up), metadata.py (what the controllers' log says)
+If a network partition separates a leader from the active controller, the controller elects another
+in-sync replica. The old leader does not learn this, and cannot shrink its ISR. With acks=1, it
+keeps acknowledging records, which are lost when it truncates its log after the network partition
+heals. With acks=all, its produce requests time out instead. Unclean leader election can lose even
+committed records.
 
-Simplified: no transactions, no groups of consumers, no compression, nothing is ever deleted.
+Simplifications:
+
+- Transactions, consumer groups and compression are not modelled.
+- Records are never deleted by retention or compaction.
+- A produce request or a consumer's fetch names a single topic partition.
+- Requests on one connection do not wait for each other at the broker.
+- Every restart of a broker counts as an unclean shutdown.
+- An empty poll is recorded as a timeout if the leader did not respond, whereas the real poll()
+  returns no records and no error.
 """
 
 from __future__ import annotations
@@ -47,13 +63,13 @@ from capray.policies.kafka.quorum import Quorum
 from capray.policies.kafka.settings import KafkaSettings
 from capray.replica import Doing, Message, Replica, Request, Stream
 
-LEADER, FOLLOWER, LAGGING = "leader", "follower", "lagging"  # the last is not in sync
+LEADER, FOLLOWER, LAGGING = "leader", "follower", "lagging"  # a lagging broker is not in the ISR
 WRITE_BACK_US = 30_000_000  # Linux: vm.dirty_expire_centisecs
-LOGS = ("log", "truncate")  # what a journal has of partitions
+LOGS = ("log", "truncate")  # the kinds of journal record that belong to topic partitions
 
 
 class Kafka(Replica):
-    """One node: a broker, a controller, or both; and a client beside it."""
+    """One Kafka node, which runs a broker, a controller or both, and a local client."""
 
     name = "kafka"
     claims = (
@@ -71,11 +87,11 @@ class Kafka(Replica):
 
     def __init__(self, node: int, nodes: int, settings: KafkaSettings, stream: Stream) -> None:
         super().__init__(node, nodes, settings, stream)
-        self.callers: set[tuple[int, str]] = set()  # the connections that others have dialled
+        self.callers: set[tuple[int, str]] = set()  # the open incoming connections
         self.running = False
-        self.stored: list[Any] = []  # what the disk has of the controllers' log, while it starts
+        self.stored: list[Any] = []  # the saved KRaft records, kept until the process has booted
         self.first = settings.servers(nodes)[0]
-        self.said = ""  # its role
+        self.said = ""  # the role that was last announced
         self.image = Image({}, {})
         self.quorum = Quorum(self, self, settings)
         servers = settings.servers(nodes)
@@ -90,7 +106,7 @@ class Kafka(Replica):
         self.threads = {net.channel: net for net in nets}
 
     def _handlers(self) -> dict[type[Message], Callable[[int, Any], None]]:
-        """Who is told of each question."""
+        """Return the handler for each type of request that this node serves."""
         found: dict[type[Message], Callable[[int, Any], None]] = {
             AskVersions: lambda src, asked: self.answer(src, asked, Versions, ""),
             Vote: self.quorum.on_vote,
@@ -121,7 +137,7 @@ class Kafka(Replica):
         return replicas
 
     def peek(self, key: str) -> Any:
-        """The values in this broker's log."""
+        """Return the values in this broker's log of the topic partition `key`, or None."""
         replica = None if self.broker is None else self.broker.partitions.get(key)
         return (
             None if replica is None else [v for batch in replica.log.batches for v in batch.values]
@@ -130,9 +146,9 @@ class Kafka(Replica):
     def doing(self) -> Doing:
         return status_text.describe_status(self)
 
-    # ---- a process's life ------------------------------------------------------------------------
+    # ---- starting and restarting -----------------------------------------------------------------
     def _first_entries(self) -> tuple[Entry, ...]:
-        """All brokers have registered."""
+        """Return the initial metadata log, in which every initial broker is registered."""
         servers = [n for n in self.settings.servers(self.nodes) if n in self.first_members]
         return tuple(Entry(0, Registration(n, at, 0, False)) for at, n in enumerate(servers))
 
@@ -145,7 +161,9 @@ class Kafka(Replica):
             self.broker.start()
 
     def on_restart(self, journal: list[Any]) -> None:
-        """A process takes its time to start, and until then refuses all."""
+        """Restore the broker's logs, and refuse all connections until the start-up time has
+        passed.
+        """
         logs = [record for record in journal if record[0] in LOGS]
         if self.broker is not None:
             self.broker.restart(logs)
@@ -154,7 +172,9 @@ class Kafka(Replica):
         self.later(self.settings.start_us + more, self._boot)
 
     def _write_back(self) -> None:
-        """Kafka syncs no records: the system does, when they are half a minute old."""
+        """Flush the page cache to disk every 30 s, as Linux does, because Kafka syncs no
+        records.
+        """
         self.persist(("synced", "", None))
         self.later(WRITE_BACK_US, self._write_back)
 
@@ -165,7 +185,7 @@ class Kafka(Replica):
         if self.broker is not None:
             self.broker.life.register()
 
-    # ---- what the controllers' log says ----------------------------------------------------------
+    # ---- metadata changes ------------------------------------------------------------------------
     def committed(self, offset: int, record: Record) -> None:
         self.image.apply(record)
         if self.broker is None:
@@ -177,7 +197,9 @@ class Kafka(Replica):
             self.broker.wait_for_no_more()
 
     def announce(self, partition: Partition) -> None:
-        """Of a topic's partitions the first one decides who is called the leader."""
+        """Report this node's role, if the topic partition's preferred leader is the first
+        broker.
+        """
         if partition.replicas[0] == self.first:
             in_sync = FOLLOWER if self.node in partition.isr else LAGGING
             self._announce(LEADER if partition.leader == self.node else in_sync)
@@ -188,7 +210,11 @@ class Kafka(Replica):
             self.role(said)
 
     def leads(self) -> None:
-        """The first controller has been active for a while: when it last looked is chance."""
+        """Activate this node's controller, because the node now leads the KRaft quorum.
+
+        The first controller stands for one that has long been active, so its session checks start
+        at a random phase.
+        """
         first = self.quorum.epoch == 1
         self.controller.activate(
             self.image, self.stream.below(self.controller.look_us) if first else 0
@@ -199,7 +225,7 @@ class Kafka(Replica):
 
     # ---- messages --------------------------------------------------------------------------------
     def answer(self, src: int, question: Question, kind: type[Answer], *about: Any) -> None:
-        """Answer on the connection that the question came by, if that still stands."""
+        """Send a response on the connection of its request, if that connection is still open."""
         name = connection_name(question.channel, src)
         message = kind(question.channel, question.number, *about)
         if src == self.node:
@@ -208,7 +234,7 @@ class Kafka(Replica):
             self.send_named(src, name, message)
 
     def hang_up(self, src: int, question: Question) -> None:
-        """Close the connection that a question came by."""
+        """Close the connection on which a request arrived."""
         name = connection_name(question.channel, src)
         if src == self.node:
             self._connected(question.channel, Connections.disconnected, src)
@@ -225,12 +251,14 @@ class Kafka(Replica):
             self.hang_up(src, message)
 
     def _serves(self, channel: str) -> bool:
-        """A broker that starts takes no clients yet."""
+        """Return whether this node accepts requests on `channel`. Clients need a started broker."""
         for_clients = channel in self.people.parts
         return self.running and (not for_clients or (self.broker is not None and self.broker.up))
 
     def _connected(self, channel: str, what: Callable[..., None], *about: Any) -> None:
-        """Tell the thread that goes by this channel; one that fetched may have ended."""
+        """Pass a connection event to the thread that owns `channel`, if that thread still
+        exists.
+        """
         net = self.threads.get(channel)
         if net is None and self.broker is not None:
             for fetcher in self.broker.fetchers.values():
@@ -263,4 +291,6 @@ class Kafka(Replica):
         self.reply(request, outcome, result, error)
 
     def asks(self, request: int, server: int) -> None:
-        """Whom a client beside a node asks is not told."""
+        """Do nothing, because the history does not record which broker a node's local client
+        used.
+        """

@@ -1,5 +1,7 @@
-"""What can be set of the `kafka` policy: names of Kafka's configuration, with _ for its dots and
-without `.ms`, each with its default and its source."""
+"""The settings of the `kafka` policy and of its clients.
+
+The names are those of Kafka's configuration, with underscores for dots and without `.ms`.
+"""
 
 from __future__ import annotations
 
@@ -13,29 +15,36 @@ from capray.replica import Settings
 
 Count = Annotated[int, Meta(ge=1)]
 Time = Annotated[int, Meta(ge=1_000)]  # microseconds
-Pause = Annotated[int, Meta(ge=0)]  # the same, or none
+Pause = Annotated[int, Meta(ge=0)]  # microseconds, and 0 is allowed
 
 
 class ClientSettings(Settings, frozen=True):
-    """Kafka's Java client, 4.1: a producer and a consumer.
+    """The settings of the producer and the consumer of Kafka's Java client 4.1.
 
-    acks: whom a write waits for: nobody, the leader (1), all that are in sync; Kafka: all
-    enable_idempotence: whether a write that is sent again is recognised; with acks=all only; Kafka:
-        on
-    linger: how long a record waits for others to go with it; microseconds; Kafka: 5 ms
-    request_timeout: after which a connection without an answer is closed; microseconds; Kafka: 30 s
-    delivery_timeout: after which a record is given up, sent or not; microseconds; Kafka: 2 min
-    retry_backoff: the pause before a write is sent again; it doubles up to 1 s; microseconds; Kafka:
-        100 ms
-    max_in_flight_requests_per_connection: writes under way to one broker; a number; Kafka: 5
-    metadata_max_age: after which a client asks anew who leads; microseconds; Kafka: 5 min
-    auto_offset_reset: where a consumer goes on that has no valid place; Kafka: latest; by choice
-        earliest
-    fetch_max_wait: how long a broker waits for something to answer; microseconds; Kafka: 500 ms
-    max_poll_records: the most that one poll returns; a number; Kafka: 500
-    poll_timeout: how long a poll waits for something new; microseconds; by choice 500 ms
-    timer_slack: whether long sleeps end a thousandth later, as Linux lets them (epoll_wait); by
-        choice no: the measured machine kept to the time
+    acks: Which replicas must have a record before it is acknowledged: none (0), the leader (1), or
+        all in-sync replicas (all). Kafka's default is all.
+    enable_idempotence: Whether brokers detect and drop duplicates of a retried batch. It applies
+        only with acks=all. Kafka calls it enable.idempotence, and its default is true.
+    linger: How long a record waits for other records to join its batch. Kafka calls it linger.ms,
+        and its default is 5 ms.
+    request_timeout: How long a client waits for a response before it closes the connection. Kafka
+        calls it request.timeout.ms, and its default is 30 s.
+    delivery_timeout: The time after which the producer gives up on a record, whether or not it was
+        sent. Kafka calls it delivery.timeout.ms, and its default is 2 min.
+    retry_backoff: The pause before the first retry, which then doubles up to 1 s. Kafka calls it
+        retry.backoff.ms, and its default is 100 ms.
+    max_in_flight_requests_per_connection: The maximum number of unacknowledged produce requests to
+        one broker. Kafka's default is 5.
+    metadata_max_age: The age at which a client refreshes its metadata about leaders. Kafka calls it
+        metadata.max.age.ms, and its default is 5 min.
+    auto_offset_reset: Where a consumer without a valid offset starts to read. The default of
+        earliest is chosen for capray, and Kafka's default for auto.offset.reset is latest.
+    fetch_max_wait: How long a broker holds a consumer's fetch if there are no new records. Kafka
+        calls it fetch.max.wait.ms, and its default is 500 ms.
+    max_poll_records: The maximum number of records that one poll returns. Kafka's default is 500.
+    poll_timeout: How long a poll waits for new records. The default of 500 ms is chosen for capray.
+    timer_slack: Whether long sleeps end 0.1% late, as Linux allows for epoll_wait. The default of
+        false is chosen for capray, because the measured machine showed no such delay.
     """
 
     acks: Literal["all", 1, 0] = "all"
@@ -64,50 +73,63 @@ class ClientSettings(Settings, frozen=True):
         ]
 
     def checks(self, nodes: int) -> Iterator[tuple[str, bool, str]]:
-        """A setting, whether its value is accepted, what is."""
+        """Yield each checked setting's name, whether its value is valid, and what it accepts."""
         fine = self.delivery_timeout_us >= self.linger_us + self.request_timeout_us
         accepts = "at least linger + request_timeout, as Kafka's producer does"
         yield "delivery_timeout_us", fine, accepts
 
 
 class KafkaSettings(ClientSettings, frozen=True):
-    """Brokers and controllers of Kafka 4.1, and the clients beside them.
+    """The settings of the brokers and controllers of Kafka 4.1, and of their local clients.
 
-    brokers: the nodes with a broker; by choice: all but the controllers, or all
-    controllers: the nodes with a controller (controller.quorum.voters); by choice: all
-    active_controller: the node whose controller is active at first; an index from 0, -1: the last;
-        by choice: the last, so that it is not the first partition's leader
-    default_replication_factor: replicas of each partition; a number; Kafka: 1; by choice 3, or all
-        brokers if they are fewer
-    min_insync_replicas: with fewer in sync, writes with acks=all are refused; a number, which
-        counts as that of the replicas where it is larger; Kafka: 1
-    unclean_leader_election_enable: whether one may lead that is not in sync, if nobody else can;
-        Kafka: no
-    eligible_leader_replicas: whether the controller remembers who has all that was committed, though
-        not in sync any more (feature eligible.leader.replicas.version; 4.1: yes)
-    replica_lag_time_max: a follower that has not caught up for so long is not in sync;
-        microseconds; Kafka: 30 s
-    replica_fetch_wait_max: how long a leader waits for something to answer a follower; microseconds;
-        Kafka: 500 ms
-    replica_fetch_backoff: a follower's pause after an error; microseconds; Kafka: 1 s
-    replica_socket_timeout: after which a follower closes a silent connection; microseconds; Kafka: 30
-        s
-    broker_heartbeat_interval: a broker's to the active controller; microseconds; Kafka: 2 s
-    broker_session_timeout: silence after which a broker leads nothing any more; microseconds; Kafka:
-        9 s
-    controller_quorum_fetch_timeout: silence after which controllers ask for another leader of theirs,
-        who answers each 500 ms; microseconds; Kafka: 2 s
-    controller_quorum_election_timeout: how long such an election takes at least; up to twice as
-        long, by chance; microseconds; Kafka: 1 s
-    controller_quorum_election_backoff_max: the longest pause before the next one; microseconds;
-        Kafka: 1 s
-    controller_quorum_request_timeout: after which a controller's silent connection is closed;
-        microseconds; Kafka: 2 s
-    controller_socket_timeout: the same of a broker's to the controller; microseconds; Kafka: 30 s
-    leader_imbalance_check_interval: how often leadership goes back to the first replica that could
-        lead; microseconds, 0: never; Kafka: 5 min
-    start: how long a process takes to start; microseconds; 3.5 s, as measured on two processors
-    start_jitter: and up to so much more, by chance; microseconds; 3 s
+    brokers: The nodes that run a broker. The default, chosen for capray, is every node that
+        `controllers` does not name, or all nodes if that leaves none.
+    controllers: The nodes that run a controller. Kafka calls it controller.quorum.voters. The
+        default of all nodes is chosen for capray.
+    active_controller: The node whose controller is active at first. The default of -1 selects the
+        last controller, and is chosen for capray so that this node does not also lead the first
+        topic partition.
+    default_replication_factor: The number of replicas of each topic partition, up to the number of
+        brokers. The default of 3 is chosen for capray, and Kafka's default is 1.
+    min_insync_replicas: The minimum number of in-sync replicas, below which writes with acks=all
+        are rejected. It is capped at the replication factor. Kafka calls it min.insync.replicas,
+        and its default is 1.
+    unclean_leader_election_enable: Whether an out-of-sync replica may become the leader if no other
+        replica can. Kafka calls it unclean.leader.election.enable, and its default is false.
+    eligible_leader_replicas: Whether the controller tracks replicas that have left the ISR but hold
+        every committed record. The default is true, as for the feature
+        eligible.leader.replicas.version in Kafka 4.1.
+    replica_lag_time_max: How long a follower may lag before it is removed from the ISR. Kafka calls
+        it replica.lag.time.max.ms, and its default is 30 s.
+    replica_fetch_wait_max: How long a leader holds a follower's fetch if there are no new records.
+        Kafka calls it replica.fetch.wait.max.ms, and its default is 500 ms.
+    replica_fetch_backoff: How long a follower pauses after a failed fetch. Kafka calls it
+        replica.fetch.backoff.ms, and its default is 1 s.
+    replica_socket_timeout: How long a follower waits for its leader's response before it
+        disconnects. Kafka calls it replica.socket.timeout.ms, and its default is 30 s.
+    broker_heartbeat_interval: The time between a broker's heartbeats to the active controller.
+        Kafka calls it broker.heartbeat.interval.ms, and its default is 2 s.
+    broker_session_timeout: The time without a heartbeat after which a broker is fenced and loses
+        its leaderships. Kafka calls it broker.session.timeout.ms, and its default is 9 s.
+    controller_quorum_fetch_timeout: The time without a fetch response after which a controller
+        starts an election. A healthy leader responds every 500 ms. Kafka calls it
+        controller.quorum.fetch.timeout.ms, and its default is 2 s.
+    controller_quorum_election_timeout: The minimum timeout of a controller election. The actual
+        timeout is random, up to twice this value. Kafka calls it
+        controller.quorum.election.timeout.ms, and its default is 1 s.
+    controller_quorum_election_backoff_max: The longest pause after a lost controller election.
+        Kafka calls it controller.quorum.election.backoff.max.ms, and its default is 1 s.
+    controller_quorum_request_timeout: How long a node waits for a KRaft response before it
+        disconnects. Kafka calls it controller.quorum.request.timeout.ms, and its default is 2 s.
+    controller_socket_timeout: How long a broker waits for the controller's response before it
+        disconnects. Kafka calls it controller.socket.timeout.ms, and its default is 30 s.
+    leader_imbalance_check_interval: How often the controller moves leadership back to the preferred
+        replicas, or 0 for never. Kafka calls it leader.imbalance.check.interval.seconds, and its
+        default is 5 min.
+    start: The minimum time that a Kafka process takes to restart. The default is 3.5 s, as measured
+        on a machine with two CPU cores.
+    start_jitter: The maximum random time that is added to `start`. The default of 3 s is chosen for
+        capray.
     """
 
     usual: ClassVar = {
@@ -138,11 +160,11 @@ class KafkaSettings(ClientSettings, frozen=True):
     start_jitter_us: Pause = 3_000_000
 
     def voters(self, nodes: int) -> tuple[int, ...]:
-        """The nodes with a controller."""
+        """Return the nodes that run a controller."""
         return self.controllers or tuple(range(nodes))
 
     def servers(self, nodes: int) -> tuple[int, ...]:
-        """The nodes with a broker."""
+        """Return the nodes that run a broker."""
         others = tuple(node for node in range(nodes) if node not in self.controllers)
         return self.brokers or others or tuple(range(nodes))
 
@@ -151,8 +173,10 @@ class KafkaSettings(ClientSettings, frozen=True):
         return voters[-1] if self.active_controller < 0 else self.active_controller
 
     def replicas(self, name: str, nodes: int) -> tuple[int, ...]:
-        """The brokers that hold a partition, the first of which leads it at first. Those of a
-        topic's partitions, whose names end in a number, begin one broker after the other."""
+        """Return the brokers that hold a topic partition, with its preferred leader first.
+
+        The number at the end of `name` rotates the list, which spreads leaders across the brokers.
+        """
         servers = self.servers(nodes)
         digits = name[len(name.rstrip("0123456789")) :]
         first = int(digits or 0) % len(servers)

@@ -1,7 +1,4 @@
-"""What a Kafka node says that it is doing, for a human's eye.
-
-Decides: which of its parts has the most to tell.  May not know: who reads it.
-"""
+"""The plain-language status line that the play pages show for a Kafka node."""
 
 from __future__ import annotations
 
@@ -17,7 +14,11 @@ if TYPE_CHECKING:
 
 
 def describe_status(kafka: Kafka) -> Doing:
-    """The first of its partitions that waits, else that it leads, else that it copies."""
+    """Describe a Kafka node by its most informative topic partition.
+
+    A topic partition with uncommitted records comes first, then one that the node leads, and then
+    one that it follows.
+    """
     if not kafka.running:
         return Doing("starts")
     if kafka.broker is None:
@@ -50,7 +51,7 @@ def _more(replicas: list[PartitionReplica]) -> str:
 
 
 def _waits(replica: PartitionReplica) -> Doing:
-    """Records are not committed before all in sync have them."""
+    """Describe a leader that has uncommitted records, and name the followers that it waits for."""
     behind = [
         node
         for node, follower in replica.followers.items()
