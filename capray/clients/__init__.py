@@ -1,7 +1,8 @@
-"""The table of client libraries: name -> where its class is.  A new one is one file and one line.
+"""Models of the client libraries that remote clients use to reach a cluster.
 
-`OWN` names the library that a store's users have; other stores, and policies of one's own, get the
-plain load balancer. `package.module:Class` names a library of one's own.
+Start reading at `base.py`, which defines `Library`. To add a library, write one module and add one
+line to `LIBRARIES`. `OWN` gives each policy's default library, and all other policies use the load
+balancer. A scenario names a custom library as `package.module:Class`.
 """
 
 from __future__ import annotations
@@ -41,13 +42,13 @@ OWN = {
 
 
 def default_library(policy: str) -> str:
-    """The name of the library that users of a store have."""
+    """Return the name of the client library that a policy's remote clients use by default."""
     return OWN.get(policy, "balancer")
 
 
 @lru_cache(maxsize=64)
 def load_library(name: str) -> type[Library]:
-    """The library's class.  Raises InputError where there is none of that name."""
+    """Return the class of the named client library, or raise InputError if there is none."""
     module, _, attribute = LIBRARIES.get(name, name).partition(":")
     if not attribute:
         accepts = f"one of {', '.join(LIBRARIES)}, or package.module:Class of your own"

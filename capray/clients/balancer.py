@@ -1,13 +1,20 @@
-"""A plain load balancer beside the client: nginx's ngx_http_upstream_module, with its defaults.
+"""A load balancer on the client's machine, after nginx's ngx_http_upstream_module with its
+defaults.
 
-Decides: which server gets a request: the next in turn, or with `sticky` (ip_hash) always the same.
-May not know: what a server holds, or whether it is cut off from others: it still takes connections.
-- A server that refused or broke a connection is left out for `fail_timeout`
-  (ngx_http_upstream_get_round_robin_peer: max_fails 1, fail_timeout 10 s).
-- Its request goes to the next server, unless it was sent and is a write (proxy_next_upstream:
-  `error timeout`, not `non_idempotent`). Where all are out: 502, "no live upstreams".
-- The only server is never left out, and asked once for each request (`peers->single`).
-- A silent server is waited for (proxy_read_timeout 60 s, longer than any user waits here).
+- Requests go to the servers in turn (round robin), or with `sticky` to the same server (ip_hash).
+  The balancer does not notice that a server is partitioned from its peers, because that server
+  still accepts connections.
+- A server that refuses or breaks a connection is skipped for `fail_timeout`
+  (ngx_http_upstream_get_round_robin_peer, with max_fails 1 and fail_timeout 10 s).
+- The affected request moves to the next server, unless it is a write that was already sent
+  (proxy_next_upstream `error timeout`, without `non_idempotent`). If all servers are skipped, the
+  request fails with 502, "no live upstreams".
+- If there is only one server, it is never skipped and gets each request once (`peers->single`).
+
+Simplifications:
+
+- The balancer never times out on an unresponsive server. nginx's proxy_read_timeout is 60 s, which
+  is longer than the clients wait.
 """
 
 from __future__ import annotations
@@ -21,10 +28,12 @@ NOBODY = "502: no live upstreams"
 
 
 class BalancerSettings(Settings, frozen=True):
-    """Settings of a load balancer.
+    """The settings of the load balancer.
 
-    sticky: a client stays with its server while that is up (nginx: ip_hash)
-    fail_timeout: for how long a server is left out that refused; nginx: 10 s
+    sticky: Whether a client stays with one server while that server is up. nginx calls it ip_hash,
+        and it is off by default.
+    fail_timeout: How long a server is skipped after it refuses or breaks a connection. The default
+        is 10 s, as in nginx.
     """
 
     sticky: bool = False
@@ -32,7 +41,7 @@ class BalancerSettings(Settings, frozen=True):
 
 
 class Balancer(Library):
-    """Requests go round the servers that take connections."""
+    """A load balancer that rotates requests among the servers that accept connections."""
 
     name = "balancer"
     claims = "goes round the servers that take connections (nginx, round robin or ip_hash)"
@@ -43,11 +52,13 @@ class Balancer(Library):
 
     def __init__(self, *given: Any) -> None:
         super().__init__(*given)
-        self.turn = self.node % len(self.servers)  # many clients do not all begin at one
+        self.turn = self.node % len(self.servers)  # different clients start at different servers
         self.out_until: dict[int, int] = {}
 
     def choose(self, request: Request) -> None:
-        """The server whose turn it is gets the request."""
+        """Send a request to the next server that is not being skipped, or fail it with a 502
+        error.
+        """
         for step in range(len(self.servers)):
             turn = (self.turn + step) % len(self.servers)
             server = self.servers[turn]
@@ -58,8 +69,9 @@ class Balancer(Library):
         self.tell(request, "fail", None, NOBODY)
 
     def on_lost(self, server: int, requests: list[Request]) -> None:
-        """Leave the server out, and pass on what may be asked again; both only if there are
-        others."""
+        """Skip a disconnected server and retry eligible requests elsewhere, if other servers
+        exist.
+        """
         if len(self.servers) > 1:
             self.out_until[server] = self.now + self.settings.fail_timeout_us
             super().on_lost(server, requests)

@@ -1,10 +1,11 @@
-"""A store's client library, on a machine of its own that knows several servers.
+"""The base class of client libraries, which run on a remote client's machine.
 
-Decides: what a library may do. It is a state machine as a policy's replica is: it is told what
-happens and records effects; it sees its machine's clock, its random stream, its connections.
-May not know: faults, whether a server is reachable, what a server holds.
+A library decides which server gets each request, when to retry, and what the application is told.
+Like a policy's replica, it is a state machine that receives events and records effects. It sees
+only its own clock, random stream and connections, and never the faults or a server's state.
 
-A library of its own is one file here and one line in the table of `capray/clients/__init__.py`.
+The base class also implements read-modify-write updates and increments. To add a library, write a
+module in this package and list it in `capray/clients/__init__.py`.
 """
 
 from __future__ import annotations
@@ -22,63 +23,66 @@ from capray.replica.random_streams import Stream
 from capray.replica.replica import Replica
 
 Time = Annotated[int, Meta(ge=1000)]  # microseconds
-Then = Callable[[str, Any, str | None], None]  # is told of a request: outcome, value, error
+Then = Callable[[str, Any, str | None], None]  # receives a request's outcome, value and error
 
-FIRST_OWN = 1 << 40  # what a library asks as its user would is numbered from here
+# the base of the IDs of requests that a library makes on its application's behalf
+FIRST_OWN = 1 << 40
 FIRST_PAUSE_US = 1_000_000
 NO_NUMBER = "the value is no number"
-DIFFERS = "the value differs"  # how a store's refusal of a condition ends
+DIFFERS = "the value differs"  # the suffix of every error for a failed compare-and-set
 
 
 class Library(Replica):
-    """Which server is asked, when the client goes elsewhere, and what its user is told.
+    """A client library, which routes an application's requests to servers and reports outcomes.
 
-    Override `choose`, which picks a server and calls it, and where that is not enough `on_answer`
-    and `on_lost`. At the start the machine has an open connection to each server. `connected` are
-    those with which it has one, as far as it knows.
+    A subclass overrides `choose` to select a server and `call` it, and may also override
+    `on_answer` and `on_lost`. The client starts with an open connection to every server.
+    `connected` holds the servers to which it believes that it is still connected.
     """
 
-    claims: ClassVar[str] = ""  # one line: how it chooses a server, and its source
-    # what is asked again where its connection breaks; whether also what was not sent yet; and what
-    # the user is told of all else
+    claims: ClassVar[str] = ""  # how the library chooses a server, with the source
+    # When a connection breaks, the operations in `repeats` are retried, and so are unsent requests
+    # if `repeats_unsent` is set. All other requests end with the error `broken`.
     repeats: ClassVar[tuple[str, ...]] = ("acquire",)
     repeats_unsent: ClassVar[bool] = False
     broken: ClassVar[str] = "connection lost"
-    # whether it increments by reading, and writing on condition; and after which errors it begins
-    # anew
+    # Whether the library increments with a read and a compare-and-set, and the errors after which
+    # it restarts an increment.
     increments: ClassVar[bool] = False
     begins_again_after: ClassVar[tuple[str, ...]] = (DIFFERS,)
 
     def __init__(
         self, node: int, nodes: int, settings: Any, stream: Stream, servers: tuple[int, ...]
     ) -> None:
-        """`node`: this machine's number; `servers`: those that it is told of, of `nodes`."""
+        """Create the library on machine `node`, configured with `servers` out of `nodes` nodes."""
         super().__init__(node, nodes, settings, stream)
         self.servers = servers
-        # the nodes that hold a key, for libraries whose store tells them
+        # returns the nodes that hold a key, for libraries that route by key
         self.replicas_of: Callable[[str], tuple[int, ...]] = lambda key: servers
         self.connected = set(servers)
-        self.waiting: dict[int, Request] = {}  # what was asked and has no answer yet, by number
-        self.asked: dict[int, int] = {}  # the server that was last asked, by the same
-        self.unsent: set[int] = set()  # what still waits for a connection, by the same
-        self.unplaced: dict[int, Request] = {}  # what no server was chosen for yet, by the same
-        self.then: dict[int, Then] = {}  # who is told of what the library asks for itself
-        self.numbered = 0  # how much that was so far
-        self.pauses: dict[int, int] = {}  # by server: the pause before it is dialled again
-        self.checks = False  # whether updates are written on condition
-        self.store_adds = False  # whether the store increments by itself
-        self.steps: dict[int, Request] = {}  # the parts of updates under way -> the update
-        self.read: dict[int, Any] = {}  # what an update under way has read
-        # increments under way -> the pause before they begin again
+        self.waiting: dict[int, Request] = {}  # requests that await a response, by ID
+        self.asked: dict[int, int] = {}  # the last server used for each request ID
+        self.unsent: set[int] = set()  # IDs of requests that wait for a connection
+        self.unplaced: dict[int, Request] = {}  # requests that have no server yet, by ID
+        self.then: dict[int, Then] = {}  # callbacks of the library's own requests, by ID
+        self.numbered = 0  # the number of requests that the library has made itself
+        self.pauses: dict[int, int] = {}  # the next reconnect backoff of each server
+        self.checks = False  # whether updates use compare-and-set
+        self.store_adds = False  # whether the database has its own increment operation
+        self.steps: dict[int, Request] = {}  # maps each pending step's ID to its update
+        self.read: dict[int, Any] = {}  # the value that each pending update has read
+        # the retry backoff of each pending increment
         self.adding: dict[int, int] = {}
-        self.held: set[str] = set()  # the locks that its user takes for its own
-        # what it was told of them unasked: when, `lost` or `acquire` (it has it again), lock, why
+        self.held: set[str] = set()  # the locks that the application believes it holds
+        # lock notifications, as (time, "lost" or "acquire", lock, reason)
         self.news: list[tuple[int, str, str, str]] = []
 
     # ---- for libraries to call -------------------------------------------------------------------
     def call(self, server: int, request: Request, value: Any = None) -> None:
-        """Ask a server, on the open connection or once a new one stands; `value` in place of the
-        request's own."""
+        """Send a request to `server`, connecting first if necessary.
+
+        If `value` is given, it replaces the request's value.
+        """
         self.waiting[request.id] = request
         if request.f == "release":
             self.held.discard(request.key)
@@ -92,15 +96,19 @@ class Library(Replica):
     def ask(
         self, server: int, f: str, then: Then, value: Any = None, key: str = "", level: str = ""
     ) -> int:
-        """Ask a server something for the library itself, and tell `then`.  Returns its number."""
+        """Send one of the library's internal requests, such as a ping, and return its negative ID.
+
+        The callback `then` receives the outcome.
+        """
         self.numbered += 1
         self.then[-self.numbered] = then
         self.call(server, Request(-self.numbered, f, key, value, 0, level=level))
         return -self.numbered
 
     def number(self, then: Then) -> int:
-        """A number for what the library asks as its user would; `then` is told in the user's
-        place."""
+        """Allocate an ID for a request that is routed like an application's but reports to
+        `then`.
+        """
         self.numbered += 1
         self.then[FIRST_OWN + self.numbered] = then
         return FIRST_OWN + self.numbered
@@ -108,7 +116,7 @@ class Library(Replica):
     def tell(
         self, request: Request, outcome: str, value: Any = None, error: str | None = None
     ) -> None:
-        """Tell who asked what became of a request."""
+        """Report a request's outcome to the application, or to the library's own callback."""
         if request.id in self.then:
             then = self.then[request.id]
             self.forget(request.id)
@@ -119,22 +127,27 @@ class Library(Replica):
         self.reply(request.id, outcome, value, error)
 
     def tell_lost(self, request: Request, why: str) -> None:
-        """Tell who asked that there will be no answer: what was sent may have taken effect."""
+        """End a request that will get no response, with an unknown outcome if it was a sent
+        write.
+        """
         sent = request.id not in self.unsent
         self.tell(request, "info" if sent and request.f != "read" else "fail", None, why)
 
     def take_unplaced(self) -> list[Request]:
-        """Take out and return the requests that waited for a server to be chosen."""
+        """Remove and return the requests that were waiting for a server to be chosen."""
         waited, self.unplaced = self.unplaced, {}
         return list(waited.values())
 
     def in_line(self) -> list[Request]:
-        """The locks that its user waits for."""
+        """Return the application's pending requests to acquire a lock."""
         return [request for request in self.waiting.values() if request.f == "acquire"]
 
     def dial_again(self, server: int, growth: float, most_us: int, jitter: float = 0) -> None:
-        """Dial a server that was lost after 1 s, and ever later while it does not answer: `growth`
-        times the pause before, at most `most_us`, more or less by `jitter`."""
+        """Schedule a reconnect to `server` with exponential backoff.
+
+        The pause starts at 1 s, grows by the factor `growth` up to `most_us`, and varies randomly
+        by the fraction `jitter`.
+        """
         pause = self.pauses.get(server, FIRST_PAUSE_US)
         self.pauses[server] = min(int(pause * growth), most_us)
         early = int(pause * jitter)
@@ -142,22 +155,22 @@ class Library(Replica):
         self.later(pause + later, self.connect, server)
 
     def lose_locks(self, why: str) -> None:
-        """Tell the user that it holds no lock any more."""
+        """Notify the application that it has lost all of its locks."""
         self.news += [(self.now, "lost", key, why) for key in sorted(self.held)]
         self.held.clear()
 
     def regain_locks(self, keys: Iterable[str]) -> None:
-        """Tell the user that these are its own after all."""
+        """Notify the application that it holds the locks `keys` again."""
         self.news += [(self.now, "acquire", key, "") for key in sorted(keys)]
         self.held.update(keys)
 
-    # ---- updates: what is written follows from what was read -------------------------------------
+    # ---- read-modify-write updates ---------------------------------------------------------------
     def begin_again(self, update: Request) -> None:
-        """Read first; what is written then is sent on condition that it still stands."""
+        """Restart a read-modify-write update from its read."""
         self._step(update, "read", None)
 
     def _step(self, update: Request, f: str, value: Any) -> None:
-        """Ask for the next part of an update."""
+        """Issue the next read, write or compare-and-set of a read-modify-write update."""
         step = self.number(partial(self._go_on, update, f, value))
         self.steps[step] = update
         asks = Request(step, f, update.key, value, update.session, update.timeout_us, to=update.to)
@@ -166,7 +179,9 @@ class Library(Replica):
     def _go_on(
         self, update: Request, f: str, asked: Any, outcome: str, value: Any, error: str | None
     ) -> None:
-        """A part of an update has its answer."""
+        """Continue, restart or finish a read-modify-write update after one of its steps has
+        ended.
+        """
         adds = update.f == "increment"
         if adds and isinstance(value, str):
             self.reply(update.id, "fail", None, NO_NUMBER)
@@ -185,27 +200,30 @@ class Library(Replica):
             self.reply(update.id, "fail" if f == "read" else outcome, result, error)
 
     def _try_again(self, number: int) -> None:
-        """Place a request anew, unless it is over."""
+        """Route a request again, unless it has completed or timed out in the meantime."""
         if number in self.waiting:
             self.on_request(self.waiting[number])
 
     # ---- for libraries to override ---------------------------------------------------------------
     def choose(self, request: Request) -> None:
-        """The user asks: `call` a server."""
+        """Select a server for the application's request and `call` it. Subclasses must implement
+        this.
+        """
         raise NotImplementedError
 
     def go_to(self, server: int, request: Request) -> None:
-        """The user asks this server, and no other."""
+        """Send a request to the specific server that the application has named."""
         self.call(server, request)
 
     def on_answer(self, server: int, request: Request, answer: Answer) -> None:
-        """A server has answered. By default the user is told what it said."""
+        """Handle a server's response. The default passes the response on to the application."""
         self.tell(request, answer.outcome, answer.value, answer.error)
 
     def on_lost(self, server: int, requests: list[Request]) -> None:
-        """The connection with a server is gone, or was refused: these wait for its answer.
+        """Handle the pending `requests` of a connection that was closed or refused.
 
-        By default some are asked again (`repeats`), and of the others the user is told so.
+        The default retries requests as `repeats` and `repeats_unsent` allow, and ends the others
+        with the error `broken`.
         """
         for request in requests:
             unsent = self.repeats_unsent and request.id in self.unsent
@@ -248,9 +266,9 @@ class Library(Replica):
         )
 
     def forget(self, request: int) -> int | None:
-        """A request is over, by an answer or by its deadline.
+        """Discard the state of a request that has completed or timed out.
 
-        Returns the server that was last asked; None where none was.
+        Return the last server that was used for the request, or None if there was none.
         """
         self.waiting.pop(request, None)
         self.unsent.discard(request)
@@ -258,7 +276,7 @@ class Library(Replica):
         self.then.pop(request, None)
         self.steps.pop(request, None)
         self.adding.pop(request, None)
-        if self.read.pop(request, None) is None:  # an update given up while it reads
+        if self.read.pop(request, None) is None:  # an update may have timed out during its read
             for step in [one for one, update in self.steps.items() if update.id == request]:
                 self.forget(step)
         return self.asked.pop(request, None)

@@ -1,26 +1,26 @@
-"""Cassandra's Python driver 3.29: cassandra/policies.py (TokenAwarePolicy over
-DCAwareRoundRobinPolicy, RetryPolicy, ExponentialReconnectionPolicy), cassandra/cluster.py
-(ResponseFuture, ControlConnection), cassandra/connection.py (ConnectionHeartbeat).
+"""Cassandra's Python driver 3.29, with its default load balancing, retry and reconnection policies.
 
-Decides: which node coordinates a request, and what is asked again.
-May not know: which nodes reach each other.
-- The driver reads all nodes and their data centres from the first that answers it. That one's data
-  centre is its own; nodes elsewhere are asked only if `used_hosts_per_remote_dc` says so.
-- A request's plan begins with the key's replicas in the ring's order, so all clients of a key share
-  one coordinator while it is up. Then the plan goes round the other nodes. Nodes without a
-  connection are left out.
-- What had its connection broken is asked of the plan's next node, each time (on_request_error). So
-  is UNAVAILABLE, if nothing was asked again before (on_unavailable). A time-out is told to the user
-  (on_read_timeout, on_write_timeout).
-- A node that was lost is dialled again after 1 s, then ever later, at most 600 s.
-- A connection that has been silent since the last heartbeat is tested, and closed if no answer
-  comes.
-- Nothing is asked twice at once (NoSpeculativeExecutionPolicy).
+The sources are cassandra/policies.py (TokenAwarePolicy over DCAwareRoundRobinPolicy, RetryPolicy,
+ExponentialReconnectionPolicy), cassandra/cluster.py (ResponseFuture, ControlConnection) and
+cassandra/connection.py (ConnectionHeartbeat).
 
-Simplified:
+- The driver learns all nodes and their data centres from the first node that responds, and treats
+  that node's data centre as local. It uses remote nodes only if `used_hosts_per_remote_dc` allows.
+- A query plan starts with the key's replicas in ring order, so all clients of a key share one
+  coordinator while it is up. The other nodes follow in round-robin order, and disconnected nodes
+  are skipped.
+- If a connection breaks, the request moves to the next node of its plan (on_request_error).
+  UNAVAILABLE is retried only if the request has not been retried before (on_unavailable). Timeouts
+  go to the application (on_read_timeout, on_write_timeout).
+- The driver reconnects to a lost node after 1 s, with exponential backoff up to 600 s.
+- An idle connection gets a heartbeat, and is closed if the heartbeat times out.
+- There is no speculative execution (NoSpeculativeExecutionPolicy).
+
+Simplifications:
+
 - There is one connection to each node.
-- The driver hears of new nodes when it connects to one, and at heartbeats; servers push it no
-  events.
+- Servers push no events. The driver learns of new nodes when it connects to a node, and from
+  heartbeats.
 """
 
 from __future__ import annotations
@@ -44,17 +44,18 @@ CONNECT_TIMEOUT_US = 5_000_000  # Cluster.connect_timeout
 
 
 class DriverSettings(RenewedSettings, frozen=True):
-    """Settings of the driver.
+    """The settings of Cassandra's Python driver.
 
-    local: the nodes of the client's own data centre; none: those of the one whose node answers it
-        first
-    used_hosts_per_remote_dc: how many nodes of each other data centre are asked, after all of its
-        own; DCAwareRoundRobinPolicy: 0
-    shuffle_replicas: a key's replicas are asked in random order, as Java's driver does;
-        TokenAwarePolicy: false
-    idle_heartbeat_interval: connections that were silent for so long are tested; Cluster: 30 s
-    idle_heartbeat_timeout: how long such a test waits before the connection is closed; Cluster:
-        30 s
+    local: The nodes of the client's local data centre. By default, the driver uses the data centre
+        of the first node that responds, as DCAwareRoundRobinPolicy does.
+    used_hosts_per_remote_dc: The number of nodes in each remote data centre that are tried after
+        all local nodes. The default is 0, as in DCAwareRoundRobinPolicy.
+    shuffle_replicas: Whether a key's replicas are tried in random order, as the Java driver does.
+        The default is false, as in TokenAwarePolicy.
+    idle_heartbeat_interval: The idle time after which a connection gets a heartbeat. The default is
+        30 s, as in the driver's Cluster class.
+    idle_heartbeat_timeout: How long the driver waits for a heartbeat's response before it closes
+        the connection. The default is 30 s, as in the driver's Cluster class.
     """
 
     local: tuple[int, ...] = ()
@@ -65,7 +66,7 @@ class DriverSettings(RenewedSettings, frozen=True):
 
 
 class CassandraDriver(RenewedLocks):
-    """Every node can coordinate; a key's replicas come first."""
+    """Cassandra's token-aware driver, which prefers a key's replicas as coordinators."""
 
     name = "cassandra"
     claims = "a key's replicas first, then the others of its data centre in turn (TokenAwarePolicy)"
@@ -75,17 +76,17 @@ class CassandraDriver(RenewedLocks):
     def __init__(self, *given: Any) -> None:
         super().__init__(*given)
         self.turn = self.stream.below(len(self.servers))
-        self.plans: dict[int, list[int]] = {}  # by request: the nodes that may still be asked
-        # what was asked again -> whether an earlier time may have taken effect
+        self.plans: dict[int, list[int]] = {}  # the remaining query plan of each request
+        # for each retried request, whether an earlier attempt may have taken effect
         self.retried: dict[int, bool] = {}
-        self.centres: dict[int, int] = {}  # the data centre of each node, as a server told
-        self.home = -1  # its own
+        self.centres: dict[int, int] = {}  # the data centre of each node, as a server reported it
+        self.home = -1  # the local data centre
         self.heard: set[int] = set()  # servers that have sent something since the last heartbeat
         self.tested: set[int] = set()  # servers whose answer to a heartbeat is awaited
 
     # ---- the nodes -------------------------------------------------------------------------------
     def on_start(self) -> None:
-        """The program connects: all contact points are asked, and the nearest answers first."""
+        """Ask all contact points for the list of nodes, and schedule the first heartbeat."""
         for server in self.servers:
             self._ask_for_peers(server)
         self.later(self.settings.idle_heartbeat_interval_us, self._beat)
@@ -94,11 +95,11 @@ class CassandraDriver(RenewedLocks):
         self.ask(server, "read", partial(self._learn, server), key=PEERS)
 
     def _learn(self, server: int, outcome: str, peers: Any, error: str | None) -> None:
-        """Which nodes there are; those of its own data centre get a connection."""
+        """Update the list of nodes from a server's response, and connect to new local nodes."""
         if error == REFUSED:
             self._hang_up(server)
         if outcome != "ok" or not isinstance(peers, list | tuple):
-            return  # it went away, or is no Cassandra
+            return  # the server is unreachable or is not Cassandra
         self.centres = dict(peers)
         self.servers = tuple(sorted(self.centres))
         if self.home < 0:
@@ -106,11 +107,11 @@ class CassandraDriver(RenewedLocks):
         for node in self._by_distance()[0]:
             if node not in self.connected and node not in self.pauses:
                 self.pauses[node] = FIRST_PAUSE_US
-                self.close(node)  # at the start a machine has connections that it knows nothing of
+                self.close(node)  # drop any connection that the simulation opened at the start
                 self.connect(node)
 
     def _by_distance(self) -> tuple[list[int], list[int]]:
-        """The nodes of its own data centre, and those elsewhere that may be asked."""
+        """Return the nodes of the local data centre, and the remote nodes that may be used."""
         centres, settings = self.centres, self.settings
         own = settings.local or [n for n in self.servers if centres.get(n, self.home) == self.home]
         elsewhere: dict[int, list[int]] = {}
@@ -122,12 +123,12 @@ class CassandraDriver(RenewedLocks):
 
     # ---- connections -----------------------------------------------------------------------------
     def connect(self, peer: int) -> None:
-        """Dial it, and give the attempt up after a while."""
+        """Start connecting to a node, and give up after the connect timeout."""
         super().connect(peer)
         self.later(CONNECT_TIMEOUT_US, self._hang_up, peer)
 
     def _hang_up(self, server: int) -> None:
-        """Close the connection, or stop dialling: the node is down for the driver."""
+        """Close the connection or connection attempt to a node, and mark the node as down."""
         self.close(server)
         self.on_disconnected(server)
 
@@ -141,7 +142,7 @@ class CassandraDriver(RenewedLocks):
         super().on_message(src, message)
 
     def _beat(self) -> None:
-        """ConnectionHeartbeat.run: ask those that were silent since the last time."""
+        """Send a heartbeat on each connection that has been idle (ConnectionHeartbeat.run)."""
         self.tested = self.connected - self.heard
         self.heard.clear()
         for server in sorted(self.tested):
@@ -154,7 +155,7 @@ class CassandraDriver(RenewedLocks):
         self._learn(server, outcome, peers, error)
 
     def _end_of_beat(self) -> None:
-        """Hang up on the servers that have not answered."""
+        """Close the connections whose heartbeat timed out, and schedule the next heartbeat."""
         silent, self.tested = sorted(self.tested), set()
         for server in silent:
             self._hang_up(server)
@@ -164,7 +165,9 @@ class CassandraDriver(RenewedLocks):
 
     # ---- requests --------------------------------------------------------------------------------
     def place(self, request: Request) -> None:
-        """Ask the first node of a new plan."""
+        """Build a query plan for a request, and send the request to the plan's first connected
+        node.
+        """
         self.plans[request.id] = self._plan(request.key)
         self._next(request)
 
@@ -183,7 +186,9 @@ class CassandraDriver(RenewedLocks):
         return [*replicas, *others, *far]
 
     def _next(self, request: Request) -> None:
-        """Ask the plan's next node that has a connection."""
+        """Send a request to the next connected node of its plan, or fail it with
+        NoHostAvailable.
+        """
         plan = self.plans[request.id]
         while plan:
             node = plan.pop(0)
@@ -205,7 +210,9 @@ class CassandraDriver(RenewedLocks):
             super().on_answer(server, request, said)
 
     def on_lost(self, server: int, requests: list[Request]) -> None:
-        """The node is down for the driver; what waited for it goes to the next one."""
+        """Schedule a reconnect to a lost node, and retry its requests on the next node of each
+        plan.
+        """
         self.never(self._hang_up, server)
         self.dial_again(server, 2, MOST_PAUSE_US, jitter=0.15)
         for request in requests:

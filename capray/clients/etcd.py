@@ -1,20 +1,25 @@
-"""etcd's Go client: clientv3 3.5 (client/v3/client.go, retry.go, retry_interceptor.go, lease.go,
-concurrency/session.go, concurrency/mutex.go) over gRPC's round_robin balancer.
+"""etcd's Go client, clientv3 3.5, with gRPC's round_robin balancer.
 
-Decides: which member is asked, what is asked again, how long a session takes itself to live.
-May not know: who leads, which member is cut off from the others.
-- A connection to every member; requests go round those that stand. A member that is cut off still
-  takes them, and cannot answer: nothing moves the client away from it.
-- A read that a member answers with an error ("leader changed", "request timed out") is asked again
-  at the next one, up to 100 times, with a pause after each majority of the members
-  (isSafeRetryImmutableRPC, roundRobinQuorumBackoff). A write's error is told to the user, but where
-  a learner says that it takes none.
-- Where a connection breaks, reads are asked again at another member, and writes that were not sent.
-  Of a write that was sent nobody knows. Dials are repeated after 1 s, then ever later (gRPC's
-  connection-backoff.md: factor 1.6, at most 120 s).
-- An increment reads, and writes on condition, until that holds (concurrency/stm.go).
-- A session is a lease, kept alive over a stream to one member, each third of its time; it counts
-  the time down itself, from the last answer, and is then over (`Done()`): its locks are lost.
+The sources are client.go, retry.go, retry_interceptor.go, lease.go, concurrency/session.go and
+concurrency/mutex.go in client/v3.
+
+- The client connects to every member, and rotates requests among the open connections. A member
+  that is partitioned from its peers keeps receiving its share of requests, although it cannot serve
+  them.
+- A read that fails, for example with "leader changed", is retried on the next member for up to 100
+  attempts. The client pauses each time it has tried a majority (isSafeRetryImmutableRPC,
+  roundRobinQuorumBackoff). A failed write is retried only if a learner rejected it.
+- If a connection breaks, reads and unsent writes are retried on another member. A write that was
+  sent has an unknown outcome. The client reconnects after 1 s, with a backoff factor of 1.6 up to
+  120 s (gRPC's connection-backoff.md).
+- An increment repeats a read and a compare-and-set until it succeeds (concurrency/stm.go).
+- A session is a lease that the client renews through one member, three times per TTL. If no renewal
+  is confirmed for one TTL, the session ends (`Done()`) and its locks are lost.
+
+Simplifications:
+
+- Acquiring a lock is a single request. The real client writes a key and watches its predecessor.
+- A key with a TTL is written with one request. The real client requests a lease first.
 """
 
 from __future__ import annotations
@@ -30,21 +35,22 @@ from capray.replica.messages import Request, Settings
 LEASE_OVER = "lease expired"
 MOST_PAUSE_US = 120_000_000
 MOST_TRIES = 100  # client/v3/options.go, defaultUnaryMaxRetries
-ROUND_PAUSE_US = 25_000  # defaultBackoffWaitBetween, more or less by a tenth
+ROUND_PAUSE_US = 25_000  # defaultBackoffWaitBetween, used with 10% jitter
 FOR_VOTERS = "etcdserver: rpc not supported for learner"
 
 
 class EtcdClientSettings(Settings, frozen=True):
-    """Settings of etcd's client.
+    """The settings of etcd's Go client.
 
-    ttl: a session's lease; by choice 10 s (concurrency: 60 s)
+    ttl: The time to live of a session's lease. The default of 10 s is chosen for capray, and the
+        default of etcd's concurrency package is 60 s.
     """
 
     ttl_us: Time = 10_000_000
 
 
 class EtcdClient(Library):
-    """Requests go round all members."""
+    """etcd's Go client, which rotates requests among all connected members."""
 
     name = "etcd"
     claims = "a connection to every member, requests in turn; none is left out for its silence"
@@ -58,13 +64,13 @@ class EtcdClient(Library):
         super().__init__(*given)
         self.turn = self.stream.below(len(self.servers))
         self.lease = 0
-        self.opening = False  # a lease has been asked for
-        self.stream_to = -1  # the member that hears that the session lives
-        self.tries: dict[int, int] = {}  # by request: how often it was refused
+        self.opening = False  # whether a request for a lease is pending
+        self.stream_to = -1  # the member that receives the session's keepalives
+        self.tries: dict[int, int] = {}  # the number of failed attempts of each request
 
     # ---- requests --------------------------------------------------------------------------------
     def choose(self, request: Request) -> None:
-        """The next member that has a connection gets it."""
+        """Send a request to the next connected etcd member, or queue it until one is connected."""
         server = self._next()
         if server < 0:
             self.unplaced[request.id] = request
@@ -72,7 +78,9 @@ class EtcdClient(Library):
             self.go_to(server, request)
 
     def go_to(self, server: int, request: Request) -> None:
-        """Locks are asked for with the session's lease."""
+        """Send a request to `server`. A lock request first waits for the session to have a
+        lease.
+        """
         if request.f not in ("acquire", "release"):
             self.call(server, request)
         elif self.lease:
@@ -91,14 +99,16 @@ class EtcdClient(Library):
 
     def on_answer(self, server: int, request: Request, answer: Answer) -> None:
         if request.f == "acquire" and answer.outcome != "ok":
-            self.choose(request)  # its place in the line, if it has one, is its lease's
+            self.choose(request)  # the lease keeps any position in the lock's queue
         elif answer.outcome == "fail" and self._may_repeat(request, answer):
             self._try_next(request)
         else:
             super().on_answer(server, request, answer)
 
     def _may_repeat(self, request: Request, answer: Answer) -> bool:
-        """Whether the next member may be asked what this one refused."""
+        """Return whether a request that one etcd member rejected may be retried on the next
+        member.
+        """
         if self.tries.get(request.id, 0) + 1 == MOST_TRIES:
             return False
         return request.f == "read" or (answer.error == FOR_VOTERS and len(self.servers) > 1)
@@ -117,7 +127,7 @@ class EtcdClient(Library):
         return super().forget(request)
 
     def on_lost(self, server: int, requests: list[Request]) -> None:
-        """A connection broke, or was refused."""
+        """Schedule a reconnect to a lost member, and move its requests and keepalives elsewhere."""
         self.dial_again(server, 1.6, MOST_PAUSE_US, jitter=0.2)
         super().on_lost(server, requests)
         if server == self.stream_to:
@@ -161,7 +171,10 @@ class EtcdClient(Library):
             self._end_session()
 
     def _end_session(self) -> None:
-        """Its time is over, as far as it knows."""
+        """End the session because its lease has expired, and report its locks as lost.
+
+        Pending lock requests are repeated in a new session.
+        """
         self.lease = 0
         self.never(self._keep_alive)
         self.lose_locks(LEASE_OVER)

@@ -1,8 +1,14 @@
-"""Kafka's Java client, 4.1, on a machine of its own: a producer and a consumer, which know all
-brokers (bootstrap.servers).
+"""Kafka's Java client 4.1 on a separate machine, with one producer and one consumer.
 
-Decides: nothing; capray/policies/kafka has the client, for it stands beside nodes, too.
-May not know: who leads.
+All brokers are listed in bootstrap.servers. The client sends each request to the leader that its
+metadata names. It refreshes the metadata if that broker rejects the request or does not respond
+within request.timeout.ms. The implementation is in capray/policies/kafka, because the same client
+also runs on the cluster's nodes.
+
+Simplifications:
+
+- Transactions, consumer groups and compression are not modelled.
+- A produce request or a fetch names a single topic partition.
 """
 
 from __future__ import annotations
@@ -16,7 +22,7 @@ from capray.replica.messages import Request
 
 
 class KafkaClient(Library):
-    """One application."""
+    """The adapter that runs a Kafka producer and consumer as a remote client's library."""
 
     name = "kafka"
     claims = (
@@ -34,7 +40,9 @@ class KafkaClient(Library):
         self.java.ask(request)
 
     def go_to(self, server: int, request: Request) -> None:
-        """A client cannot choose its broker: the partition's leader takes all."""
+        """Send a request to its topic partition's leader, because a client cannot choose a
+        broker.
+        """
         self.java.ask(request)
 
     def done(self, request: int, outcome: str, result: Any, error: str | None) -> None:

@@ -1,8 +1,4 @@
-"""The messages between a client's machine and a server.
-
-Decides: the form of a question and of its answer.
-May not know: stores, libraries.
-"""
+"""The request and response messages between a remote client and a server."""
 
 from __future__ import annotations
 
@@ -12,18 +8,18 @@ from capray.replica.messages import READ, RESPONSE, WRITE, Message, Request
 
 
 class Call(Message, frozen=True, tag="client:call"):
-    """A client asks a server; its machine has numbered the request."""
+    """A remote client's request to a server, with an ID that the client has assigned."""
 
     request: Request
 
     @property
     def kind(self) -> int:  # type: ignore[override]
-        """Its class for the network."""
+        """Return the message class that the network uses for this request, READ or WRITE."""
         return READ if self.request.f == "read" else WRITE
 
 
 class Answer(Message, frozen=True, tag="client:answer"):
-    """The server's answer to request `id`, in a history's terms."""
+    """A server's response to request `id`, with the outcome "ok", "fail" or "info" (unknown)."""
 
     kind = RESPONSE
     id: int

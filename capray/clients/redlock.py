@@ -1,9 +1,13 @@
-"""Redlock: "Distributed Locks with Redis" (Redis documentation), "The Redlock algorithm", steps 1
-to 5.
+"""The Redlock client, after steps 1 to 5 of "The Redlock algorithm" in "Distributed Locks with
+Redis" (Redis documentation).
 
-Decides: whether a lock is got: by a majority of the servers, before its time is up.
-May not know: which servers live. All are asked at once. Where too few say yes, what was taken is
-given back, and asked for again after a random pause. What is no lock goes to the first server.
+The client requests a lock from all servers at once, and waits up to 50 ms for their responses. It
+holds the lock if a majority grants it, until the TTL expires. Otherwise it releases the lock on all
+servers and retries after a random pause.
+
+Simplifications:
+
+- Requests other than lock requests always go to the first server.
 """
 
 from __future__ import annotations
@@ -18,21 +22,22 @@ from capray.policies.common.expiring_keys import HELD
 from capray.replica import majority
 from capray.replica.messages import Request
 
-PATIENCE_US = 50_000  # for a server that is silent: "in the ~ 5-50 milliseconds range"
+PATIENCE_US = 50_000  # the timeout per server, for which the documentation suggests 5 to 50 ms
 
 
 class Redlock(RenewedLocks):
-    """A lock is whose a majority says."""
+    """A client that holds a lock once a majority of independent Redis servers has granted it."""
 
     name = "redlock"
     claims = "a lock is whose a majority of independent servers says (Redlock)"
 
     def __init__(self, *given: Any) -> None:
         super().__init__(*given)
-        self.votes: dict[int, list[bool]] = {}  # by request: what the servers have said this time
+        # the servers' votes in each request's current attempt
+        self.votes: dict[int, list[bool]] = {}
 
     def place(self, request: Request) -> None:
-        """Ask all servers for a lock."""
+        """Send a lock request to all servers, and any other request to the first server."""
         if request.f not in ("acquire", "release"):
             self.call(self.servers[0], request)
             return
@@ -45,31 +50,35 @@ class Redlock(RenewedLocks):
         self.later(PATIENCE_US, self._count, request.id)
 
     def _vote(self, number: int, votes: list[bool], outcome: str, *_: Any) -> None:
-        """A server has answered, or its connection broke."""
+        """Record one server's response to a lock request, and count the votes if it was the
+        last.
+        """
         votes.append(outcome == "ok")
         if len(votes) == len(self.servers) and self.votes.get(number) is votes:
             self.never(self._count, number)
             self._count(number)
 
     def _count(self, number: int) -> None:
-        """All have answered, or had their time."""
+        """Decide a lock request by majority, after all servers have responded or timed out."""
         won = sum(self.votes.pop(number, ())) >= majority(len(self.servers))
         request = self.waiting.get(number)
         if request is None:
             return
         if request.f == "acquire" and not won and number not in self.then:
-            for server in self.servers:  # give back what was taken
+            for server in self.servers:  # release the partly acquired lock
                 self.ask(server, "release", _nothing, self.node, request.key)
         said = Answer(number, "ok" if won else "fail", None, None if won else HELD)
         self.on_answer(self.servers[0], request, said)
 
     def ask_again(self, request: Request) -> None:
-        """After a random pause, so that those who want the same lock do not meet again."""
+        """Retry a lock request after a random pause, so that competing clients do not collide
+        again.
+        """
         pause = self.stream.below(2 * self.settings.retry_us) + 1
         self.later(pause, self._try_again, request.id)
 
     def on_lost(self, server: int, requests: list[Request]) -> None:
-        """A lost server has no vote; requests that are no locks go on waiting."""
+        """Count a disconnected server's pending votes as refusals, and reconnect after 1 s."""
         super().on_lost(server, [request for request in requests if request.id < 0])
         self.dial_again(server, 1, FIRST_PAUSE_US)
 

@@ -1,13 +1,12 @@
-"""Locks that are keys with a time to live, as redis-py's Lock and Cassandra recipes have them.
+"""Client-side handling of locks that are keys with a TTL, as in redis-py and Cassandra recipes.
 
-Decides: how often a lock is asked for, when it is renewed, until when its holder may count on it.
-May not know: which server is asked, what a server makes of it
-(capray/policies/common/expiring_keys.py).
-- A lock that another holds is asked for again after `retry`.
-- Its holder renews it each third of its time, and counts that time from when it asked, by its own
-  clock ("validity time" of the Redlock algorithm). If no renewal succeeds, it gives the lock up
-  then.
-- A machine that stands still does not.
+Several libraries inherit from `RenewedLocks`. The server's side is in
+capray/policies/common/expiring_keys.py.
+
+- If another client holds a lock, the request is repeated after `retry`.
+- The holder renews its lock three times per TTL. It counts the TTL on its own clock from the time
+  of its request, like the validity time of Redlock, and gives the lock up if no renewal succeeds.
+- A paused client cannot give its lock up, so it may still count as the holder after the TTL.
 """
 
 from __future__ import annotations
@@ -25,10 +24,11 @@ TIME_IS_UP = "its time is up, and it could not be renewed"
 
 
 class RenewedSettings(Settings, frozen=True):
-    """Settings of locks with a time to live.
+    """The settings of locks that have a time to live.
 
-    ttl: a lock's time to live; microseconds; by choice 10 s
-    retry: pause before a lock is asked for again; redis-py: sleep, 0.1 s
+    ttl: The time to live of a lock. The default of 10 s is chosen for capray.
+    retry: The pause before a lock is requested again. redis-py calls it sleep, and its default is
+        0.1 s.
     """
 
     ttl_us: Time = 10_000_000
@@ -36,17 +36,17 @@ class RenewedSettings(Settings, frozen=True):
 
 
 class RenewedLocks(Library):
-    """A library whose locks run out."""
+    """The base class of client libraries whose locks expire unless they are renewed."""
 
     Settings = RenewedSettings
     settings: Any
 
     def __init__(self, *given: Any) -> None:
         super().__init__(*given)
-        self.since: dict[str, int] = {}  # when each lock held, or asked for, was last asked for
+        self.since: dict[str, int] = {}  # when each lock was last requested or renewed
 
     def place(self, request: Request) -> None:
-        """Ask the server that this request is for."""
+        """Route a request to the appropriate server. Subclasses must implement this."""
         raise NotImplementedError
 
     def choose(self, request: Request) -> None:
@@ -56,7 +56,10 @@ class RenewedLocks(Library):
         self.call(server, self._signed(request))
 
     def _signed(self, request: Request) -> Request:
-        """Locks are asked for with who asks, and for how long."""
+        """Return the request with the owner, and for an acquire the TTL, that a lock request needs.
+
+        An acquire also records its start time, and a release cancels the lock's timers.
+        """
         if request.f == "acquire":
             self.since[request.key] = self.now
             return replace(request, value=(self.node, self.settings.ttl_us))
@@ -67,7 +70,9 @@ class RenewedLocks(Library):
         return request
 
     def on_answer(self, server: int, request: Request, answer: Answer) -> None:
-        """A lock is got, renewed, or asked for again."""
+        """Report a response, start the timers of a granted lock, or retry a rejected lock
+        request.
+        """
         if request.f == "acquire" and answer.outcome == "ok":
             left = self.since[request.key] + self.settings.ttl_us - self.now
             self.later(left, self._give_up, request.key)
@@ -75,14 +80,14 @@ class RenewedLocks(Library):
         elif (
             request.f == "acquire"
             and request.id not in self.then
-            and (request.to < 0 or answer.error == HELD)  # else that server never will
+            and (request.to < 0 or answer.error == HELD)  # a fixed server's other errors are final
         ):
             self.ask_again(request)
             return
         self.tell(request, answer.outcome, answer.value, answer.error)
 
     def ask_again(self, request: Request) -> None:
-        """Try for a lock once more, a little later."""
+        """Schedule another attempt to acquire a lock after the `retry` pause."""
         self.later(self.settings.retry_us, self._try_again, request.id)
 
     def _renew(self, lock: str) -> None:

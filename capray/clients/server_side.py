@@ -1,9 +1,8 @@
-"""A server that clients on other machines ask.
+"""The adapter that lets a policy's replica serve remote clients.
 
-Decides: how a call becomes a request of the policy's replica, and its reply an answer.
-May not know: policies, libraries.
-- The replica cannot tell who asks, but by `Request.session`.
-- A client that hangs up gets no answer; what it asked may still take effect.
+The adapter turns each `Call` message into a request with a new ID, and turns the replica's reply
+into an `Answer` message. A client that disconnects gets no response, although its request may still
+take effect.
 """
 
 from __future__ import annotations
@@ -20,17 +19,17 @@ from capray.replica.replica import REPLY, SEND, Replica
 from capray.replica.status_text import Doing
 from capray.replica.validation import call_connection_handler
 
-FIRST_CALL = 1 << 40  # requests of other machines are numbered from here, the node's own below
+FIRST_CALL = 1 << 40  # remote requests get IDs above this value, and local requests below it
 
 
 class RemoteCallAdapter(Replica):
-    """A policy's replica, with calls handed to it and its replies sent back."""
+    """A wrapper that passes remote clients' calls to a replica and sends its replies back."""
 
     def __init__(self, replica: Replica) -> None:
         super().__init__(replica.node, replica.nodes, replica.settings, replica.stream)
         self.replica = replica
         self.effects = replica.effects
-        self.calls: dict[int, tuple[int, int]] = {}  # request -> client's machine, its call
+        self.calls: dict[int, tuple[int, int]] = {}  # request ID -> (client, the client's call ID)
         self.taken = FIRST_CALL
 
     def _awake(self) -> Replica:
@@ -40,7 +39,7 @@ class RemoteCallAdapter(Replica):
         return self.replica
 
     def _send_answers(self) -> None:
-        """Turn replies to calls, among the effects just recorded, into messages."""
+        """Replace the replica's recorded replies to remote calls with messages to their clients."""
         if not self.calls:
             return
         for at, effect in enumerate(self.effects):
@@ -49,7 +48,7 @@ class RemoteCallAdapter(Replica):
                 self.effects[at] = (SEND, client, Answer(call, effect[2], effect[3], effect[4]))
 
     def call_synced(self, method: Callable[..., None], *about: Any) -> None:
-        """A method that the replica has asked for when the disk is done."""
+        """Run a replica's callback for a completed disk sync, and send any resulting responses."""
         self._awake()
         method(*about)
         self._send_answers()

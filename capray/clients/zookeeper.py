@@ -1,23 +1,25 @@
-"""ZooKeeper's Python client: kazoo 2.8 to 2.11 (kazoo/protocol/connection.py, ConnectionHandler).
+"""kazoo 2.8 to 2.11, the Python client of ZooKeeper, after ConnectionHandler in
+kazoo/protocol/connection.py.
 
-Decides: which server the session is with, when it is given up, what its user is told.
-May not know: who leads, which server is in step.
-- One session on one server. Each round tries the servers in random order (`_expand_client_hosts`),
-  then pauses: 0.06 to 0.14 s, and after each further round that reached none 1.2 to 2.8 times as
-  long as before, at most an hour (KazooRetry: delay 0.1, backoff 2, max_jitter 0.4; the client's
-  own max_delay, `_RETRY_COMPAT_DEFAULTS`).
-- A dial may take as long as the session (`_connect`: `timeout=session_timeout`); the answer to the
-  session's greeting a part of that, by the number of servers (`connect_timeout`).
-- When for a third of the time-out that the server has granted, less up to 0.4 s, nothing was asked,
-  a ping goes out; if it has no answer after another such time, the connection is dropped
-  (`_connect_attempt`).
-- What waited is then lost: reads have failed, of writes nobody knows (`_notify_pending`). What is
-  asked without a connection waits for the next one.
-- Its Counter reads, and writes on condition (kazoo/recipe/counter.py, `_change`), again after a
-  pause where the version differs, and also where the connection was lost: so it may add twice.
-- Its user is told SUSPENDED when the connection is gone, and LOST when a server says that the
-  session has expired. With `trust_suspended` a lock's holder takes SUSPENDED for its end, as the
-  documentation advises; without it only LOST.
+- The client has one session, on one server at a time. It tries the servers in random order
+  (`_expand_client_hosts`) and then pauses for 0.06 to 0.14 s. After each further failed round, the
+  pause grows by a factor of 1.2 to 2.8, up to an hour (KazooRetry with delay 0.1, backoff 2 and
+  max_jitter 0.4, and `_RETRY_COMPAT_DEFAULTS`).
+- A connection attempt may take as long as the session timeout (`_connect`). The session handshake
+  may take that time divided by the number of servers (`connect_timeout`).
+- The client sends a ping after it has been idle for a third of the granted timeout, minus up to 0.4
+  s. It disconnects if the ping gets no response within the same time (`_connect_attempt`).
+- When a connection is lost, pending reads fail and pending writes have an unknown outcome
+  (`_notify_pending`). New requests wait for the next connection.
+- The Counter recipe uses a read and a conditional write (kazoo/recipe/counter.py, `_change`). It
+  retries after a version conflict and also after a connection loss, so it can add twice.
+- The application sees SUSPENDED when the connection is lost, and LOST when a server reports that
+  the session has expired. With `trust_suspended`, a lock holder gives its lock up on SUSPENDED, as
+  the documentation advises. Otherwise it does so only on LOST.
+
+Simplifications:
+
+- Watches are not modelled, so acquiring a lock is a single request.
 """
 
 from __future__ import annotations
@@ -35,11 +37,13 @@ EXPIRED = "session expired"
 
 
 class KazooSettings(Settings, frozen=True):
-    """Settings of a kazoo client.
+    """The settings of a kazoo client.
 
-    session_timeout: session time-out asked for; the server grants 2 to 20 ticks; none: the
-        policy's `session_timeout`, and it pings at least as often as KazooClient(timeout=10.0)
-    trust_suspended: a lock's holder gives it up when the connection is suspended
+    session_timeout: The session timeout that the client requests, of which the server grants 2 to
+        20 ticks. By default the policy's `session_timeout` applies, and the client pings at least
+        as often as with kazoo's default timeout of 10 s.
+    trust_suspended: Whether a lock holder gives its lock up as soon as the connection is suspended.
+        The default is true, as kazoo's documentation advises.
     """
 
     session_timeout_us: Time | None = None
@@ -47,7 +51,7 @@ class KazooSettings(Settings, frozen=True):
 
 
 class Kazoo(Library):
-    """One session that goes from server to server."""
+    """The kazoo client, which keeps one ZooKeeper session and moves it between servers."""
 
     name = "zookeeper"
     claims = "one session on one server; the next one when that is silent or gone (kazoo)"
@@ -59,14 +63,14 @@ class Kazoo(Library):
     def __init__(self, *given: Any) -> None:
         super().__init__(*given)
         self.round: list[int] = []  # servers still to be tried in this round
-        self.server = -1  # with which it has, or wants, its connection
+        self.server = -1  # the server to which the client is connected or connecting
         self.session = 0
         self.asked_us: int = self.settings.session_timeout_us or TIMEOUT_US
-        self.granted_us = self.asked_us  # the session's time-out, once a server has told it
+        self.granted_us = self.asked_us  # the session timeout that the server granted
         self.in_session = False
         self.pinged = False
         self.pause_us = FIRST_PAUSE_US
-        self.suspended: set[str] = set()  # locks that are its session's, if that lives
+        self.suspended: set[str] = set()  # locks to regain if the session survives
 
     def on_start(self) -> None:
         self._begin_round()
@@ -77,13 +81,13 @@ class Kazoo(Library):
         while left:
             self.round.append(left.pop(self.stream.below(len(left))))
         for server in self.round[1:]:
-            if server in self.connected:  # at the start: it has one connection at a time
+            if server in self.connected:  # kazoo keeps only one of the initial connections
                 self.close(server)
                 self.connected.discard(server)
         self._try_next()
 
     def _try_next(self) -> None:
-        """Dial the round's next server; after the last one pause."""
+        """Connect to the next server of this round, or pause before a new round if none is left."""
         self.in_session = False
         if not self.round:
             pause = self._jittered(self.pause_us)
@@ -98,7 +102,7 @@ class Kazoo(Library):
             self.later(self.asked_us, self._on_silence)
 
     def _jittered(self, pause_us: int) -> int:
-        """A pause before the next try (KazooRetry)."""
+        """Return `pause_us` with up to 40% of random jitter, as KazooRetry does."""
         return pause_us * (600 + self.stream.below(801)) // 1000
 
     def on_connected(self, peer: int) -> None:
@@ -107,19 +111,24 @@ class Kazoo(Library):
             self._greet()
 
     def _greet(self) -> None:
-        """Ask for a new session, or for the old one."""
+        """Send the handshake that opens a new ZooKeeper session or resumes the existing session."""
         asks = [self.session, self.settings.session_timeout_us or 0]
         self.ask(self.server, "connect", self._greeted, asks)
         self.later(self.asked_us // len(self.servers), self._on_silence)
 
     def _leave(self) -> None:
-        """Give the connection up, and try the next server."""
+        """Close the current connection, and try the next server."""
         self.connected.discard(self.server)
         self.close(self.server)
         self._lose()
 
     def _lose(self) -> None:
-        """The connection is gone: so is what waited on it."""
+        """End the pending requests of a lost connection, suspend the locks, and try the next
+        server.
+
+        Requests to acquire a lock stay pending, and locks are suspended only with
+        `trust_suspended`.
+        """
         self.never(self._on_silence)
         for request in list(self.waiting.values()):
             if request.id < 0:
@@ -132,14 +141,18 @@ class Kazoo(Library):
         self._try_next()
 
     def on_lost(self, server: int, requests: list[Request]) -> None:
-        """The server closed the connection, or refused it."""
+        """Move to the next server if the current server has closed or refused the connection."""
         if server == self.server:
             self._lose()
 
     # ---- a session -------------------------------------------------------------------------------
     def _greeted(self, outcome: str, told: Any, error: str | None) -> None:
-        """A server has taken the session, or said that it has expired: the next one gives a new
-        one."""
+        """Handle the response to a session handshake, and send the waiting requests if it
+        succeeded.
+
+        Otherwise the client tries the next server, and asks for a new session if the old one has
+        expired.
+        """
         if outcome == "ok" and told[0]:
             self.session, self.granted_us = told
             if not self.settings.session_timeout_us:
@@ -149,7 +162,7 @@ class Kazoo(Library):
             self._watch()
             self.regain_locks(self.suspended)
             self.suspended.clear()
-            # a lock's place in the line is its session's
+            # the session keeps its position in each lock's queue
             for request in [*self.in_line(), *self.take_unplaced()]:
                 self.call(self.server, request)
             return
@@ -162,12 +175,14 @@ class Kazoo(Library):
         self._leave()
 
     def _watch(self) -> None:
-        """Something was asked: the next ping is due a while from now."""
+        """Restart the idle timer, which fires after about a third of the session timeout."""
         third = self.granted_us // 3
         self.later(max(third - self.stream.below(JITTER_US), 1000), self._on_silence)
 
     def _on_silence(self) -> None:
-        """Ping; where that, a greeting or a dial had no answer, leave."""
+        """Ping an idle session, or leave the server if a ping, handshake or connect has timed
+        out.
+        """
         if self.in_session and not self.pinged:
             self.pinged = True
             self.ask(self.server, "ping", self._answered)
@@ -179,7 +194,7 @@ class Kazoo(Library):
         self.pinged = False
 
     def go_to(self, server: int, request: Request) -> None:
-        """Have the session with this server from now on."""
+        """Move the session to `server` if it is elsewhere, and send the request there."""
         if server == self.server:
             self.choose(request)
             return
@@ -189,7 +204,7 @@ class Kazoo(Library):
         self._note_release(request)
 
     def choose(self, request: Request) -> None:
-        """Ask the session's server, or wait for one."""
+        """Send a request to the session's server, or queue it until a session is established."""
         if self.in_session:
             self.call(self.server, request)
             self._watch()
@@ -198,13 +213,15 @@ class Kazoo(Library):
             self._note_release(request)
 
     def _note_release(self, request: Request) -> None:
-        """A lock that its user lets go is not hers again when the session is back."""
+        """Ensure that a lock released while disconnected is not regained when the session
+        resumes.
+        """
         if request.f == "release":
             self.suspended.discard(request.key)
 
     # ---- updates ---------------------------------------------------------------------------------
     def begin_again(self, update: Request) -> None:
-        """After a pause, each time a longer one."""
+        """Restart an increment after a pause that grows with each attempt."""
         pause = self._jittered(self.adding[update.id] or FIRST_PAUSE_US)
         self.adding[update.id] = min(2 * pause, MOST_PAUSE_US)
         self.later(pause, self._read_again, update)
