@@ -1,8 +1,11 @@
-"""Histories of transactions, from read uncommitted to strict serializable.
+"""Check histories of transactions for isolation levels from read uncommitted to strict
+serializable.
 
-micro_ops.py reads the steps; lists.py and registers.py say what each key shows (anomalies.py);
-cycles.py finds what no order allows, version_order_search.py tries the orders of writes that nobody
-saw; check_isolation_levels.py judges.
+Start with `check_isolation_levels.py`. As in Elle, the checker builds a graph of dependencies
+between transactions and looks for cycles. `micro_ops.py` parses the steps of each transaction.
+`lists.py` and `registers.py` derive the dependencies of each key, and `anomalies.py` defines the
+levels and anomalies. `cycles.py` finds cycles, and `version_order_search.py` searches over the
+orders of writes that no read reveals.
 """
 
 from capray.checkers.transactions.anomalies import ALL_LEVELS, LEVELS

@@ -1,10 +1,13 @@
-"""What a history of transactions shows, the levels, and what each forbids.
+"""Define the dependencies between transactions, the isolation levels and the anomalies.
 
-Decides: the kinds of links between transactions, the names of anomalies and their words.
-May not know: how they are found.
-Sources: Adya, "Weak Consistency", MIT 1999 (the links, G0 to G2); Cerone and Gotsman, "Analysing
-Snapshot Isolation", PODC 2016 (no circle without two rw in a row); Kingsbury and Alvaro, "Elle",
-VLDB 2020 (lists tell the order of their writes; the anomalies that take no circle).
+An isolation level is a set of dependency types (links) that must not form a cycle. Some anomalies,
+such as a read of an aborted write, violate a level without any cycle. `DependencyFacts` collects
+both kinds of finding from all keys.
+
+Sources: Adya, "Weak Consistency", MIT 1999 (the dependencies, and G0 to G2); Cerone and Gotsman,
+"Analysing Snapshot Isolation", PODC 2016 (snapshot isolation allows only cycles with two
+consecutive rw edges); Kingsbury and Alvaro, "Elle", VLDB 2020 (lists reveal the order of their
+writes, and the anomalies without a cycle).
 """
 
 from __future__ import annotations
@@ -16,19 +19,22 @@ from capray.checkers.transactions.micro_ops import READ, steps_of, verb_of
 from capray.checkers.value_equality import canonical
 from capray.record.record import Operation
 
-# Why one transaction comes before another.
-WW = "ww"  # the other wrote after it
-WR = "wr"  # the other read what it wrote
-RW = "rw"  # it did not see what the other wrote
-SESSION = "session"  # its client asked the other later
-REAL_TIME = "real time"  # it ended before the other began
-NOBODY = -1  # the writer of what was there at first
+# The reasons why a transaction A must precede a transaction B.
+WW = "ww"  # B wrote a later version of a key than A.
+WR = "wr"  # B read a version that A wrote.
+RW = "rw"  # A read an older version than the one that B wrote (an anti-dependency).
+SESSION = "session"  # The same client ran A and then B.
+REAL_TIME = "real time"  # A completed before B began.
+NOBODY = -1  # Stands for the writer of a key's initial value.
 
-Edge = tuple[int, int, str, Hashable]  # before, after, why, the key
+Edge = tuple[int, int, str, Hashable]  # (before, after, dependency type, key)
 
 
 class Level(NamedTuple):
-    """A level forbids circles of these links. `snapshots`: but for those with two rw in a row."""
+    """An isolation level, which forbids cycles made of the dependency types in `links`.
+
+    If `snapshots` is true, a cycle with two consecutive rw edges is allowed.
+    """
 
     name: str
     links: frozenset[str]
@@ -40,7 +46,7 @@ STRICT = Level("strict-serializable", _DATA | {SESSION, REAL_TIME})
 SNAPSHOT = Level("snapshot-isolation", _DATA, snapshots=True)
 COMMITTED = Level("read-committed", frozenset((WW, WR)))
 UNCOMMITTED = Level("read-uncommitted", frozenset((WW,)))
-LADDER = (  # the strongest first
+LADDER = (  # The strongest level comes first.
     STRICT,
     Level("strong-session-serializable", _DATA | {SESSION}),
     Level("serializable", _DATA),
@@ -58,8 +64,11 @@ ALL_LEVELS = (*LEVELS[:3], SESSION_SNAPSHOT.name, *LEVELS[3:])
 
 
 class Anomaly(NamedTuple):
-    """`formal`: as Adya or Elle call it. `breaks`: the weakest level that forbids one which takes
-    no circle."""
+    """The description of an isolation anomaly (`words`) and its name in Adya's thesis or in Elle
+    (`formal`).
+
+    For an anomaly that is detected without a cycle, `breaks` is the weakest level that forbids it.
+    """
 
     words: str
     formal: str
@@ -114,8 +123,10 @@ ANOMALIES: Mapping[str, Anomaly] = {
 
 
 class NonCycleAnomaly(NamedTuple):
-    """An anomaly that takes no circle: its name, who took part (the guilty one last), and the value
-    that it is about."""
+    """An anomaly that was detected without a dependency cycle, with the key and value concerned.
+
+    `transactions` lists the positions of the transactions involved, with the offending one last.
+    """
 
     name: str
     transactions: tuple[int, ...]
@@ -124,8 +135,11 @@ class NonCycleAnomaly(NamedTuple):
 
 
 class WriteChain(NamedTuple):
-    """Writes of one key that follow one another directly: who wrote the first, who the last, and
-    who read the last."""
+    """A run of writes to one key that are known to follow each other directly.
+
+    `first` and `last` are the transactions that made the first and last write. `readers` are the
+    transactions that read the last write.
+    """
 
     first: int
     last: int
@@ -133,15 +147,21 @@ class WriteChain(NamedTuple):
 
 
 class DependencyFacts:
-    """What the keys show. `happened`: by transaction; one of unknown outcome did where somebody
-    built on it. `open`: the runs of keys whose order is not told; each key's first comes first."""
+    """The dependencies (`edges`) and the anomalies without a cycle (`findings`) of all keys of a
+    history.
+
+    `happened` says for each transaction whether it took effect. `open` has the write chains of each
+    key whose version order is not fully known, beginning with the chain that starts at the initial
+    value.
+    """
 
     def __init__(self, ops: Sequence[Operation], happened: Sequence[bool]) -> None:
         self.ops, self.happened = ops, happened
         self.edges: list[Edge] = []
         self.findings: list[NonCycleAnomaly] = []
         self.open: dict[Hashable, list[WriteChain]] = {}
-        self.is_all_linked = True  # whether each key's first run has its edges to all others
+        # Whether the first chain of every key has edges to all its other chains.
+        self.is_all_linked = True
 
     def link(self, before: int, after: int, why: str, key: Hashable) -> None:
         happened = self.happened
@@ -162,8 +182,12 @@ class DependencyFacts:
     def follow(
         self, key: Hashable, known: WriteChain, others: Sequence[WriteChain], is_told: bool = True
     ) -> None:
-        """Runs in an order that nobody saw, all after the one that is known. `is_told`: at every
-        level, and not just from snapshot isolation on."""
+        """Record that the write chains `others` of a key follow the chain `known`, in an unknown
+        order.
+
+        If `is_told` is false, that order is certain only at snapshot isolation and above, so no ww
+        edges are added.
+        """
         is_small = len(known.readers) * len(others) <= _MOST_PAIRS
         self.is_all_linked &= is_small and is_told or not others
         for run in others:
@@ -175,7 +199,9 @@ class DependencyFacts:
             self.open[key] = [known, *others]
 
 
-_MOST_PAIRS = 10_000  # of readers and later writers of one key; of more the search links some
+# The limit on readers times later writers of one key. Beyond it, the version order search adds the
+# rw edges that it needs.
+_MOST_PAIRS = 10_000
 
 
 def classify_cycle(circle: Sequence[Edge], ops: Sequence[Operation] = ()) -> str:

@@ -1,9 +1,13 @@
-"""A history of transactions judged at every level.
+"""Check a history of transactions against every isolation level.
 
-Decides: the verdicts, which anomaly is the evidence, what registers held at first.
-May not know: files, how evidence is told.
+`isolation` is the entry point. It infers the initial values, collects the dependencies of each key,
+and looks for anomalies and dependency cycles. If reads do not reveal the order of some writes, it
+searches for an order without a cycle. If a value was written more than once, it tries each writer
+that a read may have seen.
 
-The evidence against a level is that against the weakest one which is broken: it breaks all above.
+A violation of one level also violates all stronger levels. Each verdict therefore shows the
+evidence against the weakest violated level. In this package, a knot is a strongly connected
+component of the dependency graph.
 """
 
 from __future__ import annotations
@@ -44,8 +48,10 @@ from capray.checkers.weak.sequential import ties_in_a_process
 from capray.record.record import Operation
 
 CIRCLES = "circles"
-_MOST_TRIED = 20_000  # transactions, in all ways of reading a history whose values repeat
-_STEPS_A_TRANSACTION = 50  # of the search, beside its budget
+# The limit on transactions times ways of matching reads with writers, if values repeat.
+_MOST_TRIED = 20_000
+# The search may take this many steps per transaction in addition to its budget.
+_STEPS_A_TRANSACTION = 50
 _EITHER_WAY = (
     "No read shows the order of some writes. Every possible order has a "
     "dependency cycle, and the evidence shows one of them."
@@ -63,10 +69,15 @@ Key = ListKey | RegisterKey
 
 
 class Isolation(msgspec.Struct):
-    """`strongest`: the strongest level that holds, "none" if no level does, with "at least" where a
-    stronger one is undecided. `levels`: all verdicts, the strongest first. `anomalies`: how many of
-    each were found; circles that share transactions count once. `initial`: what registers were
-    found to hold at first."""
+    """The verdicts of a history of transactions on all isolation levels.
+
+    Attributes:
+        strongest: The strongest level that holds, prefixed with "at least" if a stronger level is
+            undecided. If no level was shown to hold, it is "none" or "unknown".
+        levels: The verdicts, the strongest level first.
+        anomalies: The number of anomalies of each kind. Cycles that share transactions count once.
+        initial: The initial values that were inferred for registers, by key.
+    """
 
     strongest: str
     levels: list[Verdict]
@@ -84,20 +95,30 @@ def isolation(
     guess: bool = True,
     session_snapshot: bool = False,
 ) -> Isolation:
-    """Every level's verdict. `initial`: what each register holds at first, or a map of that by key.
-    Without one, and with `guess`, a value that nobody wrote and that was read before any write was
-    over, unless some read found null. `budget`: steps of the search for the order of writes. With
-    `session_snapshot`, `levels` also has strong-session-snapshot-isolation, which `strongest` never
-    names because the level is not comparable with serializable. Raises InputError.
+    """Check a history of transactions against every isolation level.
 
-    >>> def txn(process, *steps):
-    ...     times = {"invoke": 0, "complete": 9, "key": None, "result": None}
-    ...     return Operation(process=process, f="txn", value=list(steps), type="ok", **times)
-    >>> ann = txn(0, ["r", "bob", "on call"], ["w", "ann", "at home"])
-    >>> bob = txn(1, ["r", "ann", "on call"], ["w", "bob", "at home"])
-    >>> found = isolation([ann, bob])
-    >>> found.strongest, found.anomalies
-    ('snapshot-isolation', {'write skew': 1})
+    Args:
+        ops: The transactions.
+        initial: The initial value of all registers, or a dict of initial values by key.
+        budget: The number of steps that the search for an order of the writes may take.
+        guess: Whether to infer initial values if `initial` is None. A value qualifies if no
+            transaction wrote it and it was read before any write of its key completed. Nothing is
+            inferred if a read returned an unwritten null.
+        session_snapshot: Whether to check strong-session-snapshot-isolation too. `strongest` never
+            names that level, because it is not comparable with serializable.
+
+    Raises:
+        InputError: A transaction is malformed.
+
+    Example:
+        >>> def txn(process, *steps):
+        ...     times = {"invoke": 0, "complete": 9, "key": None, "result": None}
+        ...     return Operation(process=process, f="txn", value=list(steps), type="ok", **times)
+        >>> ann = txn(0, ["r", "bob", "on call"], ["w", "ann", "at home"])
+        >>> bob = txn(1, ["r", "ann", "on call"], ["w", "bob", "at home"])
+        >>> found = isolation([ann, bob])
+        >>> found.strongest, found.anomalies
+        ('snapshot-isolation', {'write skew': 1})
     """
     keys = [_key_of(key, uses, ops) for key, uses in by_key(ops).items()]
     registers = [key for key in keys if isinstance(key, RegisterKey)]
@@ -171,7 +192,10 @@ def _strongest(levels: Sequence[Verdict]) -> str:
 
 
 class IsolationChecker:
-    """Each level's status, from what the keys show."""
+    """Decides the status of each isolation level in `ladder` when it is constructed.
+
+    Reads whose writer is not known are ignored.
+    """
 
     def __init__(
         self,
@@ -225,8 +249,12 @@ class IsolationChecker:
                 self.refute(anomaly.breaks, _of_finding(self.ops, firsts[name]))
 
     def _find_circles(self) -> None:
-        """Where the strongest level has no circle, none has; else the others have theirs among the
-        same transactions."""
+        """Mark each isolation level whose dependency graph has a cycle as invalid, and count the
+        anomalies.
+
+        The strict serializable graph has the edges of all levels, so weaker levels need only
+        examine the transactions on its cycles.
+        """
         ops, edges = self.ops, self.facts.edges
         strictest = DependencyGraph(ops, self.members, edges, STRICT).knots()
         inside = {at for knot in strictest for at in knot}
@@ -238,7 +266,8 @@ class IsolationChecker:
                 if level is STRICT
                 else DependencyGraph(ops, sorted(inside), edges, level).knots()
             )
-            # what takes no circle may have broken a stronger level alone
+            # If the level is still valid, report its cycles even if their transactions were already
+            # reported for another anomaly.
             is_first = self.status[level] == "valid"
             new = [knot for knot in knots if is_first or told.isdisjoint(knot)]
             circles = _circles(ops, new, edges, level)
@@ -248,7 +277,11 @@ class IsolationChecker:
                 self.refute(level, _of_circle(ops, min(circles, key=len)))
 
     def _try_orders(self) -> None:
-        """The levels with rw, from the strongest on, until one holds."""
+        """Search for a version order without a cycle, from the strongest level down, until one
+        level holds.
+
+        Only levels that include rw dependencies need this search.
+        """
         runs = [run for _, *others in self.facts.open.values() for run in others]
         is_free = self.facts.is_all_linked and all(
             run.first == run.last and not run.readers for run in runs
@@ -257,7 +290,9 @@ class IsolationChecker:
         for level in self.ladder if self.facts.open else ():
             if RW not in level.links or self.status[level] == "invalid":
                 continue
-            if is_free and not level.snapshots:  # any order of the transactions has one of these
+            # Only unread writes are unordered, so any serial order of the transactions can order
+            # them.
+            if is_free and not level.snapshots:
                 break
             search = VersionOrderSearch(
                 DependencyGraph(self.ops, self.members, self.facts.edges, level), self.facts.open
@@ -278,7 +313,10 @@ class IsolationChecker:
 
 
 def _happened(ops: Sequence[Operation], keys: Sequence[Key]) -> list[bool]:
-    """Which transactions took effect: one of unknown outcome, where one that did built on it."""
+    """Return for each transaction whether it took effect.
+
+    A transaction with an unknown outcome counts if one that took effect read or replaced its write.
+    """
     happened = [op.type == "ok" for op in ops]
     needs = defaultdict(list)
     for key in keys if any(op.type == "info" for op in ops) else ():
@@ -294,7 +332,9 @@ def _happened(ops: Sequence[Operation], keys: Sequence[Key]) -> list[bool]:
 
 
 def _sessions(ops: Sequence[Operation], members: Sequence[int]) -> Iterator[Edge]:
-    """A link from each transaction that was answered to what its client asked next."""
+    """Yield a session edge to each transaction from the last committed transaction of the same
+    process.
+    """
     last: dict[int, int] = {}
     for at in sorted(members, key=lambda at: ops[at].invoke):
         if ops[at].process in last:
@@ -306,9 +346,9 @@ def _sessions(ops: Sequence[Operation], members: Sequence[int]) -> Iterator[Edge
 def _circles(
     ops: Sequence[Operation], knots: Sequence[list[int]], edges: Sequence[Edge], level: Level
 ) -> list[list[Edge]]:
-    """The shortest circle of each knot."""
+    """Return a short dependency cycle for each strongly connected component in `knots`."""
     within: dict[int, list[Edge]] = defaultdict(list)
-    numbers = defaultdict(set)  # a beginning and a commit may lie in two knots
+    numbers = defaultdict(set)  # A transaction's start and commit may be in different components.
     for number, knot in enumerate(knots):
         for at in knot:
             numbers[at].add(number)
@@ -322,7 +362,11 @@ def _circles(
 def _read_every_way(
     judged: IsolationChecker, registers: Sequence[RegisterKey], first: dict[Hashable, Any]
 ) -> None:
-    """Decide what was judged without the reads whose writer is not known, by trying each writer."""
+    """Update `judged` with the best result over all ways of matching ambiguous reads with writers.
+
+    `judged` was computed without those reads. If there are too many ways, use `_read_one_way`
+    instead.
+    """
     ops, reads = judged.ops, [one for key in registers for one in key.reads if len(one.writers) > 1]
     ways = math.prod(len(read.writers) for read in reads[: _MOST_TRIED.bit_length()])
     if ways * len(ops) > _MOST_TRIED or any(len(read.writers) > MOST_WRITERS for read in reads):
@@ -345,8 +389,12 @@ def _read_every_way(
 def _read_one_way(
     judged: IsolationChecker, registers: Sequence[RegisterKey], first: dict[Hashable, Any]
 ) -> None:
-    """The same where the ways are too many. What holds with the likeliest writers holds; else one
-    order in real time is searched for."""
+    """Update `judged` by matching each ambiguous read with its most likely writer.
+
+    A level that holds with this matching is valid, and the other levels that are not yet invalid
+    become unknown. If all keys are registers, the linearizability search then tries to decide
+    strict serializability.
+    """
     for register in registers:
         register.take_likeliest()
     likely = IsolationChecker(judged.ops, judged.keys, judged.budget, judged.ladder)

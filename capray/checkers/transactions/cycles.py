@@ -1,12 +1,15 @@
-"""Circles of transactions of which each must come before the next.
+"""Find the cycles in a transaction dependency graph that an isolation level forbids.
 
-Decides: which transactions lie on a circle that a level forbids, and which circle is shown.
-May not know: keys, values, why a link is there.
-Sources: Tarjan, "Depth-first search and linear graph algorithms", 1972.
+`DependencyGraph` finds the strongly connected components (Tarjan, "Depth-first search and linear
+graph algorithms", 1972). `CycleFinder` then finds a short cycle within a component, to show as
+evidence.
 
-Under snapshot isolation a transaction is two nodes, its beginning and its commit. It begins after
-the commit of what it saw or overwrote, and before the commit of what it did not see.
-Real time is a chain of marks, one for each completion, in place of a link for each pair.
+Under snapshot isolation, each transaction has a start node and a commit node. A transaction starts
+after the commits of the writes that it read or overwrote, and before the commits of the writes that
+it missed. This graph has a cycle exactly if some dependency cycle lacks two consecutive rw edges.
+
+Real-time order is represented by a chain of extra nodes, one per completion, because an edge for
+every pair of transactions would take quadratic space.
 """
 
 from __future__ import annotations
@@ -20,13 +23,15 @@ from capray.checkers.transactions.anomalies import REAL_TIME, RW, SESSION, Edge,
 from capray.checkers.verdict import NEVER_US, end_of
 from capray.record.record import Operation
 
-_LENGTHS = (2, 3, 4, 6, 10, 20)  # short circles are looked for first: most are
-_STEPS_AN_EDGE, _LEAST_STEPS = 4, 20_000  # of the search for the shortest
+_LENGTHS = (2, 3, 4, 6, 10, 20)  # The cycle lengths to try in turn. Most cycles are short.
+_STEPS_AN_EDGE, _LEAST_STEPS = 4, 20_000  # The step budget of the search for the shortest cycle.
 
 
 class DependencyGraph:
-    """What must come before what, at one level, among some transactions. `after`: the nodes that
-    follow each; `times`: about when each was."""
+    """The dependency graph of the transactions `members` at one isolation level.
+
+    `after` lists the successors of each node, and `times` gives each node an approximate time.
+    """
 
     def __init__(
         self, ops: Sequence[Operation], members: Sequence[int], edges: Iterable[Edge], level: Level
@@ -63,7 +68,7 @@ class DependencyGraph:
                 self.after[first + earlier - 1].append(node)
 
     def knots(self) -> list[list[int]]:
-        """The transactions of each part in which all nodes lie on circles with one another."""
+        """Return the transactions of each strongly connected component that contains a cycle."""
         marks = self.width * len(self.members)
         return [
             sorted({self.members[node // self.width] for node in part if node < marks})
@@ -72,7 +77,11 @@ class DependencyGraph:
 
 
 def components(after: Sequence[Sequence[int]]) -> list[list[int]]:
-    """The strongly connected components that have more than one node."""
+    """Return the strongly connected components with more than one node, given each node's
+    successors.
+
+    This is Tarjan's algorithm without recursion.
+    """
     done = len(after) + 1
     low, stack, found = [0] * len(after), list[int](), list[list[int]]()
     for root in range(len(after)):
@@ -80,7 +89,8 @@ def components(after: Sequence[Sequence[int]]) -> list[list[int]]:
             continue
         stack.append(root)
         low[root] = 1
-        path = [(root, 1, iter(after[root]))]  # a node, its place on the stack, what is left to see
+        # Each entry is (node, its depth on `stack`, its remaining successors).
+        path = [(root, 1, iter(after[root]))]
         while path:
             node, place, others = path[-1]
             for other in others:
@@ -102,15 +112,19 @@ def components(after: Sequence[Sequence[int]]) -> list[list[int]]:
     return found
 
 
-Place = tuple[int, bool]  # a transaction, and whether no rw may leave it, since one led there
+# A transaction, and whether the next edge must not be rw because the previous edge was.
+Place = tuple[int, bool]
 
 
 class CycleFinder:
-    """Looks for circles within one knot. One step of real time is enough: where a circle has two,
-    a..b then c..d then a, b ended before a began or d before c did."""
+    """Finds a short dependency cycle within one strongly connected component.
+
+    A cycle never needs more than one real-time edge. If it has both a -> b and c -> d, then a also
+    completed before d began or c before b began, which gives a shorter cycle.
+    """
 
     def __init__(self, ops: Sequence[Operation], edges: Sequence[Edge], level: Level) -> None:
-        """`edges`: those within the knot that the level has."""
+        """Prepare the search, given the component's edges of the types that `level` includes."""
         self.ops, self.level = ops, level
         self.out: dict[int, list[Edge]] = defaultdict(list)
         for edge in edges:
@@ -118,7 +132,7 @@ class CycleFinder:
         self.steps = _LEAST_STEPS + _STEPS_AN_EDGE * len(edges)
 
     def shortest(self) -> list[Edge]:
-        """The shortest circle; where that takes too long to be sure of, a short one."""
+        """Return the shortest dependency cycle, or any cycle if the step budget runs out first."""
         starts = sorted(self.out, key=lambda at: self.ops[at].invoke)
         best: list[Edge] = []
         for length in (*_LENGTHS, len(starts) + 1):
@@ -128,8 +142,9 @@ class CycleFinder:
                 best = self._through(start, len(best) - 1 if best else length, {}) or best
             if best:
                 return _joined(best)
-        # Any will do. Who began later may close by the clock whatever an earlier one may: so no
-        # place needs to be seen twice.
+        # The budget is spent, so take any cycle. A real-time edge to an earlier start also exists
+        # to every later start. Trying the latest start first therefore lets all searches share
+        # `seen`.
         seen: dict[Place, tuple[Place, Edge]] = {}
         by_time = (self._through(start, NEVER_US, seen) for start in reversed(starts))
         by_data = (self._through(start, NEVER_US, {}) for start in starts)
@@ -137,8 +152,11 @@ class CycleFinder:
         return _joined(next(filter(None, circles)))
 
     def _through(self, start: int, most: int, came: dict[Place, tuple[Place, Edge]]) -> list[Edge]:
-        """The shortest circle through a transaction, of at most so many links; none where there is
-        none. `came`: where the search has been, and by which way."""
+        """Return the shortest cycle through transaction `start` with at most `most` edges, or [] if
+        there is none.
+
+        The breadth-first search records in `came` each visited place and the edge that led to it.
+        """
         home, ops = (start, False), self.ops
         begins = ops[start].invoke if REAL_TIME in self.level.links else -NEVER_US
         front = deque([(home, 1)])
@@ -169,7 +187,7 @@ class CycleFinder:
 
 
 def _joined(circle: Sequence[Edge]) -> list[Edge]:
-    """The same circle, with one link for several of a session in a row."""
+    """Return the cycle with each run of consecutive session edges merged into one edge."""
     turn = next(i for i, edge in enumerate(circle) if edge[2] != SESSION)
     joined: list[Edge] = []
     for edge in (*circle[turn:], *circle[:turn]):

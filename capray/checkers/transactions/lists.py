@@ -1,9 +1,8 @@
-"""What one list shows: the longest read of it tells the order of its appends.
+"""Derive the transaction dependencies and anomalies of a key that holds an append-only list.
 
-Decides: the links and the anomalies of a key that is appended to.
-May not know: other keys, levels.
-
-Appends that nobody read came after all that were read, in an order that is not told.
+Each element is appended only once, so it identifies its writer. The longest read of the list
+reveals the order of the appends, and every other read must be a prefix of that read. Appends that
+the longest read lacks came later, in an unknown order.
 """
 
 from __future__ import annotations
@@ -21,11 +20,17 @@ from capray.record.record import Operation
 
 
 class ListKey:
-    """`writers`: who appended each element; `before`: what the same transaction had appended before
-    it; `order`: the longest read, and `teller` who made it."""
+    """The appends and reads that transactions made on one list.
+
+    `writers` maps each element to the transaction that appended it, and `before` to the element
+    that the same transaction appended just before. `order` is the longest read, and `teller` is the
+    transaction that made that read.
+    """
 
     def __init__(self, key: Hashable, uses: Sequence[Use], ops: Sequence[Operation]) -> None:
-        """Raises BadStep."""
+        """Index the steps on `key`. Raise BadStep if a step is neither an append nor a read of a
+        list.
+        """
         self.key, self.uses, self.ops = key, uses, ops
         self.writers: dict[Hashable, int] = {}
         self.before: dict[Hashable, Hashable] = {}
@@ -47,7 +52,11 @@ class ListKey:
                 self.order, self.teller = step[2], at
 
     def _is_new(self, element: Hashable, at: int) -> bool:
-        """Note who appended an element; one that was refused may be tried again. Raises BadStep."""
+        """Record transaction `at` as the writer of `element`, and return whether it was recorded.
+
+        An element may be appended again after a failed attempt. Raise BadStep if two transactions
+        that did not fail append the same element.
+        """
         other = self.writers.get(element)
         if other is None or self.ops[other].type == "fail":
             self.writers[element] = at
@@ -59,7 +68,9 @@ class ListKey:
         return False
 
     def sources(self) -> Iterator[tuple[int, int]]:
-        """Pairs of a transaction and one that happened if it did."""
+        """Yield (reader, writer) pairs which show that writers with an unknown outcome took
+        effect.
+        """
         if any(self.ops[writer].type == "info" for writer in self.writers.values()):
             for at, verb, step in self.uses:
                 if verb == READ and step[2] and (at == self.teller or not self._fits(step[2])):
@@ -82,7 +93,8 @@ class ListKey:
         unseen = [at for one, at in self.writers.items() if one not in seen and facts.happened[at]]
         known = WriteChain(NOBODY, owners[-1] if owners else NOBODY, readers)
         facts.follow(self.key, known, [WriteChain(at, at, ()) for at in dict.fromkeys(unseen)])
-        changers = defaultdict(list)  # by what they had read
+        # Transactions that read the list and then appended to it, grouped by what they read.
+        changers = defaultdict(list)
         for at, group in groupby(self.uses, itemgetter(0)):
             own = list(group)
             if len(own) > 1 and self.ops[at].type == "ok":
@@ -94,7 +106,9 @@ class ListKey:
                 facts.find("lost update", self.key, found, *some)
 
     def _doubt(self, reader: int, read: Sequence[Any], facts: DependencyFacts) -> None:
-        """What a read has that no list may have."""
+        """Record the anomalies in the elements of one read, such as unwritten, duplicate or aborted
+        elements.
+        """
         seen: set[Hashable] = set()
         refused = NOBODY
         for element in map(canonical, read):
@@ -116,8 +130,11 @@ class ListKey:
     def _link_reads(
         self, elements: Sequence[Hashable], owners: Sequence[int], facts: DependencyFacts
     ) -> list[int]:
-        """Link each reader to who wrote the last that it saw, and the first that it did not.
-        Returns those who saw all."""
+        """Add a wr edge from the writer of each read's last element, and an rw edge to the writer
+        of the next element.
+
+        Return the transactions that read the list up to its last known element.
+        """
         key, whole = self.key, []
         unfinished = set(self.before.values())
         places = {element: place for place, element in enumerate(elements, 1)}
@@ -143,9 +160,11 @@ class ListKey:
         return list(dict.fromkeys(whole))
 
     def _within(self, own: Sequence[Use], facts: DependencyFacts) -> None:
-        """Whether a transaction finds again what it has read and appended."""
+        """Record an anomaly if a transaction's reads of the list disagree with its own appends or
+        earlier reads.
+        """
         known: list[Any] | None = None
-        appended: list[Any] = []  # since then
+        appended: list[Any] = []  # The transaction's appends since its last read.
         for number, (at, verb, step) in enumerate(own):
             if verb == APPEND:
                 appended.append(step[2])

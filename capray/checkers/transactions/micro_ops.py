@@ -1,11 +1,8 @@
-"""The steps of transactions, by the key that they touch.
+"""Parse the steps (micro-operations) of transactions and group them by key.
 
-Decides: what a step is, and what is refused.
-May not know: what steps show.
-
-A step is ["r", key, value], ["w", key, value] or ["append", key, element], as Jepsen has them.
-Where values repeat it may name the row's version: ["r", key, value, version], and
-["w", key, value, version, replaced]; null is the row as it was at first.
+As in Jepsen, a step is ["r", key, value], ["w", key, value] or ["append", key, element]. If values
+repeat, a step may also give the row's version, as ["r", key, value, version] or ["w", key, value,
+version, replaced version]. A null version stands for the initial row.
 """
 
 from __future__ import annotations
@@ -27,11 +24,11 @@ _VERBS = {
     for colon in ("", ":")
 }
 Step = Sequence[Any]
-Use = tuple[int, str, Step]  # the transaction, the verb, the step
+Use = tuple[int, str, Step]  # (position of the transaction, verb, step)
 
 
 class BadStep(InputError):
-    """A transaction that cannot be judged; `at` is its place in the history."""
+    """The error for a malformed transaction. `at` is the transaction's position in the history."""
 
     def __init__(self, at: int, problem: str) -> None:
         super().__init__(f"operation {at + 1}: {problem}")
@@ -39,7 +36,7 @@ class BadStep(InputError):
 
 
 def verb_of(step: Any) -> str:
-    """READ, WRITE or APPEND; "" for what is no step."""
+    """Return READ, WRITE or APPEND for a step of a transaction, or "" if `step` is malformed."""
     is_step = isinstance(step, (list, tuple)) and 2 <= len(step) <= 5 and isinstance(step[0], str)
     verb = _VERBS.get(step[0], "") if is_step else ""
     return verb if verb == READ or (verb and len(step) > 2) else ""
@@ -57,8 +54,11 @@ def _as_lists(steps: Any) -> Any:
 
 
 def steps_of(op: Operation) -> Any:
-    """The steps as they were answered, else as they were asked. A single read, write or append is
-    a transaction of one step."""
+    """Return the steps of a transaction from its result, or from its request if the result has
+    none.
+
+    A single read, write or append counts as a transaction with one step.
+    """
     result = _as_lists(op.result)
     if are_steps(result):
         return result
@@ -70,8 +70,10 @@ def steps_of(op: Operation) -> Any:
 
 
 def by_key(ops: Sequence[Operation]) -> dict[Hashable, list[Use]]:
-    """What was done to each key, transaction after transaction; reads where their answers are
-    known. Raises BadStep."""
+    """Group the steps of all transactions by key, in history order.
+
+    Reads without a known result are left out. Raise BadStep for a malformed transaction.
+    """
     uses: dict[Hashable, list[Use]] = defaultdict(list)
     for at, op in enumerate(ops):
         steps, is_answered = steps_of(op), op.type == "ok"

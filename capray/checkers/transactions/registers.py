@@ -1,11 +1,9 @@
-"""What one register shows: whose write each read found, and which writes follow one another.
+"""Derive the transaction dependencies and anomalies of a key that holds a register.
 
-Decides: the links and the anomalies of a key that is overwritten.
-May not know: other keys, levels.
-
-A write follows the version that it says it replaced. Where it says none, it follows what its
-transaction had read: from snapshot isolation on nothing can come between those. No other order is
-taken for known.
+A read identifies its writer by the value, or by the version if the history has versions. The order
+of the writes is only partly known. A write directly follows the version that it says it replaced.
+Otherwise it follows the version that its transaction read, because snapshot isolation and stronger
+levels allow no write in between. `version_order_search.py` orders the remaining writes.
 """
 
 from __future__ import annotations
@@ -21,17 +19,22 @@ from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US, end_of
 from capray.record.record import Operation
 
-MOST_WRITERS = 64  # of one value, that are told apart
+MOST_WRITERS = 64  # The largest number of writers of one value that are tried individually.
 
 
 def write_identity(step: Step) -> Hashable:
-    """What tells one write of a key from the others: its value, with its version if it has one."""
+    """Return the identity of the write that a step made or read: its value, plus its version if it
+    has one.
+    """
     return canonical(step[2]) if len(step) == 3 else ("version", canonical(step[2:4]))
 
 
 class Read:
-    """A read of another's write. `writers`: whose it may be; `writer`: whose it is taken for, None
-    where that is not known."""
+    """A transaction's read of a register value that the transaction had not written itself.
+
+    `at` is the transaction and `mark` is the identity of the write. `writers` lists the possible
+    writers, and `writer` is the assumed writer, or None if that is undecided.
+    """
 
     __slots__ = ("at", "mark", "value", "writer", "writers")
 
@@ -42,8 +45,12 @@ class Read:
 
 
 class RegisterKey:
-    """`last`: what each transaction left; `replaced`: whose write it says it replaced; `own`: what
-    is wrong within transactions, as (anomaly, value, transaction)."""
+    """The reads and writes that transactions made on one register.
+
+    `last` maps each transaction to its final write. `replaced` maps a transaction to the writer of
+    the version that it says it replaced. `own` lists anomalies within single transactions as
+    (anomaly, value, transaction).
+    """
 
     def __init__(self, key: Hashable, uses: Sequence[Use], ops: Sequence[Operation]) -> None:
         self.key, self.ops = key, ops
@@ -79,8 +86,11 @@ class RegisterKey:
         self.reads.append(read)
 
     def found_first(self) -> list[Any]:
-        """What reads found that no other transaction wrote: null, or what was found before any
-        write was over."""
+        """Return the candidates for the register's initial value.
+
+        These are values that no other transaction wrote, and that are null or were read before any
+        write completed.
+        """
         over = min((end_of(self.ops[at]) for at in self.last), default=NEVER_US)
         early = [
             read.value
@@ -104,7 +114,10 @@ class RegisterKey:
         ]
 
     def begin_with(self, initial: Any) -> None:
-        """Find whose write each read may have seen: one that others may see, if there is any."""
+        """Find the possible writers of each read, given the register's initial value.
+
+        Aborted and intermediate writes are considered only if nothing else explains the read.
+        """
         first = canonical(initial)
         whole = {
             mark: [at for at in dict.fromkeys(all_) if self._leaves(at, mark)]
@@ -118,8 +131,11 @@ class RegisterKey:
             read.writer = read.writers[0] if len(read.writers) == 1 else None
 
     def take_likeliest(self) -> None:
-        """Where a read may have seen several writes, take the last that was over when it began;
-        else the first."""
+        """Assign to each ambiguous read the last possible writer that completed before the read
+        began.
+
+        If no writer had completed, assign the first possible writer.
+        """
         ended = {
             mark: sorted((end_of(self.ops[at]), at) for at in all_ if self._leaves(at, mark))
             for mark, all_ in self.written.items()
@@ -131,11 +147,13 @@ class RegisterKey:
                 read.writer = some[before - 1][1] if before else read.writers[0]
 
     def _leaves(self, at: int, mark: Hashable) -> bool:
-        """Whether a transaction may have left this write for others to see."""
+        """Return whether `mark` is the final write of transaction `at` and that transaction did not
+        fail.
+        """
         return self.last[at] == mark and self.ops[at].type != "fail"
 
     def sources(self) -> Iterator[tuple[int, int]]:
-        """Pairs of a transaction and one that happened if it did."""
+        """Yield pairs (a, b) in which transaction a read or replaced a write of transaction b."""
         yield from ((read.at, read.writer) for read in self.reads if read.writer is not None)
         yield from self.replaced.items()
 
@@ -152,12 +170,15 @@ class RegisterKey:
             while last in after:
                 last = after.pop(last)[0]
             runs.append(WriteChain(first, last, readers.get(last, ())))
-        # what follows a read is an order from snapshot isolation on, and no ww below it
+        # An order inferred from reads holds only at snapshot isolation and above, so it gives no ww
+        # edges.
         is_told = runs[0].last == NOBODY or bool(self.replaced)
         facts.follow(self.key, runs[0], runs[1:], is_told)
 
     def _link_reads(self, facts: DependencyFacts) -> dict[int, list[int]]:
-        """Link each reader to its writer. Returns the readers of each write."""
+        """Add a wr edge for each read, record anomalous reads, and return the readers of each
+        writer.
+        """
         key, readers = self.key, defaultdict(list)
         for read in self.reads:
             writer = read.writer
@@ -179,7 +200,11 @@ class RegisterKey:
     def _link_writes(
         self, readers: dict[int, list[int]], facts: DependencyFacts
     ) -> dict[int, list[int]]:
-        """Link the readers of each write to who replaced it. Returns those, of each write."""
+        """Add the ww and rw edges to the transactions that replaced each write, and record lost
+        updates.
+
+        Return, for each writer, the transactions that replaced its write.
+        """
         key, former = self.key, dict[int, int]()
         for writer, some in readers.items():
             changers = [at for at in dict.fromkeys(some) if at in self.last]

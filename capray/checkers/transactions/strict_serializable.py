@@ -1,8 +1,8 @@
-"""Transactions on registers whose values repeat: is there one order of them in real time?
+"""Check transactions on registers for strict serializability, even if written values repeat.
 
-Decides: strict serializability as the linearizability of one object that holds all registers.
-May not know: links, circles.
-Source: Herlihy and Wing, "Linearizability", TOPLAS 1990, section 3.3.
+Strict serializability is the linearizability of a single object that holds all registers and whose
+operations are whole transactions (Herlihy and Wing, "Linearizability", TOPLAS 1990, section 3.3).
+The linearizability search therefore decides it without a dependency graph.
 """
 
 from __future__ import annotations
@@ -24,7 +24,10 @@ from capray.record.record import Operation
 def check_strict_serializable(
     ops: Sequence[Operation], first: Mapping[Hashable, Any], budget: int
 ) -> Verdict:
-    """`first`: what each register holds at first."""
+    """Search for a serial order of the transactions that respects real time and explains all reads.
+
+    `first` gives the initial value of each register.
+    """
     steps: list[list[tuple[bool, int, Hashable]]] = [[] for _ in ops]
     uses = by_key(ops)
     for place, key in enumerate(first):

@@ -1,13 +1,14 @@
-"""The order of writes that nobody saw: is there one without a circle?
+"""Search for an order of each key's writes that leaves the dependency graph without a cycle.
 
-Decides: whether a level holds where the known links have no circle, within a budget.
-May not know: values; how a circle is told.
-Sources: Papadimitriou, JACM 1979 (the question is NP-complete); Pearce and Kelly, "A dynamic
-topological sort algorithm", JEA 2006; Ginsberg, "Dynamic backtracking", JAIR 1993.
+The search is needed if the known dependencies have no cycle but reads do not reveal the order of
+all writes. The problem is NP-complete (Papadimitriou, JACM 1979), so the search has a budget.
 
-All nodes stand in one order that keeps the links, at first near to that of time. Where two runs of
-one key overlap in it, one is put before the other. That is a guess, unless the other way makes a
-circle. Where both ways do, the latest guess that they rest on is taken back.
+The search maintains a topological order of the graph, which starts close to the order in time
+(Pearce and Kelly, "A dynamic topological sort algorithm", JEA 2006). If two write chains of one key
+overlap in that order, it adds edges that put one chain before the other. The choice is forced if
+the opposite choice would close a cycle, and is a guess otherwise. If both choices close a cycle,
+the search retracts the latest guess on which those cycles depend (Ginsberg, "Dynamic backtracking",
+JAIR 1993).
 """
 
 from __future__ import annotations
@@ -22,12 +23,14 @@ from capray.checkers.transactions.anomalies import NOBODY, RW, WW, Edge, WriteCh
 from capray.checkers.transactions.cycles import DependencyGraph
 from capray.checkers.verdict import Status
 
-Guesses = frozenset[int]  # by their numbers, which rise
+Guesses = frozenset[int]  # Indexes into the list of guesses. A later guess has a higher index.
 _NONE: Guesses = frozenset()
 
 
 class WriteChainPair(NamedTuple):
-    """One run of a key before another."""
+    """The decision that the write chain `earlier` precedes the write chain `later` of the same
+    key.
+    """
 
     key: Hashable
     earlier: WriteChain
@@ -44,8 +47,11 @@ class WriteChainPair(NamedTuple):
 
 
 class VersionOrderSearch:
-    """`place`: of each node in the order. `rests`: the links that were added, each with the guesses
-    that it rests on. `steps`: how many nodes were looked at."""
+    """A backtracking search for an acyclic order of the write chains `runs` of each key.
+
+    `place` is each node's index in the topological order. `rests` maps each added edge to the
+    guesses on which it depends. `steps` counts the nodes visited.
+    """
 
     def __init__(
         self, graph: DependencyGraph, runs: Mapping[Hashable, Sequence[WriteChain]]
@@ -58,9 +64,10 @@ class VersionOrderSearch:
                 self.before[other].append(node)
         self.place = self._by_time()
         self.rests: dict[tuple[int, int], tuple[Edge, Guesses]] = {}
-        self.resting: dict[int, list[tuple[int, int]]] = defaultdict(list)  # on each guess
+        # The edges that depend on each guess.
+        self.resting: dict[int, list[tuple[int, int]]] = defaultdict(list)
         self.guesses: list[WriteChainPair] = []
-        self.last: list[Edge] = []  # of the pair that has a circle either way
+        self.last: list[Edge] = []  # The edges of the pair that closed a cycle in both directions.
 
     def _by_time(self) -> list[int]:
         times, waits = self.graph.times, list(map(len, self.before))
@@ -90,7 +97,9 @@ class VersionOrderSearch:
         return "valid"
 
     def forced(self) -> list[Edge]:
-        """After `invalid`: the links that no guess is behind, and those that close a circle."""
+        """Return edges that demonstrate an `invalid` result: those that depend on no guess, and
+        those that close the cycle.
+        """
         return [edge for edge, rests in self.rests.values() if not rests] + self.last
 
     def _neighbours(self) -> Iterator[WriteChainPair]:
@@ -107,8 +116,10 @@ class VersionOrderSearch:
         return all(self.place[source] < self.place[target] for source, target in nodes)
 
     def _settle(self, pair: WriteChainPair) -> bool:
-        """Put one run before the other, whatever must be taken back for that; False where nothing
-        helps."""
+        """Order the two write chains of `pair`, retracting earlier guesses if necessary.
+
+        Return False if both orders close a cycle regardless of any guess.
+        """
         against = self._obstacle(pair)
         turned = _NONE if pair.earlier.first == NOBODY else self._obstacle(pair.turned())
         if against is None and turned is None:
@@ -117,7 +128,7 @@ class VersionOrderSearch:
             return True
         if turned is None:
             pair, turned = pair.turned(), against
-        rests = turned or _NONE  # why the other way is closed
+        rests = turned or _NONE  # The guesses that rule out the opposite order.
         while (against := self._obstacle(pair)) is not None:
             if not (rests := rests | against):
                 self.last = list(pair.edges())
@@ -129,7 +140,9 @@ class VersionOrderSearch:
         return True
 
     def _obstacle(self, pair: WriteChainPair) -> Guesses | None:
-        """The guesses on the circle that a pair would close; None where it closes none."""
+        """Return the guesses behind the cycle that the edges of `pair` would close, or None if they
+        close no cycle.
+        """
         for source, target in map(self.graph.nodes_of, pair.edges()):
             came = self._reach(target, self.after, self.place[target], self.place[source])
             if source in came:
@@ -141,7 +154,11 @@ class VersionOrderSearch:
         return None
 
     def _reach(self, start: int, ways: list[list[int]], low: int, high: int) -> dict[int, int]:
-        """The nodes between two places to which these ways lead, each with the one before it."""
+        """Return the nodes reachable from `start` whose place lies between `low` and `high`, each
+        with its parent.
+
+        `ways` is the adjacency list to follow.
+        """
         came, front, place = {start: start}, [start], self.place
         for node in front if low <= high else ():
             for other in ways[node]:

@@ -1,23 +1,24 @@
-"""Causal consistency and PRAM of registers with distinct values.
+"""Check registers with distinct written values for causal consistency and PRAM.
 
-Decides: which of CC, CCv (convergence), CM (memory) and PRAM hold, and the pattern or the cycle
-that breaks one.
-May not know: real time, models other than the register.
+Causal order is the transitive closure of program order and reads-from. Bouajjani, Enea, Guerraoui
+and Hamza ("On verifying causal consistency", POPL 2017, tables 2 and 3) show that each variant of
+causal consistency holds exactly if certain bad patterns are absent:
 
-Causal consistency is decided by bad patterns. Source: Bouajjani, Enea, Guerraoui and Hamza, "On
-verifying causal consistency", POPL 2017, tables 2 and 3. A differentiated history is
-  CC   iff it has no CyclicCO, WriteCOInitRead, ThinAirRead, WriteCORead;
-  CCv  iff it is CC and has no CyclicCF;
-  CM   iff it is CC and has no WriteHBInitRead, CyclicHB.
-"Causal" in capray's ladder is CM, causal memory (Ahamad et al. 1995). CM and CCv do not imply one
-another; both imply CC.
+- Causal consistency (CC) forbids a cycle in causal order (CyclicCO), a read of an unwritten value
+  (ThinAirRead), and a read of a value that was overwritten in the read's causal past (WriteCORead,
+  or WriteCOInitRead for the initial value).
+- Causal convergence (CCv) also requires that all processes agree on one order of concurrent writes
+  (CyclicCF).
+- Causal memory (CM, Ahamad et al. 1995) requires CC and that each process keeps to one order of the
+  writes, which may differ between processes (CyclicHB and WriteHBInitRead).
 
-PRAM (pipelined RAM, FIFO) asks for one order of the writes for each process, that keeps each
-writer's own. Sources: Lipton and Sandberg, "PRAM: a scalable shared memory", 1988; Wei, Huang, Cao
-and Lu, "Verifying pipelined-RAM consistency over read/write traces of data replicas", IEEE TPDS
-2016. With distinct values it is decided process by process: program order and the process's
-reads-from are closed under "a write before a read goes before the write it returned". Causal memory
-implies PRAM; causal consistency (CC) does not, nor the other way round.
+capray's level "causal" is CM. Neither CM nor CCv implies the other.
+
+PRAM (pipelined RAM, or FIFO consistency) requires that each process sees all writes in some order
+that respects each writer's program order. It is checked like CM, but with the reads of only one
+process at a time. CM implies PRAM, whereas CC and PRAM are incomparable. Sources: Lipton and
+Sandberg, "PRAM: a scalable shared memory", 1988; Wei, Huang, Cao and Lu, "Verifying pipelined-RAM
+consistency over read/write traces of data replicas", IEEE TPDS 2016.
 """
 
 from __future__ import annotations
@@ -43,15 +44,18 @@ _CYCLIC_HB = "CyclicHB (what one process read cannot be put in one order)"
 def check_causal(
     ops: Sequence[Operation], initial: Any = None, consistency: str = "causal"
 ) -> Verdict:
-    """The verdict on one of CAUSAL; `unknown`, saying why, where values are not distinct or the
-    history is too large for its clocks."""
+    """Check a register history against one of the levels in `CAUSAL`.
+
+    The verdict is `unknown` if written values repeat or the vector clocks would need too much
+    memory.
+    """
     return check_causal_levels(ops, initial, (consistency,))[consistency]
 
 
 def check_causal_levels(
     ops: Sequence[Operation], initial: Any = None, wanted: Sequence[str] = CAUSAL
 ) -> dict[str, Verdict]:
-    """The verdicts on several of CAUSAL, the common part done once."""
+    """Return a verdict for each causal level in `wanted`, computing the causal order only once."""
     try:
         order = Precedence(ops, initial)
         common = _causal_consistency(ops, order)
@@ -84,7 +88,7 @@ def check_causal_levels(
 
 
 def explain_cycle(ops: Sequence[Operation], pattern: str, positions: Sequence[int]) -> Evidence:
-    """A bad pattern in words: the operations at `positions`, each before the next."""
+    """Build evidence that names a bad pattern and lists the operations at `positions` in order."""
     steps = " -> ".join(_show(ops[i]) for i in positions)
     return evidence_of(ops, sorted(positions), f"{pattern}: {steps}")
 
@@ -95,7 +99,10 @@ def _show(op: Operation) -> str:
 
 
 def _causal_consistency(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
-    """The four patterns of CC.  Leaves `order` closed under causal order."""
+    """Return evidence of one of the four bad patterns of causal consistency (CC), or None.
+
+    This also computes the vector clocks of `order`.
+    """
     if order.thin:
         return explain_cycle(ops, "ThinAirRead (nothing wrote that value)", order.thin[:1])
     cycle = order.close()
@@ -126,8 +133,11 @@ def _causal_consistency(ops: Sequence[Operation], order: Precedence) -> Evidence
 
 
 def _convergence(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
-    """CyclicCF: a write that a read's past holds beside the write it returned was ordered before
-    that one; with causal order that must not cycle."""
+    """Return evidence that no single order of the writes explains all reads (CyclicCF), or None.
+
+    A read orders every other write to its key in its causal past before the write that it returned.
+    These edges and the causal order must not form a cycle.
+    """
     other = order.copy()
     new = [
         _order_before_source(order, other, r)
@@ -149,7 +159,11 @@ def _convergence(ops: Sequence[Operation], order: Precedence) -> Evidence | None
 
 
 def _order_before_source(seen: Precedence, into: Precedence, r: int) -> bool:
-    """Order each write in the past of read r before the write it returned; True if that was new."""
+    """Order the writes to read `r`'s key that precede `r` in `seen` before the write that `r`
+    returned.
+
+    The edges are added to `into`. Return whether any edge was new.
+    """
     source, new = seen.reads_from[r], False
     for w in seen.last_writes(r):
         if w != source and not seen.precedes(w, source) and w not in into.preds[source]:
@@ -159,11 +173,11 @@ def _order_before_source(seen: Precedence, into: Precedence, r: int) -> bool:
 
 
 def _memory(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
-    """CyclicHB, WriteHBInitRead: for each process, what its reads force on the writes before them,
-    until nothing new follows.
+    """Return evidence of a violation of causal memory (CyclicHB or WriteHBInitRead), or None.
 
-    First for all processes at once: that relation holds each process's own, so where it is sound so
-    are they."""
+    The reads of all processes are checked together first. If that finds no violation, no single
+    process has one, so the slower check of each process is skipped.
+    """
     reads = _reads_by_process(order)
     if (
         find_happens_before_violation(ops, order, [e for own in reads.values() for e in own])
@@ -188,8 +202,11 @@ def _reads_by_process(order: Precedence) -> dict[int, list[int]]:
 def find_happens_before_violation(
     ops: Sequence[Operation], order: Precedence, reads: list[int]
 ) -> Evidence | None:
-    """What breaks the closed `order` once each write before one of `reads` goes before the write it
-    returned; None where nothing does."""
+    """Return evidence that no order of the writes explains all of `reads`, or None.
+
+    Each write that precedes a read of its key is ordered before the write that the read returned,
+    until nothing changes or a cycle appears. `order.close()` must have been called.
+    """
     view = order.copy()
     for _ in range(_MOST_ROUNDS):
         for r in reads:
@@ -211,8 +228,11 @@ def find_happens_before_violation(
 def check_pram(
     ops: Sequence[Operation], initial: Any = None, memory: Verdict | None = None
 ) -> Verdict:
-    """The verdict; `unknown` where values are not distinct. `memory`: the verdict on causal memory,
-    where it is known already."""
+    """Check a register history for PRAM consistency. The verdict is `unknown` if written values
+    repeat.
+
+    Pass the verdict on causal memory as `memory` to avoid computing it again.
+    """
     memory = check_causal(ops, initial) if memory is None else memory
     verdict = verdict_on(ops, "PRAM", "closure by process", status=memory.status)
     if memory.status != "invalid":

@@ -1,33 +1,32 @@
-"""Counters and sets whose updates commute: the consistency that fits the updates each read saw.
+"""Check histories of counters and sets, whose updates commute, against every consistency level.
 
-Decides: the verdict on every level of the ladder for such histories: reads, and updates of any
-other name (`write`, `add`, `increment`).
-May not know: replicas, versions, policies.
+The checks start from the updates that each read saw. In a set with distinct elements and no
+removals, a read's result lists those updates. An update then precedes the reads of its key that saw
+it and follows the others, so every level can be decided exactly:
+
+| Level | Requirement |
+|---|---|
+| linearizable | These edges form no cycle with real-time order. |
+| sequential | These edges form no cycle with program order. |
+| causal consistency (CC) | Causal order has no cycle, and each read saw its causal past. |
+| causal memory, convergence | The same as CC, because commuting updates need no order. |
+| PRAM | The same as CC, with the reads of one process at a time. |
+| session guarantees | Terry's four guarantees hold for the updates that were seen. |
+| regular | Each read saw the updates that were acknowledged before it began. |
+
+If elements are removed, a result does not show why an element is absent.
+`set_consistency_levels.py` implements the levels and handles that case.
+
+A counter returns only a total, so the caller supplies a `witness` that lists the updates that each
+read saw. The witness is verified: the updates must have the read's key, begin before the read
+completes, and add up to its result. A level that holds with the witness is valid, and
+`capray.checkers.linearizability.counter_total_bounds` decides the others. Failed updates are
+ignored, as are additions with an unknown outcome that no read saw.
+
 Sources: Shapiro, Preguica, Baquero and Zawirski, SSS 2011 (strong eventual consistency);
 Burckhardt, "Principles of eventual consistency", 2014 (visibility); Bouajjani, Enea, Guerraoui and
-Hamza, POPL 2017 (CC, CM, CCv for any type, by a causal order); Terry et al. 1994 (sessions);
-Jepsen's checkers `counter` (an answer lies between what is certain and what is possible) and
-`set-full`.
-
-A set of distinct elements, from which none is removed, tells what each read saw. Then every level
-is decided exactly: updates commute, and each update and read of one key are ordered (seen: before,
-not seen: after).
-
-| level | what it asks |
-|---|---|
-| linearizable, sequential | no cycle with real time, with the processes' own orders |
-| causal consistency (CC) | no cycle of program order and `seen before its read`; a read saw its past |
-| causal memory, convergence | no more than that: updates that commute need no order |
-| PRAM | the same with one process's reads alone |
-| sessions | Terry's, by what was seen |
-| regular | what was acknowledged before the read began was seen |
-
-Where elements are removed, an answer does not tell why one is not in it: see
-set_consistency_levels.py, which has all levels. A counter tells a total only. `witness` says which
-updates each read saw; it is verified, not believed: they are of that key, asked before the read was
-over, and add up to its answer. What holds by it is valid; what does not is left to
-checkers/linearizability/counter_total_bounds.py. Updates that failed are none; an `info` update
-that no read saw may never have happened.
+Hamza, POPL 2017 (CC, CM and CCv for any data type); Terry et al. 1994 (session guarantees);
+Jepsen's `counter` and `set-full` checkers.
 """
 
 from __future__ import annotations
@@ -54,15 +53,19 @@ from capray.record.record import Operation
 CAUSAL_LEVELS = ("causal", "causal-convergence", "causal-consistency")
 SESSION_LEVELS = ("read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads")
 MERGED_LEVELS = ("linearizable", "sequential", *CAUSAL_LEVELS, "PRAM", *SESSION_LEVELS, "regular")
-Seen = Mapping[int, Iterable[int]]  # position of an ok read -> positions of the updates that it saw
+# Maps the position of each successful read to the positions of the updates that it saw.
+Seen = Mapping[int, Iterable[int]]
 
 
 def check_commuting_levels(
     ops: Sequence[Operation], kind: str, witness: Seen | None = None, budget: int = 20_000
 ) -> dict[str, Verdict]:
-    """The verdicts on MERGED_LEVELS of a history of sets (kind `set`) or counters (`counter`; see
-    `witness` above). `budget`: configurations that the search for a linearization may look at,
-    where what was seen does not decide."""
+    """Return a verdict for each level in `MERGED_LEVELS` on a history of sets or counters.
+
+    `kind` is "set" or "counter". For counters, `witness` lists the updates that each read saw.
+    `budget` limits the states of the linearizability search, which runs only if the other checks
+    are inconclusive.
+    """
     if kind != "counter":
         return _levels(CommutingHistory(ops), budget)
     seen = _verified(ops, witness)
@@ -76,7 +79,9 @@ def check_commuting_levels(
 
 
 def _levels(story: CommutingHistory, budget: int) -> dict[str, Verdict]:
-    """The verdicts by what each read saw."""
+    """Return a verdict for each level in `MERGED_LEVELS`, based on the updates that each read
+    saw.
+    """
     judged = check_set_levels(story)
     if isinstance(judged, Evidence):
         judged = dict.fromkeys(MERGED_LEVELS, LevelResult("invalid", judged))
@@ -101,7 +106,9 @@ def _levels(story: CommutingHistory, budget: int) -> dict[str, Verdict]:
 
 
 def _broken_below(judged: dict[str, LevelResult]) -> LevelResult:
-    """What breaks `regular` or `sequential` breaks linearizability, too; else it takes a search."""
+    """Return the violation of `regular` or `sequential`, which also refutes linearizability, or
+    else an unknown result.
+    """
     for name in ("regular", "sequential"):
         if judged[name].status == "invalid":
             return judged[name]
@@ -111,7 +118,9 @@ def _broken_below(judged: dict[str, LevelResult]) -> LevelResult:
 def check_commuting_linearizable(
     ops: Sequence[Operation], kind: str, witness: Seen | None = None, budget: int = 20_000
 ) -> Verdict:
-    """The first of check_commuting_levels alone, which costs less."""
+    """Check a history of sets or counters for linearizability only, which is cheaper than
+    `check_commuting_levels`.
+    """
     if kind == "counter":
         return _linear_counter(ops, _verified(ops, witness), budget)
     story = CommutingHistory(ops)
@@ -129,8 +138,12 @@ def check_commuting_linearizable(
 def _linear_counter(
     ops: Sequence[Operation], seen: dict[int, list[int]] | None, budget: int
 ) -> Verdict:
-    """By what was seen, else by the totals; a read that lacks what was acknowledged says at once
-    that what was seen shows no linearization."""
+    """Check a counter for linearizability with the witness `seen`, then from its totals, and
+    finally by search.
+
+    The witness is skipped if a read lacks an acknowledged update, because it cannot then show a
+    linearization.
+    """
     told = seen is not None and _all_acknowledged(ops, seen)
     if (
         seen is not None
@@ -145,7 +158,9 @@ def _linear_counter(
 
 
 def _all_acknowledged(ops: Sequence[Operation], seen: Mapping[int, Sequence[int]]) -> bool:
-    """Whether each read saw every update that was acknowledged before it began."""
+    """Return whether each read saw every update of its key that was acknowledged before the read
+    began.
+    """
     ends: dict[str | None, list[int]] = {}
     for op in ops:
         if is_update(op) and op.complete is not None:
@@ -162,8 +177,10 @@ def _all_acknowledged(ops: Sequence[Operation], seen: Mapping[int, Sequence[int]
 def visible_updates_by_read(
     ops: Sequence[Operation], kind: str, witness: Seen | None = None
 ) -> dict[int, list[int]] | None:
-    """For each ok read the positions of the updates that it saw; None where answers and witness do
-    not tell."""
+    """Map each successful read of a set or counter to the positions of the updates that it saw.
+
+    Return None if neither the results nor the witness determine those updates.
+    """
     if kind == "counter":
         return _verified(ops, witness)
     story = CommutingHistory(ops)
@@ -182,7 +199,9 @@ def _verdict(
 
 
 def _verified(ops: Sequence[Operation], witness: Seen | None) -> dict[int, list[int]] | None:
-    """The witness, if it explains the total of every read; else None."""
+    """Return the witness with sorted positions if it explains the total of every counter read, and
+    None otherwise.
+    """
     seen: dict[int, list[int]] = {}
     for i, op in enumerate(ops):
         if op.f == "read" and op.type == "ok":

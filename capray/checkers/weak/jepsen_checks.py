@@ -1,12 +1,14 @@
-"""The checks of Jepsen and Maelstrom for banks, sets, counters and queues, weaker than one order of
-all.
+"""The checks that Jepsen and Maelstrom apply to banks, sets, counters and queues.
 
-Decides: whether a history that is not linearizable has what those ask.
-May not know: files, how the verdict was reached.
-Sources: jepsen.tests.bank (each read has one total, no balance is negative). Jepsen's checkers
-`set-full` (an element that was acknowledged or read, and is missing in later reads to the end, is
-lost) and `total-queue` (nothing is lost, made up or given twice). Maelstrom's pn-counter (final
-reads hold all acknowledged additions, and any of the unknown).
+These checks are weaker than linearizability. `capray check` uses them to explain why it rejects a
+history that passed a Jepsen test.
+
+- jepsen.tests.bank requires that all reads have the same total and no negative balance.
+- Jepsen's `set-full` requires that no acknowledged or observed element is missing from all later
+  reads.
+- Jepsen's `total-queue` checks that no element is lost, invented or dequeued twice.
+- Maelstrom's pn-counter requires that final reads include all acknowledged additions. They may
+  include additions with an unknown outcome.
 """
 
 from __future__ import annotations
@@ -22,8 +24,10 @@ Ops = Sequence[Operation]
 
 
 def weaker_guarantee_met(ops: Ops, model: str) -> str:
-    """What Jepsen or Maelstrom asks of such a history, if it holds; "" where it does not, or where
-    they ask nothing else."""
+    """Describe the weaker Jepsen or Maelstrom check for `model` if the history passes it.
+
+    Return "" if the history fails that check or the model has none.
+    """
     return WEAKER[model](ops) if model in WEAKER else ""
 
 

@@ -1,15 +1,15 @@
-"""The order that a history of distinct-value registers forces: program order, reads-from, and their
-consequences.
+"""Compute the causal order of a history of registers with distinct written values.
 
-Decides: the relation and its cycles.
-May not know: which consistency is asked about.
+`Precedence` starts with program order and reads-from edges. The causal and sequential checkers add
+further edges and look for cycles. The operations of each process form a chain, so a vector clock
+with one count per chain represents everything that precedes an operation.
+
+A write with an unknown outcome that some read returned forms a chain of its own. It follows the
+earlier operations of its process, but later operations need not follow it, because it may take
+effect late. If no read returned such a write, the write is left out.
+
 Sources: Ahamad et al. 1995 (causal order); Bouajjani, Enea, Guerraoui and Hamza, "On verifying
-causal consistency", POPL 2017; vector clocks after Fidge and Mattern 1988: every process is a
-chain, so an event's past is one count for each chain.
-
-An `info` write that somebody read is a chain of its own behind what its process had done before (it
-may take effect late, so what its process does next need not follow it); one that nobody read may
-never have happened and is left out. A key's initial value comes first.
+causal consistency", POPL 2017; Fidge and Mattern 1988 (vector clocks).
 """
 
 from __future__ import annotations
@@ -27,29 +27,32 @@ from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import end_of
 from capray.record.record import Operation
 
-INITIAL = -1  # reads_from: the key's initial value
+INITIAL = -1  # In `reads_from`, this marks a read of the key's initial value.
 MOST_CLOCK_BYTES = 400 << 20
 Clock = npt.NDArray[np.int32]
 Writers = dict[tuple[str | None, Hashable], int]
 
 
 class NotDistinct(ValueError):
-    """The history is not one of registers whose written values are distinct; the message says
-    why."""
+    """The error for a history that does not consist of reads and writes of distinct values."""
 
 
 def positions_by_invocation(ops: Sequence[Operation]) -> list[int]:
-    """The positions of operations by their beginning, those that begin at once by their end: so
-    each process's own are in its order."""
+    """Return the positions of the operations sorted by invocation and then by completion, which
+    preserves program order.
+    """
     times = [(op.invoke, end_of(op)) for op in ops]
     return sorted(range(len(ops)), key=times.__getitem__)
 
 
 def real_time_edges(ops: Sequence[Operation], some: Sequence[int]) -> list[tuple[int, int]]:
-    """Pairs of these positions of which the first had ended when the second began; those that
-    follow from others are left out."""
+    """Return the pairs (a, b) of positions in `some` for which a completed before b began.
+
+    Pairs that follow from others by transitivity are left out.
+    """
     pairs: list[tuple[int, int]] = []
-    ended: list[tuple[int, int]] = []  # that nothing has begun after and ended
+    # The completed operations that no other completed operation follows in real time.
+    ended: list[tuple[int, int]] = []
     by_end = sorted((end, i) for i in some if (end := ops[i].complete) is not None)
     at = 0
     for i in sorted(some, key=lambda i: ops[i].invoke):
@@ -64,7 +67,11 @@ def real_time_edges(ops: Sequence[Operation], some: Sequence[int]) -> list[tuple
 
 
 def writers(history: Sequence[Operation], initial: Any) -> Writers:
-    """The position of the write of each (key, value)."""
+    """Map each written (key, value) to the position of its write, ignoring failed writes.
+
+    Raise NotDistinct if a value repeats, the initial value is written, or an operation is neither a
+    read nor a write.
+    """
     start = canonical(initial)
     writer: Writers = {}
     for i, op in enumerate(history):
@@ -85,16 +92,23 @@ def writers(history: Sequence[Operation], initial: Any) -> Writers:
 
 
 class Precedence:
-    """The events of a history and the order between them.
+    """A partial order on the reads and writes of a history, which are numbered as events.
 
-    `ops` are the positions, in the history, of the events; everything else is by event number.
-    `chain` and `place` (from 1) say where an event stands in its process; `preds` are edges into it
-    beside its chain's; `reads_from` is the write event of a read, or INITIAL. `past[e]` counts, for
-    each chain, the events that come before e; it is valid after `close()`.
+    Attributes:
+        ops: The position in the history of each event.
+        chain: The chain (normally the process) of each event.
+        place: The index of each event in its chain, starting at 1.
+        before: The previous event of the same process, or -1.
+        preds: The direct predecessors of each event apart from `before`.
+        reads_from: For each read, the write that it returned, or `INITIAL`.
+        thin: The history positions of reads of values that were never written.
+        past: `past[e, c]` counts the events of chain c that precede event e. `close` computes it.
     """
 
     def __init__(self, history: Sequence[Operation], initial: Any) -> None:
-        """Raises NotDistinct."""
+        """Build program order and reads-from. Raise NotDistinct if a read could not identify its
+        writer.
+        """
         self.ops: list[int] = []
         self.chain: list[int] = []
         self.place: list[int] = []
@@ -124,8 +138,7 @@ class Precedence:
                 self.readers.setdefault(self.reads_from[e], []).append(e)
 
     def _events(self, history: Sequence[Operation], seen: set[int | None]) -> dict[int, int]:
-        """Lay the operations out in chains; returns the event of each history position that has
-        one."""
+        """Create the events and their chains, and return a map from history position to event."""
         last: dict[int, int] = {}
         chains: dict[int, int] = {}
         event: dict[int, int] = {}
@@ -172,14 +185,18 @@ class Precedence:
                 self.preds[e].append(event[source])
 
     def copy(self) -> Precedence:
-        """The same events with edges of its own; `past` as it is."""
+        """Return a copy to which edges can be added without changing this order."""
         twin = copy(self)
         twin.preds = [list(edges) for edges in self.preds]
         return twin
 
     def close(self) -> list[int]:
-        """Compute `past` and a topological `order` (of what is free the earliest invoked first);
-        returns the events of a cycle, empty if there is none."""
+        """Compute the vector clocks `past` and a topological `order` that prefers earlier
+        invocations.
+
+        Return the events of a cycle, or [] if there is none. Raise MemoryError if the clocks would
+        exceed `MOST_CLOCK_BYTES`.
+        """
         count = len(self.ops)
         if count * self.chains * 4 > MOST_CLOCK_BYTES:
             raise MemoryError("the history has too many events and processes for vector clocks")
@@ -210,7 +227,9 @@ class Precedence:
         return self.preds[e] if self.before[e] < 0 else [self.before[e], *self.preds[e]]
 
     def _cycle(self, waits: list[int]) -> list[int]:
-        """Walk backwards among the events never reached until one repeats."""
+        """Return a cycle, found by walking backwards through the events that the topological sort
+        did not reach.
+        """
         e = next(e for e, w in enumerate(waits) if w)
         walked: dict[int, int] = {}
         path: list[int] = []
@@ -221,11 +240,11 @@ class Precedence:
         return path[walked[e] :][::-1]
 
     def precedes(self, a: int, b: int) -> bool:
-        """Does a come before b?  (After `close()`.)"""
+        """Return whether event `a` precedes event `b`. `close` must have been called."""
         return bool(self.past[b, self.chain[a]] >= self.place[a])
 
     def last_writes(self, e: int) -> list[int]:
-        """Of each chain the last write to e's key in the past of e."""
+        """Return, for each chain, the last write to the key of event `e` that precedes `e`."""
         last = []
         row = self.past[e]
         place = self.place

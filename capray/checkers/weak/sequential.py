@@ -1,17 +1,21 @@
-"""Sequential consistency: one order of all operations, of all keys, that keeps each process's own
-order and explains every answer.
+"""Check a history for sequential consistency.
 
-Decides: the verdict within a budget of states; whether a store's own version order is a witness.
-May not know: real time between processes.
-Sources: Lamport 1979; Attiya and Welch 1994 (it does not compose, so keys are searched together);
-Gibbons and Korach 1997 (NP-complete).
+A history is sequentially consistent if one order of all operations respects each process's program
+order and explains every result (Lamport 1979). All keys must be checked together (Attiya and Welch
+1994), and the problem is NP-complete (Gibbons and Korach 1997). The checker therefore tries cheap
+methods first:
 
-In this order: a linearizable history is sequential (unless a process begins at the instant of its
-own former completion); for distinct values, capray.checkers.weak.sequential_by_write_order tells
-what the reads force on the writes (a cycle refutes) and tries to complete that to an order of the
-writes (a witness). What is left is a search over the processes' heads: an enabled legal pure
-operation is taken at once; a write waits until nobody has the present value still to read. An
-`info` operation may take effect at any time after what its process had done before it, or never.
+1. If the caller supplies the database's own version order, verify that order.
+2. Check linearizability, which implies sequential consistency. This step is skipped if a process
+   invokes an operation at the instant at which its previous operation completed.
+3. For registers with distinct values, derive and complete an order of the writes with
+   `capray.checkers.weak.sequential_by_write_order`.
+4. Search depth-first through the interleavings of the processes, within a budget. A legal read is
+   placed at once. With distinct values, a write waits until all reads of the current value are
+   placed.
+
+An operation with an unknown outcome may take effect at any time after the earlier operations of its
+process, or never.
 """
 
 from __future__ import annotations
@@ -33,8 +37,8 @@ from capray.checkers.weak.sequential_by_write_order import (
 )
 from capray.record.record import Operation
 
-# of the budget: what a guess at the order of the writes counts for (both take some 50 ms on a
-# thousand operations)
+# The number of search states that one guess at the write order is charged as. Both take about 50 ms
+# on 1,000 operations.
 _STATES_A_GUESS = 1_000
 
 
@@ -45,12 +49,12 @@ def check_sequential(
     budget: int = DEFAULT_BUDGET,
     order: Sequence[Any] | None = None,
 ) -> Verdict:
-    """Is the history sequentially consistent?
+    """Check whether a history is sequentially consistent, exploring at most about `budget` states.
 
-    `order`: the store's own version order as a witness: for each operation what the store ordered
-    it by (zxid, revision, timestamp; larger is later), None for operations that change nothing and
-    `info` ones that did not happen. It is verified, not believed: where it does not explain the
-    history, the verdict is searched for as if there were none.
+    `order` optionally gives each operation's place in the database's own version order, such as a
+    zxid, revision or timestamp, where larger means later. It is None for operations that changed
+    nothing. If that order does not explain the history, the checker adds a note and continues
+    without it.
     """
     if model.judge is not None:
         return model.judge(ops, initial, "sequential")
@@ -100,31 +104,36 @@ def check_sequential(
 
 
 def ties_in_a_process(ops: Sequence[Operation]) -> bool:
-    """Does a process begin at the very instant at which its former operation was completed? Real
-    time calls the two concurrent, it does not."""
+    """Return whether a process invokes an operation at the instant at which one of its operations
+    completes.
+
+    Real-time order treats the two operations as concurrent, although program order does not.
+    """
     ends = {(op.process, op.complete) for op in ops if op.type == "ok"}
     return any((op.process, op.invoke) in ends for op in ops if op.type != "fail")
 
 
-# ---- a store's own order as a witness ------------------------------------------------------------
+# ---- verifying the database's own version order --------------------------------------------------
 
 
 def version_order(
     ops: Sequence[Operation], orders: Mapping[tuple[str | None, Any], Any]
 ) -> list[Any]:
-    """For `check_sequential`'s `order`: what each write's (key, value) was ordered by, from a table
-    such as a record's versions give."""
+    """Build the `order` argument of `check_sequential` from a table that maps each written (key,
+    value) to its version.
+    """
     return [orders.get((op.key, op.value)) if op.f == "write" else None for op in ops]
 
 
 def verify_order(
     ops: Sequence[Operation], model: Model, initial: Any, order: Sequence[Any]
 ) -> Evidence | None:
-    """None if the order is a witness; else what it does not explain.
+    """Return None if the version order `order` proves sequential consistency, and otherwise
+    evidence of the mismatch.
 
-    Operations with an order take effect in it; every other one, with its process, at the earliest
-    point at which it is legal: later is never better, since a process's next operation must come
-    after it.
+    Updates take effect in the given order. Each read is placed at the earliest legal point after
+    the previous operation of its process. A later point is never better, because it only restricts
+    the process's next operations.
     """
     calls = [
         model.prepare(Call(op.f, op.value, op.result if op.type == "ok" else None, op.type == "ok"))
@@ -196,8 +205,12 @@ def _place_reads(
 
 
 class _Search:
-    """Chains of operations (a process each; an `info` operation one of its own, optional), placed
-    head by head."""
+    """A depth-first search for a sequentially consistent interleaving of the processes.
+
+    Each process is a chain of operations, and each operation with an unknown outcome is an optional
+    chain of its own. A search state consists of the progress in each chain (`at`) and the state of
+    each key (`held`).
+    """
 
     def __init__(
         self, ops: Sequence[Operation], model: Model, initial: Any, forced: Precedence | None
@@ -253,8 +266,9 @@ class _Search:
             self.place[i] = (c, len(self.chains[c]))
 
     def _take_forced(self, forced: Precedence) -> None:
-        """The saturated order, and who reads each value (a write of the same key waits for
-        them)."""
+        """Restrict the search to the order in `forced`, and record the reads of each value so that
+        writes wait for them.
+        """
         for e, i in enumerate(forced.ops):
             for pred in forced.preds[e]:
                 self.after.setdefault(i, []).append(self.place[forced.ops[pred]])
@@ -273,7 +287,9 @@ class _Search:
         return known
 
     def run(self, budget: int) -> str:
-        """valid, invalid, or unknown past the budget or the memory."""
+        """Run the search and return "valid" or "invalid", or "unknown" if the budget or the memory
+        limit is reached.
+        """
         at, held = array("l", [0] * len(self.chains)), array("l", [0] * len(self.keys))
         stack: list[tuple[array[int], array[int], int, list[tuple[int, int]]]] = []
         seen: set[bytes] = set()
@@ -309,7 +325,9 @@ class _Search:
         return after is None or all(at[c] >= n for c, n in after)
 
     def _take_pure(self, at: array[int], held: array[int]) -> int:
-        """Place every enabled legal pure operation, again and again; returns how many."""
+        """Place read-only operations until no legal one is next in its chain, and return how many
+        were placed.
+        """
         taken, moved = 0, True
         while moved:
             moved = False
@@ -329,8 +347,11 @@ class _Search:
         return taken
 
     def _choices(self, at: array[int], held: array[int]) -> list[tuple[int, int]]:
-        """Chains whose head may be placed now, and the state it leads to; the earliest invoked last
-        (it is tried first), `info` ones before."""
+        """Return (chain, resulting state) for each chain whose next update can be placed now.
+
+        The caller tries the list from its end, which yields completed operations in order of
+        invocation and then those with an unknown outcome.
+        """
         choices = []
         for c, chain in enumerate(self.chains):
             if at[c] >= len(chain) or self.pure[i := chain[at[c]]] or not self._ready(i, at):

@@ -1,14 +1,15 @@
-"""The order of the writes of distinct-value registers: what the reads force on it, and a guess at
-the rest that is proved or dropped.
+"""Decide sequential consistency of registers with distinct values by ordering each key's writes.
 
-Decides: refutations (a cycle of what is forced) and witnesses (every key's writes in one order,
-without a cycle) of sequential consistency.
-May not know: budgets, states.
-Sources: the saturation rules of Gibbons and Korach 1997 and Biswas and Enea 2019 ("On the
-complexity of checking transactional consistency", OOPSLA): w before a read of w' puts w before w';
-w before w' puts the reads of w before w'. A history is sequentially consistent iff some total order
-of each key's writes has no cycle with program order, reads-from and what follows by these rules
-(Shasha and Snir 1988).
+Two rules derive edges from program order and reads-from. For writes w and w' of the same key:
+
+- If w precedes a read of w', then w precedes w'.
+- If w precedes w', then every read of w precedes w'.
+
+Applying the rules until nothing changes is called saturation (Gibbons and Korach 1997; Biswas and
+Enea, "On the complexity of checking transactional consistency", OOPSLA 2019). A cycle refutes
+sequential consistency. Conversely, a total order of each key's writes that saturates without a
+cycle proves it (Shasha and Snir 1988). This module tries to guess such an order, and
+`sequential.py` falls back to a search if the guess fails.
 """
 
 from __future__ import annotations
@@ -25,8 +26,9 @@ _MOST_GUESSES = 200
 
 
 def refute_by_write_order(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
-    """Add to `order` what is forced, until nothing new is; a cycle, or a value nobody wrote, is the
-    evidence."""
+    """Add all forced edges to `order`, and return evidence of a cycle or of an unwritten value, or
+    None.
+    """
     if order.thin:
         i = order.thin[0]
         return evidence_of(ops, [i], f"{show_op(ops[i])}: nothing wrote that value")
@@ -44,7 +46,7 @@ def refute_by_write_order(ops: Sequence[Operation], order: Precedence) -> Eviden
 
 
 def show_op(op: Operation) -> str:
-    """An operation as evidence names it."""
+    """Describe an operation for evidence, with its key, value, process and invocation time."""
     return (
         f"{op.f} {op.key or ''} {op.result if op.value is None else op.value!r} by process "
         f"{op.process} at {op.invoke}"
@@ -54,11 +56,12 @@ def show_op(op: Operation) -> str:
 def can_complete_write_order(
     ops: Sequence[Operation], order: Precedence, guesses: int = _MOST_GUESSES
 ) -> bool:
-    """Can the forced order be completed by ordering writes as real time did, then what is still
-    open as it was invoked? No is no answer.
+    """Try to extend the forced order to a total order of each key's writes, and return whether that
+    succeeded.
 
-    Stores order writes as they meet them, whatever their reads do; so this finds the witness of
-    most real histories.
+    True proves sequential consistency, but False proves nothing. Writes are ordered by real time
+    and then by invocation. This succeeds for most real histories, because databases usually apply
+    writes in order of arrival even if their reads are stale.
     """
     guess = order.copy()
     event = {i: e for e, i in enumerate(order.ops)}
@@ -81,8 +84,12 @@ def can_complete_write_order(
 
 
 def _most_of(guess: Precedence, pairs: list[tuple[int, int]]) -> Precedence | None:
-    """As many of the first pairs as go together: all, else half, else a quarter, ... A trial costs
-    as much with one pair as with all."""
+    """Return `guess` extended by a prefix of `pairs` that causes no cycle, or None if even the
+    first pair does.
+
+    The prefix starts with all pairs and is halved on failure, because an attempt costs the same for
+    any number of pairs.
+    """
     size = len(pairs)
     while size:
         trial = _with(guess, pairs[:size])
@@ -93,7 +100,9 @@ def _most_of(guess: Precedence, pairs: list[tuple[int, int]]) -> Precedence | No
 
 
 def _undecided(guess: Precedence) -> list[tuple[int, int]]:
-    """Neighbours among each key's writes, in the present order, that nothing orders yet."""
+    """Return the pairs of writes to one key that are adjacent in the topological order but not yet
+    ordered by any path.
+    """
     rank = {e: r for r, e in enumerate(guess.order)}
     pairs = []
     for chains in guess.writes.values():
@@ -110,8 +119,9 @@ def _with(guess: Precedence, pairs: list[tuple[int, int]]) -> Precedence | None:
 
 
 def _saturate(order: Precedence) -> list[int]:
-    """Add what follows for the writes of each key until nothing new does; returns a cycle, empty if
-    there is none."""
+    """Add forced edges to `order` until nothing changes, and return a cycle, or [] if there is
+    none.
+    """
     for _ in range(_MOST_ROUNDS):
         cycle = order.close()
         if cycle:
@@ -123,7 +133,7 @@ def _saturate(order: Precedence) -> list[int]:
 
 
 def _initial_first(order: Precedence) -> None:
-    """Who read the initial value did so before the first write of each process to that key."""
+    """Order each read of an initial value before every write to the same key."""
     for r in range(len(order.ops)):
         if order.reads_from[r] == INITIAL:
             for writes in order.writes.get(order.key[r], {}).values():

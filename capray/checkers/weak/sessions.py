@@ -1,25 +1,23 @@
-"""Session guarantees of registers with distinct values: how many reads break each, as seen from the
-history alone or with a store's own order.
+"""Check registers with distinct written values for the four session guarantees.
 
-Decides: the four counts.
-May not know: nodes, replicas, faults.
-Source: Terry et al., "Session guarantees for weakly consistent replicated data", PDIS 1994;
-docs/measures.md: a write overwrites another iff it was invoked after that one had completed or,
-where the store's own order is given, iff that orders it later.
+The source is Terry et al., "Session guarantees for weakly consistent replicated data", PDIS 1994. A
+session is a process. One write overwrites another if it was invoked after the other completed. If
+the database's own version order is given, that order decides instead.
 
-A session is a process. A read that returned w breaks a guarantee iff some write that the guarantee
-makes visible to it overwrites w:
-  read your writes      the ok writes of its own session, before it;
-  monotonic reads       the writes that its session read before;
-  monotonic writes      where its session read a write v before: the ok writes of v's session before
-                        v; also, if v's session wrote w itself, and v is of the same key, then v
-                        came after w;
-  writes follow reads   where its session read a write v before: what v's session had read before it
-                        wrote v; also, if w itself was read there, and v is of the same key, then v
-                        came after w.
-The last two take the reading session to stay with one server (capray's clients do): then what the
-server had when it showed v it still has. Given an order, two writes of one session (a read and a
-later write) on one key that it puts the other way round break the last two as well.
+A read that returned the write w violates a guarantee if a write that must be visible overwrites w:
+
+- Read your writes: the session's own earlier acknowledged writes must be visible.
+- Monotonic reads: the writes that the session read earlier must be visible.
+- Monotonic writes: if the session read a write v earlier, the acknowledged writes that v's session
+  made before v must be visible. If that session wrote w and later v to the same key, v overwrites
+  w.
+- Writes follow reads: if the session read a write v earlier, the writes that v's session read
+  before writing v must be visible. If that session read w and later wrote v to the same key, v
+  overwrites w.
+
+The last two checks assume that the reading session stays with one server, so that everything the
+server had when it returned v is still there. With a version order, a write also violates them if it
+is ordered before a write to its key that its session made or read earlier.
 """
 
 from __future__ import annotations
@@ -36,8 +34,9 @@ from capray.checkers.weak.precedence import NotDistinct, positions_by_invocation
 from capray.record.record import Operation
 
 GUARANTEES = ("read_your_writes", "monotonic_reads", "monotonic_writes", "writes_follow_reads")
-_Line = tuple[list[int], list[int]]  # positions in a session, and the greatest rank up to each
-_Lines = defaultdict[str | None, defaultdict[int, _Line]]  # by key and session
+# Indexes within a session, and the highest rank up to each index.
+_Line = tuple[list[int], list[int]]
+_Lines = defaultdict[str | None, defaultdict[int, _Line]]  # Indexed by key and then by session.
 
 
 def session_violations(
@@ -46,12 +45,13 @@ def session_violations(
     orders: Mapping[tuple[str | None, Any], Any] | None = None,
     among: AbstractSet[int] | None = None,
 ) -> dict[str, int] | None:
-    """`{"read_your_writes_violations": n, ...}`; None where the history is not one of
-    distinct-value registers.
+    """Count the violations of each session guarantee, as `{"read_your_writes_violations": n, ...}`.
 
-    `orders` gives the store's order by (key, value); writes that it does not name neither overwrite
-    nor are overwritten. `among`: the positions of the reads to look at, where all others are known
-    to be in order.
+    Return None unless the history consists of reads and writes of distinct values.
+
+    `orders` gives the database's version of each written (key, value). Writes without a version are
+    not compared with other writes. `among` restricts the check to the reads at those positions, if
+    the other reads are known to be correct.
     """
     offences = session_offences(ops, initial, orders, among)
     return (
@@ -67,7 +67,10 @@ def session_offences(
     orders: Mapping[tuple[str | None, Any], Any] | None = None,
     among: AbstractSet[int] | None = None,
 ) -> dict[str, list[int]] | None:
-    """For each guarantee the positions of the operations that break it, ascending."""
+    """Return the sorted positions of the operations that violate each session guarantee.
+
+    The arguments and the result None mean the same as for `session_violations`.
+    """
     try:
         sessions = _Sessions(ops, initial, orders)
     except NotDistinct:
@@ -79,7 +82,9 @@ def session_offences(
 
 
 def sessions_verdicts(ops: Sequence[Operation], initial: Any = None) -> list[Verdict]:
-    """One verdict a guarantee; `unknown` where values are not distinct."""
+    """Return a verdict for each of the four session guarantees. All are `unknown` if written values
+    repeat.
+    """
     offences = session_offences(ops, initial)
     return [
         _verdict(ops, name, None if offences is None else offences[name]) for name in GUARANTEES
@@ -87,7 +92,9 @@ def sessions_verdicts(ops: Sequence[Operation], initial: Any = None) -> list[Ver
 
 
 def _verdict(ops: Sequence[Operation], guarantee: str, broken: list[int] | None) -> Verdict:
-    """`broken`: the operations that break it; None where the history does not tell."""
+    """Build the verdict on one session guarantee from the positions that violate it (`broken`), or
+    None if it is undecidable.
+    """
     name = guarantee.replace("_", "-")
     if broken is None:
         note = (
@@ -114,11 +121,10 @@ def _verdict(ops: Sequence[Operation], guarantee: str, broken: list[int] | None)
 
 
 class _Sessions:
-    """The sessions' operations, and per session and key what was written and read, with running
-    maxima of rank.
+    """An index of the writes that each session made (`wrote`) and read (`saw`), by key.
 
-    w' overwrites w iff rank(w') > bound(w): invocation against completion, or both the store's
-    order.
+    A write a overwrites a write b exactly if `rank[a] > bound[b]`. The rank is the invocation time
+    and the bound is the completion time, unless a version order supplies both.
     """
 
     def __init__(
@@ -138,8 +144,8 @@ class _Sessions:
         self.wrote: _Lines = defaultdict(lambda: defaultdict(lambda: ([], [])))
         self.saw: _Lines = defaultdict(lambda: defaultdict(lambda: ([], [])))
         self.first_seen: dict[tuple[int, int], int] = {}
-        # of each read the position of the write that it returned; -1 for the initial value; None if
-        # nothing wrote it
+        # The position of the write that each read returned. It is -1 for the initial value and None
+        # for a value that was never written.
         self.source: dict[int, int | None] = {}
         for i in positions_by_invocation(ops):
             op = ops[i]
@@ -147,7 +153,9 @@ class _Sessions:
                 self._add(i, op)
 
     def _add(self, i: int, op: Operation) -> None:
-        """Put an operation at the end of its session."""
+        """Append the operation at position `i` to its session, and index the write that it made or
+        read.
+        """
         process = op.process
         line = self.of.get(process)
         if line is None:
@@ -193,7 +201,7 @@ def _extend(line: _Line, place: int, rank: int) -> None:
 
 
 def _highest(line: _Line | None, place: int) -> int:
-    """The greatest rank up to and with a place."""
+    """Return the highest rank in `line` up to and including the session index `place`."""
     if line is None:
         return LONG_AGO_US
     n = bisect_right(line[0], place)
@@ -201,7 +209,10 @@ def _highest(line: _Line | None, place: int) -> int:
 
 
 def _walk(sessions: _Sessions, positions: list[int], among: AbstractSet[int] | None) -> None:
-    """One session, operation by operation; of the reads only some are looked at."""
+    """Record the violations of the session whose operations are at `positions`.
+
+    If `among` is given, only the reads at those positions are checked.
+    """
     ops, broken = sessions.ops, sessions.broken
     read: dict[str | None, int] = {}
     shown: dict[int, int] = {}
@@ -228,8 +239,11 @@ def _walk(sessions: _Sessions, positions: list[int], among: AbstractSet[int] | N
 
 
 def _others(sessions: _Sessions, i: int, source: int, bound: int, shown: dict[int, int]) -> None:
-    """Monotonic writes and writes follow reads, for each session of which a write was shown to this
-    one."""
+    """Check read `i` for monotonic writes and writes-follow-reads.
+
+    `shown` maps each other session to the index of its latest write that the reading session has
+    seen.
+    """
     key = sessions.ops[i].key
     wrote, saw = sessions.wrote[key], sessions.saw[key]
     for other, upto in shown.items():
@@ -255,8 +269,9 @@ def _wrote_within(line: _Line, after: int, upto: int) -> bool:
 
 
 def _writes_in_order(sessions: _Sessions, i: int) -> None:
-    """With the store's own order: is this write before one of its session's earlier writes, or
-    before what its session had read?"""
+    """Record a violation if the version order puts write `i` before a write that its session made
+    or read earlier.
+    """
     if not sessions.ordered or sessions.bound[i] == NEVER_US:
         return
     op, before = sessions.ops[i], sessions.place[i] - 1

@@ -1,30 +1,26 @@
-"""Sets, counters and other commuting updates: the level of the ladder that their history keeps.
+"""Express each consistency level as a rule on the updates that a read of a set or counter must see.
 
-Decides: of histories in which every element is added at most once, what each read must, and may,
-have seen, level by level. A level is broken only where no reading of the answers is possible.
-May not know: replicas.
-Sources: Shapiro et al., INRIA RR-7506, specification 15 (a remove takes away the adds that its
-source observed; who asks for it must have found the element: "pre lookup(e)"); Burckhardt,
-"Principles of eventual consistency", 2014, section 4.3.2: an observed-remove set answers the
-elements of which an add is visible and no visible remove saw that add.
+Each element may be added only once. The set is an observed-remove set: a read returns the elements
+whose add is visible and is not observed by any visible remove. A result therefore depends only on
+which updates are visible, and not on their order. This makes causal memory and causal convergence
+equal to causal consistency.
 
-So an answer depends on what is visible alone, and on no order of it. Causal memory and convergence
-then ask what causal consistency asks.
+If a level makes an add visible but the read lacks the element, the read must have seen a remove of
+that element, which began before the read completed. If there is no such remove, the level is
+violated. If there is exactly one, it becomes visible along with everything that the level attaches
+to it. If there are several, `set_visibility_solver.py` guesses and backtracks. The result is
+unknown if that takes too many attempts.
 
-- An element is in the answer: its add was seen, and no remove that observed it.
-- It is not: its add was not seen, or a remove was, too.
-- A level says what must have been visible. Where that has the add of an element that the answer
-  lacks, a remove of it must have been seen, of those asked before the read was over.
-- No remove can have been: the level is broken. One can: it was, and what it makes visible, too. Of
-  several one is guessed, and taken back where it contradicts the answers
-  (set_visibility_solver.py).
-- So `valid` has a witness, and `invalid` has tried all. Past a bound of guesses taken back the
-  verdict is `unknown`.
-- A remove observed the add if its own process had read or added the element before; in causal order
-  also if the add is in its past; for `regular` if the add was acknowledged before. Any other may
-  have, or may not.
-- Sequential: one order of all. A cycle of what causal order forces is a proof, an order that
-  explains every answer a witness; else `unknown`. Without removes there is always one of the two.
+A remove certainly observed an add if its process had read or added the element before. For the
+causal levels, an add in the remove's causal past counts too. For `regular`, so does an add that was
+acknowledged before the remove began. In other cases both possibilities are allowed.
+
+Sequential consistency is refuted by a cycle of forced edges, and proved by an order that explains
+every result. If neither is found, the result is unknown, which can happen only with removes.
+
+Sources: Shapiro et al., INRIA RR-7506, specification 15 (a remove cancels the adds that its source
+observed, and requires "pre lookup(e)"); Burckhardt, "Principles of eventual consistency", 2014,
+section 4.3.2.
 """
 
 from __future__ import annotations
@@ -50,7 +46,12 @@ NO_ORDER = "nothing refutes one order of all, and none was found"
 
 
 def check_set_levels(story: CommutingHistory) -> dict[str, LevelResult] | Evidence:
-    """Every level but linearizable; evidence alone where an answer has what nobody added."""
+    """Return the results of a set or counter history for `sequential` and all levels in
+    `VISIBLE_LEVELS`.
+
+    If a read returned an element that was never added, return only that evidence, because it
+    violates every level.
+    """
     if story.twice:
         return dict.fromkeys((*VISIBLE_LEVELS, "sequential"), LevelResult("unknown", None, TWICE))
     if story.thin is not None:
@@ -69,8 +70,9 @@ def check_set_levels(story: CommutingHistory) -> dict[str, LevelResult] | Eviden
 
 
 def check_regular(story: CommutingHistory) -> LevelResult:
-    """The one level that takes no other: is what was acknowledged before a read began visible to
-    it?"""
+    """Check whether every read of a set saw the updates that were acknowledged before the read
+    began.
+    """
     if story.twice or story.thin is not None:
         return (
             LevelResult("unknown", None, TWICE)
@@ -108,7 +110,7 @@ class WritesFollowReadsRule(VisibilityRule):
     )
 
     def brought(self) -> dict[int, int]:
-        """What is visible with each update."""
+        """Map each update to the bit mask of the updates that become visible together with it."""
         out = {}
         for line in self.story.lines.values():
             shown = 0
@@ -142,8 +144,10 @@ class MonotonicWritesRule(WritesFollowReadsRule):
 
 
 class PramRule(MonotonicWritesRule):
-    """The first three together, and nothing of a process's own before it asks it (Brzezinski et al.
-    2003)."""
+    """The rule for PRAM, which combines read your writes, monotonic reads and monotonic writes.
+
+    A read must also not see later updates of its own process (Brzezinski et al. 2003).
+    """
 
     why = "PRAM: its own updates, what it had seen, and what came before those in their processes"
 
@@ -171,7 +175,7 @@ class PramRule(MonotonicWritesRule):
         return super().could(remove, read) and not self.story.later[read] >> remove & 1
 
 
-# what was seen by causal order keeps all of these
+# A visibility that is causally consistent satisfies all of these levels.
 _KEPT_BY_CAUSES: dict[str, type[VisibilityRule]] = {
     "PRAM": PramRule,
     "read-your-writes": ReadYourWritesRule,
@@ -208,9 +212,13 @@ class RegularRule(VisibilityRule):
         return super().effective() | late
 
 
-# ---- causal order, and one order of all ----------------------------------------------------------
+# ---- causal and sequential consistency -----------------------------------------------------------
 class CausalRule(VisibilityRule):
-    """Program order and what was seen, closed; `past` has each event's updates before it."""
+    """The rule that a read sees its causal past, which is the closure of program order and
+    visibility.
+
+    `past` maps each event to the bit mask of the updates that causally precede it.
+    """
 
     why = "it is in its causal past"
 
@@ -239,8 +247,9 @@ class CausalRule(VisibilityRule):
         )
 
     def could(self, remove: int, read: int) -> bool:
-        """Not if the read comes before it: what a later update of the read's own process is
-        before."""
+        """Return whether `read` may have seen `remove`, which it cannot if the remove depends on a
+        later update of the reader.
+        """
         return super().could(remove, read) and not self.story.later[read] & self.brings(remove)
 
     def brings(self, remove: int) -> int:
@@ -250,8 +259,12 @@ class CausalRule(VisibilityRule):
 def compute_predecessors(
     story: CommutingHistory, edges: Iterable[tuple[int, int]], every: bool = False
 ) -> dict[int, int]:
-    """Each event's updates (with `every`: events, by their position) before it, in the order that
-    the edges make. Raises Contradiction where they make a cycle."""
+    """Map each event to the bit mask of the updates that precede it in the transitive closure of
+    `edges`.
+
+    With `every`, the masks hold all events, by history position. Raise Contradiction if the edges
+    form a cycle.
+    """
     into: dict[int, set[int]] = {i: set() for i in story.events}
     out: dict[int, list[int]] = {i: [] for i in story.events}
     for a, b in edges:
@@ -288,8 +301,11 @@ def _cycle(story: CommutingHistory, into: dict[int, set[int]], waits: dict[int, 
 
 
 def check_set_sequential(causal: CausalRule) -> LevelResult:
-    """Sequential consistency, of a history that may be causally consistent. What causal order
-    forces is taken from a run without guesses."""
+    """Check a set with removes for sequential consistency, given the causal rule after it has been
+    solved.
+
+    A refutation uses only the edges that hold without any guess.
+    """
     story, forced = causal.story, CausalRule(causal.story)
     try:
         propagate_constraints(forced)
@@ -297,7 +313,8 @@ def check_set_sequential(causal: CausalRule) -> LevelResult:
     except Contradiction as broken:
         return LevelResult("invalid", broken.evidence)
     latest = RegularRule(story)
-    # what was seen: as little as may be, as much as may be
+    # Try two candidates: reads that saw as little as causality allows, and reads that saw every
+    # acknowledged update.
     for rule in [causal, *([latest] if is_satisfiable(latest).status == "valid" else [])]:
         seen = [(i, read) for read in story.reads for i in story.lasts(rule.seen[read])]
         unseen = [
@@ -315,13 +332,18 @@ def check_set_sequential(causal: CausalRule) -> LevelResult:
 
 
 def check_set_linearizable(story: CommutingHistory) -> LevelResult:
-    """Linearizability, where the answers tell all that was seen."""
+    """Check a set or counter for linearizability if the updates that each read saw are fully
+    known.
+    """
     return _told_order(story, real_time_edges(story.ops, story.events))
 
 
 def _told_order(story: CommutingHistory, more: Sequence[tuple[int, int]] = ()) -> LevelResult:
-    """One order of all, where the answers tell what was seen: what was goes before the read, and
-    what was not, after it."""
+    """Check that one order of all events respects program order, known visibility and the extra
+    edges `more`.
+
+    Each update precedes the reads of its key that saw it, and follows the other reads.
+    """
     edges = [*story.program(), *more]
     for read in story.reads:
         edges += [(i, read) for i in story.lasts(story.present[read])]
@@ -334,7 +356,9 @@ def _told_order(story: CommutingHistory, more: Sequence[tuple[int, int]] = ()) -
 
 
 def _kept(rule: VisibilityRule) -> list[tuple[int, int]]:
-    """A read comes before the removes of what it answers that observed it."""
+    """Return edges from each read to the effective removes of the elements that the read
+    returned.
+    """
     story, effective = rule.story, rule.effective()
     return [
         (read, i) for read in story.reads for i in story.firsts(story.against[read] & effective)
@@ -342,7 +366,7 @@ def _kept(rule: VisibilityRule) -> list[tuple[int, int]]:
 
 
 def _ordered(rule: CausalRule) -> list[tuple[int, int]]:
-    """The edges that every one order has."""
+    """Return edges that every sequentially consistent order of a set's history must contain."""
     story = rule.story
     edges = {*rule.edges(), *_kept(rule)}
     while True:
@@ -367,7 +391,9 @@ def _ordered(rule: CausalRule) -> list[tuple[int, int]]:
 
 
 def _explains(story: CommutingHistory, order: Sequence[int]) -> bool:
-    """Whether a set that takes the operations in this order gives every answer."""
+    """Return whether running the operations in `order` on a sequential set reproduces the result of
+    every read.
+    """
     held: dict[str | None, int] = {}
     for i in order:
         op, n = story.ops[i], story.number.get(i)

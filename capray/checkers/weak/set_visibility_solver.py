@@ -1,10 +1,12 @@
-"""Sets with removals: the adds and removes that each read may have seen.
+"""Search for the adds and removes that each read of a set may have seen.
 
-Decides: whether there is a way to have seen what every read answered that keeps a rule.
-May not know: which levels there are (set_consistency_levels.py), replicas.
-Source: Burckhardt, "Principles of eventual consistency", 2014, 4.3.2 (an observed-remove set
-answers the elements of which an add is visible and no visible remove saw that add);
-set_consistency_levels.py beside this file says how it is used.
+A `VisibilityRule` says which updates a consistency level makes visible, and
+`set_consistency_levels.py` defines one rule per level. `is_satisfiable` works like a small SAT
+solver. It propagates everything that the rule and the results force, guesses a remove if several
+could explain a missing element, and backtracks on a contradiction.
+
+The set is an observed-remove set (Burckhardt, "Principles of eventual consistency", 2014, section
+4.3.2). A read returns the elements whose add is visible and is not observed by any visible remove.
 """
 
 from __future__ import annotations
@@ -19,7 +21,7 @@ from capray.checkers.weak.precedence import positions_by_invocation
 from capray.record.record import Operation
 
 State = tuple[dict[int, int], dict[int, int], int]
-TAKEN_BACK = 40  # guesses, a level; past it the level is unknown
+TAKEN_BACK = 40  # The limit on retracted guesses per level, beyond which the result is unknown.
 GUESSED = (
     "elements that are gone were removed more than once, and it was not found out which "
     "removes each read can have seen"
@@ -27,7 +29,9 @@ GUESSED = (
 
 
 class LevelResult(NamedTuple):
-    """A level's status, and what proves it broken or why it is open."""
+    """The status of one consistency level, with the evidence if it is invalid or a note on why it
+    is unknown.
+    """
 
     status: Status
     evidence: Evidence | None = None
@@ -35,18 +39,31 @@ class LevelResult(NamedTuple):
 
 
 class Contradiction(Exception):
-    """No reading of the answers is possible under what was assumed."""
+    """The error raised if the current assumptions about visibility cannot explain the results of
+    the reads.
+    """
 
     def __init__(self, evidence: Evidence) -> None:
         super().__init__(evidence.problem)
         self.evidence = evidence
 
 
-# ---- what the history has ------------------------------------------------------------------------
+# ---- the indexed history -------------------------------------------------------------------------
 class CommutingHistory:
-    """The events by invocation: ok reads, and updates that happened or may have, numbered (sets of
-    updates are bits). `seen`: for each read the positions of the updates that it saw, where its
-    answer does not tell them: a counter's is a total."""
+    """The successful reads and the possibly applied updates of a set or counter history, indexed
+    for the solver.
+
+    Events are identified by their positions in the history. Updates are also numbered in order of
+    invocation, so that a set of updates is a bit mask. For a counter, `seen` supplies the positions
+    of the updates that each read saw.
+
+    Attributes:
+        present: For each read, the adds that its result contains.
+        against: For each read, the removes of the elements that its result contains.
+        lines: The events of each process, in program order.
+        twice: Whether some element is added more than once.
+        thin: Evidence of a read of an element that had not been added, or None.
+    """
 
     def __init__(
         self, ops: Sequence[Operation], seen: Mapping[int, Sequence[int]] | None = None
@@ -61,11 +78,11 @@ class CommutingHistory:
         self.add_of: dict[tuple[str | None, object], int] = {}
         self.adds: dict[str | None, int] = {}
         self.keys: dict[str | None, int] = {}
-        self.removes: dict[int, list[int]] = {}  # add -> removes of its element
-        self.target: dict[int, int] = {}  # remove -> add
+        self.removes: dict[int, list[int]] = {}  # The removes of each add's element.
+        self.target: dict[int, int] = {}  # The add of each remove's element.
         self.twice = False
         self._number_updates()
-        # whether the answers tell all that was seen
+        # Whether the results fully determine which updates each read saw.
         self.tells = not self.twice and all(ops[i].f != "remove" for i in self.updates)
         self.thin: Evidence | None = None
         self.present = {r: self._present(r) for r in self.reads}
@@ -85,7 +102,9 @@ class CommutingHistory:
         self.later = self._later()
 
     def _elements_read(self) -> set[object]:
-        """What some read saw: positions, or keys with their elements."""
+        """Return everything that some read saw, as (key, element) pairs for sets or update
+        positions for counters.
+        """
         if self.seen is not None:
             return {at for own in self.seen.values() for at in own}
         return {
@@ -96,7 +115,10 @@ class CommutingHistory:
         }
 
     def _counts(self, i: int, elements: set[object]) -> bool:
-        """An add of unknown outcome that nobody saw may never have happened."""
+        """Return whether operation `i` is an event.
+
+        Failed operations, reads without a response and unseen adds with an unknown outcome are not.
+        """
         op = self.ops[i]
         if op.f == "read":
             return op.type == "ok"
@@ -117,7 +139,7 @@ class CommutingHistory:
         for n, i in enumerate(self.updates if self.seen is None else ()):
             op = self.ops[i]
             add = self.add_of.get((op.key, canonical(op.value)))
-            # else it was over before
+            # A remove that completed before the add began cannot cancel that add.
             if (
                 op.f == "remove"
                 and add is not None
@@ -143,7 +165,7 @@ class CommutingHistory:
         return present
 
     def _observed(self) -> int:
-        """The removes whose own process had read or added the element before."""
+        """Return the bit mask of the removes whose process had read or added the element before."""
         observed = 0
         for line in self.lines.values():
             known = 0
@@ -158,8 +180,11 @@ class CommutingHistory:
         return observed
 
     def _chains(self) -> list[int]:
-        """Updates that program order keeps: each process's acknowledged ones, and every one of
-        unknown outcome by itself."""
+        """Return a bit mask for each chain of updates that program order totally orders.
+
+        A process's acknowledged updates form one chain, and each update with an unknown outcome
+        forms its own.
+        """
         chains: dict[tuple[int, int], int] = {}
         for n, i in enumerate(self.updates):
             own = self.ops[i].process, -1 if self.ops[i].type == "ok" else n
@@ -167,14 +192,16 @@ class CommutingHistory:
         return list(chains.values())
 
     def lasts(self, bits: int) -> list[int]:
-        """Of these updates the last of each chain, as events: what comes after it comes after all
-        of them."""
+        """Return the position of each chain's last update in the mask `bits`.
+
+        An event that follows these updates follows all updates in `bits`.
+        """
         return [
             self.updates[(bits & chain).bit_length() - 1] for chain in self.chains if bits & chain
         ]
 
     def firsts(self, bits: int) -> list[int]:
-        """Likewise the first."""
+        """Return the position of each chain's first update in the mask `bits`."""
         return [
             self.updates[(bits & chain & -(bits & chain)).bit_length() - 1]
             for chain in self.chains
@@ -182,11 +209,11 @@ class CommutingHistory:
         ]
 
     def unanswered(self, read: int) -> int:
-        """The adds of the read's key that its answer does not have."""
+        """Return the bit mask of the adds to the read's key that are missing from its result."""
         return self.adds.get(self.ops[read].key, 0) & ~self.present[read]
 
     def _later(self) -> dict[int, int]:
-        """Each read's own process's updates after it."""
+        """Map each read to the bit mask of the later updates of the same process."""
         out = {}
         for line in self.lines.values():
             own = 0
@@ -198,8 +225,10 @@ class CommutingHistory:
         return out
 
     def before(self) -> dict[int, int]:
-        """Each event's own process's updates before it; one of unknown outcome may take effect at
-        any time after."""
+        """Map each event to the bit mask of the earlier acknowledged updates of the same process.
+
+        Updates with an unknown outcome are left out, because they may take effect later.
+        """
         out = {}
         for line in self.lines.values():
             own = 0
@@ -209,7 +238,9 @@ class CommutingHistory:
         return out
 
     def program(self) -> list[tuple[int, int]]:
-        """Pairs of events of one process, the first before the second."""
+        """Return the program order edges between events. No edge leaves an update with an unknown
+        outcome.
+        """
         edges = []
         for line in self.lines.values():
             last = -1
@@ -227,52 +258,67 @@ def iter_set_bits(bits: int) -> Iterator[int]:
         bits ^= low
 
 
-# ---- a level as what must be visible -------------------------------------------------------------
+# ---- the solver ----------------------------------------------------------------------------------
 class VisibilityRule:
-    """`seen`: for each read the updates of its key that were visible to it, by what is assumed so
-    far; it only grows."""
+    """The base class for a consistency level, expressed as the updates that each read must see.
+
+    `seen` maps each read to the bit mask of the updates of its key that are assumed visible so far.
+    `why` explains in evidence why the level requires an update to be visible.
+    """
 
     why = ""
 
     def __init__(self, story: CommutingHistory) -> None:
         self.story = story
         self.seen = dict(story.present)
-        self.unseen = dict.fromkeys(story.reads, 0)  # what a read cannot have seen
-        self.chosen = 0  # removes that were seen to take an element away: they had observed its add
+        self.unseen = dict.fromkeys(story.reads, 0)  # The updates that each read cannot have seen.
+        self.chosen = 0  # The removes that explain a missing element, and so observed its add.
         self.before = story.before()
 
     def close(self) -> None:
-        """Add to `seen` what the level makes visible."""
+        """Add to `seen` the updates that this consistency level requires to be visible."""
         raise NotImplementedError
 
     def effective(self) -> int:
-        """The removes that observed the add of their element."""
+        """Return the bit mask of the removes that are known or assumed to have observed their
+        element's add.
+        """
         return self.story.observed | self.chosen
 
     def could(self, remove: int, read: int) -> bool:
-        """Whether the read may have seen it."""
+        """Return whether `read` may have seen `remove`, which requires that the remove began by the
+        time the read completed.
+        """
         return self.story.ops[self.story.updates[remove]].invoke <= end_of(self.story.ops[read])
 
     def brings(self, remove: int) -> int:
-        """What is visible with it, as far as is known."""
+        """Return the bit mask of the updates that a read must see if it sees `remove`, including
+        the remove itself.
+        """
         return 1 << remove
 
     def state(self) -> State:
-        """What is assumed, to come back to."""
+        """Return a snapshot of the current assumptions, which `restore` accepts for
+        backtracking.
+        """
         return dict(self.seen), dict(self.unseen), self.chosen
 
     def restore(self, state: State) -> None:
         self.seen, self.unseen, self.chosen = dict(state[0]), dict(state[1]), state[2]
 
     def see(self, remove: int, read: int) -> None:
-        """The read saw it, and what it took away."""
+        """Assume that `read` saw `remove`, and that the remove observed the add of its element."""
         self.seen[read] |= 1 << remove
         self.chosen |= 1 << remove
 
 
 def is_satisfiable(rule: VisibilityRule) -> LevelResult:
-    """Whether there is a way to have seen what each read answered. A guess that leads to a
-    contradiction is taken back and excluded, the last one first."""
+    """Search for a choice of visible updates that satisfies `rule` and explains the result of every
+    read.
+
+    After a contradiction, the latest guess is retracted and excluded. The result is unknown after
+    more than `TAKEN_BACK` retractions.
+    """
     guesses, taken_back = list[tuple[State, list[tuple[int, int]]]](), 0
     while True:
         try:
@@ -289,7 +335,8 @@ def is_satisfiable(rule: VisibilityRule) -> LevelResult:
             before, made = guesses.pop()
             rule.restore(before)
             read, remove = made[0]
-            # each process's first open read at once is the quick way; one by one the sure one
+            # Guessing for all processes at once is fast, but does not show which guess was wrong.
+            # Retry the first guess alone before excluding it.
             if len(made) > 1:
                 guesses.append((rule.state(), made[:1]))
                 rule.see(remove, read)
@@ -298,8 +345,10 @@ def is_satisfiable(rule: VisibilityRule) -> LevelResult:
 
 
 def propagate_constraints(rule: VisibilityRule) -> list[tuple[int, list[int]]]:
-    """What follows without a guess. Returns the reads that several removes may explain, and which.
-    Raises Contradiction."""
+    """Add to `rule` all visibility that follows without a guess, or raise Contradiction.
+
+    Return (read, candidate removes) for each missing element that several removes could explain.
+    """
     done = dict[int, tuple[int, int]]()
     while True:
         rule.close()
@@ -320,7 +369,11 @@ def propagate_constraints(rule: VisibilityRule) -> list[tuple[int, list[int]]]:
 
 
 def _exclude(rule: VisibilityRule) -> bool:
-    """What reads cannot have seen, by what is known.  Returns whether that is more than before."""
+    """Mark an add as unseen by a read if the read lacks its element and no remove could explain
+    that.
+
+    Return whether any add was newly marked.
+    """
     story, effective, more = rule.story, rule.effective(), False
     for read, seen in rule.seen.items():
         for add in iter_set_bits(story.unanswered(read) & ~(seen | rule.unseen[read])):
@@ -334,8 +387,11 @@ def _exclude(rule: VisibilityRule) -> bool:
 
 
 def _guess(rule: VisibilityRule, open_: Sequence[tuple[int, list[int]]]) -> list[tuple[int, int]]:
-    """At the first read of each process whose answer is open: the remove that brings least with it.
-    Returns what was guessed."""
+    """Guess a remove for the first undecided read of each process, and return the (read, remove)
+    pairs.
+
+    The remove that makes the fewest other updates visible is chosen.
+    """
     made: dict[int, tuple[int, int]] = {}
     for read, options in open_:
         process = rule.story.ops[read].process
@@ -350,8 +406,10 @@ def _guess(rule: VisibilityRule, open_: Sequence[tuple[int, list[int]]]) -> list
 
 
 def _forced(rule: VisibilityRule, read: int, effective: int) -> list[list[int]]:
-    """See what can be explained by one remove only.  Returns the options where there are
-    several."""
+    """Make a remove visible to `read` if it is the only explanation for a missing element.
+
+    Return the candidate removes of each missing element that has several explanations.
+    """
     wanted = candidate_removes(rule, read, effective)
     for options in wanted:
         if len(options) == 1:
@@ -360,9 +418,12 @@ def _forced(rule: VisibilityRule, read: int, effective: int) -> list[list[int]]:
 
 
 def candidate_removes(rule: VisibilityRule, read: int, effective: int) -> list[list[int]]:
-    """For each element that the read had an add of and does not answer, and no remove that was seen
-    explains it: the removes that may. Raises Contradiction where there is none, or one was seen of
-    what it answers."""
+    """Return the candidate removes for each element that `read` lacks although it saw the add and
+    no effective remove.
+
+    Raise Contradiction if an element has no candidate, or if the read returned an element whose
+    remove it saw.
+    """
     story, seen, gone = rule.story, rule.seen[read], 0
     adds, present = story.adds.get(story.ops[read].key, 0), story.present[read]
     for remove in iter_set_bits(seen & ~adds & effective):
@@ -383,8 +444,11 @@ def candidate_removes(rule: VisibilityRule, read: int, effective: int) -> list[l
 
 
 def _spoils(rule: VisibilityRule, read: int, remove: int, effective: int) -> bool:
-    """Would seeing this remove bring one of an element that the read answers, or an add that it
-    cannot have seen?"""
+    """Return whether seeing `remove` would contradict the result of `read`.
+
+    That happens if it makes visible a remove of a returned element, or an update that the read
+    cannot have seen.
+    """
     return bool(rule.brings(remove) & (effective & rule.story.against[read] | rule.unseen[read]))
 
 
