@@ -53,14 +53,24 @@ def definitions_from_docstring(
     >>> definitions_from_docstring(docstring, Definition("gap", "H"))[0][2:4]
     ('The longest outage.', 'a paper')
     """
-    found = re.findall(r"^(\w+): (.*(?:\n +.*)*)", words or "", re.MULTILINE)
-    texts = {name: " ".join(text.split()).removesuffix("]").partition(" [") for name, text in found}
-    whole = []
-    for one in definitions:
-        text, _, source = texts.get(one.measure, (one.text, "", one.source))
-        name = one.measure + "_us" * (one.how == "us")
-        kinds = ("read", "write") if "{kind}" in one.line else ("",) if one.line else ()
-        lines = {one.line.format(kind=kind): metric_column_name(name, kind=kind) for kind in kinds}
-        added = one.since or since
-        whole.append(one._replace(text=text, source=source, lines=lines or one.lines, since=added))
-    return tuple(whole)
+    entries = re.findall(r"^(\w+): (.*(?:\n +.*)*)", words or "", re.MULTILINE)
+    texts = {
+        name: " ".join(text.split()).removesuffix("]").partition(" [") for name, text in entries
+    }
+    completed = []
+    for definition in definitions:
+        text, _, source = texts.get(definition.measure, (definition.text, "", definition.source))
+        name = definition.measure + ("_us" if definition.how == "us" else "")
+        kinds = (
+            ("read", "write") if "{kind}" in definition.line else ("",) if definition.line else ()
+        )
+        lines = {
+            definition.line.format(kind=kind): metric_column_name(name, kind=kind) for kind in kinds
+        }
+        added = definition.since or since
+        completed.append(
+            definition._replace(
+                text=text, source=source, lines=lines or definition.lines, since=added
+            )
+        )
+    return tuple(completed)

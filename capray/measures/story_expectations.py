@@ -85,8 +85,8 @@ def judge(sentence: str, seen: MeasuredRecord, at_us: int | None = None) -> Expe
     """
     for form, answer in FORMS:
         if parts := form.fullmatch(sentence.strip()):
-            holds, found = answer(parts, seen, at_us)
-            return ExpectationResult(expect=sentence, holds=holds, found=found)
+            holds, observed = answer(parts, seen, at_us)
+            return ExpectationResult(expect=sentence, holds=holds, found=observed)
     raise invalid_value("expect", sentence, SENTENCES)
 
 
@@ -107,22 +107,22 @@ def judge_answer(expect: str, operation: Operation) -> ExpectationResult:
     total that an increment returns.
     """
     word = classify_response(operation)
-    found = word
+    observed = word
     if word == "ok" and operation.f in READS:
-        found = format_stored_value(READS[operation.f](operation.result))
+        observed = format_stored_value(READS[operation.f](operation.result))
     if expect in ("ok", "refused", "no answer", "not ok"):
         holds = word == expect or (expect == "not ok" and word != "ok")
         holds = holds or (expect == "refused" and operation.error == UNSENT)
     elif operation.f in READS:
-        holds = word == "ok" and found == _tidy(expect)
+        holds = word == "ok" and observed == _tidy(expect)
     elif operation.f == "increment" and re.fullmatch(r"-?\d+", expect):
-        found = format_stored_value(operation.result) if word == "ok" else word
+        observed = format_stored_value(operation.result) if word == "ok" else word
         holds = word == "ok" and operation.result == int(expect)
     else:
         total = ", or the total" if operation.f == "increment" else ""
         accepts = f"ok, refused, no answer or not ok{total}, because the request is not a read"
         raise invalid_value("expect", expect, accepts)
-    return ExpectationResult(expect=expect, holds=holds, found=found)
+    return ExpectationResult(expect=expect, holds=holds, found=observed)
 
 
 def format_stored_value(value: Any) -> str:
@@ -130,7 +130,7 @@ def format_stored_value(value: Any) -> str:
     if value is None or value == []:
         return NOTHING
     if isinstance(value, (list, tuple)):
-        return ",".join(sorted(format_stored_value(one) for one in value))
+        return ",".join(sorted(format_stored_value(sibling) for sibling in value))
     return str(value)
 
 
@@ -151,13 +151,13 @@ def _consistency(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) 
         history = regroup_by_session(history)
     verdict = check(history, parts["level"])
     level, status = parts["level"], verdict.status
-    found = {"valid": level, "invalid": f"not {level}"}.get(
+    observed = {"valid": level, "invalid": f"not {level}"}.get(
         status, "unknown, because the checker reached its search budget"
     )
     holds = status == ("invalid" if parts["not"] else "valid")
     if not holds and verdict.evidence is not None:
-        found += f": {verdict.evidence.problem}"
-    return holds, found
+        observed += f": {verdict.evidence.problem}"
+    return holds, observed
 
 
 def regroup_by_session(history: Sequence[Operation]) -> Sequence[Operation]:
@@ -167,16 +167,16 @@ def regroup_by_session(history: Sequence[Operation]) -> Sequence[Operation]:
     whichever servers they went to. If operations of one session overlap in time, the history is
     returned unchanged.
     """
-    asked: dict[int | None, list[Operation]] = {}
+    by_session: dict[int | None, list[Operation]] = {}
     for operation in history:
-        asked.setdefault(operation.session, []).append(operation)
-    for one in asked.values():
-        if any(a.complete is None or a.complete > b.invoke for a, b in pairwise(one)):
+        by_session.setdefault(operation.session, []).append(operation)
+    for operations in by_session.values():
+        if any(a.complete is None or a.complete > b.invoke for a, b in pairwise(operations)):
             return history
     return [
-        msgspec.structs.replace(operation, process=-1 if who is None else who)
-        for who, one in asked.items()
-        for operation in one
+        msgspec.structs.replace(operation, process=-1 if session is None else session)
+        for session, operations in by_session.items()
+        for operation in operations
     ]
 
 
@@ -245,19 +245,19 @@ def _all_answer(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -
     """
     history = seen.record.history
     asked = [op for op in history if op.final] or {op.node: op for op in history}.values()
-    there = {op.node for op in asked if op.node is not None and op.error not in DOWN}
+    live = {op.node for op in asked if op.node is not None and op.error not in DOWN}
     answered = {op.node for op in asked if op.type == "ok" or "reset" in (op.error or "")}
-    silent = [seen.names[node] for node in sorted(there - answered)]
+    silent = [seen.names[node] for node in sorted(live - answered)]
     return not silent, f"{', '.join(silent)} did not answer" if silent else "every node answered"
 
 
 def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
-    given, compared, text = parts.groups()
-    name = current_name(given)
+    typed_name, compared, text = parts.groups()
+    name = current_name(typed_name)
     column = name if name in seen.measurement else f"{name}_us"
     column = _by_order(column, seen.measurement)
     if column not in seen.measurement:
-        known = [one.removesuffix("_us") for one in seen.measurement]
+        known = [column_name.removesuffix("_us") for column_name in seen.measurement]
         close = ", ".join(get_close_matches(name, known, 3)) or "availability, lost_writes"
         raise invalid_value("expect", name, f"a metric, such as {close}")
     value = seen.measurement[column]

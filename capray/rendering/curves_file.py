@@ -117,6 +117,6 @@ def _read(results: ResultsSource) -> tuple[list[Row], Mapping[str, Any]]:
     manifest = results.manifest() if isinstance(results, Results) else {}
     rows = list(results.ordered() if isinstance(results, Results) else results)
     if not rows or not all(isinstance(row, dict) for row in rows):
-        given = str(results.path) if isinstance(results, Results) else type(results).__name__
-        raise invalid_value("results", given, "a directory or rows with at least one trial")
+        source = str(results.path) if isinstance(results, Results) else type(results).__name__
+        raise invalid_value("results", source, "a directory or rows with at least one trial")
     return rows, manifest

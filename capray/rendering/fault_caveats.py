@@ -33,7 +33,7 @@ def describe_untriggered_faults(scenario: Scenario, record: Record) -> Iterator[
     """Yield a message for each fault whose trigger event did not occur during the trial."""
     timed = {fault.at_us for fault in scenario.faults if not fault.event}
     for fault in scenario.faults:
-        if fault.event and not _came(fault, scenario.lookahead_us, record, timed):
+        if fault.event and not _has_started(fault, scenario.lookahead_us, record, timed):
             role = fault.event.removeprefix(ROLE)
             why = f"no node took the role {role!r}"
             if role == fault.event or fault.nth > 1 or fault.on_node is not None:
@@ -44,14 +44,14 @@ def describe_untriggered_faults(scenario: Scenario, record: Record) -> Iterator[
             yield f"{describe(fault)}: the fault never started, because {why}"
 
 
-def _came(fault: Fault, lookahead_us: int, record: Record, timed: set[int]) -> bool:
+def _has_started(fault: Fault, lookahead_us: int, record: Record, timed: set[int]) -> bool:
     """Return whether an event-triggered fault started. `timed` holds the start times of the faults
     that are scheduled by time.
     """
     if record.roles is None or not fault.event.startswith(ROLE):  # infer it from the fault windows
         return any(
-            one.kind == fault.kind and one.at > fault.at_us and one.at not in timed
-            for one in record.faults
+            window.kind == fault.kind and window.at > fault.at_us and window.at not in timed
+            for window in record.faults
         )
     latest = record.end - lookahead_us
     taken = [

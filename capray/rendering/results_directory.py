@@ -89,8 +89,8 @@ def distance_from_featured(
     partition is to 20 s, then by longer partitions, and then by how close their size is to five
     nodes.
     """
-    there = (nodes, length) == opened
-    return not there, abs(duration_us - 20_000_000), -duration_us, abs(nodes - 5)
+    is_default = (nodes, length) == opened
+    return not is_default, abs(duration_us - 20_000_000), -duration_us, abs(nodes - 5)
 
 
 def _traced(manifest: dict[str, Any], row: Row) -> Record:
@@ -140,15 +140,19 @@ def save_figures(
     results = Results(Path(directory))
     drawn, numbers = _figures(results, width)
     folder = results.path / "figures"
-    wanted = {folder / f"{name}.{one}": figure for name, figure in drawn.items() for one in formats}
+    wanted = {
+        folder / f"{name}.{extension}": figure
+        for name, figure in drawn.items()
+        for extension in formats
+    }
     if set(formats) == {"svg"} and not files.has_kaleido():
         wanted = _drop_plotly_figures(wanted)
     folder.mkdir(exist_ok=True)
     for name, text in numbers.items():
         replace_file(folder / f"{name}.csv", text)
-    why = files.write_pictures(wanted, files.PictureFormat(width, font))
-    if why:
-        raise InputError(why)
+    problem = files.write_pictures(wanted, files.PictureFormat(width, font))
+    if problem:
+        raise InputError(problem)
     return sorted([*wanted, *(folder / f"{name}.csv" for name in numbers)])
 
 
@@ -172,17 +176,17 @@ def _figures(results: Results, width: float) -> tuple[dict[str, Any], dict[str, 
     from capray.report.figures.for_print import build_print_figures
 
     manifest = results.manifest()
-    own = {
+    custom = {
         name.removesuffix(".figure.json"): go.Figure(json.loads(text))
         for name, text in load_custom_figures(results.path)
     }
     if manifest["spec"].get("study"):
-        found = read_study_results(results.path)
-        return {**own, **found.page.figures}, {"answers": as_csv(found.answers)}
+        study = read_study_results(results.path)
+        return {**custom, **study.page.figures}, {"answers": as_csv(study.answers)}
     if manifest["kind"] == "pbs":
-        return {**own, **pbs.figures(results)}, {}
+        return {**custom, **pbs.figures(results)}, {}
     drawn, numbers = build_print_figures(results.rows(), manifest, round(width * POINT))
-    return {**own, **drawn}, numbers
+    return {**custom, **drawn}, numbers
 
 
 def keep_lesson(directory: Path) -> None:
@@ -216,12 +220,14 @@ def _told_story(manifest: dict[str, Any]) -> StorySection | None:
     from capray.play.site.story_page import render_story_tables
     from capray.play.site.story_presentation import presentation_from_dict
 
-    told = presentation_from_dict(kept["story"], Path(kept["name"]))
-    busy = any(is_busy(film) for side in told.sides for film in films_of(side.shown))
+    presentation = presentation_from_dict(kept["story"], Path(kept["name"]))
+    busy = any(is_busy(film) for side in presentation.sides for film in films_of(side.shown))
     steps = (
-        "" if busy else f"<style>{read_web_asset('story.css')}</style>{render_story_tables(told)}"
+        ""
+        if busy
+        else f"<style>{read_web_asset('story.css')}</style>{render_story_tables(presentation)}"
     )
-    return StorySection(told.title, told.line, steps)
+    return StorySection(presentation.title, presentation.line, steps)
 
 
 def store_custom_figures(directory: Path, **drawn: Any) -> None:
@@ -295,9 +301,9 @@ def draw(
     if manifest["kind"] == "run" and shown:
         [row], [(_, _, record)] = rows, shown
         name = database_name(row["policy"], asdict(scenarios[0].policy_settings), record.nodes)
-        told = _told_story(manifest)
+        story = _told_story(manifest)
         why = _why_section(directory, row, record)
-        write_run(row, manifest, (name, record), page, notes, asked[0], told, why)
+        write_run(row, manifest, (name, record), page, notes, asked[0], story, why)
         return page
     if manifest["kind"] == "recorded":
         trials = list(first_run_per_label(manifest, directory))
@@ -306,8 +312,8 @@ def draw(
         ended()
         return results.manifest()
 
-    own = load_custom_figures(directory)
-    write_report(rows, manifest, trials, page, own, notes, at_last, asked)
+    custom_figures = load_custom_figures(directory)
+    write_report(rows, manifest, trials, page, custom_figures, notes, at_last, asked)
     return page
 
 
@@ -321,6 +327,8 @@ def _why_section(directory: Path, row: Row, record: Record) -> str:
     from capray.why import Why
     from capray.why.failure_probability_plot import why_section
 
-    found = msgspec.json.decode((directory / WHY).read_bytes(), type=Why)
+    findings = msgspec.json.decode((directory / WHY).read_bytes(), type=Why)
     # Ignore findings that belong to an earlier trial in this directory.
-    return why_section(summarize_trial(record), found) if found.record == row["record"] else ""
+    return (
+        why_section(summarize_trial(record), findings) if findings.record == row["record"] else ""
+    )

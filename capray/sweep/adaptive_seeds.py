@@ -99,11 +99,11 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
 
         if self.width == 0:
             return len(values) >= self.max_seeds or all(value is None for value in values)
-        found = summarize(values)
-        if len(values) >= self.max_seeds or not found.trials:
+        summary = summarize(values)
+        if len(values) >= self.max_seeds or not summary.trials:
             return True
-        known = found.low is not None and found.high is not None
-        return known and (found.high or 0) - (found.low or 0) <= self.width
+        known = summary.low is not None and summary.high is not None
+        return known and (summary.high or 0) - (summary.low or 0) <= self.width
 
     def more(self, seeds: int) -> int:
         """Return the number of seeds to add to a point that already has `seeds` seeds."""

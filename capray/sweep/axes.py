@@ -82,7 +82,7 @@ def validate_axis(name: str, values: Any, policies: list[str]) -> None:
                 raise invalid_value(f"over.{name}", value, "each value only once")
         return
     structs = [*PARTS.values(), *(_settings(policy) for policy in policies)]
-    known = {field.removesuffix("_us") for one in structs for field in one.__struct_fields__}
+    known = {field.removesuffix("_us") for struct in structs for field in struct.__struct_fields__}
     near = get_close_matches(name, sorted(known - {*ELSEWHERE}), 4, 0.5) or ["rate", "read_share"]
     raise invalid_value(
         "over", name, f"a field of the scenario or a setting, such as {', '.join(near)}"
@@ -147,17 +147,17 @@ def parse_over(texts: list[str]) -> dict[str, tuple[Any, ...]]:
     over: dict[str, tuple[Any, ...]] = {}
     for text in texts:
         name, equals, values = text.partition("=")
-        found = tuple(_value(one.strip()) for one in values.split(","))
-        if not equals or not name or "" in found or name in over:
+        parsed = tuple(_value(item.strip()) for item in values.split(","))
+        if not equals or not name or "" in parsed or name in over:
             raise invalid_value("grid", text, "NAME=VALUE,VALUE,..., with each name only once")
-        over[name.strip().replace("-", "_")] = found
+        over[name.strip().replace("-", "_")] = parsed
     return over
 
 
 def _value(text: str) -> Any:
     """Parse `text` as a number or boolean if possible, and otherwise return the text."""
     try:
-        found = json.loads(text)
+        parsed = json.loads(text)
     except ValueError:
         return text
-    return found if isinstance(found, int | float) else text
+    return parsed if isinstance(parsed, int | float) else text

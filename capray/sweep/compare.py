@@ -77,7 +77,7 @@ def parse_thresholds(texts: Sequence[str]) -> Thresholds:
 
     Raises InputError for an invalid value.
     """
-    every, own = 0.0, {}
+    every, by_metric = 0.0, {}
     for text in texts:
         name, equals, value = text.rpartition("=")
         number = _number(value, name)
@@ -87,10 +87,10 @@ def parse_thresholds(texts: Sequence[str]) -> Thresholds:
             )
             raise invalid_value("threshold", text, accepts)
         if equals:
-            own[name] = number
+            by_metric[name] = number
         else:
             every = number
-    return Thresholds(every, own)
+    return Thresholds(every, by_metric)
 
 
 def _number(text: str, measure: str) -> float:
@@ -127,10 +127,10 @@ def match_points(
     Raises InputError if `pairs` names a label that its table does not have.
     """
     ours, theirs = ({label for label, _, _ in places} for places in (a, b))
-    for one, other in pairs.items():
-        if one not in ours or other not in theirs:
+    for first_label, other in pairs.items():
+        if first_label not in ours or other not in theirs:
             accepts = f"a label of the first results ({_some(ours)}) and one of the second ({_some(theirs)})"
-            raise invalid_value("pair", f"{one}={other}", accepts)
+            raise invalid_value("pair", f"{first_label}={other}", accepts)
     if not pairs and not ours & theirs and len(ours) == len(theirs) == 1:
         pairs = {min(ours): min(theirs)}
     for place in a:
@@ -164,11 +164,11 @@ def find_missing_measures(
     """
     first, second = points_of(a, measures), points_of(b, measures)
     return [
-        (here, measure)
-        for here, there in match_points(first, second, pairs)
+        (first_place, measure)
+        for first_place, second_place in match_points(first, second, pairs)
         for measure in measures
-        if measure in first[here].values
-        and measure not in second[there].values
+        if measure in first[first_place].values
+        and measure not in second[second_place].values
         and not measure.startswith(NULL_IS_BEST)
     ]
 
@@ -206,23 +206,23 @@ def compare_rows(
             "use --pair FIRST=SECOND to match different labels"
         )
     out = []
-    for (here, there), measure in product(both, measures):
-        old, new = first[here].values.get(measure), second[there].values.get(measure)
+    for (first_place, second_place), measure in product(both, measures):
+        old, new = first[first_place].values.get(measure), second[second_place].values.get(measure)
         if not (old and new):
             continue
         if same_requests:
-            found = difference(old, new)
+            change = difference(old, new)
             if len(old) == 1 and old.keys() == new.keys():
-                found = found._replace(paired=True)
+                change = change._replace(paired=True)
         else:
-            found = independent_difference(list(old.values()), list(new.values()))
+            change = independent_difference(list(old.values()), list(new.values()))
         out.append(
             {
-                **_place(here, there),
+                **_place(first_place, second_place),
                 "measure": measure,
-                "first": _mean(old, new, found.paired),
-                "second": _mean(new, old, found.paired),
-                **_line_of(measure, found, limits.of(measure)),
+                "first": _mean(old, new, change.paired),
+                "second": _mean(new, old, change.paired),
+                **_line_of(measure, change, limits.of(measure)),
             }
         )
     return out
@@ -233,11 +233,11 @@ def _mean(values: Mapping[int, Any], others: Mapping[int, Any], paired: bool) ->
     return summarize([value for seed, value in values.items() if not paired or seed in others]).mean
 
 
-def _place(here: Place, there: Place) -> Line:
+def _place(first: Place, second: Place) -> Line:
     return {
-        "label": here[0] if here[0] == there[0] else f"{here[0]} -> {there[0]}",
-        "nodes": here[1],
-        "duration": here[2],
+        "label": first[0] if first[0] == second[0] else f"{first[0]} -> {second[0]}",
+        "nodes": first[1],
+        "duration": first[2],
     }
 
 
@@ -262,21 +262,21 @@ def default_measures(a: Sequence[Row], b: Sequence[Row]) -> list[str]:
     return [*usual, *filter(is_user_measure, both)] if usual else both
 
 
-def _line_of(measure: str, found: Difference, limit: float) -> Line:
-    assert found.mean is not None
+def _line_of(measure: str, change: Difference, limit: float) -> Line:
+    assert change.mean is not None
     apart: bool | None = None
-    if found.low is not None and found.high is not None:
-        apart = found.low > limit or found.high < -limit
-    elif found.paired:
-        apart = abs(found.mean) > limit
+    if change.low is not None and change.high is not None:
+        apart = change.low > limit or change.high < -limit
+    elif change.paired:
+        apart = abs(change.mean) > limit
     return {
-        "difference": found.mean,
-        "low": found.low,
-        "high": found.high,
-        "trials": found.trials,
-        "paired": found.paired,
+        "difference": change.mean,
+        "low": change.low,
+        "high": change.high,
+        "trials": change.trials,
+        "paired": change.paired,
         "told_apart": apart,
-        "worse": is_regression(measure, found.mean),
+        "worse": is_regression(measure, change.mean),
     }
 
 

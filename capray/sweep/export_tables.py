@@ -69,6 +69,8 @@ def schema_of(rows: Sequence[Row]) -> dict[str, Any]:
         ({int, float}, polars.Float64),
     )
     return {
-        name: next((kind for held, kind in types if found - {type(None)} <= held), polars.String)
-        for name, found in kinds.items()
+        name: next(
+            (kind for held, kind in types if value_types - {type(None)} <= held), polars.String
+        )
+        for name, value_types in kinds.items()
     }

@@ -47,9 +47,9 @@ def restore_initial_seeds(sweep: Sweep, directory: Path) -> Sweep:
     versions of capray ran the built-in partition sweep like that.
     """
     with suppress(OSError, ValueError, KeyError, TypeError, AttributeError):
-        there = json.loads((directory / "manifest.json").read_text(encoding="utf-8"))["spec"]
-        if sweep.until and not there.get("until") and there["seeds"] >= sweep.until.max_seeds:
-            return msgspec.structs.replace(sweep, seeds=there["seeds"], until=None)
+        stored = json.loads((directory / "manifest.json").read_text(encoding="utf-8"))["spec"]
+        if sweep.until and not stored.get("until") and stored["seeds"] >= sweep.until.max_seeds:
+            return msgspec.structs.replace(sweep, seeds=stored["seeds"], until=None)
     return sweep
 
 
@@ -64,20 +64,20 @@ def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) ->
     begun: dict[int, Path] = {}
     for file in directory.parent.glob("*/manifest.json"):
         with suppress(OSError, ValueError, KeyError, TypeError, AttributeError):
-            there = json.loads(file.read_text(encoding="utf-8"))
-            until = there["spec"].pop("until", None) or {}
-            most = until.get("max_seeds", there["spec"]["seeds"] + 1)
-            if most <= manifest["spec"]["seeds"] and _same(there, manifest):
-                begun[there["spec"]["seeds"]] = file.parent
+            stored = json.loads(file.read_text(encoding="utf-8"))
+            until = stored["spec"].pop("until", None) or {}
+            most = until.get("max_seeds", stored["spec"]["seeds"] + 1)
+            if most <= manifest["spec"]["seeds"] and _same(stored, manifest):
+                begun[stored["spec"]["seeds"]] = file.parent
     if not begun:
         return None
     source = begun[max(begun)]
-    there = json.loads((source / "manifest.json").read_text(encoding="utf-8"))
-    there.update(name=manifest["name"], digest="", trials=0)
-    there["spec"]["name"] = manifest["spec"]["name"]
-    there["spec"].pop("until", None)
+    stored = json.loads((source / "manifest.json").read_text(encoding="utf-8"))
+    stored.update(name=manifest["name"], digest="", trials=0)
+    stored["spec"]["name"] = manifest["spec"]["name"]
+    stored["spec"].pop("until", None)
     with temporary_folder(directory.parent) as new:
-        replace_file(new / "manifest.json", json.dumps(there, indent=1) + "\n")
+        replace_file(new / "manifest.json", json.dumps(stored, indent=1) + "\n")
         for name in ("trials.jsonl", RAN_ON_FILE):
             if (source / name).exists():
                 shutil.copyfile(source / name, new / name)
@@ -85,15 +85,14 @@ def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) ->
     return source
 
 
-def _same(there: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
+def _same(stored: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
     """Return whether two manifests have the same code and specification, apart from name and seeds.
 
-    The stored manifest `there` has digests of the custom source files, whereas `wanted` has their
-    text.
+    The manifest `stored` has digests of the custom source files, whereas `wanted` has their text.
     """
     sources = {name: code_digest(text) for name, text in wanted.get("sources", {}).items()}
     now = json.loads(json.dumps({**wanted, "sources": sources}))
-    return not is_real(there) and _question({"sources": {}, **there}) == _question(now)
+    return not is_real(stored) and _question({"sources": {}, **stored}) == _question(now)
 
 
 def _question(manifest: Mapping[str, Any]) -> dict[str, Any]:

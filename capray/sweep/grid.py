@@ -178,7 +178,7 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             raise invalid_value("sweep", self.name, "at least one variant and one grid")
         parts: tuple[Sweep | Variant | Grid, ...] = (self, *self.variants, *self.grids)
         for base in (part.base for part in parts):
-            for name in (one for one in OWN if one in base):
+            for name in (ignored for ignored in OWN if ignored in base):
                 field = name.removesuffix("_us")
                 warn_input(f"base.{field} is ignored in a sweep, because {OWN[name]}")
         labels = [variant.label for variant in self.variants]
@@ -246,14 +246,14 @@ def _lines(sweep: Sweep, grid: Grid) -> Iterator[tuple[Variant, dict[str, Any], 
     """Yield each configuration of a grid once per combination of the grid's additional axes,
     together with the axis values and the original label.
     """
-    for one in sweep.variants:
-        if grid.labels and one.label not in grid.labels:
+    for original in sweep.variants:
+        if grid.labels and original.label not in grid.labels:
             continue
-        for values in combinations(grid.over, one.policy) if grid.over else ({},):
-            more = format_label_suffix(values)
-            name = one.name and one.name + more
-            variant = msgspec.structs.replace(one, label=one.label + more, name=name)
-            yield variant if values else one, dict(values), one.label
+        for values in combinations(grid.over, original.policy) if grid.over else ({},):
+            suffix = format_label_suffix(values)
+            name = original.name and original.name + suffix
+            variant = msgspec.structs.replace(original, label=original.label + suffix, name=name)
+            yield variant if values else original, dict(values), original.label
 
 
 def scenario_of(sweep: Sweep, point: Point, seed: int) -> Scenario:
@@ -408,8 +408,8 @@ def sweep_of(manifest: dict[str, Any]) -> Sweep:
         return msgspec.convert(manifest["spec"], Sweep)
     except msgspec.ValidationError as error:
         writer = manifest.get("version", "an unknown version")
-        said = f"capray {VERSION} cannot read the sweep specification ({error})"
-        raise InputError(f"manifest: {said}; it was written by {writer}") from None
+        problem = f"capray {VERSION} cannot read the sweep specification ({error})"
+        raise InputError(f"manifest: {problem}; it was written by {writer}") from None
 
 
 def variant_display_names(manifest: dict[str, Any], nodes: int) -> dict[str, str]:
@@ -439,7 +439,7 @@ def _sweep_units(raw: dict[str, Any]) -> dict[str, Any]:
         if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
             raise invalid_value(part, items, f"tables [[{part}]]")
         out[part] = [{**item, "base": convert_units(item.get("base", {}))} for item in items]
-    for duration in (one for grid in out["grids"] for one in _listed(grid.get("durations"))):
+    for duration in (entry for grid in out["grids"] for entry in _listed(grid.get("durations"))):
         if not isinstance(duration, str):
             raise invalid_value(
                 "durations", duration, 'a duration with its unit, as text: "200ms", "10s"'

@@ -81,18 +81,18 @@ def import_runs(
     `fresh` replaces existing results. Returns the digest and the number of runs. Invalid input
     raises InputError before anything is written.
     """
-    found = [one for source in sources for one in _described(source)]
-    if not found:
+    described = [item for source in sources for item in _described(source)]
+    if not described:
         raise invalid_value(
             "runs", " ".join(map(str, sources)), "a description with at least one run"
         )
     files: dict[str, Path] = {}
     runs: list[RecordedRun] = []
     rows: list[Row] = []
-    for file, run in found:
+    for file, run in described:
         seed = sum(
-            (one.label, one.nodes, one.duration) == (run.label, run.nodes, run.duration)
-            for one in runs
+            (item.label, item.nodes, item.duration) == (run.label, run.nodes, run.duration)
+            for item in runs
         )
         name = f"{len(runs):04d}-{file.name}"
         run = msgspec.structs.replace(run, seed=seed, history=name)
@@ -103,13 +103,13 @@ def import_runs(
     manifest = new_manifest("recorded", out.name, "recorded", command, spec)
     results = Results(out)
     by_key = {row["key"]: row for row in rows}
-    with results.writing(manifest, lambda stored: by_key[stored["key"]], fresh) as there:
-        for old, new in zip(there, rows):
+    with results.writing(manifest, lambda stored: by_key[stored["key"]], fresh) as stored_rows:
+        for old, new in zip(stored_rows, rows):
             results.refuse_changed(old, new)
         (out / FOLDER).mkdir(exist_ok=True)
         for name, file in files.items():
             replace_file(out / FOLDER / name, Path(file).read_bytes())
-        for row in rows[len(there) :]:
+        for row in rows[len(stored_rows) :]:
             results.append(row)
         return results.finish(manifest, rows), len(rows)
 
@@ -215,14 +215,14 @@ def _row(run: RecordedRun, record: Record) -> Row:
 def _described(source: Path) -> Iterator[tuple[Path, RecordedRun]]:
     if source.is_dir() or source.name == "index.json":
         folder = source if source.is_dir() else source.parent
-        for name, one in real_server_index(folder).items():
+        for name, entry in real_server_index(folder).items():
             record = real_server_record(name, folder)
             run = RecordedRun(
-                label=f"{one['system']} {one['variant']}",
+                label=f"{entry['system']} {entry['variant']}",
                 nodes=record.nodes,
-                duration=show_us(_us(one["D"])),
+                duration=show_us(_us(entry["D"])),
                 faults=record.faults,
-                placement=record.placement if one.get("replicas") else {},
+                placement=record.placement if entry.get("replicas") else {},
             )
             yield folder / f"{name}.jsonl.gz", run
         return
@@ -231,15 +231,15 @@ def _described(source: Path) -> Iterator[tuple[Path, RecordedRun]]:
         raise invalid_value("runs", str(source), accepts)
     raw = read_toml(source)
     tables = raw.get("runs")
-    listed = isinstance(tables, list) and all(isinstance(one, dict) for one in tables)
+    listed = isinstance(tables, list) and all(isinstance(entry, dict) for entry in tables)
     if set(raw) != {"runs"} or not listed:
         raise invalid_value(str(source), sorted(raw), "tables [[runs]] and nothing else")
     for number, table in enumerate(tables or (), 1):
         try:
-            found = _from_table(table, source)
+            file_and_run = _from_table(table, source)
         except InputError as error:
             raise InputError(f"{source}: run {number}: {error}") from None
-        yield found
+        yield file_and_run
 
 
 def _from_table(table: dict[str, Any], source: Path) -> tuple[Path, RecordedRun]:
@@ -253,9 +253,9 @@ def _from_table(table: dict[str, Any], source: Path) -> tuple[Path, RecordedRun]
     if not isinstance(described, list):
         raise invalid_value("faults", described, "tables [[runs.faults]]")
     path = source.parent / file
-    found = read_file(path)
-    history = found.operations
-    _refuse_wide(path, found)
+    history_file = read_file(path)
+    history = history_file.operations
+    _refuse_wide(path, history_file)
     nodes = table.get("nodes", max(count_nodes(history, ()), _named(described)))
     if nodes == 0 and "nodes" not in table:
         raise InputError(
@@ -413,16 +413,16 @@ def real_server_index(folder: str | Path) -> dict[str, dict[str, Any]]:
     """
     path = Path(folder) / "index.json"
     try:
-        found: dict[str, dict[str, Any]] = json.loads(read_text(path))
+        index: dict[str, dict[str, Any]] = json.loads(read_text(path))
     except (OSError, ValueError) as error:
         raise InputError(f"{path}: cannot be read: {error}") from None
-    if not isinstance(found, dict) or not all(isinstance(run, dict) for run in found.values()):
+    if not isinstance(index, dict) or not all(isinstance(run, dict) for run in index.values()):
         raise InputError(f"{path}: the file must hold a JSON object with one object for each run")
-    for name, run in found.items():
+    for name, run in index.items():
         for field in ("system", "variant", "D", "nodes", "minority", "majority", "t_cut", "t_heal"):
             if field not in run:
                 raise InputError(f"{path}: run {name}: {field} is missing")
-    return found
+    return index
 
 
 def real_server_record(name: str, folder: str | Path) -> Record:

@@ -24,8 +24,8 @@ def side_sizes(shape: str, nodes: int) -> tuple[int, ...]:
     blocked = {frozenset(link) for link in cut.blocked}
     apart = all(
         frozenset((a, b)) in blocked
-        for one, other in combinations(cut.groups, 2)
-        for a in one
+        for group, other in combinations(cut.groups, 2)
+        for a in group
         for b in other
     )
     return tuple(sorted(map(len, cut.groups))) if apart else ()

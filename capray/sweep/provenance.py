@@ -44,13 +44,13 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
     owners: list[Any] = [Scenario(policy=name).policy_class for name in sorted(set(policies))]
     owners += map(load_user_measure, asked.get("measures", ()))
     owners += map(load_user_fault_kind, sorted(_own_faults(spec)))
-    sources = sources_of_main([one.__qualname__ for one in owners if one.__module__ == MAIN])
+    sources = sources_of_main([owner.__qualname__ for owner in owners if owner.__module__ == MAIN])
     study = str(asked.get("study", ""))
     modules = [module_of(study)] if ":" in study else []
-    for module in (*modules, *(sys.modules[one.__module__] for one in owners)):
+    for module in (*modules, *(sys.modules[owner.__module__] for owner in owners)):
         sources.update(sources_from(module))
-    said = {"sources": sources, "read as": "; ".join(NOTED)}
-    return {"capray": capray_digest(), **{name: value for name, value in said.items() if value}}
+    optional = {"sources": sources, "read as": "; ".join(NOTED)}
+    return {"capray": capray_digest(), **{name: value for name, value in optional.items() if value}}
 
 
 @cache
@@ -71,7 +71,7 @@ def _own_faults(spec: Any) -> set[str]:
         return {kind for item in spec for kind in _own_faults(item)}
     if not isinstance(spec, Mapping):
         return set()
-    named = [one.get("kind") for one in spec.get("faults", ()) if isinstance(one, Mapping)]
+    named = [fault.get("kind") for fault in spec.get("faults", ()) if isinstance(fault, Mapping)]
     return {kind for kind in named if kind and ":" in kind} | _own_faults(list(spec.values()))
 
 
@@ -88,16 +88,16 @@ def code_digest(text: str) -> str:
     try:
         tokens = list(tokenize.generate_tokens(io.StringIO(text).readline))
     except (tokenize.TokenError, SyntaxError):
-        said = text
+        normalized = text
     else:
-        said = "".join(
+        normalized = "".join(
             "\n" + "\t" * (token.type == tokenize.INDENT) + "\b" * (token.type == tokenize.DEDENT)
             if token.type in (tokenize.NEWLINE, tokenize.INDENT, tokenize.DEDENT)
             else token.string
             for token in tokens
             if token.type not in PLAIN
         )
-    return hashlib.blake2b(said.encode(), digest_size=8).hexdigest()
+    return hashlib.blake2b(normalized.encode(), digest_size=8).hexdigest()
 
 
 def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[str]:

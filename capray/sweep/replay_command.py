@@ -56,7 +56,9 @@ def _planned(manifest: Mapping[str, Any], row: Row) -> tuple[Sweep, Point | None
 @lru_cache(maxsize=4)
 def _planned_once(asked: bytes) -> tuple[Sweep, dict[Any, Point]]:
     sweep = sweep_of(msgspec.json.decode(asked))
-    return sweep, {(one.variant.label, one.nodes, one.duration): one for one in points(sweep)}
+    return sweep, {
+        (point.variant.label, point.nodes, point.duration): point for point in points(sweep)
+    }
 
 
 def replay_command(manifest: Mapping[str, Any], row: Row) -> str:
@@ -76,14 +78,16 @@ def replay_command(manifest: Mapping[str, Any], row: Row) -> str:
 
 def format_toml(raw: Mapping[str, Any]) -> str:
     """Format plain data as a TOML document, omitting None values and empty top-level tables."""
-    return tomli_w.dumps({name: _known(one) for name, one in raw.items() if one not in (None, {})})
+    return tomli_w.dumps(
+        {name: _without_nulls(value) for name, value in raw.items() if value not in (None, {})}
+    )
 
 
-def _known(value: Any) -> Any:
+def _without_nulls(value: Any) -> Any:
     """Remove None entries from nested tables, because TOML has no null."""
     if isinstance(value, Mapping):
-        return {name: _known(one) for name, one in value.items() if one is not None}
-    return [_known(one) for one in value] if isinstance(value, (list, tuple)) else value
+        return {name: _without_nulls(item) for name, item in value.items() if item is not None}
+    return [_without_nulls(item) for item in value] if isinstance(value, (list, tuple)) else value
 
 
 def scenario_of_row(manifest: dict[str, Any], row: Row) -> Scenario:
@@ -118,6 +122,6 @@ def replay(manifest: dict[str, Any], row: Row, trace_us: tuple[int, int] | None 
         scenario = msgspec.structs.replace(scenario, trace_us=trace_us)
     record = simulate(scenario, row["seed"])
     if record.digest() != row["record"]:
-        said = f"the replay has digest {record.digest()} instead of {row['record']}"
-        raise InputError(f"trial {row['key']}: {said}, so different code wrote this result")
+        problem = f"the replay has digest {record.digest()} instead of {row['record']}"
+        raise InputError(f"trial {row['key']}: {problem}, so different code wrote this result")
     return record

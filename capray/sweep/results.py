@@ -141,16 +141,16 @@ class LazyRows(Sequence[Row]):
         grid = [name for name in schema if name.startswith(GRID)]
         names = [*PLACE, *grid, *(measures or dict.fromkeys([*usual, *schema]))]
         chosen = {name: schema[now[name]] for name in names if now.get(name) in schema}
-        found = polars.DataFrame(
+        frame = polars.DataFrame(
             [{name: row.get(name) for name in chosen} for row in self], schema=chosen, strict=False
         )
         if not {*PLACE} <= chosen.keys():
-            return found
+            return frame
         # A duration that is sampled from a distribution differs between seeds.
         length = polars.col("duration_us").min().over("label", "nodes", "duration")
         numbers = [name for name in grid if chosen[name].is_numeric()]
         line = f"{GRID}label" if grid else "label"
-        return found.sort(line, "nodes", *numbers, "label", length, "duration", "seed")
+        return frame.sort(line, "nodes", *numbers, "label", length, "duration", "seed")
 
 
 def _read_at(path: Path, offsets: list[int]) -> Iterator[Row]:
@@ -210,21 +210,25 @@ class Results:
             InputError: If the manifest is missing, invalid or in an unsupported format.
         """
         try:
-            found = json.loads(self.manifest_path.read_text(encoding="utf-8"))
+            manifest = json.loads(self.manifest_path.read_text(encoding="utf-8"))
         except (OSError, UnicodeDecodeError, json.JSONDecodeError) as error:
             accepts = f"a results directory with a readable manifest.json ({_short(error)})"
             raise invalid_value("directory", str(self.path), accepts) from None
-        whole = isinstance(found, dict) and isinstance(found.get("spec"), dict) and "kind" in found
+        whole = (
+            isinstance(manifest, dict)
+            and isinstance(manifest.get("spec"), dict)
+            and "kind" in manifest
+        )
         if not whole:
             raise invalid_value(
                 "directory", str(self.path), "a results directory written by capray"
             )
-        if found.get("format") != FORMAT:
+        if manifest.get("format") != FORMAT:
             accepts = (
                 f"format {FORMAT}, which this version of capray writes, in {self.manifest_path}"
             )
-            raise invalid_value("format", found.get("format"), accepts)
-        return as_of_today(found, self._labels())
+            raise invalid_value("format", manifest.get("format"), accepts)
+        return as_of_today(manifest, self._labels())
 
     def _labels(self) -> Iterator[str]:
         """Yield the labels of the first `FIRST` stored trials."""
@@ -285,18 +289,18 @@ class Results:
         """
         if not self.trials_path.exists():
             return {}
-        found: dict[str, int] = {}
+        offsets: dict[str, int] = {}
         offset = 0
         try:
             with self.trials_path.open("rb") as file:
                 for number, line in enumerate(file, 1):
                     if line.endswith(b"\n") or _is_whole(line):
-                        found[self._key(line, number)] = offset
+                        offsets[self._key(line, number)] = offset
                     offset += len(line)
         except OSError as error:
             accepts = f"a readable JSON Lines file ({_short(error)})"
             raise invalid_value("file", str(self.trials_path), accepts) from None
-        return found
+        return offsets
 
     def _key(self, line: bytes, number: int) -> str:
         with suppress(msgspec.DecodeError, UnicodeDecodeError):
@@ -412,46 +416,48 @@ class Results:
             raise self._refused("a new or empty directory, or the results directory of this sweep")
 
     def _same(self, manifest: dict[str, Any]) -> None:
-        there = self.manifest()
+        stored = self.manifest()
         wanted = json.loads(json.dumps(manifest))
         # Older manifests refer to sample files, whereas new manifests contain the samples.
-        spec = json.loads(json.dumps(inline_sample_files(there["spec"])))
+        spec = json.loads(json.dumps(inline_sample_files(stored["spec"])))
         for name in ("kind", "name"):
-            if there.get(name) != wanted.get(name):
-                raise self._refused(ANEW, first_difference(there.get(name), wanted.get(name), name))
-        if is_real(there) != is_real(wanted):
-            kind = "ran on real servers" if is_real(there) else "are simulated"
+            if stored.get(name) != wanted.get(name):
+                raise self._refused(
+                    ANEW, first_difference(stored.get(name), wanted.get(name), name)
+                )
+        if is_real(stored) != is_real(wanted):
+            kind = "ran on real servers" if is_real(stored) else "are simulated"
             raise self._refused(ANEW, f"the stored trials {kind}")
         spec = with_more_seeds(spec, wanted["spec"])
         difference = first_difference(deciding(spec), deciding(wanted["spec"]), "spec")
         if difference:
             raise self._refused(ANEW, difference)
-        if not self.trials_path.exists() or not there.get("capray"):
+        if not self.trials_path.exists() or not stored.get("capray"):
             return  # No trials or no provenance are stored. `_refuse_moved` checks the latter case.
-        changed = changed_sources(there.get(SOURCES, {}), _digests(manifest))
+        changed = changed_sources(stored.get(SOURCES, {}), _digests(manifest))
         if changed:
             files = ", ".join(changed).replace(MAIN_FILE, "the code defined in this script")
-            said = f"{files} {'has' if len(changed) == 1 else 'have'} changed"
-            drawn = (
-                f"{said} since the stored trials were run "
+            problem = f"{files} {'has' if len(changed) == 1 else 'have'} changed"
+            reason = (
+                f"{problem} since the stored trials were run "
                 f"(`capray report {self.path}` renders their report without rerunning them)"
             )
-            raise self._refused(ANEW, drawn)
+            raise self._refused(ANEW, reason)
 
     def _refuse_moved(
         self, manifest: dict[str, Any], index: dict[str, int], again: Again | None
     ) -> None:
         """Raise InputError if rows written by a different capray version do not reproduce."""
-        there = self.manifest()
+        stored = self.manifest()
         if not index or all(
-            there.get(name) == manifest.get(name) for name in ("version", "capray")
+            stored.get(name) == manifest.get(name) for name in ("version", "capray")
         ):
             return
         if again is None:
-            if there.get("version") == manifest.get("version"):
+            if stored.get("version") == manifest.get("version"):
                 return
-            said = first_difference(there.get("version"), manifest.get("version"), "version")
-            raise self._refused(ANEW, said)
+            difference = first_difference(stored.get("version"), manifest.get("version"), "version")
+            raise self._refused(ANEW, difference)
         for row in cheapest_trial_per_configuration(LazyRows(self.trials_path, index)):
             self.refuse_changed(row, again(dict(row)))
 
@@ -527,10 +533,10 @@ class Results:
         changed.
         """
 
-        def told(one: dict[str, Any]) -> list[Any]:
-            return [one.get("command"), one.get("engine"), one["spec"].get("seeds")]
+        def run_details(fields: dict[str, Any]) -> list[Any]:
+            return [fields.get("command"), fields.get("engine"), fields["spec"].get("seeds")]
 
-        if told(self.manifest()) != told(manifest):
+        if run_details(self.manifest()) != run_details(manifest):
             self.write_manifest(manifest)
 
     def digest_as_it_is(self, manifest: dict[str, Any], trials: int) -> str:
@@ -540,15 +546,15 @@ class Results:
         tables are written. Returns an empty string if the directory is incomplete or its manifest
         is out of date.
         """
-        there = self.manifest()
-        if not there.get("digest") or there.get("trials") != trials or not there.get("capray"):
+        stored = self.manifest()
+        if not stored.get("digest") or stored.get("trials") != trials or not stored.get("capray"):
             return ""
-        if there["spec"] != json.loads(json.dumps(manifest["spec"])):
+        if stored["spec"] != json.loads(json.dumps(manifest["spec"])):
             return ""
         missing = [name for name in TABLES if not (self.path / name).exists()]
         if missing:
             write_tables(self.ordered(), self.path, missing)
-        return str(there["digest"])
+        return str(stored["digest"])
 
     def finish(self, manifest: dict[str, Any], rows: Iterable[Row] | None = None) -> str:
         """Write the tables and the final manifest, and return the digest of the results.
@@ -577,7 +583,7 @@ def _in_order(value: Any, as_given: bool = False) -> Any:
     keys of the trials.
     """
     if isinstance(value, (list, tuple)):
-        return [_in_order(one) for one in value]
+        return [_in_order(item) for item in value]
     if not isinstance(value, dict):
         return value
     names = value if as_given else sorted(value)
@@ -622,9 +628,9 @@ def require_coordinates(rows: LazyRows, directory: Path) -> LazyRows:
     """
     for row in rows:
         if missing := [name for name in ("label", "nodes", "duration", "seed") if name not in row]:
-            said = f"the trial {row['key']!r} has no column {missing[0]}"
+            problem = f"the trial {row['key']!r} has no column {missing[0]}"
             raise invalid_value(
-                "directory", str(directory), f"results written by capray, but {said}"
+                "directory", str(directory), f"results written by capray, but {problem}"
             )
     return rows
 
@@ -660,8 +666,8 @@ def first_difference(a: Any, b: Any, where: str) -> str:
                     continue
                 source = "this run" if name in b else "the stored results"
                 return f"{where}.{name} is set only in {source}"
-            if found := first_difference(a[name], b[name], f"{where}.{name}"):
-                return found
+            if difference := first_difference(a[name], b[name], f"{where}.{name}"):
+                return difference
         return ""
     if isinstance(a, list) and isinstance(b, list):
         if len(a) != len(b):

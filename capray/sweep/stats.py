@@ -237,10 +237,10 @@ def summarize(values: Sequence[Any]) -> Summary:
 
 def summary(values: Sequence[Any]) -> dict[str, Any]:
     """Return the result of `summarize` as a dictionary for JSON output, omitting a `nulls` of 0."""
-    found = summarize(values)._asdict()
-    if not found["nulls"]:
-        del found["nulls"]
-    return found
+    fields = summarize(values)._asdict()
+    if not fields["nulls"]:
+        del fields["nulls"]
+    return fields
 
 
 # ---- comparisons ---------------------------------------------------------------------------------
@@ -252,10 +252,10 @@ def paired_difference(a: Mapping[int, Any], b: Mapping[int, Any]) -> Difference:
     Trials with the same seed can be paired because they receive the same requests. Verdicts and
     booleans count as 1 and 0.
     """
-    one, other = _numbers(a), _numbers(b)
-    values = [other[seed] - one[seed] for seed in sorted(one.keys() & other.keys())]
-    found = mean_interval(values) if values else None
-    return _difference(found, len(values), True)
+    first, second = _numbers(a), _numbers(b)
+    values = [second[seed] - first[seed] for seed in sorted(first.keys() & second.keys())]
+    interval = mean_interval(values) if values else None
+    return _difference(interval, len(values), True)
 
 
 def _numbers(values: Mapping[int, Any]) -> dict[int, float]:
@@ -263,9 +263,9 @@ def _numbers(values: Mapping[int, Any]) -> dict[int, float]:
     return {seed: float(value) for seed, value in known.items() if value is not None}
 
 
-def _difference(found: Interval | None, trials: int, paired: bool) -> Difference:
+def _difference(interval: Interval | None, trials: int, paired: bool) -> Difference:
     """Build a `Difference`, which is significant if its interval excludes 0."""
-    mean, low, high = found or (None, None, None)
+    mean, low, high = interval or (None, None, None)
     apart = None if low is None or high is None else not low <= 0 <= high
     return Difference(mean, low, high, trials, apart, paired)
 

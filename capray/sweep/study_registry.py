@@ -69,8 +69,10 @@ def report_user_errors(name: str) -> Iterator[None]:
     except (InputError, TrialsFailed):
         raise
     except Exception as error:
-        own = isinstance(error, ModuleNotFoundError) and error.name == name.partition(":")[0]
-        if own or ":" not in name:
+        is_missing_study = (
+            isinstance(error, ModuleNotFoundError) and error.name == name.partition(":")[0]
+        )
+        if is_missing_study or ":" not in name:
             raise
         raise InputError(
             f"study: {name!r} is not accepted; {describe_user_exception(error)}"

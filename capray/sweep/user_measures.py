@@ -65,24 +65,26 @@ def evaluate_user_measures(own: Iterable[tuple[str, Function]], record: Record, 
     """Run custom metrics on a record and return their columns, which must not already be in
     `row`.
     """
-    found: Row = {}
+    columns: Row = {}
     for name, function in own:
-        found |= _numbers(name, function, record, {**row, **found})
-    return found
+        columns |= _numbers(name, function, record, {**row, **columns})
+    return columns
 
 
 def _numbers(name: str, function: Function, record: Record, row: Row) -> Row:
     """Run one custom metric and validate its result. Raises MeasureFailed on any problem."""
     try:
-        found = function(record)
+        result = function(record)
     except Exception as error:
-        said = f"{type(error).__name__}: {error}"
-        raise MeasureFailed(f"measure {name!r}, {_where(function, error)}: {said}") from error
-    if not isinstance(found, Mapping) or not all(isinstance(one, str) for one in found):
-        raise MeasureFailed(f"measure {name!r} returned {found!r} instead of a dict of numbers")
-    if taken := sorted(found.keys() & row.keys()):
+        problem = f"{type(error).__name__}: {error}"
+        raise MeasureFailed(f"measure {name!r}, {_where(function, error)}: {problem}") from error
+    if not isinstance(result, Mapping) or not all(isinstance(column, str) for column in result):
+        raise MeasureFailed(f"measure {name!r} returned {result!r} instead of a dict of numbers")
+    if taken := sorted(result.keys() & row.keys()):
         raise MeasureFailed(f"measure {name!r} returned {taken[0]!r}, which is already a column")
-    return {one: _number(f"measure {name!r}, {one}", value) for one, value in found.items()}
+    return {
+        column: _number(f"measure {name!r}, {column}", value) for column, value in result.items()
+    }
 
 
 def _number(what: str, value: Any) -> int | float | None:
@@ -101,8 +103,8 @@ def _where(function: Function, error: Exception) -> str:
     """
     frames = traceback.extract_tb(error.__traceback__)[1:]
     code = getattr(function, "__code__", None)
-    own = [frame for frame in frames if code is None or frame.filename == code.co_filename]
-    frame = (own or frames)[-1]
+    own_frames = [frame for frame in frames if code is None or frame.filename == code.co_filename]
+    frame = (own_frames or frames)[-1]
     return f"{frame.filename}, line {frame.lineno}"
 
 
@@ -128,14 +130,14 @@ def load_user_measure(name: str) -> Function:
     module, colon, function = name.partition(":")
     if not colon or not module:
         raise invalid_value("measure", name, FORM)
-    found: Any = import_user_module("measure", name, module)
+    target: Any = import_user_module("measure", name, module)
     for part in function.split("."):
-        found = getattr(found, part, None)
-    if not callable(found):
+        target = getattr(target, part, None)
+    if not callable(target):
         raise invalid_value(
             "measure", name, f"{FORM} (there is no function {function!r} in {module})"
         )
-    return found  # type: ignore[no-any-return]
+    return target  # type: ignore[no-any-return]
 
 
 def load_user_measures(names: Iterable[str]) -> list[tuple[str, Function]]:

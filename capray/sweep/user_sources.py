@@ -38,18 +38,18 @@ def sources_from(module: ModuleType) -> dict[str, str]:
     )
     root = Path(str(module.__file__)).resolve().parents[depth]
     installed = {Path(sysconfig.get_path(name)).resolve() for name in ("purelib", "platlib")}
-    found: dict[str, str] = {}
+    sources: dict[str, str] = {}
     waiting = [module.__name__]
     while waiting:
         name = waiting.pop()
         if root in installed and name.partition(".")[0] != top:
             continue
         path = _file_of(root, name)
-        if path is not None and (key := path.relative_to(root).as_posix()) not in found:
-            found[key] = _read(path)
+        if path is not None and (key := path.relative_to(root).as_posix()) not in sources:
+            sources[key] = _read(path)
             package = name if path.name == "__init__.py" else name.rpartition(".")[0]
-            waiting += _imported(found[key], package)
-    return dict(sorted(found.items()))
+            waiting += _imported(sources[key], package)
+    return dict(sorted(sources.items()))
 
 
 def _read(path: Path) -> str:
@@ -108,23 +108,26 @@ def sources_of_main(names: Iterable[str]) -> dict[str, str]:
     """
     waiting = {name.partition(".")[0] for name in names}
     statements = _statements_of_main() if waiting else []
-    chosen, met = {i for i, one in enumerate(statements) if "*" in one.binds}, set[str]()
+    chosen, met = (
+        {i for i, statement in enumerate(statements) if "*" in statement.binds},
+        set[str](),
+    )
     while waiting:
         met.add(name := waiting.pop())
         for i in reversed(range(len(statements))):
-            one = statements[i]
-            if name in one.binds:
+            statement = statements[i]
+            if name in statement.binds:
                 chosen.add(i)
-                waiting |= (one.reads | one.reads_later) - met
-                if name not in one.reads:  # otherwise the previous definition is needed too
+                waiting |= (statement.reads | statement.reads_later) - met
+                if name not in statement.reads:  # otherwise the previous definition is needed too
                     break
     first = sorted(chosen, key=lambda i: ("from __future__" not in statements[i].text, i))
     text = "\n\n".join(statements[i].text for i in first)
-    found = {MAIN_FILE: text + "\n"} if text else {}
+    sources = {MAIN_FILE: text + "\n"} if text else {}
     for name in set(_imported(text, "")) & sys.modules.keys():
         if is_user_module(sys.modules[name]):
-            found.update(sources_from(sys.modules[name]))
-    return dict(sorted(found.items()))
+            sources.update(sources_from(sys.modules[name]))
+    return dict(sorted(sources.items()))
 
 
 def _statements_of_main() -> list[Statement]:
@@ -133,17 +136,17 @@ def _statements_of_main() -> list[Statement]:
     file = Path(getattr(main, "__file__", None) or ".")
     texts = [_read(file)] if file.suffix == ".py" and file.is_file() else []
     texts += map(str, getattr(main, "In", ()))  # IPython's history of input cells
-    found = []
+    statements = []
     for text in texts:
         try:
-            found += [_statement(text.split("\n"), node) for node in ast.parse(text).body]
+            statements += [_statement(text.split("\n"), node) for node in ast.parse(text).body]
         except SyntaxError:  # a cell that never ran
             continue
-    return found
+    return statements
 
 
 def _statement(lines: list[str], node: ast.stmt) -> Statement:
-    first = min([node.lineno, *(one.lineno for one in getattr(node, "decorator_list", ()))])
+    first = min([node.lineno, *(item.lineno for item in getattr(node, "decorator_list", ()))])
     text = "\n".join(lines[first - 1 : node.end_lineno])
     if isinstance(node, ast.ImportFrom) and (
         node.module == "__future__" or node.names[0].name == "*"
@@ -153,10 +156,10 @@ def _statement(lines: list[str], node: ast.stmt) -> Statement:
     inner, waiting = set[str](), list(table.get_children())
     while waiting:
         scope = waiting.pop()
-        inner |= {one.get_name() for one in scope.get_symbols() if one.is_global()}
+        inner |= {item.get_name() for item in scope.get_symbols() if item.is_global()}
         waiting += scope.get_children()
     names = table.get_symbols()
-    binds = frozenset(one.get_name() for one in names if one.is_assigned() or one.is_imported())
-    reads = frozenset(one.get_name() for one in names if one.is_referenced())
+    binds = frozenset(item.get_name() for item in names if item.is_assigned() or item.is_imported())
+    reads = frozenset(item.get_name() for item in names if item.is_referenced())
     more = binds if isinstance(node, ast.AugAssign) else frozenset[str]()
     return Statement(text, binds, reads | more, frozenset(inner))

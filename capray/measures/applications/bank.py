@@ -98,12 +98,12 @@ def measure(seen: TrialData) -> Row:
 
 def attempt_columns(tries: Sequence[Operation]) -> Row:
     """Return the columns of aborts, deadlocks, unknown outcomes and lock waits."""
-    errors = [one.error or "" for one in tries]
-    waits = [one.value["waited_us"] for one in tries]
+    errors = [attempt.error or "" for attempt in tries]
+    waits = [attempt.value["waited_us"] for attempt in tries]
     return {
         "aborted": share(sum(error.startswith(BUSY) for error in errors), len(tries)),
         "deadlocks": sum(error.startswith(("40P01", "1213")) for error in errors),
-        "unknown_outcomes": sum(one.type == "info" for one in tries),
+        "unknown_outcomes": sum(attempt.type == "info" for attempt in tries),
         "waited_for_locks_us": sum(waits),
         "waited_for_locks_max_us": max(waits),
     }
@@ -114,17 +114,20 @@ def ledger_columns(record: Record, tries: Sequence[Operation]) -> Row:
 
     A column is None if the workload has no transaction of the type that can cause that damage.
     """
-    found = bank_anomalies.find_ledger_anomalies(record, tries)
-    sizes, done = {one.what: one.size for one in found}, {"", *(one.value["do"] for one in tries)}
+    anomalies = bank_anomalies.find_ledger_anomalies(record, tries)
+    sizes, done = (
+        {one.what: one.size for one in anomalies},
+        {"", *(one.value["do"] for one in tries)},
+    )
     return {
         **{name: sizes.get(harm, 0) if by in done else None for name, (harm, by) in HARMS.items()},
-        "harmful": len({one.value["id"] for harm in found for one in harm.tries}),
+        "harmful": len({one.value["id"] for harm in anomalies for one in harm.tries}),
     }
 
 
 # The additional columns of a trial with transactions.
 COLUMNS = (
-    *(one.measure + "_us" * (one.how == "us") for one in DEFINITIONS),
+    *(metric.measure + ("_us" if metric.how == "us" else "") for metric in DEFINITIONS),
     "waited_for_locks_max_us",
     *(f"anomalies_{name.replace(' ', '_')}" for name in NAMED),
 )

@@ -53,7 +53,7 @@ class BankAnomaly(NamedTuple):
     @property
     def at_us(self) -> int:
         """The time at which the first of the involved transaction attempts ended."""
-        return min((int(one.value["ended_us"]) for one in self.tries), default=0)
+        return min((int(attempt.value["ended_us"]) for attempt in self.tries), default=0)
 
 
 def find_bank_anomalies(record: Record) -> list[BankAnomaly]:
@@ -64,46 +64,49 @@ def find_bank_anomalies(record: Record) -> list[BankAnomaly]:
 
 def find_ledger_anomalies(record: Record, tries: Sequence[Operation]) -> list[BankAnomaly]:
     """Return the damage to stored data that the committed transactions of a trial caused."""
-    books = final_ledger(record)
-    kept = [one for one in tries if one.value["id"] in books.transactions]
-    pays = [one for one in kept if one.value["do"] == "pay"]
-    lost = find_lost_transactions(tries, books.transactions)
+    ledger = final_ledger(record)
+    kept = [attempt for attempt in tries if attempt.value["id"] in ledger.transactions]
+    pays = [attempt for attempt in kept if attempt.value["do"] == "pay"]
+    lost = find_lost_transactions(tries, ledger.transactions)
     again = _repeated(pays)
     blind = _overwriting(record, pays)
-    accounts = {row for one in pays for row in one.value["rows"]}
-    grown = sum(books.now[row] - books.first[row] for row in accounts)
+    accounts = {row for attempt in pays for row in attempt.value["rows"]}
+    grown = sum(ledger.now[row] - ledger.first[row] for row in accounts)
     below = [
-        (one, step[1]) for one in pays for step in one.result if step[0] == "w" and step[2] < 0
+        (attempt, step[1])
+        for attempt in pays
+        for step in attempt.result
+        if step[0] == "w" and step[2] < 0
     ]
-    last = _last_to_leave(kept, books)
-    found = (
+    last = _last_to_leave(kept, ledger)
+    candidates = (
         BankAnomaly(LOST, len(lost), lost),
-        BankAnomaly(TWICE, len({one.value["first_try"] for one in again}), again),
+        BankAnomaly(TWICE, len({attempt.value["first_try"] for attempt in again}), again),
         BankAnomaly(CREATED, grown, blind),
         BankAnomaly(VANISHED, -grown, blind),
         BankAnomaly(OVERWRITTEN, 0 if grown else len(blind), blind),
-        BankAnomaly(OVERDRAWN, len({row for _, row in below}), [one for one, _ in below]),
+        BankAnomaly(OVERDRAWN, len({row for _, row in below}), [attempt for attempt, _ in below]),
         BankAnomaly(NOBODY, len(last), last),
     )
-    return [harm for harm in found if harm.size > 0]
+    return [harm for harm in candidates if harm.size > 0]
 
 
 def find_lost_transactions(tries: Sequence[Operation], kept: set[int]) -> list[Operation]:
     """Return the acknowledged write transactions whose ids are not in `kept`."""
-    confirmed = (one for one in tries if one.type == "ok" and has_written(one))
-    return [one for one in confirmed if one.value["id"] not in kept]
+    confirmed = (attempt for attempt in tries if attempt.type == "ok" and has_written(attempt))
+    return [attempt for attempt in confirmed if attempt.value["id"] not in kept]
 
 
 def _repeated(pays: Sequence[Operation]) -> list[Operation]:
     """Return the committed transfers that repeat an earlier committed attempt of the same
     request.
     """
-    made, again = Counter[int](), []
-    for one in pays:
-        made[one.value["first_try"]] += 1
-        if made[one.value["first_try"]] > 1:
-            again.append(one)
-    return again
+    made, repeats = Counter[int](), []
+    for attempt in pays:
+        made[attempt.value["first_try"]] += 1
+        if made[attempt.value["first_try"]] > 1:
+            repeats.append(attempt)
+    return repeats
 
 
 def _overwriting(record: Record, pays: Sequence[Operation]) -> list[Operation]:
@@ -150,6 +153,6 @@ def _of_readers(tries: Sequence[Operation]) -> Iterator[BankAnomaly]:
     if any(one.value["do"] == "check" for one in tries):
         shown = [one.evidence for one in isolation(tries, guess=False).levels if one.evidence]
         for what in (FORK, STALE):
-            told = [tries[i] for one in shown if one.anomaly == what for i in one.operations]
-            if checks := [one for one in told if one.value["do"] == "check"]:
+            involved = [tries[i] for one in shown if one.anomaly == what for i in one.operations]
+            if checks := [one for one in involved if one.value["do"] == "check"]:
                 yield BankAnomaly(what, 1, checks)

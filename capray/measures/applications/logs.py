@@ -127,7 +127,7 @@ def _ended_us(op: Operation) -> int:
 
 def _acknowledged_offsets(log: Partition, lost: set[int]) -> list[tuple[int, int]]:
     """Return the offset and the time of acknowledgement of each durable record, by offset."""
-    place = {one.name: offset for offset, one in log.records.items()}
+    place = {entry.name: offset for offset, entry in log.records.items()}
     lasting = [i for i in _lasting(log, lost) if log.names[i] in place]
     return sorted((place[log.names[i]], end_of(log.ops[i])) for i in lasting)
 
@@ -136,20 +136,20 @@ def _late(log: Partition, lost: set[int], polls: list[int]) -> Iterator[tuple[in
     acked = _acknowledged_offsets(log, lost)
     # For each durable record, the earliest acknowledgement of that record or of a later offset.
     known = [*accumulate([end for _, end in reversed(acked)], min)][::-1]
-    stands: dict[int, int] = {}  # the last offset that each consumer has read, if known
+    read_up_to: dict[int, int] = {}  # the last offset that each consumer has read, if known
     for i in polls:
         op, reader = log.ops[i], _reader(log.ops[i])
         if op.value is not None and op.type == "ok":
-            stands[reader] = op.value - 1
+            read_up_to[reader] = op.value - 1
         for offset, value in reversed(op.result or ()):
             if log.has(offset, value):  # otherwise the record was on a truncated branch
-                stands[reader] = offset
+                read_up_to[reader] = offset
                 break
-        unread = bisect_right(acked, (stands.get(reader, NEVER_US), NEVER_US))
+        unread = bisect_right(acked, (read_up_to.get(reader, NEVER_US), NEVER_US))
         if unread < len(known) and known[unread] < op.invoke and not op.final:
             yield i, op.invoke - known[unread]
 
 
 def _reader(op: Operation) -> int:
     """Identify the consumer of a poll by its session, its node or its process, in that order."""
-    return next(one for one in (op.session, op.node, op.process) if one is not None)
+    return next(identity for identity in (op.session, op.node, op.process) if identity is not None)

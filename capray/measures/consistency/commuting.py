@@ -46,7 +46,7 @@ def measure(seen: TrialData) -> Row:
     if not has_commuting_updates(seen.keys):
         return {}
     row, stale = _measure(seen.record, seen.calendar, BUDGET)
-    ages = None if stale is None else {one.position: one.age_us for one in stale}
+    ages = None if stale is None else {read.position: read.age_us for read in stale}
     return {**row, **stale_by_version_columns(seen, ages, "replacement")}
 
 
@@ -190,8 +190,8 @@ def find_reads_missing_updates(
         if is_update(op) and op.complete is not None:
             done.setdefault(op.key, []).append((op.complete, i))
     stale = []
-    for i, own in seen.items():
-        had = set(own)
+    for i, visible in seen.items():
+        had = set(visible)
         lacks = [
             end
             for end, at in done.get(history[i].key, ())

@@ -154,7 +154,7 @@ def _highest(holdings: KeyVersions, grid: Times, rank: Times, old: Times) -> Tim
     highest = np.full((len(holdings.replicas), len(grid)), -1, np.int64)
     for row, node in zip(highest, holdings.replicas):
         for write, since, until in sorted(
-            holdings.held.get(node, ()), key=lambda one: rank[one[0]]
+            holdings.held.get(node, ()), key=lambda interval: rank[interval[0]]
         ):
             first = bisect_left(instants, max(since, old[write]))
             row[first : bisect_left(instants, until)] = rank[write]
@@ -173,8 +173,8 @@ def superseded_write_masks(found: KeyVersions) -> list[int]:
         changed = False
         for write, older in steps:
             new = cover[write]
-            for one in older:
-                new |= cover[one]
+            for replaced in older:
+                new |= cover[replaced]
             changed = changed or new != cover[write]
             cover[write] = new
     return cover
@@ -186,14 +186,14 @@ def _changes(held: list[Held], cover: list[int]) -> list[tuple[int, int]]:
     """
     events = [(start, True, write) for write, start, _ in held]
     events += [(end, False, write) for write, _, end in held if end != NEVER_US]
-    out, bits, there = [], 0, set[int]()
+    out, bits, currently_held = [], 0, set[int]()
     for at, begins, write in sorted(events):
         if begins:
-            there.add(write)
+            currently_held.add(write)
             bits |= cover[write]
         else:
-            there.discard(write)
-            bits = _union(cover[one] for one in there)
+            currently_held.discard(write)
+            bits = _union(cover[held_write] for held_write in currently_held)
         out.append((at, bits))
     return out
 

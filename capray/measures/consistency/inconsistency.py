@@ -165,16 +165,18 @@ def staleness_columns(
     """
     row: Row = {}
     ops = with_columns(history)
-    stale = None if found is None else {one.position: one for one in found}
-    for phase, side, meant, answered, those in tally_reads_by_phase_and_side(ops, calendar, stale):
-        ages, behind = [one.age_us for one in those], [one.behind for one in those]
-        row[metric_column_name("stale_reads", phase, side)] = len(those) if meant else None
-        row[metric_column_name("stale_share", phase, side)] = share(len(those), answered)
+    stale = None if found is None else {read.position: read for read in found}
+    for phase, side, meant, answered, stale_here in tally_reads_by_phase_and_side(
+        ops, calendar, stale
+    ):
+        ages, behind = [read.age_us for read in stale_here], [read.behind for read in stale_here]
+        row[metric_column_name("stale_reads", phase, side)] = len(stale_here) if meant else None
+        row[metric_column_name("stale_share", phase, side)] = share(len(stale_here), answered)
         row[metric_column_name("staleness_max_us", phase, side)] = max(ages, default=None)
         row[metric_column_name("versions_behind_max", phase, side)] = max(behind, default=None)
     finals = (ops.is_read & ops.said_ok & ops.final).any()
     row["stale_reads_final"] = (
-        sum([ops[one.position].final for one in found]) if found is not None and finals else None
+        sum([ops[read.position].final for read in found]) if found is not None and finals else None
     )
     return row
 
@@ -201,15 +203,15 @@ def measure(seen: TrialData) -> Row:
         **staleness_columns(ops, stale, seen.calendar),
         "gamma_us": gamma,
     }
-    in_turn = processes_are_sequential(ops)
-    sound = gamma == 0 and in_turn
+    is_sequential = processes_are_sequential(ops)
+    sound = gamma == 0 and is_sequential
     row.update(dict.fromkeys([f"{name}_violations" for name in GUARANTEES], 0 if sound else None))
     if not sound:
-        among = {i for i, _ in seen.doubtful} if in_turn and not seen.clusters.early else None
+        among = {i for i, _ in seen.doubtful} if is_sequential and not seen.clusters.early else None
         row.update(session_violations(ops, seen.initial, among=among) or {})
     last = set(last_reads(ops))
     row["lost_writes_provable"] = 0 if last else None
-    if not last.isdisjoint([one.position for one in stale]):
+    if not last.isdisjoint([read.position for read in stale]):
         row["lost_writes_provable"] = lost_writes_provable(ops, seen.initial)
     return row
 

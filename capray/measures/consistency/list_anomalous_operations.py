@@ -52,8 +52,15 @@ def wrong_answers(record: Record, seen: TrialData | None = None) -> dict[int, Wr
     if seen is None:
         seen = TrialData(record.history, FaultTimeline(record.faults, record.nodes), record=record)
     if "txn" in seen.history.functions and (tries := transaction_attempts(record.history)):
-        gone = {id(one) for one in find_lost_transactions(tries, final_ledger(record).transactions)}
-        return {i: WrongAnswer(LOST) for i, one in enumerate(record.history) if id(one) in gone}
+        lost_ids = {
+            id(attempt)
+            for attempt in find_lost_transactions(tries, final_ledger(record).transactions)
+        }
+        return {
+            i: WrongAnswer(LOST)
+            for i, attempt in enumerate(record.history)
+            if id(attempt) in lost_ids
+        }
     old = {i: WrongAnswer(OLD, age) for i, age in stale_read_ages(seen).items()}
     lost = lost_operations(seen) if seen.logs is None else lost_records(seen)
     return {**old, **dict.fromkeys(lost, WrongAnswer(LOST))}
@@ -68,9 +75,9 @@ def stale_read_ages(seen: TrialData) -> dict[int, int]:
     if seen.logs is not None:
         return stale_polls(seen)
     if seen.keys is None:
-        return {one.position: one.age_us for one in stale_reads(seen.history) or []}
+        return {read.position: read.age_us for read in stale_reads(seen.history) or []}
     if has_commuting_updates(seen.keys):
-        return {one.position: one.age_us for one in stale_reads_of_record(seen.record)}
+        return {read.position: read.age_us for read in stale_reads_of_record(seen.record)}
     return stale_ages(seen)
 
 

@@ -175,12 +175,12 @@ def writes_are_serial(found: KeyVersions) -> bool:
     """
     lines = [list(replica.turns) for replica in found.on.values()]
     by_length = sorted(lines, key=len)
-    if all(one == other[: len(one)] for one, other in pairwise(by_length)):
+    if all(shorter == longer[: len(shorter)] for shorter, longer in pairwise(by_length)):
         return True  # all replicas applied the writes in the same order
     return all(lines[node][i : i + 1] == [write] for i, (write, node) in enumerate(found.origins))
 
 
-class _Lines:
+class _ApplyOrder:
     """The order in which each replica saw the accepted writes of one key.
 
     A write is accepted if a replica applied it before its acknowledgement. A stored hint does not
@@ -193,7 +193,7 @@ class _Lines:
     def __init__(self, holdings: KeyVersions, kept: set[int], at: Times) -> None:
         turn, seen = holdings.turns, _with_what_they_replaced(holdings)
         when = np.append(at, NEVER_US)[np.minimum(turn, len(at))]
-        acked = np.array([-1 if one is None else one for one in holdings.acked], np.int64)
+        acked = np.array([-1 if ack_us is None else ack_us for ack_us in holdings.acked], np.int64)
         first = when.min(axis=1, initial=NEVER_US)
         writes = np.flatnonzero(first <= acked)
         writes = writes[np.argsort(first[writes], kind="stable")]
@@ -244,26 +244,30 @@ def count_conflicts(found: KeyVersions, kept: set[int], at: Times) -> int:
     """
     if not found.siblings and writes_are_serial(found):
         return 0
-    lines = _Lines(found, kept, at)
+    lines = _ApplyOrder(found, kept, at)
     starts = range(0, len(lines.first), BLOCK)
     total = 0
     for a, b in combinations_with_replacement(starts, 2):
-        one, other = slice(a, a + BLOCK), slice(b, b + BLOCK)
-        if a == b or lines.everywhere[one].max() >= lines.first[b]:
-            saw = _saw(lines, one, other)
-            apart = ~(saw | (saw if a == b else _saw(lines, other, one)).T)
-            apart &= _chosen(lines.kept[one][:, None], lines.kept[other][None, :], found.merges)
+        rows, columns = slice(a, a + BLOCK), slice(b, b + BLOCK)
+        if a == b or lines.everywhere[rows].max() >= lines.first[b]:
+            saw = _saw_before(lines, rows, columns)
+            apart = ~(saw | (saw if a == b else _saw_before(lines, columns, rows)).T)
+            apart &= _counts_as_conflict(
+                lines.kept[rows][:, None], lines.kept[columns][None, :], found.merges
+            )
             count = int(np.count_nonzero(apart))
             total += (count - int(np.count_nonzero(apart.diagonal()))) // 2 if a == b else count
     return total + sum(_ordered_siblings(lines, found, kept, *pair) for pair in found.siblings)
 
 
-def _chosen(one: Flags, other: Flags, merges: bool) -> Flags:
+def _counts_as_conflict(first_kept: Flags, second_kept: Flags, merges: bool) -> Flags:
     """Flag the pairs of writes of which at least one survived, or exactly one if updates merge."""
-    return one ^ other if merges else one | other
+    return first_kept ^ second_kept if merges else first_kept | second_kept
 
 
-def _ordered_siblings(lines: _Lines, holdings: KeyVersions, kept: set[int], a: int, b: int) -> bool:
+def _ordered_siblings(
+    lines: _ApplyOrder, holdings: KeyVersions, kept: set[int], a: int, b: int
+) -> bool:
     """Return whether two siblings are a conflict that the pairwise comparison has not counted.
 
     Both writes must be acknowledged and at least one must survive. The comparison misses them if
@@ -274,12 +278,12 @@ def _ordered_siblings(lines: _Lines, holdings: KeyVersions, kept: set[int], a: i
     if a not in lines.place or b not in lines.place:
         return True
     i, j = lines.place[a], lines.place[b]
-    one, other = slice(i, i + 1), slice(j, j + 1)
-    return bool(_saw(lines, one, other)[0, 0] or _saw(lines, other, one)[0, 0])
+    first, second = slice(i, i + 1), slice(j, j + 1)
+    return bool(_saw_before(lines, first, second)[0, 0] or _saw_before(lines, second, first)[0, 0])
 
 
-def _saw(lines: _Lines, one: slice, other: slice) -> Flags:
+def _saw_before(lines: _ApplyOrder, rows: slice, columns: slice) -> Flags:
     """Return a matrix whose entry [i, j] is true if some replica applied write i before its
     acknowledgement and had seen write j before that.
     """
-    return np.asarray((lines.turn[:, None, other] < lines.had[:, one, None]).any(axis=0))
+    return np.asarray((lines.turn[:, None, columns] < lines.had[:, rows, None]).any(axis=0))

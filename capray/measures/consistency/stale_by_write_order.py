@@ -208,7 +208,7 @@ class OverwriteTimes:
             waiting = [newest]
             while waiting:
                 newer = waiting.pop()
-                for older in {one for step in steps for one in step.get(newer, ())} - reached:
+                for older in {write for step in steps for write in step.get(newer, ())} - reached:
                     reached.add(older)
                     self.overtaken[older] = done[newest]
                     waiting.append(older)
@@ -236,7 +236,9 @@ class OverwriteTimes:
             ]
             return max(known, default=self.first)
         if isinstance(value, (list, tuple)):
-            return min([self._of(canonical(one), initial) for one in value], default=self.first)
+            return min(
+                [self._of(canonical(sibling), initial) for sibling in value], default=self.first
+            )
         return self._of(value if value.__class__ in (int, str) else canonical(value), initial)
 
     def _of(self, value: Hashable, initial: Hashable) -> int:

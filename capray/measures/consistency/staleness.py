@@ -203,9 +203,9 @@ def sibling_reads(ops: Sequence[Operation], found: ValueClusters) -> list[tuple[
         op = ops[i]
         if isinstance(op.result, (list, tuple)) and op.result:
             table = found.tables[op.key]
-            own = [table.get(canonical(value)) for value in op.result]
-            known = [cluster for cluster in own if cluster is not None]
-            if len(known) == len(own):
+            clusters = [table.get(canonical(value)) for value in op.result]
+            known = [cluster for cluster in clusters if cluster is not None]
+            if len(known) == len(clusters):
                 reads.append((i, max(known, key=lambda cluster: _completion(ops, found, cluster))))
     return reads
 

@@ -66,9 +66,9 @@ class HistoryColumns(list[Operation]):
         if self._places is None or self._places[0] is not calendar:
             nodes = sorted(set(self.node.tolist()))
             cell = np.searchsorted(_times(calendar.edges), self.due, side="right")
-            found = [(at, node) for at in range(len(calendar.cells)) for node in nodes]
+            pairs = [(at, node) for at in range(len(calendar.cells)) for node in nodes]
             node = np.searchsorted(_times(nodes), self.node)
-            self._places = calendar, found, cell * len(nodes) + node
+            self._places = calendar, pairs, cell * len(nodes) + node
         return self._places[1:]
 
     def clusters(self, initial: Any) -> ValueClusters | None:
@@ -134,7 +134,7 @@ def tally_reads_by_phase_and_side(
             side,
             sum([meant[i] for i in chosen]),
             sum([answered[i] for i in chosen]),
-            [one for i in chosen if i in by_place for one in by_place[i]],
+            [stale_read for i in chosen if i in by_place for stale_read in by_place[i]],
         )
 
 

@@ -21,13 +21,15 @@ def leadership_spans(record: Record, node: int | None = None) -> Iterator[tuple[
     If `node` is None, the intervals of all nodes are yielded, node by node.
     """
     if node is None:
-        for each in range(record.nodes):
-            yield from leadership_spans(record, each)
+        for entry in range(record.nodes):
+            yield from leadership_spans(record, entry)
         return
-    told = [(at, role) for at, who, role in record.roles or () if who == node]
-    told += [(at, "") for at, _ in fault_spans_by_node(record.faults, CRASHES).get(node, ())]
+    role_changes = [(at, role) for at, who, role in record.roles or () if who == node]
+    role_changes += [
+        (at, "") for at, _ in fault_spans_by_node(record.faults, CRASHES).get(node, ())
+    ]
     since = -1
-    for at, role in sorted(told, key=lambda each: each[0]):
+    for at, role in sorted(role_changes, key=lambda entry: entry[0]):
         if role == LEADER and since < 0:
             since = at
         elif role != LEADER and since >= 0:

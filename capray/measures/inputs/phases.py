@@ -167,7 +167,7 @@ class FaultTimeline:
         edges = {f.at for f in faults} | {f.until for f in faults if f.until is not None}
         self.edges = sorted(edges)
         inside = [(), *active_spans_at([span_of(fault) for fault in self.faults], self.edges)]
-        self.cells = [self._cell(at, own) for at, own in zip([-1, *self.edges], inside)]
+        self.cells = [self._cell(at, active) for at, active in zip([-1, *self.edges], inside)]
         down = fault_spans_by_node(self.faults, FAILED_KINDS)
         self.down = {node: with_latest_ends(spans) for node, spans in down.items()}
 

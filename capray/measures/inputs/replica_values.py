@@ -31,7 +31,9 @@ def replica_values_at(record: Record, key: str, at_us: int) -> dict[int, list[An
         return _row_at(record, key, at_us)
     if not record.versions:
         return None
-    known = [one for one in record.versions if one.at <= at_us and one.key in (key, "")]
+    known = [
+        version for version in record.versions if version.at <= at_us and version.key in (key, "")
+    ]
     asked = [op for op in record.history if op.key == key and op.invoke <= at_us]
     part = msgspec.structs.replace(record, versions=known, history=asked)
     of_key = (build_key_versions(part) or {}).get(key)
@@ -52,7 +54,7 @@ def _row_at(record: Record, row: str, at_us: int) -> dict[int, list[Any]] | None
     """
     steps = (step for op in record.history if is_transaction_attempt(op) for step in op.result)
     read = (step[2] for step in steps if step[1] == row and step[3] is None)
-    written = (one.superseded[0] for one in record.versions or () if one.key == row)
+    written = (version.superseded[0] for version in record.versions or () if version.key == row)
     first = next(chain(read, written), None)
     up = [node for node in record.placement["k0"] if not is_down(record, node, at_us)]
     held = {node: [ledger_at(record, node, at_us).now.get(row, first)] for node in up}
@@ -66,14 +68,14 @@ def logs_at_end(record: Record) -> dict[str | None, dict[int, Any]]:
     broken by the highest offset.
     """
     logs: dict[tuple[str, int], dict[int, tuple[int, Any]]] = {}
-    for one in record.versions or ():
-        if not one.key:  # after a restart, the replica reports its records again
-            logs = {place: log for place, log in logs.items() if place[1] != one.node}
+    for version in record.versions or ():
+        if not version.key:  # after a restart, the replica reports its records again
+            logs = {place: log for place, log in logs.items() if place[1] != version.node}
             continue
-        log, (offset, epoch) = logs.setdefault((one.key, one.node), {}), one.order
-        if one.kind == "merge":
-            log[offset] = epoch, one.value
-        elif log.get(offset) == (epoch, one.value):  # the record was truncated
+        log, (offset, epoch) = logs.setdefault((version.key, version.node), {}), version.order
+        if version.kind == "merge":
+            log[offset] = epoch, version.value
+        elif log.get(offset) == (epoch, version.value):  # the record was truncated
             del log[offset]
     furthest: dict[str | None, tuple[int, int, int]] = {}
     for (key, node), log in logs.items():
@@ -92,7 +94,7 @@ def _is_number(value: Any) -> bool:
 
 def _plain(values: list[Any]) -> list[Any]:
     """Return the values without tombstones, sorted by their text."""
-    return sorted((one for one in values if not isinstance(one, Tombstone)), key=str)
+    return sorted((value for value in values if not isinstance(value, Tombstone)), key=str)
 
 
 def is_down(record: Record, node: int, at_us: int) -> bool:

@@ -166,14 +166,16 @@ class KeyVersions:
         if older is None:
             return
         if at == replica.restarted:
-            for one in [one for one in replica.before if self.orders[one] < order]:
-                replica.since.setdefault(one, at)
-                del replica.before[one]
+            for old_write in [
+                old_write for old_write in replica.before if self.orders[old_write] < order
+            ]:
+                replica.since.setdefault(old_write, at)
+                del replica.before[old_write]
         replica.replaced[write] = (*replica.replaced.get(write, ()), *older)
         if replica.above is not None:
-            for one in older:
-                replica.above.setdefault(one, []).append(write)
-        newest = tuple([one for one in replica.newest if one not in older])
+            for old_write in older:
+                replica.above.setdefault(old_write, []).append(write)
+        newest = tuple([old_write for old_write in replica.newest if old_write not in older])
         if write not in newest:
             self.siblings.update((min(write, other), max(write, other)) for other in newest)
             newest = (*newest, write)
@@ -201,16 +203,18 @@ class KeyVersions:
         if write in replica.since:
             replica.gone.append((write, replica.since.pop(write), at))
             replica.uncovered = replica.uncovered or replica.newest == (write,)
-            replica.newest = tuple([one for one in replica.newest if one != write])
+            replica.newest = tuple(
+                [old_write for old_write in replica.newest if old_write != write]
+            )
         replica.shown = None
         if replica.above is None:
             replica.above = {}
             for newer, older in replica.replaced.items():
-                for one in older:
-                    replica.above.setdefault(one, []).append(newer)
+                for old_write in older:
+                    replica.above.setdefault(old_write, []).append(newer)
         for newer in replica.above.pop(write, ()):
             replica.replaced[newer] = tuple(
-                [one for one in replica.replaced[newer] if one != write]
+                [old_write for old_write in replica.replaced[newer] if old_write != write]
             )
 
     def purge(self, node: int, at: int, order: tuple[int, ...]) -> None:
@@ -303,22 +307,22 @@ class KeyVersions:
         These are the writes that those replicas hold at the end or have purged, the elements that
         were removed on request, and all writes that any of these transitively replaced.
         """
-        found = self._kept.get(surviving)
-        if found is None:
-            found = self._kept[surviving] = self.removed.union(
+        survivors = self._kept.get(surviving)
+        if survivors is None:
+            survivors = self._kept[surviving] = self.removed.union(
                 *[self.on[node].since for node in surviving if node in self.on],
                 *[self.purged.get(node, ()) for node in surviving],
             )
             steps = [replica.replaced for replica in self.on.values()]
-            queue = list(found) if len(found) < len(self.born) else []
+            queue = list(survivors) if len(survivors) < len(self.born) else []
             while queue:
                 write = queue.pop()
                 for step in steps:
                     for older in step.get(write, ()):
-                        if older not in found:
-                            found.add(older)
+                        if older not in survivors:
+                            survivors.add(older)
                             queue.append(older)
-        return found
+        return survivors
 
 
 def build_key_versions(record: Record) -> dict[str, KeyVersions] | None:
@@ -344,8 +348,10 @@ def build_key_versions(record: Record) -> dict[str, KeyVersions] | None:
         if of_key is not None and of_key.follow(turn, version):
             continue
         if version.value is None and version.kind == "merge":
-            for one in version.superseded if of_key is not None else ():
-                of_key.remove(version.node, version.at, of_key.write(canonical(one), version.at))  # type: ignore[union-attr]
+            for element in version.superseded if of_key is not None else ():
+                of_key.remove(
+                    version.node, version.at, of_key.write(canonical(element), version.at)
+                )  # type: ignore[union-attr]
         elif version.key:  # a version without a key only announces a restart
             if of_key is None:
                 of_key = keys[version.key] = KeyVersions(everywhere)
@@ -372,7 +378,11 @@ def _take_in(of_key: KeyVersions, turn: int, version: Version) -> None:
     elif kind == "merge":
         of_key.include(node, at, turn, write, version.order)
     else:
-        older = [of_key.write(canonical(one), at) for one in version.superseded if one is not None]
+        older = [
+            of_key.write(canonical(old_value), at)
+            for old_value in version.superseded
+            if old_value is not None
+        ]
         if len(older) < len(version.superseded):
             older += of_key.tombstones(node)
         of_key.hold(node, at, turn, write, version.order, older)

@@ -57,16 +57,16 @@ def ledger_at(record: Record, node: int, at_us: int) -> ServerLedger:
     """Return the ledger of `node` at time `at_us`. A crashed server keeps its last ledger."""
     restarts = [at for at in restarts_of(record).get(node, ()) if at <= at_us]
     since, shown = max(restarts, default=0), dict[tuple[str, int], Version]()
-    for one in record.versions or ():
-        if one.node == node and since <= one.at <= at_us and len(one.order) == 3:
-            if one.kind == "discard":
-                shown.pop((one.key, one.order[2]), None)
+    for version in record.versions or ():
+        if version.node == node and since <= version.at <= at_us and len(version.order) == 3:
+            if version.kind == "discard":
+                shown.pop((version.key, version.order[2]), None)
             else:
-                shown[one.key, one.order[2]] = one
+                shown[version.key, version.order[2]] = version
     return ServerLedger(
         {number for _, number in shown},
-        {one.key: one.superseded[0] for one in reversed(shown.values())},
-        {one.key: one.value for one in shown.values()},
+        {version.key: version.superseded[0] for version in reversed(shown.values())},
+        {version.key: version.value for version in shown.values()},
     )
 
 

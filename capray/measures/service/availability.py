@@ -126,13 +126,13 @@ def find_boot_ends(history: Sequence[Operation], calendar: FaultTimeline) -> dic
     until_by_kind: dict[str, int] = {}
     ops = with_columns(history)
     for kind in ("read", "write"):
-        mine = ops.of[kind]
-        answered = ops.complete[mine & ops.ok]
+        of_kind = ops.of[kind]
+        answered = ops.complete[of_kind & ops.ok]
         if len(answered):
             until = int(answered.min())
             if calendar.begins is not None:
                 until = min(until, calendar.begins)
-            if (mine & ~ops.ok & (ops.due < until)).any():
+            if (of_kind & ~ops.ok & (ops.due < until)).any():
                 until_by_kind[kind] = until
     return until_by_kind
 
@@ -325,17 +325,17 @@ def failover_columns(history: Sequence[Operation], calendar: FaultTimeline) -> R
     ops, cut = with_columns(history), calendar.begins
     if cut is not None:
         side, (places, place) = calendar.serving_side(), ops.places(calendar)
-        there = np.array([node in side for _, node in places], bool)[place]
+        on_side = np.array([node in side for _, node in places], bool)[place]
     for kind in ("read", "write"):
         names = (f"failover_{kind}_us", f"failover_{kind}_censored", f"gap_{kind}_us")
         row.update(dict.fromkeys(names))
         if cut is None:
             continue
-        mine = ops.of[kind] & there
-        later = mine & (ops.invoke >= cut)
+        selected = ops.of[kind] & on_side
+        later = selected & (ops.invoke >= cut)
         if later.any():
             first = int(ops.complete[later & ops.ok].min(initial=NEVER_US))
-            answered = ops.complete[mine & ops.ok & (ops.complete >= cut)]
+            answered = ops.complete[selected & ops.ok & (ops.complete >= cut)]
             points = np.concatenate(([cut], np.sort(answered), [ops.due[later].max()]))
             censored = first == NEVER_US
             gap = int(np.diff(points).max())
@@ -356,10 +356,10 @@ def recovery_columns(history: Sequence[Operation], calendar: FaultTimeline) -> R
     ops = with_columns(history)
     later = ops.invoke >= heal
     for kind in KINDS[1:]:
-        mine = later & ops.of[kind]
-        if mine.any():
-            nodes = ops.node[mine]
-            answered = np.where(ops.ok, ops.complete, NEVER_US)[mine]
+        selected = later & ops.of[kind]
+        if selected.any():
+            nodes = ops.node[selected]
+            answered = np.where(ops.ok, ops.complete, NEVER_US)[selected]
             slowest = max(int(answered[nodes == node].min()) for node in set(nodes.tolist()))
             censored = slowest == NEVER_US
             row[f"recovery_first_{kind}_us"] = None if censored else slowest - heal

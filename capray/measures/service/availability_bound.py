@@ -66,7 +66,12 @@ def needed_replicas(level: str, replicas: int) -> int:
 def blocked_links(groups: Groups) -> tuple[tuple[int, int], ...]:
     """Return the directed links that a complete partition into `groups` blocks."""
     return tuple(
-        (a, b) for one in groups for other in groups if one is not other for a in one for b in other
+        (a, b)
+        for group in groups
+        for other in groups
+        if group is not other
+        for a in group
+        for b in other
     )
 
 
@@ -139,12 +144,16 @@ def _cases(ops: HistoryColumns, cuts: Sequence[Cut], faults: Sequence[FaultWindo
     during = np.zeros(len(ops), bool)
     for begins, ends in map(span_of, faults):
         during |= (begins <= ops.due) & (ops.due < ends)
-    mine = np.flatnonzero(during & ops.of[""] & (ops.node >= 0))
-    mine = mine[[ops[i].key is not None for i in mine.tolist()]]
-    invoke, complete, deadline = ops.invoke[mine], ops.complete[mine], ops.deadline[mine]
+    positions = np.flatnonzero(during & ops.of[""] & (ops.node >= 0))
+    positions = positions[[ops[i].key is not None for i in positions.tolist()]]
+    invoke, complete, deadline = (
+        ops.invoke[positions],
+        ops.complete[positions],
+        ops.deadline[positions],
+    )
     end = np.where(deadline < NEVER_US, deadline, np.where(complete < NEVER_US, complete, invoke))
     spans = [span_of(fault) for fault, _ in cuts]
     covering = [((begins <= invoke) & (ends > end)).tolist() for begins, ends in spans]
-    keys = [ops[i].key for i in mine.tolist()]
-    kinds = [("write", "read")[read] for read in ops.of["read"][mine].tolist()]
-    return Counter(zip(ops.node[mine].tolist(), keys, kinds, *covering))
+    keys = [ops[i].key for i in positions.tolist()]
+    kinds = [("write", "read")[read] for read in ops.of["read"][positions].tolist()]
+    return Counter(zip(ops.node[positions].tolist(), keys, kinds, *covering))

@@ -68,7 +68,7 @@ def _group(
     begins, heals = calendar.begins, calendar.heals
     asked = [operation for client in clients for operation in client]
     during = [op for op in asked if (begins or 0) <= op.invoke < (heals or NEVER_US)]
-    broken = [_broken_promises(client, keys) for client in clients]
+    broken = [_count_session_violations(client, keys) for client in clients]
     row: Row = {
         metric_column_name("client_availability", "during", group): share(
             sum(map(is_ok, during)), len(during)
@@ -93,12 +93,12 @@ def _median(values: Iterable[int]) -> int | None:
 
 def _gap(client: list[Operation], reads: bool, since: int) -> int | None:
     """Return the longest time after `since` without a successful read (or write) of one client."""
-    own = [op for op in client if (kind_of(op) == "read") == reads]
-    mine = [op for op in own if (op.complete or NEVER_US) >= since]
-    if not mine:
+    of_kind = [op for op in client if (kind_of(op) == "read") == reads]
+    relevant = [op for op in of_kind if (op.complete or NEVER_US) >= since]
+    if not relevant:
         return None
-    answered = sorted(op.complete for op in mine if op.type == "ok" and op.complete is not None)
-    points = [since, *answered, max(op.invoke for op in mine)]
+    answered = sorted(op.complete for op in relevant if op.type == "ok" and op.complete is not None)
+    points = [since, *answered, max(op.invoke for op in relevant)]
     return max(b - a for a, b in pairwise(points))
 
 
@@ -108,7 +108,9 @@ def _moves(client: list[Operation]) -> int:
     return sum(a != b for a, b in pairwise(nodes))
 
 
-def _broken_promises(client: list[Operation], keys: Mapping[str, KeyVersions]) -> tuple[int, int]:
+def _count_session_violations(
+    client: list[Operation], keys: Mapping[str, KeyVersions]
+) -> tuple[int, int]:
     """Count a client's violations of monotonic reads and of read-your-writes, in that order."""
     reads = writes = 0
     by_key: dict[str, list[Operation]] = defaultdict(list)

@@ -40,10 +40,10 @@ def measure(seen: TrialData) -> Row:
     row: Row = {}
     for number, name in enumerate(regions[: seen.record.nodes]):  # further regions have no node
         for kind in ("read", "write"):
-            mine = np.sort(waited[ops.of[kind] & ops.ok & (home == number)]).tolist()
+            latencies = np.sort(waited[ops.of[kind] & ops.ok & (home == number)]).tolist()
             for share in (500, 990):
                 stem = f"region_latency_p{share // 10}_us"
-                row[metric_column_name(stem, side=name, kind=kind)] = quantile(mine, share)
+                row[metric_column_name(stem, side=name, kind=kind)] = quantile(latencies, share)
     return row
 
 

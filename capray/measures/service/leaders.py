@@ -79,7 +79,9 @@ def _time_inside(inside: list[bool], edges: list[int], end: int) -> Callable[[in
     """
     starts = [0, *edges]
     spans = pairwise([*starts, end])
-    lengths = [max(0, min(b, end) - a) if own else 0 for own, (a, b) in zip(inside, spans)]
+    lengths = [
+        max(0, min(b, end) - a) if in_phase else 0 for in_phase, (a, b) in zip(inside, spans)
+    ]
     passed = [0, *accumulate(lengths)]
 
     def until(at: int) -> int:

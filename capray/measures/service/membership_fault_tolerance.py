@@ -141,10 +141,10 @@ def _voters(record: Record) -> Iterator[tuple[int, tuple[int, ...]]]:
 def _away(record: Record, node: int) -> Iterator[Span]:
     """Yield the intervals in which `node` was down, had exited or was still catching up."""
     yield from fault_spans_by_node(record.faults, FAILED_KINDS).get(node, ())
-    own = [event for event in record.members if event.node == node]
-    for event in own:
+    events = [event for event in record.members if event.node == node]
+    for event in events:
         if event.what == "exits":
-            yield event.at, next((one.at for one in own if one.at > event.at), NEVER_US)
+            yield event.at, next((later.at for later in events if later.at > event.at), NEVER_US)
     for at, newcomer in _added(record):
         if newcomer == node:
             yield at, _caught_up(record, node, at)
@@ -159,14 +159,14 @@ def _added(record: Record) -> Iterator[tuple[int, int]]:
 
 def _caught_up(record: Record, node: int, since: int) -> int:
     """Return when a new node first counted itself as a voter or reported that it had caught up."""
-    own = (
+    times = (
         event.at
         for event in record.members
         if event.node == node
         and event.at >= since
         and (node in event.voters or event.what == "caught up")
     )
-    return next(own, NEVER_US)
+    return next(times, NEVER_US)
 
 
 def catch_up_times_us(record: Record) -> Iterator[int | None]:
