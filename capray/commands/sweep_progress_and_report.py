@@ -234,7 +234,7 @@ def sweep_and_report(
         print(sentence)
     if every or not _has_usual_rows(sweep):
         print(f"{len(rows)} trials, digest {digest}")
-    print(f"Open it: {page}")
+    print(f"Report: {page}")
 
 
 def _has_usual_rows(sweep: Sweep) -> bool:

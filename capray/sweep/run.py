@@ -199,8 +199,8 @@ def run_sweep(
                 said = (
                     f"{run_.failed} of {run_.total} trials failed, the first with {run_.reason!r}"
                 )
-                listed = f"see {results.failures_path}, with a command for each"
-                raise TrialsFailed(f"{said} ({listed}); the other {len(index)} are kept")
+                listed = f"{results.failures_path} has a command that replays each failure"
+                raise TrialsFailed(f"{said} ({listed}); the other {len(index)} trials are kept")
             until_ended.close()
             digest = "" if run_.added else results.digest_as_it_is(manifest, len(index))
             if not digest:
@@ -253,7 +253,7 @@ def rerun_row(sweep: Sweep, row: Row) -> Row:
     [(_, outcome, _)] = run_local([(0, scenario, row["seed"])], make_row_builder(sweep))
     place = coordinates(sweep, point, scenario, row["seed"])
     if isinstance(outcome, TrialFailure):
-        return {**place, "record": f"a failure, {outcome.reason}"}
+        return {**place, "record": f"a failure ({outcome.reason})"}
     return {**place, **outcome}
 
 

@@ -133,7 +133,7 @@ def test_run_keeps_a_results_directory_that_can_be_reported_and_reproduced(
     page = (tmp_path / "one/report.html").read_text(encoding="utf-8")
     said = " ".join(out.partition("\n\n")[0].split())  # the page says what the terminal does
     assert f"<h1 id=heading>{said}</h1>" in page.replace("\u00a0", " ")
-    assert f"Open it: {tmp_path / 'one/report.html'}" in out.splitlines()[-1]
+    assert f"Report: {tmp_path / 'one/report.html'}" in out.splitlines()[-1]
     status, out, _ = call(monkeypatch, capsys, "reproduce", tmp_path / "one", "--json")
     assert status == 0 and json.loads(out)["equal"] is True
     assert call(monkeypatch, capsys, "report", tmp_path / "one")[0] == 0

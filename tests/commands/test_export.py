@@ -155,7 +155,7 @@ def test_a_trial_of_a_sweep_comes_out_as_its_row_was_measured(tmp_path: Path) ->
             InputError, match="one of the 2 trials: 'x|3|1s|000000'".replace("|", r"\|")
         ):
             export_trial(tmp_path / "out", wrong_key, tmp_path / "h.edn", None, None)
-    with pytest.raises(InputError, match="nothing was asked for"):
+    with pytest.raises(InputError, match="no output file was given"):
         export_trial(tmp_path / "out", key, None, None, None)
     with pytest.raises(InputError, match="can be written"):
         export_trial(tmp_path / "out", key, tmp_path / "no" / "h.jsonl", None, None)

@@ -223,7 +223,9 @@ def test_faults_are_given_by_the_clock_of_the_history(tmp_path: Path) -> None:
         for i, (at, kind) in enumerate([(0, "ok"), (2_500_000, "fail"), (6_000_000, "ok")])
     )
     cut = '[[runs.faults]]\nshape = "0|1,2"\nfor = "3s"\nat = '
-    with pytest.raises(InputError, match=r"runs from 1734529000 s to 1734529006.001 s, the fault"):
+    with pytest.raises(
+        InputError, match=r"runs from 1734529000 s to 1734529006.001 s; the first fault"
+    ):
         one_run(tmp_path, history, cut + '"2s"')
     row = one_run(tmp_path, history, cut + '"1734529002s"')
     assert (row["availability_during"], row["availability_before"], row["nodes"]) == (0.0, 1.0, 3)

@@ -76,7 +76,7 @@ def test_results_carry_a_policys_source_to_who_does_not_have_it(tmp_path, typed)
     (tmp_path / "out").rename(elsewhere)
     (tmp_path / "rules.py").write_text('ANSWER = "fail"\n')
     status, said = typed(tmp_path, "reproduce", "elsewhere")
-    assert status == 1 and "rules.py: not as it was" in said
+    assert status == 1 and "rules.py: this code has changed" in said
     for name in ("mine.py", "rules.py"):
         (tmp_path / name).unlink()
     status, said = typed(tmp_path, "reproduce", "elsewhere")
@@ -139,7 +139,7 @@ def test_a_table_that_has_changed_is_another_sweep(measured):
     first, _ = run(measured)
     assert run(measured)[0] == first
     (measured / "cdf.csv").write_text("probability,time_ms\n0,1\n0.5,5\n1,90\n")
-    with pytest.raises(InputError, match=r"--fresh.*points\[1\]\[1\] there is 4000"):
+    with pytest.raises(InputError, match=r"--fresh.*points\[1\]\[1\] is 4000.0 in the stored"):
         run(measured)
     assert run(measured, fresh=True)[0] != first
 
@@ -189,7 +189,7 @@ def test_anew_touches_nothing_that_is_not_caprays(measured):
     assert (measured / "out/notes.txt").read_text() == "mine"
     (measured / "other").mkdir()
     (measured / "other/notes.txt").write_text("mine")
-    with pytest.raises(InputError, match="empty or new directory"):
+    with pytest.raises(InputError, match="new or empty directory"):
         sweep = sweep_from_dict(read_toml(measured / "measured.toml"), "measured")
         run_sweep(sweep, measured / "other", "local", fresh=True)
 

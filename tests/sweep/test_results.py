@@ -87,7 +87,7 @@ def test_another_sweep_is_refused_and_the_field_that_differs_is_named(tmp_path):
 def test_a_directory_with_something_else_in_it_is_refused(tmp_path):
     (tmp_path / "notes.txt").write_text("mine")
     with (
-        pytest.raises(InputError, match="empty or new directory"),
+        pytest.raises(InputError, match="new or empty directory"),
         Results(tmp_path).writing(manifest()),
     ):
         pass

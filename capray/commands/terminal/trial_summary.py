@@ -86,7 +86,7 @@ def print_trial_summary(
     ascii = not can_encode(console.encoding, terminal_symbol("stale"))
     measurement = answer["measurement"]
     notes += summarize_transactions(measurement)
-    page = NO_PAGE if out is None else f"Open it: {out / 'report.html'}"
+    page = NO_PAGE if out is None else f"Report: {out / 'report.html'}"
     layout = columns(), ascii, page
     for line in format_trial_table(trial, name, record, measurement, notes, *layout, scenario):
         console.print(line)

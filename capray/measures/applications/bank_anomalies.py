@@ -26,7 +26,7 @@ OVERWRITTEN, OVERDRAWN, NOBODY = "overwritten", "overdrawn", "nobody"
 FORK, STALE = "long fork", "stale read"
 # The singular and plural description of each kind of damage, most severe first.
 SAID = {
-    LOST: ("1 confirmed transaction is gone", "{:,} confirmed transactions are gone"),
+    LOST: ("1 acknowledged transaction was lost", "{:,} acknowledged transactions were lost"),
     TWICE: ("1 payment was made twice", "{:,} payments were made twice"),
     CREATED: ("money worth {:,} came from nothing",) * 2,
     VANISHED: ("money worth {:,} vanished",) * 2,
@@ -34,7 +34,7 @@ SAID = {
     OVERDRAWN: ("1 account fell below zero", "{:,} accounts fell below zero"),
     NOBODY: ("nobody was on call", "{:,} times nobody was on call"),
     FORK: ("readers saw two changes in opposite orders",) * 2,
-    STALE: ("a reader missed what was done before",) * 2,
+    STALE: ("a reader missed an earlier commit",) * 2,
 }
 
 

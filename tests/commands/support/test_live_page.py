@@ -193,5 +193,5 @@ def test_two_results_are_drawn_into_a_folder_or_a_page(
     whole: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], out: str, page: str
 ) -> None:
     assert compare_directories(whole, whole, [], [], [], False, tmp_path / out, False) == 0
-    assert capsys.readouterr().out.endswith(f"Open it: {tmp_path / page}\n")
+    assert capsys.readouterr().out.endswith(f"Report: {tmp_path / page}\n")
     assert (tmp_path / page).read_text().startswith("<!doctype html>")
