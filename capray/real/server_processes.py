@@ -15,6 +15,7 @@ from pathlib import Path
 
 import psutil
 
+from capray.atomic_write import replace_file
 from capray.real.requirements import server_environment
 
 AS_NOBODY = ("unshare", "--user", "--map-user=65534", "--map-group=65534")
@@ -33,7 +34,7 @@ class ServerProcesses:
         self.log_path.touch()
         for name, text in files.items():
             (directory / name).parent.mkdir(parents=True, exist_ok=True)
-            (directory / name).write_text(text + "\n")
+            replace_file(directory / name, text + "\n")
 
     def start(self, commands: Sequence[Sequence[str]]) -> None:
         """Start the servers in the network namespace of the calling thread."""
