@@ -241,5 +241,5 @@ def test_a_directory_has_the_line_on_its_page(
     page = (tmp_path / "new" / "report.html").read_text()
     assert "Cause of the failure" in page and "decisive event at 2.5 s" in page
     (tmp_path / "why.txt").write_text("somebody's own")
-    with pytest.raises(InputError, match="an empty or new directory"):
+    with pytest.raises(InputError, match="a new or empty directory"):
         explain(trial, "", None, tmp_path, False)
