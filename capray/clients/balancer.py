@@ -44,7 +44,11 @@ class Balancer(Library):
     """A load balancer that rotates requests among the servers that accept connections."""
 
     name = "balancer"
-    claims = "goes round the servers that take connections (nginx, round robin or ip_hash)"
+    claims = (
+        "The load balancer sends requests to the servers in round-robin order, or keeps each "
+        "client on one server. It skips servers that refuse connections (nginx, round robin or "
+        "ip_hash)."
+    )
     Settings = BalancerSettings
     repeats = ("read",)
     repeats_unsent = True

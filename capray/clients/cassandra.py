@@ -69,7 +69,10 @@ class CassandraDriver(RenewedLocks):
     """Cassandra's token-aware driver, which prefers a key's replicas as coordinators."""
 
     name = "cassandra"
-    claims = "a key's replicas first, then the others of its data centre in turn (TokenAwarePolicy)"
+    claims = (
+        "The driver sends each request to a replica of its key first. It then tries the other "
+        "nodes of the local data centre in round-robin order (TokenAwarePolicy)."
+    )
     Settings = DriverSettings
     broken = "ConnectionShutdown"
 

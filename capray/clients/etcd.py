@@ -53,7 +53,10 @@ class EtcdClient(Library):
     """etcd's Go client, which rotates requests among all connected members."""
 
     name = "etcd"
-    claims = "a connection to every member, requests in turn; none is left out for its silence"
+    claims = (
+        "The client connects to every member and sends requests in round-robin order. It keeps "
+        "using an unresponsive member as long as the connection stays open (clientv3)."
+    )
     Settings = EtcdClientSettings
     increments = True
     repeats = ("read", "acquire")

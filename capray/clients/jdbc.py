@@ -115,8 +115,8 @@ class Jdbc(Libpq):
 
     name = "jdbc"
     claims = (
-        "tries the hosts in their order until one is the primary, and stays there even if it falls "
-        "silent (pgjdbc, targetServerType=primary)"
+        "The driver tries the hosts in order until it finds the primary. It then stays connected, "
+        "even if that server stops responding (pgjdbc, targetServerType=primary)."
     )
     Settings: ClassVar[Any] = JdbcSettings
     settings: Any

@@ -26,8 +26,9 @@ class KafkaClient(Library):
 
     name = "kafka"
     claims = (
-        "goes to the leader that its metadata names, and asks anew when that one refuses or is silent "
-        "for request.timeout.ms (Kafka documentation, producer and consumer configs)"
+        "The client sends each request to the leader that its metadata names. It refreshes the "
+        "metadata if that broker rejects the request or does not respond within request.timeout.ms "
+        "(Kafka documentation, producer and consumer configs)."
     )
     Settings = ClientSettings
     settings: ClientSettings

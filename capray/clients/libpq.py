@@ -58,8 +58,8 @@ class Libpq(Library):
 
     name = "libpq"
     claims = (
-        "tries all hosts in their order until one takes writes, and stays there "
-        "(target_session_attrs=read-write)"
+        "The client tries the hosts in order until it finds one that accepts writes. It then stays "
+        "connected to that host (target_session_attrs=read-write)."
     )
     Settings = LibpqSettings
     settings: LibpqSettings

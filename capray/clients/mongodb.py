@@ -29,8 +29,9 @@ class MongoClient(Library):
 
     name = "mongodb"
     claims = (
-        "listens to all members, goes to the primary of the latest election, and tries once more "
-        "after an error; silence is noticed after 20 to 30 s (MongoDB's driver specifications)"
+        "The driver monitors all members and uses the most recently elected primary. It retries an "
+        "operation once after an error, and notices an unresponsive member after 20 to 30 s "
+        "(MongoDB's driver specifications)."
     )
     Settings = ClientSettings
 

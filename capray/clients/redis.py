@@ -103,7 +103,10 @@ class SentinelClient(RenewedLocks):
     """A redis-py client that asks Sentinel for a server and uses it for as long as it responds."""
 
     name = "redis"
-    claims = "asks Sentinel for the primary at each new connection (redis-py)"
+    claims = (
+        "The client asks Sentinel for the current primary whenever it opens a connection. It then "
+        "uses that connection until the connection fails (redis-py)."
+    )
     Settings = SentinelSettings
     broken = "connection closed by server"
 

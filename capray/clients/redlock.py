@@ -29,7 +29,10 @@ class Redlock(RenewedLocks):
     """A client that holds a lock once a majority of independent Redis servers has granted it."""
 
     name = "redlock"
-    claims = "a lock is whose a majority of independent servers says (Redlock)"
+    claims = (
+        "The client requests each lock from all servers, which are independent. It holds the lock "
+        "if a majority grants it (Redlock)."
+    )
 
     def __init__(self, *given: Any) -> None:
         super().__init__(*given)

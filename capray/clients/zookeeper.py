@@ -54,7 +54,10 @@ class Kazoo(Library):
     """The kazoo client, which keeps one ZooKeeper session and moves it between servers."""
 
     name = "zookeeper"
-    claims = "one session on one server; the next one when that is silent or gone (kazoo)"
+    claims = (
+        "The client keeps one session, on one server at a time. It moves to the next server if the "
+        "current server disconnects or stops responding (kazoo)."
+    )
     Settings = KazooSettings
     increments = True
     broken = "connection loss"

@@ -31,7 +31,10 @@ class Servers(Replica):
     """One of the independent Redis servers that Redlock clients ask for a lock."""
 
     name = "redlock"
-    claims = "independent servers: a lock is whose a majority of them says (Redis documentation)"
+    claims = (
+        "The Redis servers are independent and do not replicate. A client holds a lock if a "
+        "majority of the servers has granted it (Redis documentation)."
+    )
     Settings = RedlockSettings
     settings: RedlockSettings
 

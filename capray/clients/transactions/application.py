@@ -82,7 +82,9 @@ class Application(Libpq):
     """A client that runs transactions in addition to libpq's single reads and writes."""
 
     name = "transactions"
-    claims = "runs transactions, one at a time, on a connection of libpq's"
+    claims = (
+        "The application runs one transaction at a time. It connects to the database through libpq."
+    )
     Settings = ApplicationSettings  # type: ignore[assignment]
     settings: ApplicationSettings
 

@@ -53,7 +53,10 @@ class JdbcApplication(Application, Jdbc):
     """A Java application with one session for transactions and one for single reads and writes."""
 
     name = "jdbc-transactions"
-    claims = "runs transactions, one at a time, on a pgjdbc connection"
+    claims = (
+        "The application runs one transaction at a time. It connects to the database through "
+        "pgjdbc."
+    )
     Settings: ClassVar[Any] = JdbcApplicationSettings
     settings: JdbcApplicationSettings
 

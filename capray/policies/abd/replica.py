@@ -72,8 +72,9 @@ class Abd(Replica):
 
     name = "abd"
     claims = (
-        "CP: linearizable always (regular where reads do not write back); operations wait for a "
-        "majority, so the minority's hang (Attiya, Bar-Noy, Dolev 1995)"
+        "CP: The register is linearizable, or only regular if reads do not write back. Every "
+        "operation waits for a majority, so operations on the minority side of a network partition "
+        "time out (Attiya, Bar-Noy and Dolev 1995)."
     )
     Settings = AbdSettings
     MESSAGES = (Ask, Newest, Store, Stored)

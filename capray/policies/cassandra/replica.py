@@ -61,9 +61,10 @@ class Cassandra(Server):
 
     name = "cassandra"
     claims = (
-        "AP at ONE or ANY: answers with what replicas it reaches, converges later; at QUORUM a "
-        "minority times out, and a key is linearizable while timestamps follow real time; SERIAL "
-        "is linearizable (LADIS 2009, 5.0 manual)"
+        "AP at ONE or ANY: Requests succeed with the replicas that are reachable, and the replicas "
+        "converge later. At QUORUM, requests on the minority side fail, and a key is linearizable "
+        "as long as timestamps follow real time. Operations at SERIAL are linearizable (LADIS "
+        "2009; Cassandra 5.0 manual)."
     )
     transport = "tcp"
     Settings = CassandraSettings

@@ -282,7 +282,7 @@ class CassandraSettings(Settings, frozen=True):
                 if count > replicas:
                     problems.append(
                         f"{field}: {level} is not accepted with {replicas} replicas of a key; "
-                        f"it needs {block_for(level, factors)}"
+                        f"it needs {block_for(level, factors)} replicas"
                     )
         return problems
 
@@ -294,12 +294,12 @@ class CassandraSettings(Settings, frozen=True):
         if on_ring < 1:
             return (
                 f"coordinator_only: {self.coordinator_only} is not accepted with {nodes} nodes; "
-                "at least one node must own the ring"
+                f"it takes at most {nodes - 1}, because at least one node must store data"
             )
         if self.strategy == "network_topology" and self.datacenters > on_ring:
             return (
                 f"datacenters: {self.datacenters} is not accepted; "
-                f"it takes at most the {on_ring} nodes on the ring"
+                f"it takes at most {on_ring}, which is the number of nodes on the ring"
             )
         if self.read_consistency in SERIAL_LEVELS and self.write_consistency not in SERIAL_LEVELS:
             return (
@@ -310,7 +310,7 @@ class CassandraSettings(Settings, frozen=True):
         if len(past) not in (0, nodes) or min(past, default=0) < 0:
             return (
                 f"past_read_timeouts: {list(past)} is not accepted with {nodes} nodes; "
-                "it takes a count from 0 for each node, or none"
+                "it takes one non-negative count per node, or an empty list"
             )
         smallest = min(self.sizes(nodes))
         if self.replication_factor > smallest:

@@ -52,8 +52,9 @@ class Crdt(Replica):
 
     name = "crdt"
     claims = (
-        "AP: every node that is up always answers; strong eventual consistency: equal deliveries, "
-        "equal states (SSS 2011)"
+        "AP: Every running node responds to every request, even during a network partition. "
+        "Replicas that have received the same updates have the same state, which is strong "
+        "eventual consistency (Shapiro et al., SSS 2011)."
     )
     transport = "datagram"
     Settings = CrdtSettings

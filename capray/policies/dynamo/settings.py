@@ -78,12 +78,12 @@ class DynamoSettings(Settings, frozen=True):
         count = self.replicas(nodes)
         read, write = self.quorums(nodes)
         checks = [
-            ("n", count, nodes, "the cluster's nodes"),
-            ("r", read, count, "n"),
-            ("w", write, count, "n"),
+            ("n", count, nodes, "the number of nodes"),
+            ("r", read, count, "the number of replicas (n)"),
+            ("w", write, count, "the number of replicas (n)"),
         ]
         return [
-            f"{name}: {value!r} is not accepted; it takes at most {most}, {what}"
+            f"{name}: {value!r} is not accepted; it takes at most {most}, which is {what}"
             for name, value, most, what in checks
             if value > most
         ]

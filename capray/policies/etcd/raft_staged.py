@@ -38,7 +38,10 @@ class StagedSettings(EtcdSettings, frozen=True, kw_only=True):
 class Staged(Etcd):
     """A member of the prepared Raft cluster, in which the last half of the followers lag behind."""
 
-    claims = "etcd's members at the moment before their leader dies (Raft, ATC 2014, figure 16)"
+    claims = (
+        "This policy starts an etcd cluster just before its leader crashes. It measures election "
+        "time and serves no clients (Raft paper, ATC 2014, figure 16)."
+    )
     datagrams = True  # the published simulation may reorder messages
     Settings = StagedSettings
     settings: StagedSettings

@@ -164,14 +164,16 @@ class EtcdSettings(Settings, frozen=True):
             return [
                 str(
                     invalid_value(
-                        "setting election_timeout_max_us", longest, "election_timeout or more"
+                        "setting election_timeout_max_us",
+                        longest,
+                        "0, or at least election_timeout",
                     )
                 )
             ]
         if not longest and shortest < 5 * self.heartbeat_interval_us:
-            accepts = "at least five times heartbeat_interval"
+            accepts = "at least five times heartbeat_interval, as etcd requires"
         elif not longest and shortest > 50_000_000:
-            accepts = "at most 50s"
+            accepts = "at most 50s, as etcd requires"
         else:
             return []
         return [str(invalid_value("setting election_timeout_us", shortest, accepts))]

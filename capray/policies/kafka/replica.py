@@ -73,9 +73,9 @@ class Kafka(Replica):
 
     name = "kafka"
     claims = (
-        "a log: with acks=all nothing that was acknowledged is lost while one that was in sync lives; "
-        "with acks=1, or unclean elections, what a cut-off leader acknowledged is gone "
-        "(Kafka documentation, 4.7 Replication)"
+        "With acks=all, no acknowledged record is lost as long as one in-sync replica survives. "
+        "With acks=1 or unclean leader election, records that an isolated leader acknowledged can "
+        "be lost (Kafka documentation, 4.7 Replication)."
     )
     has_leader = True
     transport = "tcp"

@@ -75,7 +75,7 @@ class ClientSettings(Settings, frozen=True):
     def checks(self, nodes: int) -> Iterator[tuple[str, bool, str]]:
         """Yield each checked setting's name, whether its value is valid, and what it accepts."""
         fine = self.delivery_timeout_us >= self.linger_us + self.request_timeout_us
-        accepts = "at least linger + request_timeout, as Kafka's producer does"
+        accepts = "at least linger + request_timeout, as Kafka's producer requires"
         yield "delivery_timeout_us", fine, accepts
 
 
@@ -184,13 +184,13 @@ class KafkaSettings(ClientSettings, frozen=True):
 
     def checks(self, nodes: int) -> Iterator[tuple[str, bool, str]]:
         yield from super().checks(nodes)
-        some = f"different nodes from 0 to {nodes - 1}, or nothing"
+        some = f"distinct nodes from 0 to {nodes - 1}, or an empty list"
         for name in ("brokers", "controllers"):
             named = getattr(self, name)
             fine = len({*named}) == len(named) and all(0 <= node < nodes for node in named)
             yield name, fine, some
         fine = self.active_controller in (-1, *self.voters(nodes))
-        yield "active_controller", fine, "a node with a controller, or -1: the last of them"
+        yield "active_controller", fine, "a node that runs a controller, or -1 for the last one"
         for name in ("replica_socket_timeout_us", "replica_lag_time_max_us"):
             fine = getattr(self, name) >= self.replica_fetch_wait_max_us
-            yield name, fine, "at least replica_fetch_wait_max, as Kafka's broker does"
+            yield name, fine, "at least replica_fetch_wait_max, as Kafka's broker requires"

@@ -85,9 +85,9 @@ class MongoDB(Replica):
 
     name = "mongodb"
     claims = (
-        "with w=majority nothing that was confirmed is lost, and with linearizable reads each "
-        "document has one truth; with w=1 a cut-off primary confirms for 10 s what is rolled back "
-        "(MongoDB manual 8.0, Write Concern, Read Concern)"
+        "With w:majority, no acknowledged write is lost, and linearizable reads then make each "
+        "document linearizable. With w:1, an isolated primary keeps acknowledging writes for 10 s, "
+        "and those writes are later rolled back (MongoDB manual 8.0, Write Concern, Read Concern)."
     )
     has_leader = True
     datagrams = False

@@ -98,14 +98,16 @@ class ClientSettings(Settings, frozen=True):
         """Yield each check as a setting's name, its value, its validity and the accepted values."""
         stale, at_primary = self.max_staleness_us, self.read_preference == "primary"
         is_valid = not stale or (stale >= LEAST_STALENESS_US and not at_primary)
-        yield "max_staleness_us", stale, is_valid, "0, or 90s and more where secondaries are read"
+        accepts = "0, or at least 90s if read_preference is not primary"
+        yield "max_staleness_us", stale, is_valid, accepts
         least_us = self.heartbeat_frequency_us + IDLE_WRITE_PERIOD_US
         if is_valid and stale:
             accepts = f"0, or at least {show_us(least_us)} (heartbeat_frequency plus 10s)"
             yield "max_staleness_us", stale, stale >= least_us, accepts
         is_valid = at_primary or self.read_concern != "linearizable"
-        yield "read_preference", self.read_preference, is_valid, "primary, for linearizable reads"
-        yield "j", self.j, not (self.j and self.w == 0), "false where w is 0"
+        accepts = "primary, because only the primary serves linearizable reads"
+        yield "read_preference", self.read_preference, is_valid, accepts
+        yield "j", self.j, not (self.j and self.w == 0), "false if w is 0"
 
 
 class MongoSettings(ClientSettings, frozen=True):
@@ -223,11 +225,14 @@ class MongoSettings(ClientSettings, frozen=True):
         is_valid = (
             arbiters < set(range(nodes)) and len(arbiters) == len(self.arbiters) < MOST_VOTERS
         )
-        accepts = f"some of the nodes 0 to {nodes - 1}, each once, six at most"
+        accepts = f"at most six distinct nodes from 0 to {nodes - 1}, but not all nodes"
         yield "arbiters", list(self.arbiters), is_valid, accepts
         is_valid = 0 < len(priorities) <= nodes and all(
             0 <= priority <= 1000 for priority in priorities
         )
         is_valid = is_valid and self.priority(self.first_primary(nodes), nodes) > 0
-        accepts = f"up to {nodes} numbers from 0 to 1000, by which a voter with data may lead"
+        accepts = (
+            f"up to {nodes} numbers from 0 to 1000, "
+            "and at least one data-bearing voter needs a priority above 0"
+        )
         yield "priorities", list(priorities), is_valid, accepts

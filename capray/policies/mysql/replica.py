@@ -59,9 +59,9 @@ class MySql(Replica):
 
     name = "mysql"
     claims = (
-        "semisynchronous replication stalls commits for 10 s and then continues asynchronously, so "
-        "a failover can lose acknowledged writes; Group Replication loses none, but its minority "
-        "serves stale reads (manual 19.4.10, 20.7.7)"
+        "Semisynchronous replication stalls commits for 10 s and then continues asynchronously, so "
+        "a failover can lose acknowledged writes. Group Replication loses no acknowledged writes, "
+        "but its minority side serves stale reads (MySQL manual 19.4.10, 20.7.7)."
     )
     has_leader = True
     datagrams = False

@@ -53,8 +53,9 @@ class OmniPaxos(Sessions):
 
     name = "omnipaxos"
     claims = (
-        "CP: linearizable; a leader wherever one server reaches a majority, however little the "
-        "others reach each other; nodes that do not reach it answer nothing (EuroSys 2023)"
+        "CP: Reads and writes are linearizable. A leader is elected as long as one server can "
+        "reach a majority, even if the other servers cannot reach each other. Nodes that cannot "
+        "reach the leader are unavailable (Omni-Paxos, EuroSys 2023)."
     )
     has_leader = True
     datagrams = False  # The library requires sessions that keep messages in order.

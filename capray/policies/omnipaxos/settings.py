@@ -54,7 +54,7 @@ class OmniPaxosSettings(Settings, frozen=True):
         least = 2 * self.election_timeout_us
         if self.silence_us >= least:
             return []
-        accepted = f"0, or at least two rounds of heartbeats, {show_us(least)}"
+        accepted = f"0, or at least two rounds of heartbeats, which is {show_us(least)}"
         return [
             str(
                 invalid_value("setting session_timeout", show_us(self.session_timeout_us), accepted)

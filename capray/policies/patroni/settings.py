@@ -89,10 +89,10 @@ class PatroniSettings(ServerSettings, frozen=True):
 
     def checks(self, nodes: int) -> Iterator[Check]:
         yield from super().checks(nodes)
-        accepts = f"different nodes from 0 to {nodes - 1}, or nothing: all"
+        accepts = f"distinct nodes from 0 to {nodes - 1}, or an empty list for all nodes"
         yield "etcd", are_distinct_nodes(self.etcd, nodes), accepts
         fine = self.synchronous_mode or not self.synchronous_mode_strict
-        yield "synchronous_mode_strict", fine, "true only beside synchronous_mode"
+        yield "synchronous_mode_strict", fine, "false unless synchronous_mode is true"
 
     def with_adjusted_timeouts(self) -> PatroniSettings:
         """Return these settings with the `ttl`, `loop_wait` and `retry_timeout` that Patroni uses.

@@ -64,9 +64,10 @@ class Postgres(Replica):
 
     name = "postgres"
     claims = (
-        "one server: consistent, as available as it is reachable; a standby adds copies: "
-        "asynchronous loses acknowledged writes at failover, synchronous none, but an old primary "
-        "that nobody fenced goes on answering stale reads (manual 27.2.8, 27.3)"
+        "A single server is consistent, and is available to the clients that can reach it. A "
+        "failover can lose acknowledged writes with an asynchronous standby, but not with a "
+        "synchronous standby. An old primary that is not fenced keeps serving stale reads "
+        "(PostgreSQL manual 27.2.8, 27.3)."
     )
     has_leader = True
     transport = "tcp"

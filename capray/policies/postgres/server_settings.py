@@ -122,9 +122,9 @@ class ServerSettings(TransactionSettings, frozen=True):
         is_valid = -1 <= standby < nodes and standby != self.server
         yield "standby", is_valid, f"-1 (none) or {place} other than the server"
         is_valid = are_distinct_nodes(standbys, nodes) and self.server not in standbys
-        yield "standbys", is_valid, f"different nodes from 0 to {nodes - 1}, without the server"
+        yield "standbys", is_valid, f"distinct nodes from 0 to {nodes - 1}, excluding the server"
         is_valid = not standbys or standby in (-1, *standbys)
-        yield "standbys", is_valid, "the nodes of all standbys, also the one that `standby` names"
+        yield "standbys", is_valid, "a list of all standbys that includes the node in `standby`"
 
 
 def are_distinct_nodes(named: tuple[int, ...], nodes: int) -> bool:

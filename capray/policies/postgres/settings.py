@@ -97,10 +97,11 @@ class PostgresSettings(ServerSettings, frozen=True):
             or self.promotion == "automatic"
         )
         askers = "synchronous, synchronous_standby_names, standby_reads, promote_at or promotion"
-        yield "standby", bool(self.all_standbys) or not wants, f"a node where {askers} ask for one"
+        accepts = f"a node, because a standby is required if {askers} is set"
+        yield "standby", bool(self.all_standbys) or not wants, accepts
         fine = len(self.priorities) in (0, nodes) and min(self.priorities, default=0) >= 0
-        yield "priorities", fine, f"{nodes} numbers, one a node, from 0"
-        yield "locations", len(self.locations) in (0, nodes), f"{nodes} names, one a node"
+        yield "priorities", fine, f"{nodes} non-negative numbers, one per node"
+        yield "locations", len(self.locations) in (0, nodes), f"{nodes} names, one per node"
         try:
             named = self.names.nodes if self.names else ()
         except ValueError:
@@ -108,5 +109,5 @@ class PostgresSettings(ServerSettings, frozen=True):
             return
         known = (self.server, *self.all_standbys)
         stranger = next((node for node in named if node not in known), None)
-        accepts = f"nodes of standbys: {stranger} is none"
+        accepts = f"only standby nodes, but node {stranger} is not a standby"
         yield "synchronous_standby_names", stranger is None, accepts

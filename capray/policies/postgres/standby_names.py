@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-ACCEPTED = "FIRST 1 (1, 2), ANY 1 (1, 2), 1, 2 or *, with nodes' numbers for names"
+ACCEPTED = "FIRST 1 (1, 2), ANY 1 (1, 2), a list such as 1, 2, or *, with node numbers as the names"
 _WHOLE = re.compile(r"\s*(?:(?:(FIRST|ANY)\s+)?(\d+)\s*\(([^()]*)\)|([^()]*))\s*", re.IGNORECASE)
 
 

@@ -88,8 +88,9 @@ class Redis(Replica):
 
     name = "redis"
     claims = (
-        "available on every side that has a primary, or elects one; asynchronous: a failover loses "
-        "acknowledged writes (Sentinel documentation)"
+        "Every side of a network partition that has a primary, or elects one, stays available. "
+        "Replication is asynchronous, so a failover can lose acknowledged writes (Sentinel "
+        "documentation)."
     )
     has_leader = True
     member_changes = ("add", "remove", "replace", "wipe")

@@ -124,11 +124,12 @@ class RedisSettings(Settings, frozen=True):
         fits = len(priorities) in (0, nodes) and min(priorities, default=0) >= 0
         sentinels = f"a number of Sentinels from 1 to {most}"
         replicas = f"a number of replicas from 0 to {most - 1}"
+        per_node = f"an empty list, or {nodes} non-negative integers (one per node)"
         checks = [
             ("primary", self.primary, 0 <= self.primary < nodes, f"a node from 0 to {nodes - 1}"),
             ("quorum", self.quorum, 1 <= self.quorum <= most, sentinels),
             ("min_replicas_to_write", copies, 0 <= copies < most, replicas),
-            ("replica_priorities", priorities, fits, f"nothing, or {nodes} whole numbers from 0"),
+            ("replica_priorities", priorities, fits, per_node),
         ]
         return describe_failed_checks([*checks, *self._process_checks(nodes)])
 
@@ -142,5 +143,5 @@ class RedisSettings(Settings, frozen=True):
             accepts = f"a node from 0 to {nodes - 1} that runs a Redis server"
             yield "kill_node", self.kill_node, has_redis, accepts
         if self.kill_for_us or self.kill_node is not None:
-            accepts = "a time above 0 if kill_for or kill_node is set"
+            accepts = "a duration above 0 if kill_for or kill_node is set"
             yield "kill_at_us", self.kill_at_us, self.kill_at_us > 0, accepts

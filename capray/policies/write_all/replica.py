@@ -89,8 +89,9 @@ class WriteAll(Replica):
 
     name = "write-all"
     claims = (
-        "CP: linearizable always; under a cut it refuses every write and serves reads, except of "
-        "keys in doubt (ROWA with 2PC, BHG 1987)"
+        "CP: Reads and writes are always linearizable. During a network partition, every write "
+        "fails, while reads succeed unless their key has an in-doubt transaction "
+        "(read-one/write-all with two-phase commit; Bernstein, Hadzilacos and Goodman 1987)."
     )
     transport = "tcp"
     Settings = WriteAllSettings

@@ -104,14 +104,14 @@ class ZooKeeperSettings(Settings, frozen=True):
         tick, phase, width = self.tick_time_us, self.tick_phase_us, self.tick_phase_width_us
         most, least = self.max_notification_us, self.min_notification_us
         longest, shortest = self.client_retry_max_us, self.client_retry_min_us
-        longer = f"at least client_retry_min, {show_us(shortest)}"
-        below = f"a duration below tick_time, {show_us(tick)}"
+        longer = f"at least client_retry_min, which is {show_us(shortest)}"
+        below = f"a duration below tick_time, which is {show_us(tick)}"
         checks = [
             (
                 "max_notification_us",
                 most,
                 most >= least,
-                f"at least min_notification, {show_us(least)}",
+                f"at least min_notification, which is {show_us(least)}",
             ),
             ("client_retry_max_us", longest, longest >= shortest, longer),
             ("tick_phase_us", phase, phase is None or 0 <= phase < tick, below),

@@ -507,9 +507,9 @@ def test_clients_outside_are_served_and_windows_leave_the_same_bytes():
             r"max_staleness: .* at least 121s \(heartbeat_frequency plus 10s\)",
         ),
         ({"arbiters": "3"}, r"setting arbiters: \[3\] is not accepted"),
-        ({"priorities": "0"}, "a voter with data may lead"),
+        ({"priorities": "0"}, "data-bearing voter needs a priority above 0"),
         ({"max_staleness": "10s", "read_preference": "nearest"}, "max_staleness: '10s'"),
-        ({"read_concern": "linearizable", "read_preference": "nearest"}, "primary, for lin"),
+        ({"read_concern": "linearizable", "read_preference": "nearest"}, "only the primary"),
     ],
 )
 def test_what_mongodb_refuses_is_refused(settings, says):

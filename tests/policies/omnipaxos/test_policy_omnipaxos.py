@@ -488,7 +488,7 @@ def test_a_silent_peer_is_dialled_and_prepared_anew() -> None:
     ("given", "complaint"),
     [
         ({"election_timeout_us": 0}, "setting election_timeout: '0s' is not accepted"),
-        ({"session_timeout_us": 700_000}, "at least two rounds of heartbeats, 1s"),
+        ({"session_timeout_us": 700_000}, "at least two rounds of heartbeats, which is 1s"),
     ],
 )
 def test_what_is_refused(given: dict[str, Any], complaint: str) -> None:
