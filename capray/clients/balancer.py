@@ -54,8 +54,8 @@ class Balancer(Library):
     repeats_unsent = True
     broken = "502: the server closed the connection"
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.turn = self.node % len(self.servers)  # different clients start at different servers
         self.out_until: dict[int, int] = {}
 

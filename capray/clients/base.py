@@ -173,8 +173,10 @@ class Library(Replica):
         """Issue the next read, write or compare-and-set of a read-modify-write update."""
         step = self.number(partial(self._go_on, update, f, value))
         self.steps[step] = update
-        asks = Request(step, f, update.key, value, update.session, update.timeout_us, to=update.to)
-        self.on_request(asks)
+        request = Request(
+            step, f, update.key, value, update.session, update.timeout_us, to=update.to
+        )
+        self.on_request(request)
 
     def _go_on(
         self, update: Request, f: str, asked: Any, outcome: str, value: Any, error: str | None
@@ -277,6 +279,6 @@ class Library(Replica):
         self.steps.pop(request, None)
         self.adding.pop(request, None)
         if self.read.pop(request, None) is None:  # an update may have timed out during its read
-            for step in [one for one, update in self.steps.items() if update.id == request]:
+            for step in [part for part, update in self.steps.items() if update.id == request]:
                 self.forget(step)
         return self.asked.pop(request, None)

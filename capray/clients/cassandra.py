@@ -76,8 +76,8 @@ class CassandraDriver(RenewedLocks):
     Settings = DriverSettings
     broken = "ConnectionShutdown"
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.turn = self.stream.below(len(self.servers))
         self.plans: dict[int, list[int]] = {}  # the remaining query plan of each request
         # for each retried request, whether an earlier attempt may have taken effect
@@ -202,15 +202,15 @@ class CassandraDriver(RenewedLocks):
 
     def on_answer(self, server: int, request: Request, answer: Answer) -> None:
         if answer.error == REFUSED:
-            self.unsent.update(one for one, asked in self.asked.items() if asked == server)
+            self.unsent.update(number for number, asked in self.asked.items() if asked == server)
             self._hang_up(server)
         elif answer.error == UNAVAILABLE and request.id not in self.retried:
             self.retried[request.id] = False
             self._next(request)
         else:
             doubtful = answer.outcome == "fail" and self.retried.get(request.id)
-            said = replace(answer, outcome="info") if doubtful else answer
-            super().on_answer(server, request, said)
+            response = replace(answer, outcome="info") if doubtful else answer
+            super().on_answer(server, request, response)
 
     def on_lost(self, server: int, requests: list[Request]) -> None:
         """Schedule a reconnect to a lost node, and retry its requests on the next node of each

@@ -63,8 +63,8 @@ class EtcdClient(Library):
     repeats_unsent = True
     broken = "rpc error: code = Unavailable desc = transport is closing"
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.turn = self.stream.below(len(self.servers))
         self.lease = 0
         self.opening = False  # whether a request for a lease is pending

@@ -33,8 +33,8 @@ class KafkaClient(Library):
     Settings = ClientSettings
     settings: ClientSettings
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.java = JavaClient(self, self, self.servers, self.settings)
 
     def choose(self, request: Request) -> None:

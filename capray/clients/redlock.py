@@ -34,8 +34,8 @@ class Redlock(RenewedLocks):
         "if a majority grants it (Redlock)."
     )
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         # the servers' votes in each request's current attempt
         self.votes: dict[int, list[bool]] = {}
 
@@ -70,8 +70,8 @@ class Redlock(RenewedLocks):
         if request.f == "acquire" and not won and number not in self.then:
             for server in self.servers:  # release the partly acquired lock
                 self.ask(server, "release", _nothing, self.node, request.key)
-        said = Answer(number, "ok" if won else "fail", None, None if won else HELD)
-        self.on_answer(self.servers[0], request, said)
+        response = Answer(number, "ok" if won else "fail", None, None if won else HELD)
+        self.on_answer(self.servers[0], request, response)
 
     def ask_again(self, request: Request) -> None:
         """Retry a lock request after a random pause, so that competing clients do not collide

@@ -41,8 +41,8 @@ class RenewedLocks(Library):
     Settings = RenewedSettings
     settings: Any
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.since: dict[str, int] = {}  # when each lock was last requested or renewed
 
     def place(self, request: Request) -> None:

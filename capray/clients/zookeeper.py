@@ -63,8 +63,8 @@ class Kazoo(Library):
     broken = "connection loss"
     begins_again_after = (DIFFERS, broken, EXPIRED)
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.round: list[int] = []  # servers still to be tried in this round
         self.server = -1  # the server to which the client is connected or connecting
         self.session = 0
@@ -115,8 +115,8 @@ class Kazoo(Library):
 
     def _greet(self) -> None:
         """Send the handshake that opens a new ZooKeeper session or resumes the existing session."""
-        asks = [self.session, self.settings.session_timeout_us or 0]
-        self.ask(self.server, "connect", self._greeted, asks)
+        handshake = [self.session, self.settings.session_timeout_us or 0]
+        self.ask(self.server, "connect", self._greeted, handshake)
         self.later(self.asked_us // len(self.servers), self._on_silence)
 
     def _leave(self) -> None:
@@ -149,15 +149,15 @@ class Kazoo(Library):
             self._lose()
 
     # ---- a session -------------------------------------------------------------------------------
-    def _greeted(self, outcome: str, told: Any, error: str | None) -> None:
+    def _greeted(self, outcome: str, granted: Any, error: str | None) -> None:
         """Handle the response to a session handshake, and send the waiting requests if it
         succeeded.
 
         Otherwise the client tries the next server, and asks for a new session if the old one has
         expired.
         """
-        if outcome == "ok" and told[0]:
-            self.session, self.granted_us = told
+        if outcome == "ok" and granted[0]:
+            self.session, self.granted_us = granted
             if not self.settings.session_timeout_us:
                 self.granted_us = min(self.granted_us, TIMEOUT_US)
             self.in_session, self.pinged = True, False

@@ -85,17 +85,17 @@ class Renewals:
     def _on_renew(self, src: int, message: LeaseRenew) -> None:
         self._renew_for(src, message.id, message.lease)
 
-    def _renew_for(self, asks: int, call: int, lease: int) -> None:
+    def _renew_for(self, requester: int, call: int, lease: int) -> None:
         member, raft = self.member, self.member.raft
         if self.lessor.counts:
             ttl = self.count(lease, self.lessor.renew(lease, member.now))
-            if asks == member.node:
+            if requester == member.node:
                 member.reply(call, "ok", ttl)
             else:
-                member.send(asks, LeaseRenewed(call, ttl))
+                member.send(requester, LeaseRenewed(call, ttl))
         elif raft.state == LEADER or raft.lead == NONE:
-            self.waiting.append((asks, call, lease))
-        elif asks == member.node:
+            self.waiting.append((requester, call, lease))
+        elif requester == member.node:
             member.send(raft.lead, LeaseRenew(call, lease))
 
     def _on_renewed(self, src: int, message: LeaseRenewed) -> None:

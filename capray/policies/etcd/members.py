@@ -103,7 +103,7 @@ class Members:
             return EXISTS
         if not self.server.settings.strict_reconfig_check:
             return ""
-        started, size = sum(one in self.started for one in voters), len(voters) + 1
+        started, size = sum(voter in self.started for voter in voters), len(voters) + 1
         restoring = started == 1 and size == 2
         if not learner and not restoring and started < majority(size):
             return TOO_FEW_STARTED
@@ -121,8 +121,8 @@ class Members:
             return NOT_FOUND
         if not self.server.settings.strict_reconfig_check or node not in voters:
             return ""
-        stay = [one for one in voters if one != node]
-        if sum(one in self.started for one in stay) < majority(len(stay)):
+        remaining = [voter for voter in voters if voter != node]
+        if sum(voter in self.started for voter in remaining) < majority(len(remaining)):
             return TOO_FEW_STARTED
         if node != self.server.node and not self.server.streams.connected[node]:
             return ""
@@ -132,8 +132,8 @@ class Members:
         """Count the voters that have been connected to this member for 5 s, including itself."""
         server, since = self.server, self.server.elapsed - HEALTH_US
         return sum(
-            one == server.node or server.streams.connected_since(one, since)
-            for one in self.raft.voters
+            voter == server.node or server.streams.connected_since(voter, since)
+            for voter in self.raft.voters
         )
 
     def on_timeout(self, fault: int) -> None:
@@ -157,7 +157,7 @@ class Members:
         progress = raft.progress.get(src)
         if progress is None or src not in raft.learners:
             return
-        started = 1 + sum(one in self.started for one in raft.voters)
+        started = 1 + sum(voter in self.started for voter in raft.voters)
         enough = started >= majority(len(raft.voters) + 1)
         if progress.match * READY[1] >= raft.log.last * READY[0] and (
             enough or not self.server.settings.strict_reconfig_check
@@ -217,8 +217,8 @@ class Members:
         The source is restartAsStandaloneNode in raft.go.
         """
         raft = self.raft
-        others = [one for one in (*raft.voters, *raft.learners) if one != self.server.node]
-        raft.overrule([Entry(raft.term, NONE, CONFIGURE, "remove", [one, -1]) for one in others])
+        others = [peer for peer in (*raft.voters, *raft.learners) if peer != self.server.node]
+        raft.overrule([Entry(raft.term, NONE, CONFIGURE, "remove", [peer, -1]) for peer in others])
         raft.start_clock()
 
     # ---- starting with an empty disk -------------------------------------------------------------

@@ -351,8 +351,8 @@ class Raft(Elections):
                 if self.settings.hints_by_term
                 else self.log.last
             )
-            its_term = max(0, self.log.term(hint))
-            self.say(src, AppendResponse(self.term, message.index, True, hint, its_term))
+            hint_term = max(0, self.log.term(hint))
+            self.say(src, AppendResponse(self.term, message.index, True, hint, hint_term))
             return
         end = message.index + len(message.entries)
         if message.entries and (taken := self.log.merge(message.index, message.entries)):

@@ -52,8 +52,8 @@ class RemoteClientService:
             if request.f == "acquire":
                 self.in_line[request.value, request.key] = request.id
             command = [request.f, request.value]
-            whose = request.session, request.timeout_us
-            self.member.on_request(Request(request.id, "write", request.key, command, *whose))
+            context = request.session, request.timeout_us
+            self.member.on_request(Request(request.id, "write", request.key, command, *context))
         else:
             self.member.on_request(request)
 

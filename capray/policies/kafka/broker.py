@@ -287,8 +287,8 @@ class Broker:
             if error == NOT_LEADER:
                 self._refuse_consumer(src, asked, error)
             else:
-                found = replica.committed(asked.offset)
-                self.owner.answer(src, asked, Consumed, "", replica.high_watermark, found)
+                batches = replica.committed(asked.offset)
+                self.owner.answer(src, asked, Consumed, "", replica.high_watermark, batches)
 
         self._wait(replica, asked.offset + 1, then, asked.wait, TIMED_OUT)
 
@@ -299,10 +299,10 @@ class Broker:
     def on_epoch_end(self, src: int, asked: AskEpochEnd) -> None:
         replica = self.partitions.get(asked.name)
         error = NOT_LEADER if replica is None else replica.wrong_epoch(asked.leader_epoch)
-        found = (-1, -1)
+        epoch_end = (-1, -1)
         if replica is not None and not error:
-            found = replica.log.epochs.end_of(asked.epoch, replica.log.end)
-        self.owner.answer(src, asked, EpochEnd, error, *found)
+            epoch_end = replica.log.epochs.end_of(asked.epoch, replica.log.end)
+        self.owner.answer(src, asked, EpochEnd, error, *epoch_end)
 
     def on_metadata(self, src: int, asked: AskMetadata) -> None:
         """Respond with this broker's metadata, and request the creation of unknown topic

@@ -83,11 +83,11 @@ class Client:
     def leader(self, name: str) -> Leader | None:
         """Return a topic partition's leader, or request a metadata refresh and return None."""
         self.names.add(name)
-        found = self.leaders.get(name)
-        if found is None or found[0] == NOBODY:
+        leader = self.leaders.get(name)
+        if leader is None or leader[0] == NOBODY:
             self.wants_metadata = True
             return None
-        return found
+        return leader
 
     def hear_leader(self, name: str, node: int, epoch: int) -> bool:
         """Record a topic partition's leader unless its epoch is older, and return whether it

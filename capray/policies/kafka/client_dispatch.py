@@ -23,7 +23,7 @@ class JavaClient:
         self.producer = Producer(owner, desk, servers, settings)
         self.consumer = Consumer(owner, desk, servers, settings)
         both: tuple[Client, ...] = (self.producer, self.consumer)
-        self.parts: dict[str, Client] = {one.channel: one for one in both}
+        self.parts: dict[str, Client] = {client.channel: client for client in both}
 
     def ask(self, request: Request) -> None:
         """Pass an `append` request to the producer, and any other request to the consumer."""

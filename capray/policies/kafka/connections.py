@@ -198,10 +198,10 @@ class Connections:
 
     # ---- sending requests ------------------------------------------------------------------------
     def link(self, node: int) -> Link:
-        found = self.links.get(node)
-        if found is None:
-            found = self.links[node] = Link()
-        return found
+        link = self.links.get(node)
+        if link is None:
+            link = self.links[node] = Link()
+        return link
 
     def can_ask(self, node: int) -> bool:
         """Return whether the connection to `node` is open and has room for another request."""
@@ -303,8 +303,8 @@ class Connections:
         link.failures += 1
         self.lost()
         asked, link.asked = link.asked, {}
-        for one in asked.values():
-            one.then(None)
+        for request in asked.values():
+            request.then(None)
 
     def forget(self, node: int) -> None:
         """Close the connection to `node` and discard its state, without calling any callback."""

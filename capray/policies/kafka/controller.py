@@ -162,7 +162,7 @@ class Controller:
         if self.image is None:
             return
         brokers = self.image.brokers.values()
-        silent = [one for one in brokers if not (one.fenced or self._has_session(one.node))]
+        silent = [info for info in brokers if not (info.fenced or self._has_session(info.node))]
         self.owner.later(AT_ONCE_US if silent else self.look_us, self._fence_silent)
         for broker in silent[:1]:
             self._write([*self._changes(broker.node), replace(broker, fenced=True)], lambda _: None)
@@ -179,15 +179,15 @@ class Controller:
         """
         assert self.image is not None
         lives = self.image.lives
-        found: list[Record] = []
+        records: list[Record] = []
         for old in partitions:
             isr = tuple(node for node in old.isr if node != gone)
             new = build_partition_change(
                 old, isr, self.rules, lambda node: node != gone and lives(node), lost
             )
             if new is not None:
-                found.append(new)
-        return found
+                records.append(new)
+        return records
 
     # ---- topic partitions ------------------------------------------------------------------------
     def on_create(self, src: int, asked: CreatePartition) -> None:
@@ -243,20 +243,22 @@ class Controller:
             return INVALID_VERSION
         epochs = zip(asked.isr, asked.broker_epochs)
         known = self.image.brokers
-        fine = all(self.image.lives(node) and known[node].epoch == epoch for node, epoch in epochs)
-        return "" if fine else INELIGIBLE
+        all_eligible = all(
+            self.image.lives(node) and known[node].epoch == epoch for node, epoch in epochs
+        )
+        return "" if all_eligible else INELIGIBLE
 
     def _balance(self) -> None:
         """Move leadership back to the preferred replicas (maybeBalancePartitionLeaders)."""
         if self.image is None:
             return
         self.owner.later(self.settings.leader_imbalance_check_interval_us, self._balance)
-        found: list[Record] = []
+        records: list[Record] = []
         for old in self.image.partitions.values():
             if old.leader != old.replicas[0]:
                 new = build_partition_change(
                     old, old.isr, self.rules, self.image.lives, preferred=True
                 )
-                found += [] if new is None else [new]
-        if found:
-            self._write(found, lambda _: None)
+                records += [] if new is None else [new]
+        if records:
+            self._write(records, lambda _: None)

@@ -78,8 +78,8 @@ class Image:
         """Return a topic partition's leader and leader epoch, or -1 for both if it does not
         exist.
         """
-        found = self.partitions.get(name)
-        return (NOBODY, NOBODY) if found is None else (found.leader, found.leader_epoch)
+        partition = self.partitions.get(name)
+        return (NOBODY, NOBODY) if partition is None else (partition.leader, partition.leader_epoch)
 
 
 class Epochs:

@@ -99,15 +99,15 @@ class Kafka(Replica):
         self.controller = Controller(self, self, settings, self.quorum)
         self.people = JavaClient(self, self, servers, settings)
         self.handlers = self._handlers()
-        nets = [self.quorum.net, *(one.net for one in self.people.parts.values())]
+        nets = [self.quorum.net, *(part.net for part in self.people.parts.values())]
         if self.broker is not None:
             channels = self.broker.life.channel, self.broker.alter, self.broker.create
-            nets += [one.net for one in channels]
+            nets += [part.net for part in channels]
         self.threads = {net.channel: net for net in nets}
 
     def _handlers(self) -> dict[type[Message], Callable[[int, Any], None]]:
         """Return the handler for each type of request that this node serves."""
-        found: dict[type[Message], Callable[[int, Any], None]] = {
+        handlers: dict[type[Message], Callable[[int, Any], None]] = {
             AskVersions: lambda src, asked: self.answer(src, asked, Versions, ""),
             Vote: self.quorum.on_vote,
             BeginQuorumEpoch: self.quorum.on_begin,
@@ -118,14 +118,14 @@ class Kafka(Replica):
             CreatePartition: self.controller.on_create,
         }
         if self.broker is not None:
-            found |= {
+            handlers |= {
                 Fetch: self.broker.on_fetch,
                 Produce: self.broker.on_produce,
                 Consume: self.broker.on_consume,
                 AskEpochEnd: self.broker.on_epoch_end,
                 AskMetadata: self.broker.on_metadata,
             }
-        return found
+        return handlers
 
     @classmethod
     def keeps_logs(cls, settings: Any) -> bool:
@@ -204,10 +204,10 @@ class Kafka(Replica):
             in_sync = FOLLOWER if self.node in partition.isr else LAGGING
             self._announce(LEADER if partition.leader == self.node else in_sync)
 
-    def _announce(self, said: str) -> None:
-        if said != self.said:
-            self.said = said
-            self.role(said)
+    def _announce(self, role: str) -> None:
+        if role != self.said:
+            self.said = role
+            self.role(role)
 
     def leads(self) -> None:
         """Activate this node's controller, because the node now leads the KRaft quorum.

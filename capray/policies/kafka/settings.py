@@ -68,15 +68,15 @@ class ClientSettings(Settings, frozen=True):
     def problems(self, nodes: int) -> list[str]:
         return [
             str(invalid_value(f"setting {name}", getattr(self, name), accepts))
-            for name, fine, accepts in self.checks(nodes)
-            if not fine
+            for name, is_valid, accepts in self.checks(nodes)
+            if not is_valid
         ]
 
     def checks(self, nodes: int) -> Iterator[tuple[str, bool, str]]:
         """Yield each checked setting's name, whether its value is valid, and what it accepts."""
-        fine = self.delivery_timeout_us >= self.linger_us + self.request_timeout_us
+        is_valid = self.delivery_timeout_us >= self.linger_us + self.request_timeout_us
         accepts = "at least linger + request_timeout, as Kafka's producer requires"
-        yield "delivery_timeout_us", fine, accepts
+        yield "delivery_timeout_us", is_valid, accepts
 
 
 class KafkaSettings(ClientSettings, frozen=True):
@@ -184,13 +184,13 @@ class KafkaSettings(ClientSettings, frozen=True):
 
     def checks(self, nodes: int) -> Iterator[tuple[str, bool, str]]:
         yield from super().checks(nodes)
-        some = f"distinct nodes from 0 to {nodes - 1}, or an empty list"
+        accepts = f"distinct nodes from 0 to {nodes - 1}, or an empty list"
         for name in ("brokers", "controllers"):
-            named = getattr(self, name)
-            fine = len({*named}) == len(named) and all(0 <= node < nodes for node in named)
-            yield name, fine, some
-        fine = self.active_controller in (-1, *self.voters(nodes))
-        yield "active_controller", fine, "a node that runs a controller, or -1 for the last one"
+            listed = getattr(self, name)
+            is_valid = len({*listed}) == len(listed) and all(0 <= node < nodes for node in listed)
+            yield name, is_valid, accepts
+        is_valid = self.active_controller in (-1, *self.voters(nodes))
+        yield "active_controller", is_valid, "a node that runs a controller, or -1 for the last one"
         for name in ("replica_socket_timeout_us", "replica_lag_time_max_us"):
-            fine = getattr(self, name) >= self.replica_fetch_wait_max_us
-            yield name, fine, "at least replica_fetch_wait_max, as Kafka's broker requires"
+            is_valid = getattr(self, name) >= self.replica_fetch_wait_max_us
+            yield name, is_valid, "at least replica_fetch_wait_max, as Kafka's broker requires"
