@@ -1,7 +1,4 @@
-"""What programs for earlier versions import from `engine.py`.
-
-Decides: nothing that today's commands do.
-"""
+"""Let released programs pass engine options as separate arguments instead of an `EngineConfig`."""
 
 from __future__ import annotations
 
@@ -18,8 +15,10 @@ T = TypeVar("T")
 
 
 def parts_too(*places: str) -> Callable[[Callable[..., T]], Callable[..., T]]:
-    """Decorate a function that has an argument `where`: it also takes the fields of a EngineConfig
-    one by one, by name or (as in earlier versions) at these `places` from `where` on."""
+    """Return a decorator that lets a function take the fields of its `where` argument one by one.
+
+    The fields can be passed by name, or by position in the order `places`, starting at `where`.
+    """
 
     def decorated(function: Callable[..., T]) -> Callable[..., T]:
         arguments = signature(function).parameters

@@ -1,8 +1,6 @@
-"""What earlier versions drew and wrote, for programs that call it: today's lines of the same
-measures.
+"""The figure functions of released versions, for programs that still call them.
 
-Decides: which measures an earlier figure had.
-May not know: how a line is drawn.
+Each function draws the same metrics as in the release, but with today's plotting code.
 """
 
 from __future__ import annotations
@@ -58,9 +56,9 @@ with_menu = add_choice_menu
 ROOM = 50  # pixels above a figure's menu for its title
 
 
-# ---- measures against the length of the cut ------------------------------------------------------
+# ---- Metrics against the partition duration ------------------------------------------------------
 def _by_length(rows: Sequence[Row], measures: Sequence[MeasureColumn], title: str) -> Plain | None:
-    """On the cluster size with most lengths; a menu chooses the measure."""
+    """Plot `measures` against the partition duration, for the cluster size with most durations."""
     nodes = main_size(rows)
     own = [row for row in rows if row["nodes"] == nodes]
     figure = plot_measures_vs_axis(own, length_axis(own), measures)
@@ -73,30 +71,31 @@ def _by_length(rows: Sequence[Row], measures: Sequence[MeasureColumn], title: st
 
 
 def plain_availability(rows: Sequence[Row], deadline_us: int = 0) -> Plain | None:
-    """Availability: of all clients, and of each side."""
+    """Plot the availability of all clients and of each side against the partition duration."""
     return _by_length(rows, (ALL, *SIDES), "Availability against the length of the cut")
 
 
 def plain_inconsistency(rows: Sequence[Row], deadline_us: int = 0) -> Plain | None:
-    """What was stale, lost, in conflict or apart."""
+    """Plot stale reads, lost writes, conflicts and divergence against the partition duration."""
     return _by_length(rows, WRONG, "Inconsistency against the length of the cut")
 
 
 def plain_allowed(rows: Sequence[Row], deadline_us: int = 0) -> Plain | None:
-    """For policies with fewer replicas than nodes: what was answered, and what ring and cut
-    allow."""
+    """Plot the measured availability beside the upper bound that the replica placement allows."""
     held = {row["label"] for row in rows if row.get("allowed_availability_read") is not None}
     title = "Availability that ring and cut allow, beside the measured one"
     return _by_length([row for row in rows if row["label"] in held], ALLOWED, title)
 
 
 def sides_figure(rows: Sequence[Row], form: Any = None, title: str = "") -> Plain | None:
-    """Who is answered. `form`: of one panel's size once."""
+    """Plot the availability of each side of the partition. `form` is accepted but has no effect."""
     return _by_length(rows, SIDES, title)
 
 
 def plain_heatmap(rows: Sequence[Row], deadline_us: int = 0) -> Plain | None:
-    """Policies and nodes by the length of the cut; a menu chooses the measure. Bright is good."""
+    """Plot a heatmap of configurations by partition duration, in which brighter cells are
+    better.
+    """
     axis, choices = length_axis(rows), []
     traces: list[Plain] = []
     of_line: dict[str, list[Row]] = {}
@@ -124,7 +123,7 @@ def plain_heatmap(rows: Sequence[Row], deadline_us: int = 0) -> Plain | None:
     return add_choice_menu({"data": traces, "layout": layout}, choices, 0) if traces else None
 
 
-# ---- the same as plotly's own library has it -----------------------------------------------------
+# ---- The same figures as plotly objects ----------------------------------------------------------
 def _as_figure(draw: Callable[..., Plain | None]) -> Callable[..., go.Figure | None]:
     def figure(rows: Sequence[Row], deadline_us: int = 0) -> go.Figure | None:
         plain = draw(rows, deadline_us)
@@ -139,14 +138,14 @@ heatmap, allowed = _as_figure(plain_heatmap), _as_figure(plain_allowed)
 
 # ---- axes, menus, files --------------------------------------------------------------------------
 def show_duration(point: Point) -> str:
-    """A point's duration on an axis, with its mean where it was drawn from the field."""
+    """Return the axis label of a point's duration, with the mean if the duration was sampled."""
     if point.duration[:1].isdigit():
         return point.duration
     return f"{escape_for_plotly(point.duration)}<br>(mean {show_value(point.duration_us, 'us')})"
 
 
 def duration_ticks(points: Sequence[Point], scale: SymlogScale, gap: float) -> Plain:
-    """The duration axis of these points: a tick for each, thinned where they crowd."""
+    """Return the ticks of a duration axis, with one tick per point unless ticks would crowd."""
     places = {
         (scale(point.duration_us), show_duration(point) if point.duration_us else "no cut")
         for point in points
@@ -163,8 +162,7 @@ def duration_ticks(points: Sequence[Point], scale: SymlogScale, gap: float) -> P
 def chooser(
     figure: go.Figure, buttons: list[tuple[str, list[bool], str]], active: int
 ) -> go.Figure:
-    """Show the `active` choice of (name, which traces are visible, title), with a menu for
-    others."""
+    """Add a menu of (name, visible traces, title) choices to a figure, and show choice `active`."""
     plain = [
         MenuChoice(name, [i for i, one in enumerate(visible) if one], {"title.text": title})
         for name, visible, title in buttons
@@ -178,7 +176,9 @@ def chooser(
 def write_pngs(
     drawn: Mapping[str, go.Figure], folder: str | Path, width: int = 1200
 ) -> tuple[list[Path], str]:
-    """Write each figure as `<name>.png` into `folder`. Returns (files, ""), or ([], why not)."""
+    """Write each figure to `<name>.png` in `folder`. Return the files, or no files and the
+    reason.
+    """
     files = {
         Path(folder) / f"{name}.png": go.Figure(figure).update_layout(
             width=figure.layout.width or width
@@ -192,17 +192,19 @@ def write_pngs(
 def story_figure(
     told: NarratedStory, record: Record, names: Sequence[str], title: str = ""
 ) -> go.Figure:
-    """What each node of a story answered, over time."""
+    """Plot the responses of each node of a scripted scenario over time."""
     return timeline(record, title, names=names)
 
 
 def narrow_story(wide: go.Figure) -> go.Figure:
-    """The same for a telephone."""
+    """Return the figure unchanged, because today's timeline also fits a phone's screen."""
     return wide
 
 
 def thin_ticks(ticks: Sequence[tuple[float, str]], gap: float) -> list[tuple[float, str]]:
-    """Ticks (place, text) at least `gap` apart, the first and the last kept."""
+    """Return the (position, text) ticks that are at least `gap` apart, keeping the first and
+    last.
+    """
     kept: list[tuple[float, str]] = []
     for tick in sorted(ticks):
         if not kept or tick[0] - kept[-1][0] >= gap:

@@ -1,13 +1,9 @@
-"""The CAP triangle of earlier versions, for programs that draw it: each policy placed by what was
-measured of it.
+"""The CAP triangle of released versions, for programs that still draw it.
 
-Decides: how a policy is placed in it.
-May not know: policies.
-Source: Gilbert and Lynch 2002.
-
-Three measured shares under cuts longer than the clients' deadline, C = 1 - share of stale reads, A
-= availability of the worst-served node, P = availability of the largest side (the least over the
-shapes of cut measured); the place is their barycentric mean (C, A, P) / (C + A + P).
+A policy's position comes from three fractions, measured in partitions that outlast the clients'
+timeout (after Gilbert and Lynch 2002). C is the fraction of reads that were not stale. A is the
+availability of the worst-served node. P is the availability of the largest side, in the worst
+partition topology. The position is the barycentric mean (C, A, P) / (C + A + P).
 """
 
 from __future__ import annotations
@@ -48,14 +44,14 @@ CORNERS = {"C": (0.5, HEIGHT), "A": (0.0, 0.0), "P": (1.0, 0.0)}
 
 
 class Shares(NamedTuple):
-    """What the triangle is placed by, each 0 to 1."""
+    """The measured fractions C, A and P that place a policy in the triangle, each from 0 to 1."""
 
     c: float
     a: float
     p: float
 
     def spot(self) -> tuple[float, float] | None:
-        """The place in the plane of the triangle; None where all three are 0."""
+        """Return the (x, y) position in the triangle, or None if all three fractions are 0."""
         total = self.c + self.a + self.p
         if total <= 0:
             return None
@@ -67,7 +63,7 @@ class Shares(NamedTuple):
 
 
 def shares(rows: Sequence[Row]) -> Shares | None:
-    """C, A and P of trials of one policy with a cut; None where one was not measured."""
+    """Return C, A and P for one policy's partitioned trials, or None if one was not measured."""
     at = estimate_cap_point(rows)
     shapes = dict.fromkeys(row["shape"] for row in rows)
     largest = [
@@ -81,14 +77,13 @@ def shares(rows: Sequence[Row]) -> Shares | None:
 
 
 def triangle(rows: Sequence[Row], deadline_us: int) -> go.Figure | None:
-    """The CAP triangle, each policy placed by what was measured under cuts longer than the
-    deadline; faint: its single seeds."""
+    """Return the CAP triangle as a plotly figure. Faint marks show the individual seeds."""
     plain = plain_triangle(rows, deadline_us)
     return plain and go.Figure(plain).update_layout(template="none")
 
 
 def plain_triangle(rows: Sequence[Row], deadline_us: int) -> dict[str, Any] | None:
-    """The same as plotly.js reads it."""
+    """Return the CAP triangle as the plain dictionary that plotly.js reads."""
     nodes = main_size(rows)
     stores = names_by_label(row for row in rows if row["nodes"] == nodes)
     cut = [row for row in partitioned_rows(rows, deadline_us) if row["nodes"] == nodes]
@@ -123,7 +118,7 @@ def plain_triangle(rows: Sequence[Row], deadline_us: int) -> dict[str, Any] | No
 
 
 def _corners() -> dict[str, Any]:
-    """The triangle with the names of its corners and sides."""
+    """Return the triangle's outline and the labels of its corners and sides."""
     path = " L ".join(f"{x} {y}" for x, y in CORNERS.values())
     edge = {"type": "path", "path": f"M {path} Z", "fillcolor": "#fafafa", "layer": "below"}
     centre, dotted = (0.5, HEIGHT / 3), {"color": "#cccccc", "width": 1, "dash": "dot"}
@@ -160,7 +155,7 @@ def _cloud(spots: Sequence[tuple[float, float]], name: str, look: LineStyle) -> 
 
 
 def _mark(name: str, own: Sequence[Row], look: LineStyle, shares: Shares) -> dict[str, Any]:
-    """`own`: the store's trials."""
+    """Return the trace that marks one configuration, whose trials are `own`, in the triangle."""
     at, label, (x, y) = estimate_cap_point(own), own[0]["label"], shares.spot() or (0.0, 0.0)
     symbol = look.marker if at is not None and at.filled else hollow_marker(look.marker)
     line = {"width": 2, "color": look.colour}

@@ -1,6 +1,6 @@
-"""Manifests of earlier versions, as this one writes them.
+"""Upgrade the manifest of a results directory from a released version when the directory is read.
 
-Decides: which study a directory is of, and which fields a fault had.  May not know: any study.
+The upgrade fills in the study's name and the fault fields that earlier releases did not store.
 """
 
 from __future__ import annotations
@@ -14,14 +14,18 @@ import msgspec
 from capray.scenario.faults import FLAPPING_US, Fault
 
 RENAMED = {"partial": "partial_partitions"}
-# Scripts whose sweeps once named no study: the manifest's command begins with their name.
+# Released sweeps of these scripts named no study, but the manifest's command starts with the
+# script's name.
 SCRIPTS = ("redis_failover", "zookeeper_minority", "repair_ablation", "real_servers")
-# Releases ran this many elections of each range first, and no more if none of them ended.
+# Releases first ran this many elections for each timeout range, and stopped if none of them
+# finished.
 PILOT = 30
 
 
 def as_of_today(manifest: dict[str, Any], labels: Iterable[str] = ()) -> dict[str, Any]:
-    """A manifest as this version would write it. `labels`: of its first trials."""
+    """Return a manifest in the form that this version writes. `labels` come from its first
+    trials.
+    """
     spec = manifest["spec"]
     if any(len(grid.get("over") or ()) > 1 for grid in spec.get("grids") or ()):
         spec = {**spec, "grids": _named_as(spec["grids"], list(dict.fromkeys(labels)))}
@@ -42,8 +46,10 @@ def as_of_today(manifest: dict[str, Any], labels: Iterable[str] = ()) -> dict[st
 
 
 def _named_as(grids: Iterable[dict[str, Any]], labels: list[str]) -> list[dict[str, Any]]:
-    """Grids whose `over` has its names in the order of the trials' labels. Once they were sorted in
-    the manifest."""
+    """Return the grids with the names in `over` reordered to match the trials' labels.
+
+    Earlier releases sorted those names when they wrote the manifest.
+    """
     out = []
     for grid in grids:
         over = grid.get("over") or {}
@@ -55,8 +61,10 @@ def _named_as(grids: Iterable[dict[str, Any]], labels: list[str]) -> list[dict[s
 
 
 def _fault_of_today(fault: dict[str, Any]) -> dict[str, Any]:
-    """One with all of today's fields. Every fault once had a `period_us`, which only a flapping cut
-    looked at."""
+    """Return a stored fault with all of today's fields.
+
+    Earlier releases gave every fault a `period_us`, although only a flapping partition used it.
+    """
     today = msgspec.to_builtins(Fault())
     idle = fault.get("shape") != "flapping" or fault.get("period_us") == FLAPPING_US
     if "bandwidth" not in fault and idle:

@@ -1,7 +1,7 @@
-"""Labels of released versions, whose variants had no `about`.
+"""Recover the coordinates of a study's configurations from the labels that released versions
+stored.
 
-Decides: which coordinates the labels of each study's stored results stand for.
-May not know: any study.
+Today a `Variant` holds its coordinates in `about`. Released results have only the label.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from capray.sweep.grid import Sweep
 
-# study -> its labels, with the names of the coordinates in them
+# study -> the pattern of its labels, with one named group for each coordinate
 LABELS = {
     "locks": r"(?P<store>.+): (?P<event>.+)",
     "members": r"(?P<store>.+) \| (?P<case>.+) \| (?P<order>.+)",
@@ -24,7 +24,7 @@ LABELS = {
 
 
 def with_coordinates(sweep: Sweep) -> Sweep:
-    """A study's sweep, each variant with its coordinates also where a released version stored it."""
+    """Return a study's sweep with `about` filled in from the labels, if no variant has it yet."""
     if sweep.study not in LABELS or any(one.about for one in sweep.variants):
         return sweep
     read = re.compile(LABELS[sweep.study]).fullmatch

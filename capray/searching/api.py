@@ -1,4 +1,4 @@
-"""The public functions `capray.search` and `capray.withstands`, and the main loop of a search.
+"""The public functions `capray.search` and `withstands`, and the main loop of a search.
 
 The loop runs batches of schedules on an engine and handles their outcomes in order, so that a seed
 gives the same counterexamples on every engine. The first violation of each claim is minimized and
@@ -222,7 +222,7 @@ def _workload_period(
 
 
 class ClaimViolation(AssertionError):
-    """The error that `capray.withstands` raises if a policy violates a property.
+    """The error that `withstands` raises if a policy violates a property.
 
     Its message contains the minimized scenario as TOML.
 
