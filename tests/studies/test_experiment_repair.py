@@ -104,7 +104,7 @@ def test_the_figures_name_every_combination(lines):
     assert {trace.name for trace in figure.data if trace.showlegend} == set(SHOWN[:4])
     table = script.windows_figure(list(lines.values())).layout.annotations
     differ = lines["hint window 5s", "divergence_final"]["simulated"]
-    assert [cell.text for cell in table] == [f"{100 * differ:.1f} %"]
+    assert [cell.text for cell in table] == [f"{100 * differ:.1f}%"]
 
 
 @pytest.mark.parametrize(
