@@ -129,7 +129,7 @@ def row(seed=0, lost=0, label="etcd | none", **broken):
 
 def test_one_trial_that_breaks_a_level_breaks_it_for_the_cell():
     [cell] = build_ladder_cells([row(0), row(1, linearizable="invalid", regular="invalid"), row(2)])
-    assert (cell.level, cell.within, cell.verdict) == ("sequential", False, "BROKEN")
+    assert (cell.level, cell.within, cell.verdict) == ("sequential", False, "VIOLATED")
     assert cell.as_json()["low"] == "sequential" and cell.as_json()["high"] == "linearizable"
     told = cell.as_json()["broken"]["linearizable"]
     # Wilson, 1 of 3
