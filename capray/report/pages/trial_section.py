@@ -35,7 +35,7 @@ SECTION = """
 <div class=desk id=strips>{wide}</div><div class=phone id=strips-narrow>{narrow}</div>
 {closer}{note}{data}</section>"""
 CLOSER = """
-<details id=closer><summary>The same trial node by node, with its messages</summary>
+<details id=closer><summary>The same trial, node by node</summary>
 <p class=caption>The first plot shows each request at the node that received it, and below that how
 far the replicas diverged. Point at a request to see its details. The second plot shows the messages
 around the start of the fault. Each line goes from the sender to the receiver, and a crossed or open
