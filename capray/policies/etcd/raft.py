@@ -292,7 +292,7 @@ class Raft(Elections):
         """
         self.voters, self.learners = voters, learners
         self.quorum = majority(len(voters))
-        self.peers = [one for one in sorted((*voters, *learners)) if one != self.node]
+        self.peers = [peer for peer in sorted((*voters, *learners)) if peer != self.node]
         self.promotable = self.node in voters
         if self.state != LEADER:
             return
