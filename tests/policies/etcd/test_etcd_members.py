@@ -169,7 +169,7 @@ def test_members_change_by_hand() -> None:
     assert cluster.advance("1s").data("x")[3] == 1
     cluster.begin(Fault(kind="wipe", nodes=(3,)))
     assert cluster.advance("1s").data("x") == {0: 1, 1: 1, 2: 1, 3: None}
-    with pytest.raises(InputError, match="'remove' is not accepted.*that abd has: wipe"):
+    with pytest.raises(InputError, match="'remove' is not accepted.*that abd supports: wipe"):
         Cluster("abd", nodes=3).begin(Fault(kind="remove", nodes=(1,)))
 
 
