@@ -72,7 +72,8 @@ def test_one_object_a_history_in_order_and_one_where_any_answer_is_no(tmp_path: 
 def test_model_and_initial_value_are_given_or_listed_or_inferred_and_said(tmp_path: Path) -> None:
     file = save(tmp_path / "h.jsonl", [read(5, 0, 1), cas(5, 6, 2, 3), read(6, 4, 5)])
     status, out, _ = run(file, proof=True)
-    assert status == 0 and "model 'cas-register' inferred, initial 5 inferred" in out
+    assert status == 0 and "The model is cas-register (inferred from the history)" in out
+    assert "the initial value is 5 (inferred from the history)" in out
     assert run(file, initial="4")[0] == 1
     (tmp_path / "index.json").write_text('{"h": {"model": "cas-register", "initial": 4}}')
     status, out, _ = run(file, json=True)

@@ -187,7 +187,7 @@ def _from(op: Operation, start: int) -> Operation:
 
 def substitute_process_names(line: str, names: Names) -> str:
     """Replace the number in each "process N" in `line` with the process's name, if it has one."""
-    return re.sub(r"(?<=\bprocess )\d+", lambda number: names.get(int(number[0]), number[0]), line)
+    return re.sub(r"(?<=\b[Pp]rocess )\d+", lambda number: names.get(int(number[0]), number[0]), line)
 
 
 def format_operation(op: Operation, names: Names) -> str:

@@ -22,6 +22,8 @@ from capray.checkers.transactions.anomalies import SESSION_SNAPSHOT, SNAPSHOT
 from capray.checkers.transactions.micro_ops import steps_of
 from capray.checkers.verdict import Evidence
 from capray.record.record import Operation
+from capray.report.prose.log_violation import describe_log_problem
+from capray.report.prose.proof import describe_evidence, describe_note
 from capray.report.prose.violation import NarratedRequest
 from capray.report.prose.weak_violation import describe_weak_violation
 from capray.theme import TERMINAL, can_encode, format_duration
@@ -34,6 +36,15 @@ _VALID = {
     ),
     ONE_LOG: " No record was lost, duplicated or reordered.",
 }
+_SOURCES = {
+    "given": "given as an option",
+    "inferred": "inferred from the history",
+    "index.json": "from index.json",
+}
+_ONLY_REGISTERS = (
+    "Levels weaker than sequential were not checked, because this command supports them only for "
+    "registers."
+)
 _GAVE_UP = "The search reached its limit before it found a valid order or a violation."
 
 
@@ -67,12 +78,14 @@ def print_answer(
 
 def _lines(checked: Any, told: NarratedRequest | None, proof: str, ascii: bool) -> list[Text]:
     lines = [Text(line, TERMINAL["answer"]) for line in _answer(checked, told)]
-    notes = checked.note.splitlines()
+    notes = map(describe_note, checked.note.splitlines())
     lines += [Text(note) for note in notes if told is None or not note.startswith("key ")]
     if checked.strongest is not None and checked.levels is not None:
         wide = max(22, *map(len, checked.levels))
         lines.append(Text(f"Strongest level that holds: {_strongest(checked)}"))
         lines += [Text(f"    {level:<{wide}} {status}") for level, status in checked.levels.items()]
+        if checked.levels.get("sequential", "valid") != "valid" and "causal" not in checked.levels:
+            lines.append(Text(_ONLY_REGISTERS))
     if told is not None:
         lines += [Text(), *_table(told, ascii), Text()]
     if told is not None and told.circle:
@@ -155,29 +168,53 @@ def _size(checked: Any) -> str:
 
 
 def format_proof(checked: Any, ops: Sequence[Operation], names: Mapping[int, str]) -> str:
-    """Format the checker's evidence: the model, the initial value and the smallest failing
-    window.
-    """
-    held = {"model": repr(checked.model), "initial": json.dumps(checked.initial)}
-    sources = ", ".join(f"{name} {held[name]} {source}" for name, source in checked.sources.items())
-    states = f", {checked.states} states" if checked.states else ""
-    lines = [f"Proof ({checked.consistency}{states}; {sources})"]
-    if checked.evidence is not None and checked.evidence.anomaly:
-        lines += _whole(checked.evidence, ops)
-    elif checked.evidence is not None:
-        lines += [
-            "  " + row for row in format_evidence(ops, checked.evidence, names=names).splitlines()
-        ]
-    return "\n".join(lines)
+    """Format the assumptions of a check and, for an invalid history, the checker's evidence."""
+    sources = {name: _SOURCES[source] for name, source in checked.sources.items()}
+    lines = [
+        (
+            f"The model is {checked.model} ({sources['model']}), and the initial value is "
+            f"{json.dumps(checked.initial)} ({sources['initial']})."
+        )
+    ]
+    if checked.states:
+        lines.append(f"The search explored {_count(checked.states, 'state')}.")
+    evidence = checked.evidence
+    if evidence is None:
+        heading = "Details of the check:"
+    else:
+        level = "linearizable" if checked.consistency == "ladder" else checked.consistency
+        heading = f"Proof that the history is invalid ({level}):"
+        if evidence.anomaly:
+            lines += _transaction_lines(evidence, ops)
+        else:
+            lines += _timeline_lines(evidence, ops, names, checked.consistency == ONE_LOG)
+    return "\n".join([heading, *(f"  {line}" for line in lines)])
 
 
-def _whole(evidence: Evidence, ops: Sequence[Operation]) -> list[str]:
+def _timeline_lines(
+    evidence: Evidence, ops: Sequence[Operation], names: Mapping[int, str], is_log: bool
+) -> list[str]:
+    """Describe the evidence of a violation, and draw its operations on a timeline."""
+    problem = (describe_log_problem if is_log else describe_evidence)(evidence.problem)
+    reworded = msgspec.structs.replace(evidence, problem=problem, key=None)
+    description, *timeline = format_evidence(ops, reworded, names=names).splitlines()
+    lines = [] if evidence.key is None else [f"The violation is on the key {evidence.key}."]
+    lines.append(description)
+    if timeline:
+        lines.append("Each row shows [start time, end time], and > marks an offending operation.")
+    return lines + timeline
+
+
+def _transaction_lines(evidence: Evidence, ops: Sequence[Operation]) -> list[str]:
     """Format each transaction of an anomaly with its position, steps and outgoing dependency."""
     links = {
         one.before: f" --{one.why}{'' if one.key is None else f' {one.key}'}--> {one.after}"
         for one in evidence.circle
     }
-    return [f"  {evidence.problem}"] + [
+    legend = "Each row shows a transaction's position, process, outcome, [start, end] and steps."
+    if links:
+        legend += " An arrow names the dependency and the transaction that must follow."
+    return [f"{evidence.problem}.", legend] + [
         f"  {at}: process {ops[at].process} {ops[at].type} [{ops[at].invoke}, {ops[at].complete}] "
         f"{json.dumps(steps_of(ops[at]), ensure_ascii=False)}{links.get(at, '')}"
         for at in links or evidence.operations

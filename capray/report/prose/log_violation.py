@@ -66,12 +66,16 @@ def narrate_log_violation(
     places = sorted(judged.partition.proof(fault), key=lambda i: (ops[i].invoke, i))
     answers = {i: _answer(ops[i], value, fault) for i in places}
     requests = build_request_lines(ops, places, answers, [fault.at], names, timed)
-    problem = judged.problem
-    for phrase, standard in _STANDARD_TERMS.items():
-        problem = problem.replace(phrase, standard)
-    problem = " ".join(f"{part[0].upper()}{part[1:]}." for part in problem.split("; "))
+    problem = describe_log_problem(judged.problem)
     one_log = _ONE_LOG[fault.how].format(record=describe_value(value))
     return NarratedRequest(problem, one_log, requests, places.index(fault.at))
+
+
+def describe_log_problem(problem: str) -> str:
+    """Return the log checker's summary of anomalies as complete sentences in standard terms."""
+    for phrase, standard in _STANDARD_TERMS.items():
+        problem = problem.replace(phrase, standard)
+    return " ".join(f"{part[0].upper()}{part[1:]}." for part in problem.split("; "))
 
 
 def _at(poll: Operation, offset: int) -> object:

@@ -1,10 +1,12 @@
 """Describe a violation of a level below linearizability in a complete sentence.
 
 The checkers' own descriptions are terse, and they are stored in result tables, so they cannot
-change. `capray check` prints the sentences below instead, and the checker's text with `--proof`.
+change. `capray check` prints the sentences below instead, and `proof.py` words the details.
 """
 
 from __future__ import annotations
+
+from capray.report.prose.proof import describe_evidence
 
 # A phrase of a checker's description, and the sentence that replaces the description. The names in
 # parentheses are the bad patterns of Bouajjani et al., "On Verifying Causal Consistency", 2017.
@@ -44,4 +46,4 @@ _SENTENCES = {
 def describe_weak_violation(problem: str) -> str:
     """Return the sentence for `problem`, which is the description in a checker's evidence."""
     known = (sentence for phrase, sentence in _SENTENCES.items() if phrase in problem)
-    return next(known, f"{problem[:1].upper()}{problem[1:]}.")
+    return next(known, describe_evidence(problem))

@@ -77,7 +77,7 @@ def test_a_process_takes_turns_where_its_operations_touch(tmp_path: Path, consis
     ops = [{"value": 1}, {"value": 2}, {"f": "read", "result": 1}]
     own = [{**op, "process": 0, "invoke": i, "complete": i + 1} for i, op in enumerate(ops)]
     status, said = told(tmp_path, rows(*own), "h.jsonl", consistency=consistency)
-    assert status == 1 and "each must come before the next" in said
+    assert status == 1 and "Each of these operations must precede the next" in said
     others = [{**op, "process": i} for i, op in enumerate(own)]
     assert told(tmp_path, rows(*others), "h.jsonl", consistency=consistency)[0] == 0
 
@@ -196,7 +196,7 @@ def test_another_key_s_value_is_not_taken_for_the_initial_one(tmp_path: Path) ->
         {"key": "a", "value": 1}, {"key": "b", "value": 2}, {"key": "c", "f": "read", "result": 1}
     )
     status, said = told(tmp_path, text, "h.jsonl")
-    assert status == 1 and "nothing wrote that value" in said
+    assert status == 1 and "a value that was written only to another key" in said
     assert "The history would be valid if the initial value were 1, not null (--initial)" in said
 
 
@@ -215,10 +215,14 @@ def test_a_history_that_nothing_can_contradict_says_so(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("operations", "status", "says"),
     [
-        ([{"f": "put", "value": 1}, {"f": "get", "result": 1}], 0, "'kv'"),
-        ([{"f": "put", "value": 1}, {"f": "get", "result": 2}], 1, "'kv'"),
+        ([{"f": "put", "value": 1}, {"f": "get", "result": 1}], 0, "The model is kv ("),
+        ([{"f": "put", "value": 1}, {"f": "get", "result": 2}], 1, "The model is kv ("),
         ([{"f": "append", "value": 1}, {"f": "read", "result": 1}], 2, "2: result: 1 is not acc"),
-        ([{"f": "increment", "value": 0.5}, {"f": "read", "result": 0.5}], 0, "'counter'"),
+        (
+            [{"f": "increment", "value": 0.5}, {"f": "read", "result": 0.5}],
+            0,
+            "The model is counter (",
+        ),
         (
             [
                 *[{"f": "increment", "value": 0.1}] * 3,
@@ -227,10 +231,10 @@ def test_a_history_that_nothing_can_contradict_says_so(tmp_path: Path) -> None:
                 {"f": "read", "result": 0.01},
             ],
             1,
-            "'counter'",
+            "The model is counter (",
         ),
         ([{"f": "increment", "value": "1"}, {"f": "read", "result": 1}], 2, "1: value: '1' is not"),
-        ([{"f": "add", "value": "a"}, {"f": "read", "result": ["a"]}], 0, "'set'"),
+        ([{"f": "add", "value": "a"}, {"f": "read", "result": ["a"]}], 0, "The model is set ("),
     ],
 )
 def test_values_that_a_model_takes_and_does_not(
@@ -269,15 +273,15 @@ IDS = events(
 @pytest.mark.parametrize(
     ("text", "status", "says"),
     [
-        (VERSIONED, 0, "'versioned-register'"),
-        (VERSIONED.replace("[2 4]", "[3 4]"), 1, "'versioned-register'"),
-        (BANK, 0, "'bank'"),
-        (BANK.replace("{0 6, 1 4}", "{0 6, 1 5}"), 1, "'bank'"),
+        (VERSIONED, 0, "The model is versioned-register ("),
+        (VERSIONED.replace("[2 4]", "[3 4]"), 1, "The model is versioned-register ("),
+        (BANK, 0, "The model is bank ("),
+        (BANK.replace("{0 6, 1 4}", "{0 6, 1 5}"), 1, "The model is bank ("),
         (BANK.replace("{0 6, 1 4}", "{0 10, 1 0}"), 1, "all reads have the same total"),
-        (LOCK.replace("{}", "fail"), 0, "'lock'"),
-        (LOCK.replace("{}", "ok"), 1, "'lock'"),
-        (IDS.replace("{}", "8"), 0, "'unique-ids'"),
-        (IDS.replace("{}", "7"), 1, "7 was given to process 1, and to process 0"),
+        (LOCK.replace("{}", "fail"), 0, "The model is lock ("),
+        (LOCK.replace("{}", "ok"), 1, "The model is lock ("),
+        (IDS.replace("{}", "8"), 0, "The model is unique-ids ("),
+        (IDS.replace("{}", "7"), 1, "The ID 7 was issued to process 0 and to process 1."),
         (events("0 invoke write [[:w 0 1]]", "0 ok write [[:w 0 1]]"), 2, "long-fork"),
         (
             events("0 invoke write 0", "0 ok write 0", "1 invoke read nil", "1 ok read #{0}"),

@@ -173,7 +173,7 @@ def test_the_formal_proof_is_there_for_who_asks(tmp_path: Path) -> None:
     ops = history(("write", 1, None), ("write", 2, None), ("read", None, 1))
     assert "longest linearizable prefix" not in told(tmp_path, ops)
     said = told(tmp_path, ops, proof=True)
-    assert "longest linearizable prefix" in said and "model 'register' inferred" in said
+    assert "longest linearizable prefix" in said and "The model is register (inferred" in said
     weaker = told(
         tmp_path,
         history(("write", 1, None), ("read", None, 7)),
@@ -194,3 +194,44 @@ def test_values_are_said_as_people_say_them() -> None:
         "x" * 39 + "\u2026",
         "0, 1, 2, 3, 4, 5 and 3 more",
     ]
+
+
+STALE = [("write", 1, None), ("write", 2, None), ("read", None, 1)]
+ENQUEUED = [("enqueue", 1, None), ("enqueue", 2, None)]
+UNSEEN_ADD = [("add", 4, None), ("read", None, [])]
+
+
+@pytest.mark.parametrize(
+    ("rows", "options", "sentence"),
+    [
+        (STALE, {}, "would therefore have to be written before the other."),
+        ([("write", 1, None), ("read", None, None)], {}, "initial value was already overwritten."),
+        ([("read", None, 7)], {"initial": "0"}, "returned a value that was never written."),
+        ([("read", None, 7), ("write", 7, None)], {"initial": "0"}, "did not begin to write"),
+        (UNSEEN_ADD, {}, "(2 in all) have no valid order. The history becomes invalid with"),
+        ([("dequeue", None, 3)], {}, "Process 0 dequeued 3, but that value had not been enqueued."),
+        ([*ENQUEUED, ("dequeue", None, 2)], {}, "but 1 was enqueued earlier and was never"),
+        ([*ENQUEUED, ("dequeue", None, 2), ("dequeue", None, 1)], {}, "2 ahead of 1, which was"),
+        ([*ENQUEUED, ("dequeue", None, 1), ("dequeue", None, 1)], {}, "dequeued the same value."),
+        ([*ENQUEUED, ("dequeue", None, None)], {}, "always held at least one of these values: 1."),
+        ([("generate", None, 8)] * 2, {}, "The ID 8 was issued to process 0 and to process 0."),
+        (STALE, {"consistency": "sequential"}, "Each of these operations must precede the next"),
+        (STALE, {"consistency": "causal"}, "form the bad pattern WriteCORead of Bouajjani"),
+        (STALE, {"consistency": "read-your-writes"}, "One operation violates the read your writes"),
+        (UNSEEN_ADD, {"consistency": "sequential"}, "The search tried every order"),
+        (UNSEEN_ADD, {"consistency": "sequential", "witness": True}, "at 0 has no ts."),
+        (UNSEEN_ADD, {"consistency": "ladder"}, "Levels weaker than sequential were not checked"),
+    ],
+)
+def test_the_proof_is_in_complete_sentences(
+    tmp_path: Path, rows: list[Row], options: dict[str, Any], sentence: str
+) -> None:
+    ops = history(*rows)
+    for op in ops:
+        op.process = 0
+    assert sentence in told(tmp_path, ops, proof=True, **options)
+
+
+def test_json_output_keeps_the_checkers_own_description(tmp_path: Path) -> None:
+    output = told(tmp_path, history(*UNSEEN_ADD), proof=True, json=True)
+    assert "no order of the 2 operations there is legal; without it there is one" in output
