@@ -102,7 +102,7 @@ class Partition:
         if held is not None and not last:
             self.until = NEVER_US - 1
             self.records = {
-                at: PolledRecord(canonical(one), at, NOBODY) for at, one in held.items()
+                at: PolledRecord(canonical(value), at, NOBODY) for at, value in held.items()
             }
 
     def _read(self, i: int, counts: bool) -> None:
@@ -126,11 +126,11 @@ class Partition:
     def faults(self) -> list[LogAnomaly]:
         """Return all anomalies of this topic partition."""
         ops = self.ops
-        left = Counter([one.name for one in self.records.values()])
-        there = set(left)
+        left = Counter([record.name for record in self.records.values()])
+        present = set(left)
         lost = [i for i in self._elsewhere(left) if self._is_missing(i, left)]
-        told = there | {self.names[i] for i in lost}
-        gone = [one for name, one in self.seen.items() if name not in told]
+        accounted_for = present | {self.names[i] for i in lost}
+        gone = [record for name, record in self.seen.items() if name not in accounted_for]
         missing = set(lost)
         return [
             *(LogAnomaly(LOST, i, offset_of(ops[i])) for i in lost),
@@ -139,7 +139,7 @@ class Partition:
             *self._too_many(left),
             *self._moved([i for i in self.appends if i not in missing]),
             *self.jumbled,
-            *self._out_of_order([i for i in self.appends if self.names[i] in there]),
+            *self._out_of_order([i for i in self.appends if self.names[i] in present]),
         ]
 
     # ---- lost records ----------------------------------------------------------------------------
@@ -152,9 +152,9 @@ class Partition:
         others = []
         for i in self.appends:
             if self.ops[i].type == "ok":
-                there = self.records.get(offset_of(self.ops[i]))
-                if there is not None and there.name == self.names[i] and left[there.name] > 0:
-                    left[there.name] -= 1
+                record = self.records.get(offset_of(self.ops[i]))
+                if record is not None and record.name == self.names[i] and left[record.name] > 0:
+                    left[record.name] -= 1
                 else:
                     others.append(i)
         return others
@@ -225,7 +225,7 @@ class Partition:
         for i in self.appends:
             if self.ops[i].type == "info" and left[self.names[i]] > 0:
                 left[self.names[i]] -= 1
-        known = [offset for offset, one in self.records.items() if one.name in sent]
+        known = [offset for offset, record in self.records.items() if record.name in sent]
         # Records below this offset were in the log before the history began.
         first = min(known, default=NEVER_US)
         for name, offset, poll in self.records.values():
@@ -240,16 +240,16 @@ class Partition:
 
     def _moved(self, kept: Iterable[int]) -> Iterator[LogAnomaly]:
         """Yield an anomaly for each append whose acknowledged offset belongs to another record."""
-        told = dict(self.records)
+        by_offset = dict(self.records)
         for i in kept:
             offset = offset_of(self.ops[i])
             if offset != UNKNOWN:
-                there = told.setdefault(offset, PolledRecord(self.names[i], offset, i))
-                if there.name != self.names[i]:
-                    yield LogAnomaly(MOVED, i, offset, there.poll)
+                record = by_offset.setdefault(offset, PolledRecord(self.names[i], offset, i))
+                if record.name != self.names[i]:
+                    yield LogAnomaly(MOVED, i, offset, record.poll)
 
     # ---- order -----------------------------------------------------------------------------------
-    def _out_of_order(self, there: Sequence[int]) -> Iterator[LogAnomaly]:
+    def _out_of_order(self, present: Sequence[int]) -> Iterator[LogAnomaly]:
         """Yield an anomaly for each record that precedes an earlier record in the log.
 
         A record is earlier if it was acknowledged before this one was sent, or if the same client
@@ -262,10 +262,10 @@ class Partition:
         for name, offset, _ in self.records.values():
             first[name] = min(offset, first.get(name, offset))
             last[name] = max(offset, last.get(name, offset))
-        ended = sorted(there, key=lambda i: -end_of(ops[i]))
+        ended = sorted(present, key=lambda i: -end_of(ops[i]))
         nothing = (UNKNOWN, -1)
         furthest, own = nothing, defaultdict[int, tuple[int, int]](lambda: nothing)
-        for i in sorted(there, key=lambda i: ops[i].invoke):
+        for i in sorted(present, key=lambda i: ops[i].invoke):
             while end_of(ops[ended[-1]]) < ops[i].invoke:
                 before = ended.pop()
                 furthest = max(furthest, (first[names[before]], before))
@@ -277,8 +277,8 @@ class Partition:
 
     def has(self, offset: int, value: Any) -> bool:
         """Return whether the log holds `value` at `offset`."""
-        there = self.records.get(offset)
-        return there is not None and there.name == canonical(value)
+        record = self.records.get(offset)
+        return record is not None and record.name == canonical(value)
 
     # ---- evidence --------------------------------------------------------------------------------
     def was_read(self, append: int) -> bool:
@@ -324,7 +324,7 @@ def partitions(
 
 
 # ---- the verdict ---------------------------------------------------------------------------------
-_SAID = {  # The description of each anomaly, in the singular and the plural.
+_DESCRIPTIONS = {  # The description of each anomaly, in the singular and the plural.
     LOST: ("an acknowledged record was lost", "{} acknowledged records were lost"),
     GONE: ("a record that had been read is gone", "{} records that had been read are gone"),
     REFUSED: ("a refused record was written", "{} refused records were written"),
@@ -347,17 +347,19 @@ class LogViolation(NamedTuple):
 
 def find_worst_violation(parts: Iterable[Partition]) -> LogViolation | None:
     """Summarize the anomalies of some topic partitions, or return None if they have none."""
-    found = [(part, fault) for part in parts for fault in part.faults]
-    if not found:
+    anomalies = [(part, fault) for part in parts for fault in part.faults]
+    if not anomalies:
         return None
-    count = Counter([fault.how for _, fault in found])
-    said = [_SAID[how][count[how] > 1].format(f"{count[how]:,}") for how in FAULTS if count[how]]
-    read = sum(fault.how == LOST and part.was_read(fault.at) for part, fault in found)
+    count = Counter([fault.how for _, fault in anomalies])
+    phrases = [
+        _DESCRIPTIONS[how][count[how] > 1].format(f"{count[how]:,}") for how in FAULTS if count[how]
+    ]
+    read = sum(fault.how == LOST and part.was_read(fault.at) for part, fault in anomalies)
     if read:
         which = "" if read == count[LOST] == 1 else "all " if read == count[LOST] else f"{read:,} "
-        said[0] += f", {which}after somebody had read {'it' if read == 1 else 'them'}"
-    part, worst = min(found, key=lambda one: (FAULTS.index(one[1].how), one[1].at))
-    return LogViolation("; ".join(said), part, worst)
+        phrases[0] += f", {which}after somebody had read {'it' if read == 1 else 'them'}"
+    part, worst = min(anomalies, key=lambda pair: (FAULTS.index(pair[1].how), pair[1].at))
+    return LogViolation("; ".join(phrases), part, worst)
 
 
 def judge_log(ops: Ops, initial: Any = None, consistency: str = "") -> Verdict:
@@ -386,7 +388,8 @@ def _are_records(answer: Any) -> bool:
     return answer is None or (
         isinstance(answer, list)
         and all(
-            one.__class__ is list and len(one) == 2 and one[0].__class__ is int for one in answer
+            record.__class__ is list and len(record) == 2 and record[0].__class__ is int
+            for record in answer
         )
     )
 

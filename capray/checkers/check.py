@@ -55,15 +55,19 @@ def _ask(
         return model.judge(ops, initial, consistency)
     if consistency == LADDER:
         answer = check_all_levels(ops, model, initial, budget, order)
-        if _keep_turns(answer.levels[0], answer.levels[1]):
+        if _enforce_program_order(answer.levels[0], answer.levels[1]):
             answer.strongest = strongest_valid_level(answer.levels)
         return answer
     if consistency == "sequential" and order is not None:
         return check_sequential(ops, model, initial, budget, order)
     verdict = CHECKERS[consistency](ops, model, initial, budget)
     if consistency == "linearizable" and verdict.status == "valid" and ties_in_a_process(ops):
-        _keep_turns(verdict, check_sequential(ops, model, initial, budget // 4))
-    if verdict.status != "valid" and consistency != "linearizable" and _returns(ops, initial):
+        _enforce_program_order(verdict, check_sequential(ops, model, initial, budget // 4))
+    if (
+        verdict.status != "valid"
+        and consistency != "linearizable"
+        and _rewrites_initial(ops, initial)
+    ):
         # A read of the initial value does not identify its writer here, which the weak checkers
         # rely on. A linearizable history satisfies every weaker level, so try that.
         whole = CHECKERS["linearizable"](ops, model, initial, budget)
@@ -71,14 +75,14 @@ def _ask(
     return verdict
 
 
-def _returns(ops: Sequence[Operation], initial: Any) -> bool:
+def _rewrites_initial(ops: Sequence[Operation], initial: Any) -> bool:
     """Return whether some write restores the initial value, unless that value is None."""
     return initial is not None and any(
         op.f == "write" and canonical(op.value) == canonical(initial) for op in ops
     )
 
 
-def _keep_turns(whole: Verdict, in_turn: Verdict) -> bool:
+def _enforce_program_order(whole: Verdict, in_turn: Verdict) -> bool:
     """Mark a linearizable verdict (`whole`) invalid if the sequential verdict (`in_turn`) is
     invalid.
 
@@ -248,8 +252,8 @@ def check(
     if are_transactions(history, model, consistency):
         level = level_for(consistency)
         ops = interpret_transaction_results(history)
-        found = isolation(ops, initial, budget, session_snapshot=level not in LEVELS)
-        return _with_notes(found.verdict(level), describe_error_results(ops))
+        result = isolation(ops, initial, budget, session_snapshot=level not in LEVELS)
+        return _with_notes(result.verdict(level), describe_error_results(ops))
     chosen = model_named(
         infer_model(normalize_operation_names(history)) if model is None else model
     )

@@ -53,20 +53,29 @@ def suggest_history_fixes(
     """
     if len(ops) > _MOST_OPERATIONS:
         return []
-    one = [op for op in ops if op.key == key]
+    key_ops = [op for op in ops if op.key == key]
 
     def helps(change: Callable[[Ops], Ops], start: Any = initial) -> bool:
-        return judge(change(one), start) and (len(one) == len(ops) or judge(change(ops), start))
+        return judge(change(key_ops), start) and (
+            len(key_ops) == len(ops) or judge(change(ops), start)
+        )
 
-    changes = [*_as_numbers(one, helps), *_composed(one, helps), *_happened(one, model, helps)]
+    changes = [
+        *_suggest_numeric_strings(key_ops, helps),
+        *_suggest_normalization(key_ops, helps),
+        *_suggest_failed_updates(key_ops, model, helps),
+    ]
     if real_time:
-        changes += _clocks(ops, helps)
+        changes += _suggest_clock_skew(ops, helps)
     if model.name in REGISTERS:
-        changes += [*_initial(one, initial, helps), *_unknown_reads(one, helps)]
+        changes += [
+            *_suggest_initial_value(key_ops, initial, helps),
+            *_suggest_nil_unknown(key_ops, helps),
+        ]
     else:
-        changes += _tried_again(one, max(op.process for op in ops) + 1, helps)
-    asked = weaker_guarantee_met(ops, model.name)
-    return [*changes, f"it only had to pass {asked}"] if asked else changes
+        changes += _suggest_retry(key_ops, max(op.process for op in ops) + 1, helps)
+    weaker_check = weaker_guarantee_met(ops, model.name)
+    return [*changes, f"it only had to pass {weaker_check}"] if weaker_check else changes
 
 
 def suggest_transaction_fixes(
@@ -108,7 +117,7 @@ def _describe_type_mismatch(written: Any, read: Any) -> str:
 Helps = Callable[..., bool]
 
 
-def _as_numbers(ops: Ops, helps: Helps) -> Iterator[str]:
+def _suggest_numeric_strings(ops: Ops, helps: Helps) -> Iterator[str]:
     """Yield a suggestion if the history is valid once numeric strings are converted to numbers."""
     written = {
         (_numeric(item), isinstance(item, str)): item for op in ops for item in _scalars(op.value)
@@ -146,7 +155,7 @@ def _numbers(op: Operation) -> Operation:
     return msgspec.structs.replace(op, value=_numeric(op.value), result=_numeric(op.result))
 
 
-def _composed(ops: Ops, helps: Helps) -> Iterator[str]:
+def _suggest_normalization(ops: Ops, helps: Helps) -> Iterator[str]:
     """Yield a suggestion if the history is valid after Unicode normalization of its strings.
 
     Some file systems and keyboards encode an accent separately from its letter.
@@ -173,13 +182,13 @@ def _composed(ops: Ops, helps: Helps) -> Iterator[str]:
         )
 
 
-def _happened(ops: Ops, model: Model, helps: Helps) -> Iterator[str]:
+def _suggest_failed_updates(ops: Ops, model: Model, helps: Helps) -> Iterator[str]:
     """Yield a suggestion if the history is valid once failed updates are treated as timeouts."""
     failed = [op for op in ops if op.type == "fail" and _updates(op, model)]
-    if not failed or not helps(lambda some: _unknown(some, None)):
+    if not failed or not helps(lambda some: _with_unknown_outcome(some, None)):
         return
     for op in failed[:_MOST_FAILED]:
-        if helps(lambda some, op=op: _unknown(some, op)):
+        if helps(lambda some, op=op: _with_unknown_outcome(some, op)):
             asked = "" if op.value is None else f" {op.value!r}"
             why = f" ({op.error})" if op.error else ""
             yield (
@@ -192,7 +201,7 @@ def _happened(ops: Ops, model: Model, helps: Helps) -> Iterator[str]:
     )
 
 
-def _tried_again(ops: Ops, process: int, helps: Helps) -> Iterator[str]:
+def _suggest_retry(ops: Ops, process: int, helps: Helps) -> Iterator[str]:
     """Yield a suggestion if the history is valid once one update is applied twice, as after a
     retry.
 
@@ -217,7 +226,7 @@ def _updates(op: Operation, model: Model) -> bool:
     return not model.problem(call) and not model.pure(model.prepare(call))
 
 
-def _unknown(ops: Ops, failed: Operation | None) -> Ops:
+def _with_unknown_outcome(ops: Ops, failed: Operation | None) -> Ops:
     """Return `ops` with the operation `failed` changed to type info. None changes every failed
     operation.
     """
@@ -229,7 +238,7 @@ def _unknown(ops: Ops, failed: Operation | None) -> Ops:
     ]
 
 
-def _clocks(ops: Ops, helps: Helps) -> Iterator[str]:
+def _suggest_clock_skew(ops: Ops, helps: Helps) -> Iterator[str]:
     """Yield the smallest clock skew in `_CLOCKS_MS` that makes the history valid.
 
     A skew of more than a quarter of the history's duration is not tried.
@@ -267,7 +276,7 @@ def widen_intervals(ops: Ops, by_us: int) -> Ops:
     return out
 
 
-def _initial(ops: Ops, initial: Any, helps: Helps) -> Iterator[str]:
+def _suggest_initial_value(ops: Ops, initial: Any, helps: Helps) -> Iterator[str]:
     """Yield a suggestion for each value that was read before it was written and makes the history
     valid as the initial value.
     """
@@ -283,7 +292,7 @@ def _initial(ops: Ops, initial: Any, helps: Helps) -> Iterator[str]:
             )
 
 
-def _unknown_reads(ops: Ops, helps: Helps) -> Iterator[str]:
+def _suggest_nil_unknown(ops: Ops, helps: Helps) -> Iterator[str]:
     if any(_reads_nothing(op) for op in ops) and helps(without_nil):
         yield (
             "a read of nil meant that the value is unknown, as in Knossos, instead of that "

@@ -76,7 +76,7 @@ def check_linearizable(
             return answer
     if model.name == "queue" and not searches:
         answer.algorithm = PAIRS
-    _share(searches, budget, answer)
+    _run_searches(searches, budget, answer)
     return answer
 
 
@@ -105,7 +105,7 @@ def _about(key: str | None) -> str:
     return "" if key is None else f"key {key}"
 
 
-def _share(searches: list[tuple[str | None, Search]], budget: int, answer: Verdict) -> None:
+def _run_searches(searches: list[tuple[str | None, Search]], budget: int, answer: Verdict) -> None:
     """Run the searches of all keys in turn, and store the outcome in `answer`.
 
     Each undecided key gets the same number of states per round, and that number doubles every

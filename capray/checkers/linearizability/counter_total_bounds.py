@@ -64,7 +64,7 @@ def downgrade_unproven(
     }
     out = dict(found)
     for name in open_:
-        implied = (proofs[one] for one in (name, *_IMPLIED.get(name, ())) if one in proofs)
+        implied = (proofs[level] for level in (name, *_IMPLIED.get(name, ())) if level in proofs)
         if proof := next(implied, None):
             out[name] = verdict_on(ops, name, "totals", proof)
         else:
@@ -100,16 +100,16 @@ def _reachable(certain: int, possible: Iterable[int], total: int) -> bool:
 
     The reachable sums are kept as bits of an integer, with bit 0 for the smallest sum.
     """
-    some = list(possible)
-    least = sum(value for value in some if value < 0)
+    amounts = list(possible)
+    least = sum(value for value in amounts if value < 0)
     sums = 1 << -least
-    for value in some:
+    for value in amounts:
         sums |= sums << value if value >= 0 else sums >> -value
     place = total - certain - least
     return place >= 0 and bool(sums >> place & 1)
 
 
-def _sums(ops: Sequence[Operation], own: bool) -> Evidence | None:
+def _find_impossible_sum(ops: Sequence[Operation], own: bool) -> Evidence | None:
     """Return evidence of a counter read whose total no allowed set of updates produces, or None.
 
     A read must include all updates that were acknowledged before it began, or only those of its own
@@ -119,28 +119,28 @@ def _sums(ops: Sequence[Operation], own: bool) -> Evidence | None:
     for i, op in enumerate(ops):
         if op.f != "read" or op.type != "ok":
             continue
-        mine = [u for u in updates if u.key == op.key and u.invoke <= end_of(op)]
+        candidates = [u for u in updates if u.key == op.key and u.invoke <= end_of(op)]
         must = [
             end_of(u) <= op.invoke and u.process == op.process if own else end_of(u) < op.invoke
-            for u in mine
+            for u in candidates
         ]
-        certain = sum(u.value for u, sure in zip(mine, must) if sure)
-        rest = [u.value for u, sure in zip(mine, must) if not sure]
+        certain = sum(u.value for u, sure in zip(candidates, must) if sure)
+        rest = [u.value for u, sure in zip(candidates, must) if not sure]
         low, high = (
             certain + sum(value for value in rest if value < 0),
             certain + sum(value for value in rest if value > 0),
         )
         total = op.result or 0
         if not low <= total <= high or not _reachable(certain, rest, total):
-            told = (
+            bounds_text = (
                 f"where {'its own' if own else 'acknowledged'} updates give {certain} and all "
                 f"that were asked {low} to {high}"
             )
-            return evidence_of(ops, [i], f"{describe_commuting_op(op)}, {told}")
+            return evidence_of(ops, [i], f"{describe_commuting_op(op)}, {bounds_text}")
     return None
 
 
-def _falls(ops: Sequence[Operation]) -> Evidence | None:
+def _find_falling_total(ops: Sequence[Operation]) -> Evidence | None:
     """Return evidence that a process read a smaller total than before, or None. No update may be
     negative.
     """
@@ -159,7 +159,7 @@ def _falls(ops: Sequence[Operation]) -> Evidence | None:
     return None
 
 
-def _no_one_order(ops: Sequence[Operation]) -> Evidence | None:
+def _refute_sequential(ops: Sequence[Operation]) -> Evidence | None:
     """Return evidence that the totals of a grow-only counter are not sequentially consistent, or
     None.
 
@@ -175,13 +175,13 @@ def _no_one_order(ops: Sequence[Operation]) -> Evidence | None:
         if op.f == "read" and op.type == "ok":
             total = op.result or 0
             bounds = [_bounds(line, total) for line in lines[op.key].values()]
-            low, high = sum(one for one, _ in bounds), sum(one for _, one in bounds)
+            low, high = sum(bound for bound, _ in bounds), sum(bound for _, bound in bounds)
             if not low <= total <= high:
-                told = (
+                problem = (
                     f"{describe_commuting_op(op)}, where in one order of all it must be from {low} to {high}, "
                     "by what each process had added before it read as much"
                 )
-                return evidence_of(ops, [i], told)
+                return evidence_of(ops, [i], problem)
     return None
 
 
@@ -202,10 +202,10 @@ def _bounds(line: Sequence[Operation], total: int) -> tuple[int, int]:
 
 
 _PROOFS: Mapping[str, Callable[[Sequence[Operation]], Evidence | None]] = {
-    "regular": lambda ops: _sums(ops, False),
-    "read-your-writes": lambda ops: _sums(ops, True),
-    "monotonic-reads": _falls,
-    "sequential": _no_one_order,
+    "regular": lambda ops: _find_impossible_sum(ops, False),
+    "read-your-writes": lambda ops: _find_impossible_sum(ops, True),
+    "monotonic-reads": _find_falling_total,
+    "sequential": _refute_sequential,
 }
 _SIGNED = ("regular", "read-your-writes")  # These proofs also hold if updates are negative.
 _SESSION = ("read-your-writes", "monotonic-reads")

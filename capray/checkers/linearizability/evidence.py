@@ -53,7 +53,7 @@ def explain(
         [i for i, op in enumerate(ops) if op.key == key and _matters(op, model)],
         key=lambda i: ops[i].invoke,
     )
-    end = _end(ops, positions, model, initial)
+    end = _find_window_end(ops, positions, model, initial)
     inside = [i for i in positions if ops[i].invoke <= end]
     prefix = sorted([i for i in inside if end_of(ops[i]) < end], key=lambda i: end_of(ops[i]))
     known = [_upto(ops[i], end) for i in inside]
@@ -63,7 +63,7 @@ def explain(
         evidence.operations = [inside[i] for i in evidence.operations]
         evidence.offending = [inside[i] for i in evidence.offending]
     else:
-        evidence = _searched(known, inside, model, initial, end)
+        evidence = _evidence_by_search(known, inside, model, initial, end)
     evidence.key, evidence.prefix = key, prefix
     evidence.problem = _corrected(ops, evidence)
     verdict.evidence = evidence
@@ -115,7 +115,9 @@ def _fails(ops: Sequence[Operation], model: Model, initial: Any) -> bool:
     return Search(ops, model, initial).run(_BUDGET) == "invalid"
 
 
-def _end(ops: Sequence[Operation], positions: list[int], model: Model, initial: Any) -> int:
+def _find_window_end(
+    ops: Sequence[Operation], positions: list[int], model: Model, initial: Any
+) -> int:
     """Return the earliest completion time at which the operations at `positions` are provably not
     linearizable.
     """
@@ -128,7 +130,7 @@ def _end(ops: Sequence[Operation], positions: list[int], model: Model, initial: 
     return times[high]
 
 
-def _searched(
+def _evidence_by_search(
     known: list[Operation], inside: list[int], model: Model, initial: Any, end: int
 ) -> Evidence:
     """Use the general search to build evidence for the failing window that ends at time `end`.
@@ -138,14 +140,14 @@ def _searched(
     """
     search = Search(known, model, initial)
     search.run(_BUDGET)
-    start = _start(known, search.classes.model, search.classes.states)
+    start = _find_window_start(known, search.classes.model, search.classes.states)
     window = [i for i, op in zip(inside, known) if end_of(op) >= start]
     last = {i: op for i, op in zip(inside, known) if end_of(op) == end}
-    told = ", ".join(format_operation(op, NO_NAMES) for op in last.values())
+    last_text = ", ".join(format_operation(op, NO_NAMES) for op in last.values())
     fixed = " whatever the state was at its start" if start > known[0].invoke else ""
     return Evidence(
         problem=(
-            f"{told}: from {start} to {end} no order of the {len(window)} operations there is "
+            f"{last_text}: from {start} to {end} no order of the {len(window)} operations there is "
             f"legal{fixed}; without it there is one"
         ),
         operations=window,
@@ -155,7 +157,7 @@ def _searched(
     )
 
 
-def _start(known: list[Operation], model: Model, states: list[State]) -> int:
+def _find_window_start(known: list[Operation], model: Model, states: list[State]) -> int:
     """Return the latest invocation time from which the remaining operations fail from every one of
     `states`.
 
@@ -187,17 +189,19 @@ def _from(op: Operation, start: int) -> Operation:
 
 def substitute_process_names(line: str, names: Names) -> str:
     """Replace the number in each "process N" in `line` with the process's name, if it has one."""
-    return re.sub(r"(?<=\b[Pp]rocess )\d+", lambda number: names.get(int(number[0]), number[0]), line)
+    return re.sub(
+        r"(?<=\b[Pp]rocess )\d+", lambda number: names.get(int(number[0]), number[0]), line
+    )
 
 
 def format_operation(op: Operation, names: Names) -> str:
-    asked = "" if op.value is None else f" {op.value!r}"
-    told = (
+    argument_text = "" if op.value is None else f" {op.value!r}"
+    result_text = (
         f" -> {op.result!r}"
         if op.type == "ok" and (op.result is not None or op.f in ASK_NOTHING)
         else (" -> ?" if op.type == "info" else "")
     )
-    return f"process {names.get(op.process, op.process)} {op.f}{asked}{told}"
+    return f"process {names.get(op.process, op.process)} {op.f}{argument_text}{result_text}"
 
 
 def shown_operations(ops: Sequence[Operation], evidence: Evidence) -> list[int]:

@@ -72,8 +72,8 @@ def judge_queue(ops: Sequence[Operation], initial: Any = None) -> tuple[str, Evi
             if value not in first and (at is None or ops[at].invoke > end_of(op)):
                 return "invalid", evidence_of(ops, [i], f"{_show(op)}, which nobody had enqueued")
             if value in dequeued:
-                told = f"{_show(ops[dequeued[value]])}, and so did process {op.process}"
-                return "invalid", evidence_of(ops, [dequeued[value], i], told)
+                problem = f"{_show(ops[dequeued[value]])}, and so did process {op.process}"
+                return "invalid", evidence_of(ops, [dequeued[value], i], problem)
             dequeued[value] = i
     stays = [
         _stay(ops, -1, dequeued.get(value, -1), 2 * (at - len(first)) - 1)
@@ -85,7 +85,7 @@ def judge_queue(ops: Sequence[Operation], initial: Any = None) -> tuple[str, Evi
         if ops[i].type == "ok" or value in dequeued
     ]
     unknown = sorted(op.invoke for op in ops if op.f == "dequeue" and op.type == "info")
-    refuted = _take_out(ops, stays, unknown) or _found_empty(ops, stays)
+    refuted = _find_order_violation(ops, stays, unknown) or _find_empty_violation(ops, stays)
     if refuted is None:
         return "valid", None
     return ("unknown", None) if unknown and refuted.note else ("invalid", refuted.evidence)
@@ -107,7 +107,7 @@ def _stay(ops: Sequence[Operation], enqueue: int, dequeue: int, before: int) -> 
     return _Stay(began, ended, ops[dequeue].invoke, end_of(ops[dequeue]), enqueue, dequeue)
 
 
-def _take_out(
+def _find_order_violation(
     ops: Sequence[Operation], stays: list[_Stay], unknown: Sequence[int]
 ) -> _Refuted | None:
     """Return a violation of FIFO order, or None.
@@ -121,7 +121,7 @@ def _take_out(
     # soonest[i] is the value in out[i:] whose dequeue completed first.
     soonest: list[_Stay] = out[-1:]
     for stay in reversed(out[:-1]):
-        soonest.append(min(stay, soonest[-1], key=lambda one: one.left))
+        soonest.append(min(stay, soonest[-1], key=lambda entry: entry.left))
     soonest.reverse()
     due = []
     for at, stay in enumerate(stays):
@@ -130,7 +130,7 @@ def _take_out(
             if stay.dequeue >= 0:
                 return _Refuted(_overtaken(ops, stay, soonest[later]), False)
             due.append((soonest[later].left, at, soonest[later]))
-    due.sort(key=lambda one: one[:2])
+    due.sort(key=lambda entry: entry[:2])
     for number, (latest, at, other) in enumerate(due):
         if number >= len(unknown) or unknown[number] > latest:
             return _Refuted(_overtaken(ops, stays[at], other), False)
@@ -138,20 +138,20 @@ def _take_out(
     return None
 
 
-def _found_empty(ops: Sequence[Operation], stays: Sequence[_Stay]) -> _Refuted | None:
+def _find_empty_violation(ops: Sequence[Operation], stays: Sequence[_Stay]) -> _Refuted | None:
     """Return a violation in which a dequeue found the queue empty although it never was, or
     None.
     """
     # The intervals in which the queue is never empty, each with the enqueues that cover it.
     spans: list[tuple[int, int, list[int]]] = []
-    for stay in sorted(stays, key=lambda one: one.inside):
+    for stay in sorted(stays, key=lambda entry: entry.inside):
         if stay.inside >= stay.leaving:
             continue
         if spans and stay.inside < spans[-1][1]:
-            begin, end, who = spans[-1]
+            begin, end, enqueues = spans[-1]
             if stay.leaving > end:
-                who.append(stay.enqueue)
-                spans[-1] = begin, stay.leaving, who
+                enqueues.append(stay.enqueue)
+                spans[-1] = begin, stay.leaving, enqueues
         else:
             spans.append((stay.inside, stay.leaving, [stay.enqueue]))
     begins = [begin for begin, _, _ in spans]
@@ -161,8 +161,8 @@ def _found_empty(ops: Sequence[Operation], stays: Sequence[_Stay]) -> _Refuted |
             if at >= 0 and spans[at][1] > end_of(op):
                 held = [e for e in spans[at][2] if e >= 0 and ops[e].invoke <= end_of(op)][-3:]
                 by = ", ".join(repr(ops[e].value) for e in held) or "what was there at first"
-                told = f"{_show(op)}, and all the time something was in the queue: {by}"
-                return _Refuted(evidence_of(ops, [*held, i], told), True)
+                problem = f"{_show(op)}, and all the time something was in the queue: {by}"
+                return _Refuted(evidence_of(ops, [*held, i], problem), True)
     return None
 
 
@@ -172,9 +172,9 @@ def _overtaken(ops: Sequence[Operation], first: _Stay, second: _Stay) -> Evidenc
     """
     name = "what was there at first" if first.enqueue < 0 else repr(ops[first.enqueue].value)
     late = "came out after it" if first.dequeue >= 0 else "never came out"
-    told = f"{_show(ops[second.dequeue])}; {name}, enqueued before that was, {late}"
+    problem = f"{_show(ops[second.dequeue])}; {name}, enqueued before that was, {late}"
     shown = [first.enqueue, second.enqueue, second.dequeue, first.dequeue]
-    return evidence_of(ops, [i for i in shown if i >= 0], told)
+    return evidence_of(ops, [i for i in shown if i >= 0], problem)
 
 
 def _show(op: Operation) -> str:

@@ -28,13 +28,13 @@ def check_unique_ids(
         op = ops[i]
         name = op.key, canonical(op.result)
         if name[1] in taken or name in first:
-            proof = _again(ops, i, first.get(name))
+            proof = _duplicate_evidence(ops, i, first.get(name))
             return verdict_on(ops, consistency, DISTINCT_ANSWERS, proof)
         first[name] = i
     return verdict_on(ops, consistency, DISTINCT_ANSWERS)
 
 
-def _again(ops: Sequence[Operation], i: int, former: int | None) -> Evidence:
+def _duplicate_evidence(ops: Sequence[Operation], i: int, former: int | None) -> Evidence:
     op = ops[i]
     shown = [i] if former is None else [former, i]
     before = "before the history began" if former is None else f"to process {ops[former].process}"

@@ -227,10 +227,10 @@ def _packed_set() -> Model:
     def step(state: int, call: Call) -> State:
         if call.f == "read":
             return state if call.known and state == call.result else ILLEGAL
-        there = bool(state >> call.value + _LOW & 1)
+        is_member = bool(state >> call.value + _LOW & 1)
         if call.f == "contains":
-            return state if call.known and there is call.result else ILLEGAL
-        return state if there is (call.f == "add") else state ^ word(call.value)
+            return state if call.known and is_member is call.result else ILLEGAL
+        return state if is_member is (call.f == "add") else state ^ word(call.value)
 
     def lost(state: int, call: Call) -> bool:
         if call.f == "contains":
@@ -423,7 +423,7 @@ MODELS: Mapping[str, Model] = {
 }
 
 
-_ALSO = {"mutex": "lock"}  # mutex is Knossos' name.
+_ALIASES = {"mutex": "lock"}  # mutex is Knossos' name.
 
 
 def model_named(name: str) -> Model:
@@ -431,7 +431,7 @@ def model_named(name: str) -> Model:
 
     Raise InputError, listing the accepted names, if there is no such model.
     """
-    name = _ALSO.get(name, name)
+    name = _ALIASES.get(name, name)
     if name in MODELS:
         return MODELS[name]
     module, colon, attribute = name.partition(":")

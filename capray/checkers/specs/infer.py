@@ -19,7 +19,7 @@ from capray.errors import InputError
 from capray.record.record import Operation
 
 # The models in the order in which they are tried, each with the operations that distinguish it.
-_TELLING: tuple[tuple[str, set[str]], ...] = (
+_DISTINGUISHING_FUNCTIONS: tuple[tuple[str, set[str]], ...] = (
     ("register", {"read", "write"}),
     ("cas-register", {"cas"}),
     ("kv", {"get", "put"}),
@@ -77,20 +77,24 @@ def infer_model(ops: Sequence[Operation], file: str = "history") -> str:
         return "log"
     if functions == {"read"} and any(map(_are_balances, _answers(happened))):
         return "bank"
-    for name, some in _TELLING:
-        all_ = set(MODELS[name].functions)
-        if functions <= all_ and (functions & some or not functions):
+    for name, distinguishing in _DISTINGUISHING_FUNCTIONS:
+        supported = set(MODELS[name].functions)
+        if functions <= supported and (functions & distinguishing or not functions):
             return name
     if functions <= {"read", "add"}:
         return "set" if _adds_elements(happened) else "counter"
-    strange = sorted(functions - {f for model in MODELS.values() for f in model.functions})
-    way = (
-        (f" To map an operation to a known one, use for example --columns read={strange[0]}.")
-        if strange
+    unknown_functions = sorted(
+        functions - {f for model in MODELS.values() for f in model.functions}
+    )
+    hint = (
+        (
+            f" To map an operation to a known one, use for example --columns read={unknown_functions[0]}."
+        )
+        if unknown_functions
         else ""
     )
     raise InputError(
-        f"{file}: no model has the operations {', '.join(sorted(functions))}. {_accepted()}{way}"
+        f"{file}: no model has the operations {', '.join(sorted(functions))}. {_accepted()}{hint}"
     )
 
 

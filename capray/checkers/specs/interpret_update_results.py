@@ -42,7 +42,7 @@ _MAY_REFUSE = frozenset(
 # For these updates, a result of 0 means no and 1 means yes.
 _MAY_COUNT = frozenset(("add", "remove", "enqueue", "release", "delete"))
 _WORDS = {"true": True, "false": False, "yes": True, "no": False}
-_SAID = frozenset(("ok", "queued", "success", "done", "stored", "ack", "acked"))
+_ACKNOWLEDGEMENTS = frozenset(("ok", "queued", "success", "done", "stored", "ack", "acked"))
 ADDS = ("add", "increment", "decrement")
 
 
@@ -123,15 +123,15 @@ def model_with_totals(ops: Sequence[Operation], model: Model, start: Any) -> Mod
     falls = any((op.value or 1) < 0 or op.f == "decrement" for op in ops if op.f in ADDS)
     # The first update returned the initial value, so the results are the totals before each update.
     if start in answers:
-        return model if falls else _telling(model, False)
-    return _telling(model, True)
+        return model if falls else _checking_totals(model, False)
+    return _checking_totals(model, True)
 
 
 def _is_number(value: Any) -> bool:
     return isinstance(value, (int, float)) and not isinstance(value, bool)
 
 
-def _telling(model: Model, new: bool) -> Model:
+def _checking_totals(model: Model, new: bool) -> Model:
     def prepare(call: Call) -> Call:
         plain = model.prepare(call)
         if call.f == "read" or not call.known or not _is_number(call.result):
@@ -174,7 +174,9 @@ def _is_ignored(op: Operation, model: str) -> bool:
     result = op.result
     if result is None or result == "" or type(result) in _CHECKED.get((model, op.f), ()):
         return False
-    if looks_like_error(result) or (isinstance(result, str) and result.lower() in _SAID):
+    if looks_like_error(result) or (
+        isinstance(result, str) and result.lower() in _ACKNOWLEDGEMENTS
+    ):
         return False
     if (model, op.f) in _DESCRIBE_STATE or (model == "counter" and _is_number(result)):
         return True

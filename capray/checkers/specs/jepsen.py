@@ -155,9 +155,9 @@ def _ids_prepare(call: Call) -> Call:
     return Call("generate", None, canonical(call.result), call.known)
 
 
-def _ids_step(given: Any, call: Call) -> State:
+def _ids_step(issued: Any, call: Call) -> State:
     """Add a generated ID to the set of issued IDs, or return `ILLEGAL` if it was issued before."""
-    return given | {call.result} if call.known and call.result not in given else ILLEGAL
+    return issued | {call.result} if call.known and call.result not in issued else ILLEGAL
 
 
 UNIQUE_IDS = Model(

@@ -122,8 +122,8 @@ def isolation(
     """
     keys = [_key_of(key, uses, ops) for key, uses in by_key(ops).items()]
     registers = [key for key in keys if isinstance(key, RegisterKey)]
-    guessed = _guessed(registers) if guess and initial is None else {}
-    first = {key.key: guessed.get(key.key, _given(initial, key.key)) for key in registers}
+    guessed = _infer_initial_values(registers) if guess and initial is None else {}
+    first = {key.key: guessed.get(key.key, _initial_of(initial, key.key)) for key in registers}
     for register in registers:
         register.begin_with(first[register.key])
     judged = _judge(ops, keys, first, budget, LADDER)
@@ -136,8 +136,8 @@ def isolation(
         else:
             verdict = _judge(ops, keys, first, budget, SESSION_LADDER).verdict(SESSION_SNAPSHOT)
         levels.insert(3, msgspec.structs.replace(verdict, consistency=SESSION_SNAPSHOT.name))
-    found = {str(key): value for key, value in guessed.items()}
-    return Isolation(strongest, levels, dict(judged.anomalies), found)
+    inferred = {str(key): value for key, value in guessed.items()}
+    return Isolation(strongest, levels, dict(judged.anomalies), inferred)
 
 
 def _judge(
@@ -164,11 +164,11 @@ def _key_of(key: Hashable, uses: Sequence[Use], ops: Sequence[Operation]) -> Key
     return (ListKey if APPEND in verbs or is_read_as_list else RegisterKey)(key, uses, ops)
 
 
-def _given(initial: Any, key: Hashable) -> Any:
+def _initial_of(initial: Any, key: Hashable) -> Any:
     return initial.get(str(key).lstrip(":")) if isinstance(initial, dict) else initial
 
 
-def _guessed(registers: Sequence[RegisterKey]) -> dict[Hashable, Any]:
+def _infer_initial_values(registers: Sequence[RegisterKey]) -> dict[Hashable, Any]:
     unwritten = {register.key: register.found_first() for register in registers}
     if any(None in values for values in unwritten.values()):
         return {}
@@ -186,7 +186,7 @@ def _guessed(registers: Sequence[RegisterKey]) -> dict[Hashable, Any]:
 
 
 def _strongest(levels: Sequence[Verdict]) -> str:
-    unsure = "at least " * any(verdict.status == "unknown" for verdict in levels)
+    unsure = "at least " if any(verdict.status == "unknown" for verdict in levels) else ""
     held = next((verdict.consistency for verdict in levels if verdict.status == "valid"), "")
     return unsure + held if held else "unknown" if unsure else "none"
 
@@ -221,9 +221,13 @@ class IsolationChecker:
 
     def verdict(self, level: Level) -> Verdict:
         broken = [
-            one for one in self.ladder[self.ladder.index(level) :] if self.status[one] == "invalid"
+            candidate
+            for candidate in self.ladder[self.ladder.index(level) :]
+            if self.status[candidate] == "invalid"
         ]
-        told = next((one for one in reversed(broken) if one in self.evidence), level)
+        weakest = next(
+            (candidate for candidate in reversed(broken) if candidate in self.evidence), level
+        )
         return Verdict(
             status=self.status[level],
             consistency=level.name,
@@ -231,8 +235,8 @@ class IsolationChecker:
             ops=len(self.ops),
             keys=len(self.keys),
             states=self.steps,
-            note=self.notes.get(told, ""),
-            evidence=self.evidence.get(told) if broken else None,
+            note=self.notes.get(weakest, ""),
+            evidence=self.evidence.get(weakest) if broken else None,
         )
 
     def refute(self, level: Level, evidence: Evidence) -> None:
@@ -241,7 +245,9 @@ class IsolationChecker:
 
     def _take_findings(self) -> None:
         firsts: dict[str, NonCycleAnomaly] = {}
-        for finding in {one[:2]: one for one in self.facts.findings}.values():
+        for finding in {
+            anomaly_found[:2]: anomaly_found for anomaly_found in self.facts.findings
+        }.values():
             self.anomalies[finding.name] += 1
             firsts.setdefault(finding.name, finding)
         for name, anomaly in ANOMALIES.items():
@@ -259,7 +265,7 @@ class IsolationChecker:
         strictest = DependencyGraph(ops, self.members, edges, STRICT).knots()
         inside = {at for knot in strictest for at in knot}
         edges = [edge for edge in edges if edge[0] in inside and edge[1] in inside]
-        told = {at for finding in self.facts.findings for at in finding.transactions}
+        reported = {at for finding in self.facts.findings for at in finding.transactions}
         for level in reversed(self.ladder) if inside else ():
             knots = (
                 strictest
@@ -269,10 +275,10 @@ class IsolationChecker:
             # If the level is still valid, report its cycles even if their transactions were already
             # reported for another anomaly.
             is_first = self.status[level] == "valid"
-            new = [knot for knot in knots if is_first or told.isdisjoint(knot)]
+            new = [knot for knot in knots if is_first or reported.isdisjoint(knot)]
             circles = _circles(ops, new, edges, level)
             self.anomalies.update(classify_cycle(circle, ops) for circle in circles)
-            told.update(at for knot in knots for at in knot)
+            reported.update(at for knot in knots for at in knot)
             if circles:
                 self.refute(level, _of_circle(ops, min(circles, key=len)))
 
@@ -367,7 +373,10 @@ def _read_every_way(
     `judged` was computed without those reads. If there are too many ways, use `_read_one_way`
     instead.
     """
-    ops, reads = judged.ops, [one for key in registers for one in key.reads if len(one.writers) > 1]
+    ops, reads = (
+        judged.ops,
+        [candidate for key in registers for candidate in key.reads if len(candidate.writers) > 1],
+    )
     ways = math.prod(len(read.writers) for read in reads[: _MOST_TRIED.bit_length()])
     if ways * len(ops) > _MOST_TRIED or any(len(read.writers) > MOST_WRITERS for read in reads):
         _read_one_way(judged, registers, first)
@@ -436,11 +445,13 @@ def _of_circle(ops: Sequence[Operation], circle: Sequence[Edge]) -> Evidence:
 
 
 def _of_finding(ops: Sequence[Operation], finding: NonCycleAnomaly) -> Evidence:
-    some = finding.transactions[:2]
-    evidence = evidence_of(ops, some[-1:], _problem(finding.name), some)
+    involved = finding.transactions[:2]
+    evidence = evidence_of(ops, involved[-1:], _problem(finding.name), involved)
     if finding.name == "lost update":
-        one, other = some
-        evidence = _of_circle(ops, [(one, other, RW, finding.key), (other, one, RW, finding.key)])
+        first, second = involved
+        evidence = _of_circle(
+            ops, [(first, second, RW, finding.key), (second, first, RW, finding.key)]
+        )
     evidence.anomaly, evidence.problem = finding.name, _problem(finding.name)
     evidence.key, evidence.value = _text(finding.key), None if evidence.circle else finding.value
     return evidence

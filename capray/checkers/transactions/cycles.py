@@ -83,7 +83,7 @@ def components(after: Sequence[Sequence[int]]) -> list[list[int]]:
     This is Tarjan's algorithm without recursion.
     """
     done = len(after) + 1
-    low, stack, found = [0] * len(after), list[int](), list[list[int]]()
+    low, stack, cyclic = [0] * len(after), list[int](), list[list[int]]()
     for root in range(len(after)):
         if low[root]:
             continue
@@ -106,10 +106,10 @@ def components(after: Sequence[Sequence[int]]) -> list[list[int]]:
                     low[path[-1][0]] = min(low[path[-1][0]], low[node])
                     continue
                 if len(stack) > place:
-                    found.append(stack[place - 1 :])
+                    cyclic.append(stack[place - 1 :])
                 while len(stack) >= place:
                     low[stack.pop()] = done
-    return found
+    return cyclic
 
 
 # A transaction, and whether the next edge must not be rw because the previous edge was.

@@ -90,7 +90,11 @@ class ListKey:
             facts.link(earlier, later, WW, self.key)
         readers = self._link_reads(elements, owners, facts)
         seen = set(elements)
-        unseen = [at for one, at in self.writers.items() if one not in seen and facts.happened[at]]
+        unseen = [
+            at
+            for appended, at in self.writers.items()
+            if appended not in seen and facts.happened[at]
+        ]
         known = WriteChain(NOBODY, owners[-1] if owners else NOBODY, readers)
         facts.follow(self.key, known, [WriteChain(at, at, ()) for at in dict.fromkeys(unseen)])
         # Transactions that read the list and then appended to it, grouped by what they read.
@@ -101,9 +105,9 @@ class ListKey:
                 self._within(own, facts)
                 if own[0][1] == READ and any(verb == APPEND for _, verb, _ in own):
                     changers[canonical(own[0][2][2] or [])].append(at)
-        for found, some in changers.items():
-            if len(some) > 1:
-                facts.find("lost update", self.key, found, *some)
+        for seen_list, transactions in changers.items():
+            if len(transactions) > 1:
+                facts.find("lost update", self.key, seen_list, *transactions)
 
     def _doubt(self, reader: int, read: Sequence[Any], facts: DependencyFacts) -> None:
         """Record the anomalies in the elements of one read, such as unwritten, duplicate or aborted
@@ -170,7 +174,11 @@ class ListKey:
                 appended.append(step[2])
                 continue
             read = step[2] or []
-            early = [one[2] for _, verb, one in own[number:] if verb == APPEND and one[2] in read]
+            early = [
+                later_step[2]
+                for _, verb, later_step in own[number:]
+                if verb == APPEND and later_step[2] in read
+            ]
             if early:
                 facts.find("future read", self.key, early[0], at)
             elif any(element not in read for element in appended):

@@ -120,12 +120,14 @@ class RegisterKey:
         """
         first = canonical(initial)
         whole = {
-            mark: [at for at in dict.fromkeys(all_) if self._leaves(at, mark)]
-            for mark, all_ in self.written.items()
+            mark: [at for at in dict.fromkeys(transactions) if self._leaves(at, mark)]
+            for mark, transactions in self.written.items()
         }
         for read in self.reads:
-            some = whole.get(read.mark, [])[: MOST_WRITERS + 2]
-            read.writers += [NOBODY] * (read.mark == first) + [at for at in some if at != read.at]
+            candidates = whole.get(read.mark, [])[: MOST_WRITERS + 2]
+            if read.mark == first:
+                read.writers.append(NOBODY)
+            read.writers += [at for at in candidates if at != read.at]
             if not read.writers:
                 read.writers = self.written.get(read.mark, [])[:1]
             read.writer = read.writers[0] if len(read.writers) == 1 else None
@@ -137,14 +139,16 @@ class RegisterKey:
         If no writer had completed, assign the first possible writer.
         """
         ended = {
-            mark: sorted((end_of(self.ops[at]), at) for at in all_ if self._leaves(at, mark))
-            for mark, all_ in self.written.items()
+            mark: sorted(
+                (end_of(self.ops[at]), at) for at in transactions if self._leaves(at, mark)
+            )
+            for mark, transactions in self.written.items()
         }
         for read in self.reads:
             if len(read.writers) > 1:
-                some = ended[read.mark]
-                before = bisect_left(some, (self.ops[read.at].invoke, 0))
-                read.writer = some[before - 1][1] if before else read.writers[0]
+                candidates = ended[read.mark]
+                before = bisect_left(candidates, (self.ops[read.at].invoke, 0))
+                read.writer = candidates[before - 1][1] if before else read.writers[0]
 
     def _leaves(self, at: int, mark: Hashable) -> bool:
         """Return whether `mark` is the final write of transaction `at` and that transaction did not
@@ -162,7 +166,7 @@ class RegisterKey:
             facts.find(name, self.key, value, at)
         readers = self._link_reads(facts)
         after = self._link_writes(readers, facts)
-        followers = {at for some in after.values() for at in some}
+        followers = {at for successors in after.values() for at in successors}
         heads = [at for at in self.last if facts.happened[at] and at not in followers]
         runs = []
         for first in (NOBODY, *heads):
@@ -206,12 +210,12 @@ class RegisterKey:
         Return, for each writer, the transactions that replaced its write.
         """
         key, former = self.key, dict[int, int]()
-        for writer, some in readers.items():
-            changers = [at for at in dict.fromkeys(some) if at in self.last]
+        for writer, transactions in readers.items():
+            changers = [at for at in dict.fromkeys(transactions) if at in self.last]
             former |= dict.fromkeys(changers, writer)
             if len(changers) > 1:
                 facts.find("lost update", key, None, *changers)
-        found = dict(former)
+        read_from = dict(former)
         for at, writer in self.replaced.items():
             if facts.happened[at] and writer != at:
                 former[at] = writer
@@ -221,9 +225,9 @@ class RegisterKey:
         after = defaultdict(list)
         for at, writer in former.items():
             after[writer].append(at)
-        for writer, some in after.items():
-            if len(some) > 1 and any(found.get(at) != writer for at in some):
-                facts.find("lost update", key, None, *some)
+        for writer, transactions in after.items():
+            if len(transactions) > 1 and any(read_from.get(at) != writer for at in transactions):
+                facts.find("lost update", key, None, *transactions)
             for reader in readers.get(writer, ()):
-                facts.link(reader, some[0], RW, key)
+                facts.link(reader, transactions[0], RW, key)
         return dict(after)

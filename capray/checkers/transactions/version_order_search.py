@@ -108,7 +108,7 @@ class VersionOrderSearch:
             self.steps += len(others)
             others.sort(key=lambda run: place[begin[run.first] + commit])
             yield from (
-                WriteChainPair(key, one, other) for one, other in pairwise([known, *others])
+                WriteChainPair(key, earlier, later) for earlier, later in pairwise([known, *others])
             )
 
     def _is_kept(self, pair: WriteChainPair) -> bool:

@@ -59,7 +59,10 @@ def check_causal_levels(
     try:
         order = Precedence(ops, initial)
         common = _causal_consistency(ops, order)
-        checks = {"causal": _memory, "causal-convergence": _convergence}
+        checks = {
+            "causal": _find_memory_violation,
+            "causal-convergence": _find_convergence_violation,
+        }
         verdicts = {
             name: checks[name](ops, order) if common is None and name in checks else common
             for name in wanted
@@ -132,7 +135,7 @@ def _causal_consistency(ops: Sequence[Operation], order: Precedence) -> Evidence
     return None
 
 
-def _convergence(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
+def _find_convergence_violation(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
     """Return evidence that no single order of the writes explains all reads (CyclicCF), or None.
 
     A read orders every other write to its key in its causal past before the write that it returned.
@@ -172,7 +175,7 @@ def _order_before_source(seen: Precedence, into: Precedence, r: int) -> bool:
     return new
 
 
-def _memory(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
+def _find_memory_violation(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
     """Return evidence of a violation of causal memory (CyclicHB or WriteHBInitRead), or None.
 
     The reads of all processes are checked together first. If that finds no violation, no single
@@ -239,7 +242,7 @@ def check_pram(
         verdict.note = "implied by causal memory" if memory.status == "valid" else memory.note
         return verdict
     try:
-        verdict.evidence = _broken(ops, Precedence(ops, initial))
+        verdict.evidence = _find_pram_violation(ops, Precedence(ops, initial))
     except (NotDistinct, MemoryError) as error:
         verdict.status, verdict.note = "unknown", str(error)
         return verdict
@@ -247,7 +250,7 @@ def check_pram(
     return verdict
 
 
-def _broken(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
+def _find_pram_violation(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
     if order.thin:
         return explain_cycle(ops, "ThinAirRead (nothing wrote that value)", order.thin[:1])
     for own in _reads_by_process(order).values():

@@ -78,21 +78,21 @@ def check_commuting_levels(
     return downgrade_unproven(ops, _levels(CommutingHistory(ops, seen), budget), budget)
 
 
-def _levels(story: CommutingHistory, budget: int) -> dict[str, Verdict]:
+def _levels(history: CommutingHistory, budget: int) -> dict[str, Verdict]:
     """Return a verdict for each level in `MERGED_LEVELS`, based on the updates that each read
     saw.
     """
-    judged = check_set_levels(story)
+    judged = check_set_levels(history)
     if isinstance(judged, Evidence):
         judged = dict.fromkeys(MERGED_LEVELS, LevelResult("invalid", judged))
     else:
         judged.update(dict.fromkeys(CAUSAL_LEVELS, judged["causal-consistency"]))
         judged["linearizable"] = (
-            check_set_linearizable(story) if story.tells else _broken_below(judged)
+            check_set_linearizable(history) if history.tells else _broken_below(judged)
         )
-    verdicts = {name: _verdict(name, one, story.ops) for name, one in judged.items()}
+    verdicts = {name: _verdict(name, result, history.ops) for name, result in judged.items()}
     if verdicts["linearizable"].status == "unknown":
-        verdicts["linearizable"] = search_linearization(story.ops, "set", budget)
+        verdicts["linearizable"] = search_linearization(history.ops, "set", budget)
     for stronger, weaker in (
         ("linearizable", MERGED_LEVELS),
         ("sequential", (*CAUSAL_LEVELS, "PRAM")),
@@ -101,7 +101,7 @@ def _levels(story: CommutingHistory, budget: int) -> dict[str, Verdict]:
             implied = LevelResult("valid", None, f"implied by {stronger}")
             for name in weaker:
                 if verdicts[name].status != "valid":
-                    verdicts[name] = _verdict(name, implied, story.ops)
+                    verdicts[name] = _verdict(name, implied, history.ops)
     return {name: verdicts[name] for name in MERGED_LEVELS}
 
 
@@ -123,10 +123,10 @@ def check_commuting_linearizable(
     """
     if kind == "counter":
         return _linear_counter(ops, _verified(ops, witness), budget)
-    story = CommutingHistory(ops)
-    if story.tells and story.thin is None:
-        return _verdict("linearizable", check_set_linearizable(story), ops)
-    judged = check_regular(story)
+    history = CommutingHistory(ops)
+    if history.tells and history.thin is None:
+        return _verdict("linearizable", check_set_linearizable(history), ops)
+    judged = check_regular(history)
     if judged.status == "invalid":
         return _verdict("linearizable", judged, ops)
     verdict = search_linearization(ops, kind, budget)
@@ -144,14 +144,14 @@ def _linear_counter(
     The witness is skipped if a read lacks an acknowledged update, because it cannot then show a
     linearization.
     """
-    told = seen is not None and _all_acknowledged(ops, seen)
+    is_regular = seen is not None and _all_acknowledged(ops, seen)
     if (
         seen is not None
-        and told
+        and is_regular
         and (judged := check_set_linearizable(CommutingHistory(ops, seen))).status == "valid"
     ):
         return _verdict("linearizable", judged, ops)
-    proof = refute_by_totals(ops, ("regular",) if told else ())
+    proof = refute_by_totals(ops, ("regular",) if is_regular else ())
     if proof is None:
         return search_linearization(ops, "counter", budget)
     return _verdict("linearizable", LevelResult("invalid", proof), ops, "totals")
@@ -183,12 +183,12 @@ def visible_updates_by_read(
     """
     if kind == "counter":
         return _verified(ops, witness)
-    story = CommutingHistory(ops)
-    if not story.tells or story.thin is not None:
+    history = CommutingHistory(ops)
+    if not history.tells or history.thin is not None:
         return None
     return {
-        read: [story.updates[n] for n in iter_set_bits(bits)]
-        for read, bits in story.present.items()
+        read: [history.updates[n] for n in iter_set_bits(bits)]
+        for read, bits in history.present.items()
     }
 
 

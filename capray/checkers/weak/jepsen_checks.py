@@ -37,8 +37,8 @@ def _reads(ops: Ops) -> list[Operation]:
 
 def _bank(ops: Ops) -> str:
     answers = [accounts for op in _reads(ops) if (accounts := balances(op.result))]
-    one_total = len({sum(one.values()) for one in answers}) == 1
-    if not one_total or any(amount < 0 for one in answers for amount in one.values()):
+    one_total = len({sum(answer.values()) for answer in answers}) == 1
+    if not one_total or any(amount < 0 for answer in answers for amount in answer.values()):
         return ""
     return (
         "Jepsen's bank checker, which requires that all reads have the same total and no "

@@ -60,9 +60,9 @@ def real_time_edges(ops: Sequence[Operation], some: Sequence[int]) -> list[tuple
         while at < len(by_end) and by_end[at][0] < begin:
             ended.append(by_end[at])
             at += 1
-        newest = max((ops[one].invoke for _, one in ended), default=0)
-        ended = [(end, one) for end, one in ended if end >= newest]
-        pairs += [(one, i) for _, one in ended]
+        newest = max((ops[earlier].invoke for _, earlier in ended), default=0)
+        ended = [(end, earlier) for end, earlier in ended if end >= newest]
+        pairs += [(earlier, i) for _, earlier in ended]
     return pairs
 
 

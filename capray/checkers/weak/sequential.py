@@ -180,8 +180,8 @@ def _place_reads(
         now = at.get(op.process, 0)
         if i in rank:
             if rank[i] <= now:
-                told = f"{show_op(op)} stands before what its process had done or seen"
-                return evidence_of(ops, [i], told)
+                description = f"{show_op(op)} stands before what its process had done or seen"
+                return evidence_of(ops, [i], description)
             if op.type == "ok":
                 at[op.process] = rank[i]
             continue

@@ -77,7 +77,7 @@ def session_offences(
         return None
     for positions in sessions.of.values():
         if among is None or not among.isdisjoint(positions):
-            _walk(sessions, positions, among)
+            _check_session(sessions, positions, among)
     return {name: sorted(set(sessions.broken[name])) for name in GUARANTEES}
 
 
@@ -208,7 +208,9 @@ def _highest(line: _Line | None, place: int) -> int:
     return line[1][n - 1] if n else LONG_AGO_US
 
 
-def _walk(sessions: _Sessions, positions: list[int], among: AbstractSet[int] | None) -> None:
+def _check_session(
+    sessions: _Sessions, positions: list[int], among: AbstractSet[int] | None
+) -> None:
     """Record the violations of the session whose operations are at `positions`.
 
     If `among` is given, only the reads at those positions are checked.
@@ -230,7 +232,7 @@ def _walk(sessions: _Sessions, positions: list[int], among: AbstractSet[int] | N
                 broken["read_your_writes"].append(i)
             if read.get(op.key, LONG_AGO_US) > bound:
                 broken["monotonic_reads"].append(i)
-            _others(sessions, i, source, bound, shown)
+            _check_other_sessions(sessions, i, source, bound, shown)
         if source >= 0:
             read[op.key] = max(read.get(op.key, LONG_AGO_US), sessions.rank[source])
             writer = ops[source].process
@@ -238,7 +240,9 @@ def _walk(sessions: _Sessions, positions: list[int], among: AbstractSet[int] | N
                 shown[writer] = max(shown.get(writer, -1), sessions.place[source])
 
 
-def _others(sessions: _Sessions, i: int, source: int, bound: int, shown: dict[int, int]) -> None:
+def _check_other_sessions(
+    sessions: _Sessions, i: int, source: int, bound: int, shown: dict[int, int]
+) -> None:
     """Check read `i` for monotonic writes and writes-follow-reads.
 
     `shown` maps each other session to the index of its latest write that the reading session has

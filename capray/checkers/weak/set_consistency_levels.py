@@ -65,7 +65,9 @@ def check_set_levels(story: CommutingHistory) -> dict[str, LevelResult] | Eviden
     if by_causes.status == "invalid":
         levels["sequential"] = by_causes
     else:
-        levels["sequential"] = _told_order(story) if story.tells else check_set_sequential(causal)
+        levels["sequential"] = (
+            _check_known_visibility(story) if story.tells else check_set_sequential(causal)
+        )
     return levels
 
 
@@ -162,11 +164,11 @@ class PramRule(MonotonicWritesRule):
                     past |= self.before[self.story.updates[n]] | 1 << n
                 self.seen[i] |= past & self.story.keys.get(self.story.ops[i].key, 0)
                 if own := self.seen[i] & self.story.later[i]:
-                    one = self.story.updates[next(iter_set_bits(own))]
+                    later_update = self.story.updates[next(iter_set_bits(own))]
                     raise Contradiction(
                         evidence_of(
                             self.story.ops,
-                            [i, one],
+                            [i, later_update],
                             f"{describe_commuting_op(self.story.ops[i])}, with what it added only later",
                         )
                     )
@@ -294,9 +296,9 @@ def _cycle(story: CommutingHistory, into: dict[int, set[int]], waits: dict[int, 
         walked[i] = len(walked)
         i = next(a for a in into[i] if waits[a])
     ring = [event for event, place in walked.items() if place >= walked[i]][::-1]
-    told = " -> ".join(describe_commuting_op(story.ops[event]) for event in ring[:8])
+    steps = " -> ".join(describe_commuting_op(story.ops[event]) for event in ring[:8])
     return evidence_of(
-        story.ops, ring, "each must come before the next, and the last before the first: " + told
+        story.ops, ring, "each must come before the next, and the last before the first: " + steps
     )
 
 
@@ -309,7 +311,7 @@ def check_set_sequential(causal: CausalRule) -> LevelResult:
     story, forced = causal.story, CausalRule(causal.story)
     try:
         propagate_constraints(forced)
-        order = _ordered(forced)
+        order = _forced_edges(forced)
     except Contradiction as broken:
         return LevelResult("invalid", broken.evidence)
     latest = RegularRule(story)
@@ -335,10 +337,12 @@ def check_set_linearizable(story: CommutingHistory) -> LevelResult:
     """Check a set or counter for linearizability if the updates that each read saw are fully
     known.
     """
-    return _told_order(story, real_time_edges(story.ops, story.events))
+    return _check_known_visibility(story, real_time_edges(story.ops, story.events))
 
 
-def _told_order(story: CommutingHistory, more: Sequence[tuple[int, int]] = ()) -> LevelResult:
+def _check_known_visibility(
+    story: CommutingHistory, more: Sequence[tuple[int, int]] = ()
+) -> LevelResult:
     """Check that one order of all events respects program order, known visibility and the extra
     edges `more`.
 
@@ -365,7 +369,7 @@ def _kept(rule: VisibilityRule) -> list[tuple[int, int]]:
     ]
 
 
-def _ordered(rule: CausalRule) -> list[tuple[int, int]]:
+def _forced_edges(rule: CausalRule) -> list[tuple[int, int]]:
     """Return edges that every sequentially consistent order of a set's history must contain."""
     story = rule.story
     edges = {*rule.edges(), *_kept(rule)}

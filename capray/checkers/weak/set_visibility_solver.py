@@ -429,7 +429,7 @@ def candidate_removes(rule: VisibilityRule, read: int, effective: int) -> list[l
     for remove in iter_set_bits(seen & ~adds & effective):
         gone |= 1 << story.target[remove]
         if present >> story.target[remove] & 1:
-            raise Contradiction(_still(rule, read, remove))
+            raise Contradiction(_removed_element_evidence(rule, read, remove))
     wanted = []
     for add in iter_set_bits(seen & adds & ~present & ~gone):
         options = [
@@ -438,7 +438,7 @@ def candidate_removes(rule: VisibilityRule, read: int, effective: int) -> list[l
             if rule.could(m, read) and not _spoils(rule, read, m, effective)
         ]
         if not options:
-            raise Contradiction(_missing(rule, read, add))
+            raise Contradiction(_missing_element_evidence(rule, read, add))
         wanted.append(options)
     return wanted
 
@@ -452,21 +452,21 @@ def _spoils(rule: VisibilityRule, read: int, remove: int, effective: int) -> boo
     return bool(rule.brings(remove) & (effective & rule.story.against[read] | rule.unseen[read]))
 
 
-def _missing(rule: VisibilityRule, read: int, add: int) -> Evidence:
-    story, one = rule.story, rule.story.updates[add]
+def _missing_element_evidence(rule: VisibilityRule, read: int, add: int) -> Evidence:
+    story, update = rule.story, rule.story.updates[add]
     why = ", and no remove that it can have seen explains that" if story.removes.get(add) else ""
-    told = (
+    problem = (
         f"{describe_commuting_op(story.ops[read])}, without what it must have seen{why}: "
-        f"{describe_commuting_op(story.ops[one])}; {rule.why}"
+        f"{describe_commuting_op(story.ops[update])}; {rule.why}"
     )
-    return evidence_of(story.ops, [read, one], told)
+    return evidence_of(story.ops, [read, update], problem)
 
 
-def _still(rule: VisibilityRule, read: int, remove: int) -> Evidence:
-    story, one = rule.story, rule.story.updates[remove]
-    op = story.ops[one]
-    told = (
+def _removed_element_evidence(rule: VisibilityRule, read: int, remove: int) -> Evidence:
+    story, update = rule.story, rule.story.updates[remove]
+    op = story.ops[update]
+    problem = (
         f"{describe_commuting_op(story.ops[read])}, {op.value!r} among them, whose remove by process "
         f"{op.process} it must have seen; {rule.why}"
     )
-    return evidence_of(story.ops, [read, one], told)
+    return evidence_of(story.ops, [read, update], problem)
