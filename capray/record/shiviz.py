@@ -64,7 +64,11 @@ def events(record: Record) -> list[Event]:
     out = []
     for number, message in enumerate(record.trace):
         what, src, dst = f"{message.label} ({message.kind})", f"n{message.src}", f"n{message.dst}"
-        lost = "" if message.arrived is not None else f", dropped: {message.dropped or 'not told'}"
+        lost = (
+            ""
+            if message.arrived is not None
+            else f", dropped: {message.dropped or 'unknown reason'}"
+        )
         out.append(Event(message.sent, SEND, src, number, f"send {what} to {dst}{lost}"))
         if message.arrived is not None:
             out.append(Event(message.arrived, RECEIVE, dst, number, f"receive {what} from {src}"))
@@ -80,10 +84,10 @@ def _asked(op: Operation) -> list[Event]:
         return []
     host, asked = f"n{op.node}", f"{op.f} {op.key}"
     asked += "" if op.f == "read" else f" = {json.dumps(op.value)}"
-    out = [Event(op.invoke, ASK, host, -1, f"client {op.process} asks {asked}")]
+    out = [Event(op.invoke, ASK, host, -1, f"client {op.process} invokes {asked}")]
     if op.complete is not None:
         answer = f" -> {json.dumps(op.result)}" if op.f == "read" and op.type == "ok" else ""
-        text = f"client {op.process} gets {op.type} for {asked}{answer}"
+        text = f"client {op.process} completes {asked}{answer} ({op.type})"
         out.append(Event(op.complete, ANSWER, host, -1, text))
     return out
 

@@ -24,6 +24,7 @@ class RequestOutcome(NamedTuple):
         wait_us: The latency, or None for a poll, which waits for new records by design.
         unread: Whether another client overwrote this update without having read it.
         group: The group of the remote client that sent the request, if any.
+        timed_out: Whether a `missing` request timed out. Otherwise it was rejected.
     """
 
     at: float
@@ -33,6 +34,7 @@ class RequestOutcome(NamedTuple):
     wait_us: int | None = 0
     unread: bool = False
     group: str = ""
+    timed_out: bool = False
 
 
 class OutcomeRow(NamedTuple):

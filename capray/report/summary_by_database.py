@@ -147,7 +147,7 @@ class PartitionSummary(NamedTuple):
     def broke(self) -> str:
         """The faults other than the partition as a phrase that follows "with", or "" for none."""
         own = {store.broke for store in self.stores}
-        return own.pop() if len(own) == 1 else f"faults of their own among {self.nodes} nodes"
+        return own.pop() if len(own) == 1 else f"different faults for each configuration"
 
     @property
     def shows_theorem(self) -> bool:

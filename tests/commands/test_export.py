@@ -116,7 +116,7 @@ def test_what_was_sent_after_an_event_is_not_before_it(record: Record) -> None:
 def test_clients_and_faults_stand_in_it(record: Record) -> None:
     texts = [text for text, _, _ in parsed(format_shiviz_log(record))]
     assert any("2s: partition " in text and text.endswith("begins") for text in texts) and any(
-        " asks write k" in text for text in texts
+        " invokes write k" in text for text in texts
     )
 
 

@@ -153,7 +153,7 @@ def _draw_request(
         "said"
         if request.wrong
         else "ink"
-        if without or request.answer in ("rejected", "failed")
+        if without or request.answer in ("rejected", "failed", "timed out")
         else "answered"
     )
     begin = places[request.begin]
@@ -219,7 +219,7 @@ def plot_record_violation(record: Record, title: str) -> tuple[Any, str] | None:
     said = escape_for_plotly(f"key {evidence.key}; " if evidence.key is not None else "")
     said += (
         f"the {len(evidence.operations)} operations that prove it, by process, from invocation to "
-        "completion; dotted: by then it could not be linearized"
+        "completion; no valid order exists beyond the dotted line"
     )
     words = "Why it was not linearizable: " + escape_for_plotly(title)
     apply_common_layout(figure, words, said, 190 + 44 * max(2, processes))

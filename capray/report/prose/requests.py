@@ -10,6 +10,7 @@ import re
 from collections.abc import Container, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from capray.measures.inputs.phases import is_unanswered
 from capray.record.record import Operation
 
 _KEYWORD = re.compile(r":[A-Za-z][\w.-]*")  # an EDN keyword
@@ -153,8 +154,10 @@ def describe_response(op: Operation) -> str:
     """
     if op.type == "info" or op.complete is None:
         return "outcome unknown"
-    if op.type == "fail" or op.result is False:
-        return "rejected" if op.result is False else "failed"
+    if op.result is False:
+        return "rejected"
+    if op.type == "fail":
+        return "timed out" if is_unanswered(op) else "failed"
     return (
         "ok"
         if op.result is None and op.f not in (*READS, "dequeue") or op.result is True

@@ -30,6 +30,7 @@ from capray.measures.inputs.phases import (
     FaultTimeline,
     intended_start_us,
     is_ok,
+    is_unanswered,
     kind_of,
 )
 from capray.measures.inputs.trial_data import TrialData
@@ -166,10 +167,9 @@ def _requests(
         waits = 0 if op.complete is None else op.complete - intended_start_us(op)
         wait = None if op.f == "poll" else waits  # A poll waits for new records by design.
         group = "" if op.session is None else record.visitors[op.session].group
+        due_s, timed_out = intended_start_us(op) / S, is_unanswered(op)
         requests.append(
-            RequestOutcome(
-                intended_start_us(op) / S, node, kind_of(op), mark, wait, id(op) in unread, group
-            )
+            RequestOutcome(due_s, node, kind_of(op), mark, wait, id(op) in unread, group, timed_out)
         )
     return requests
 
@@ -358,7 +358,10 @@ def _old(row: OutcomeRow) -> list[str]:
 def _lost(row: OutcomeRow) -> list[str]:
     """Return clauses that count the lost writes and the lost updates in `row`."""
     said = []
-    for count, what in ((row.lost, "write{} lost"), (row.unread, "update{} overwritten unread")):
+    for count, what in (
+        (row.lost, "write{} lost"),
+        (row.unread, "update{} lost to concurrent writers"),
+    ):
         if count:
             said.append(f"{count:,} {what.format(' was' if count == 1 else 's were')}")
     return said
@@ -378,8 +381,11 @@ def _who_was_not_served(main: OutcomeRow, sides: Sequence[OutcomeRow]) -> str:
     none = next((row for row in sides if row.asked and (row.share or 0) <= NONE), None)
     if none is None:
         return f"only {percent(main.share)} of requests"
-    by_size = none.label[0].isdigit()
-    return f"no request {'on the side with' if by_size else 'at'} {none.label}"
+    if not none.label[0].isdigit():
+        return f"no request at {none.label}"
+    if len(sides) == 2:
+        return f"no request on the {'minority' if none is sides[0] else 'majority'} side"
+    return f"no request on the side with {none.label}"
 
 
 # ---- linearizability -----------------------------------------------------------------------------

@@ -185,7 +185,7 @@ def test_where_trials_take_long_the_first_are_shown_meanwhile(
 
 
 def test_a_single_run_says_that_it_is_one_of_several(whole: Path) -> None:
-    assert "One of 2 runs. 1 of 3 machines" in (whole / "report.html").read_text()
+    assert "This is one of 2 trials. 1 of 3 nodes" in (whole / "report.html").read_text()
 
 
 @pytest.mark.parametrize(("out", "page"), [("both", "both/comparison.html"), ("a.html", "a.html")])

@@ -15,6 +15,7 @@ from capray.measures.measure import measure
 from capray.record.record import FaultWindow, Record
 from capray.report.figures.static.request_strips import draw_trial
 from capray.report.pages.trial_section import outcome_entropy
+from capray.report.prose.requests import describe_response
 from capray.report.prose.story_formatting import print_story
 from capray.report.prose.trial import describe_trial, find_outcome_phases, summarize_trial
 from capray.report.prose.trial_faults import WORDS
@@ -81,7 +82,7 @@ def down(kind: str, *nodes: int, until: int = 25) -> FaultWindow:
         (
             [CUT],
             {"read": (0, 5), "write": (0, 5)},
-            FIRST + "no read was stale, but no request on the side with 2 nodes succeeded.",
+            FIRST + "no read was stale, but no request on the minority side succeeded.",
         ),
         (
             [CUT],
@@ -159,8 +160,8 @@ def test_every_fault_is_shown_and_said_above_the_requests() -> None:
     raw = {"policy": "etcd", "nodes": 3, "duration": "12s", "faults": faults}
     svg = draw_trial(summarize_trial(simulate(from_dict(raw), 1)), "etcd")
     assert svg.count('opacity=".07"') == 2
-    assert re.findall(r">(network partition|healed|while paused|over)<", svg) == [
-        *("network partition", "healed", "while paused", "over")
+    assert re.findall(r">(network partition|healed|while paused|ended)<", svg) == [
+        *("network partition", "healed", "while paused", "ended")
     ]
 
 
@@ -184,6 +185,19 @@ def test_sentence_and_rows_have_the_numbers_of_the_measures(
     )
 
 
+@pytest.mark.parametrize(("error", "result"), [("no-leader", "failed"), ("timeout", "timed out")])
+def test_rejections_and_timeouts_are_shown_differently(error: str, result: str) -> None:
+    trial = record([CUT], read=(0, 5), write=ALL)
+    failed = [op for op in trial.history if op.type == "fail"]
+    for op in failed:
+        op.error = error
+    svg = draw_trial(summarize_trial(trial), "toy")
+    short_lines = re.findall(r"M[\d.]+ \d+v8(?!\d)", svg)
+    assert bool(short_lines) == (error != "timeout")
+    assert ">rejected<" in svg and ">timed out<" in svg
+    assert describe_response(failed[0]) == result
+
+
 def test_a_strip_says_the_share_of_the_rows() -> None:
     """Of ten reads four have no answer, and four of the other six are out of date."""
     marks = ["stale", "answered", "missing", "stale", "missing"]
@@ -199,7 +213,7 @@ def test_updates_that_others_wrote_over_are_in_the_sentence() -> None:
     scenario = {"policy": "zookeeper", "nodes": 3, "duration": "9s", "workload": workload}
     found = simulate({**scenario, "clients": [{"count": 6}]}, 1)
     lost = measure(found)["lost_updates"]
-    assert lost > 1 and f"{lost} updates were overwritten unread" in describe_trial(
+    assert lost > 1 and f"{lost} updates were lost to concurrent writers" in describe_trial(
         summarize_trial(found)
     )
 

@@ -219,14 +219,14 @@ def _operation(op: Operation, wrong: WrongAnswer | None) -> str:
         said += f" = {op.value}"
     elif op.type == "ok":
         said += f" -> {op.result}"
-    said += f", {op.type}"
+    said += ", ok" if op.type == "ok" else f", {TICKS[_outcome(op, wrong)].name}"
     if op.complete is not None:
         said += f" {show_us(op.complete - intended_start_us(op))}"
     if wrong is not None:
-        age = f"overwritten {show_us(wrong.age_us)} before"
+        age = f"stale: overwritten {show_us(wrong.age_us)} before"
         said += ", but lost" if wrong.how == LOST else f", {age}"
     said += f" ({op.error})" if op.error else ""
-    return escape_for_plotly(said + ", final" * op.final)
+    return escape_for_plotly(said + ", final read" * op.final)
 
 
 def _counted(record: Record, outcomes: Mapping[str, Sequence[object]]) -> str:
@@ -249,7 +249,7 @@ def fault_name(fault: FaultWindow) -> str:
     """
     if fault.groups:
         sides = " | ".join(",".join(map(str, group)) for group in fault.groups)
-        return f"{fault.shape or 'cut'} {sides}"
+        return f"{fault.shape or 'partition'} {sides}"
     return fault.kind + (" " + ",".join(f"n{node}" for node in fault.nodes) if fault.nodes else "")
 
 

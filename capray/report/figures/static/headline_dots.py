@@ -273,7 +273,7 @@ class DotsDrawing(Drawing):
         if thick:
             said = store.why or (store.label if store.label != store.name else "")
             if store.broke != self.cut.broke:
-                said = f"with {store.broke or 'no fault of its own'}"
+                said = f"with {store.broke or 'no other fault'}"
             if not self.common:
                 said = f"{' | '.join(str(side.machines) for side in store.sides)}  {said}".strip()
             self.text(0, _short(said, 50), 12, "faint", down=38)

@@ -24,6 +24,7 @@ from capray.theme import LIGHT
 SAID = {"stale": "stale", "missing": "unavailable", "lost": "lost"}
 LOOKS = {
     "missing": ("missing", 1.1),
+    "rejected": ("ink", 1.1),
     "answered": ("answered", 2.2),
     "stale": ("stale", 2.2),
     "lost": ("stale", 2.2),
@@ -53,6 +54,11 @@ def draw_trial(
     figure.seconds()
     figure.legend()
     return figure.svg(f"{name}: {words}" if name else words)
+
+
+def _look_of(request: RequestOutcome) -> str:
+    """Return a request's key in `LOOKS`, which separates rejections from timeouts."""
+    return "rejected" if request.mark == "missing" and not request.timed_out else request.mark
 
 
 class StripsDrawing(Drawing):
@@ -118,7 +124,7 @@ class StripsDrawing(Drawing):
                 continue
             self.text(since, said, 12.5, "cut", 700, down=-6)
             free = since + LETTER * len(said) + 6
-            after, over = max(until + 3, free), "healed" if fault.groups else "over"
+            after, over = max(until + 3, free), "healed" if fault.groups else "ended"
             following = [self.at(one.at / S) for one in faults[number + 1 :]]
             if fault.until is not None and after + LETTER * len(over) < min(
                 [self.width, *following]
@@ -141,8 +147,9 @@ class StripsDrawing(Drawing):
         self.y += 17
         for mark, (colour, width) in LOOKS.items():
             # Lines at the same position are drawn only once.
-            places = dict.fromkeys(f"{self.at(one.at):.1f}" for one in own if one.mark == mark)
-            way = "".join(f"M{x} {self.y:.0f}v{high}" for x in places)
+            places = dict.fromkeys(f"{self.at(one.at):.1f}" for one in own if _look_of(one) == mark)
+            length = high // 3 if mark == "rejected" else high
+            way = "".join(f"M{x} {self.y + high - length:.0f}v{length}" for x in places)
             self.path(way, colour, width if self.wide else min(width, 1.2))
         self.text(self.left - 9, name, 13, "faint", anchor="end", down=high / 2 + 4)
         self.y += high + 3
@@ -160,13 +167,19 @@ class StripsDrawing(Drawing):
     def legend(self) -> None:
         """Draw the legend that explains the colours of the requests."""
         x = self.left if self.wide else 0.0
-        said = {"answered": "succeeded", "stale": "stale", "missing": "rejected or timed out"}
+        said = {
+            "answered": "succeeded",
+            "stale": "stale",
+            "rejected": "rejected",
+            "missing": "timed out",
+        }
         there = {one.mark for one in self.trial.requests}
         if "lost" in there:  # Lost writes have the same colour as stale reads.
             said["stale"] = "stale or lost" if "stale" in there else "lost"
-        for mark in ("answered", "stale", "missing"):
-            stroke = f"M{x + 3:g} {self.y - 11:.1f}v13"
-            self.path(stroke, LOOKS[mark][0], 3 if mark != "missing" else 1.5)
+        for mark in said:
+            length = 5 if mark == "rejected" else 13
+            stroke = f"M{x + 3:g} {self.y + 2 - length:.1f}v{length}"
+            self.path(stroke, LOOKS[mark][0], 3 if mark in ("answered", "stale") else 1.5)
             self.text(x + 10, said[mark], 13)
             x += (36 if self.wide else 22) + 6.8 * len(said[mark])
         if self.wide:
