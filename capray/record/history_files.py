@@ -153,20 +153,20 @@ def read_merged_history(
     names: dict[int, str] = {}
     lines: list[int] = []
     for path in paths:
-        one = read_file(path, columns)
-        if not one.timed:
+        history = read_file(path, columns)
+        if not history.timed:
             raise InputError(
                 f"{path}: the file has no timestamps, which --together needs to merge the "
                 "logs of one run"
             )
         numbers: dict[int, int] = {}
-        for i, op in enumerate(one.operations):
+        for i, op in enumerate(history.operations):
             if op.process not in numbers:
                 numbers[op.process] = number = len(names)
-                names[number] = f"{one.names.get(op.process, op.process)} of {Path(path).name}"
+                names[number] = f"{history.names.get(op.process, op.process)} of {Path(path).name}"
             op.process = numbers[op.process]
-            lines.append(one.line(i))
-        ops += one.operations
+            lines.append(history.line(i))
+        ops += history.operations
     return HistoryFile(ops, lines.__getitem__, names)
 
 
@@ -230,11 +230,13 @@ def validate(ops: Sequence[Operation], where: Where) -> None:
             )
         before = last.get(op.process)
         if before is not None:
-            _take_turns(ops[before], op, where, before, i)
+            _require_no_overlap(ops[before], op, where, before, i)
         last[op.process] = i
 
 
-def _take_turns(former: Operation, op: Operation, where: Where, before: int, i: int) -> None:
+def _require_no_overlap(
+    former: Operation, op: Operation, where: Where, before: int, i: int
+) -> None:
     """Raise InputError if `op` overlaps or duplicates `former`, its process's previous operation.
 
     An operation of unknown outcome (`info`) does not block its process.
@@ -260,30 +262,30 @@ def _take_turns(former: Operation, op: Operation, where: Where, before: int, i: 
 
 
 def _read(path: str | Path, columns: Mapping[str, str]) -> HistoryFile:
-    path = _within(Path(path)) if Path(path).is_dir() else path
+    path = _find_history_file(Path(path)) if Path(path).is_dir() else path
     text = read_text(path)
     require_enough_memory(text, path)
-    ops = None if columns else _as_ours(text)
+    ops = None if columns else _decode_native(text)
     if ops is None or has_begin_and_commit({op.f for op in ops}):
         require_enough_memory(text, path, BYTES_A_FOREIGN_LINE)
         with warnings.catch_warnings(record=True) as notes:  # Notes are dropped if reading fails.
             warnings.simplefilter("always")
             history = _read_foreign(text, str(path), columns)
-        for one in notes:
-            warnings.warn(one.message, stacklevel=2)
+        for note in notes:
+            warnings.warn(note.message, stacklevel=2)
         return history
     convert_epoch_times_to_us(ops)
     for op in ops:
         if op.type == "info":
             clear_info_completion(op)
-    _answers_in_place(ops)
+    _move_read_results(ops)
     lines: list[int] = []
     history = HistoryFile(ops, lambda i: (lines or _written_lines(text, lines))[i], {})
     validate(ops, lambda i: f"{path}:{history.line(i)}")
     return history
 
 
-def _within(folder: Path) -> Path:
+def _find_history_file(folder: Path) -> Path:
     """Return the history file in the directory of a Jepsen run, or raise InputError if it has
     none.
     """
@@ -296,7 +298,7 @@ def _within(folder: Path) -> Path:
     )
 
 
-def _as_ours(text: str) -> list[Operation] | None:
+def _decode_native(text: str) -> list[Operation] | None:
     """Decode JSON Lines in capray's own format, or return None if the text has another format."""
     with suppress(msgspec.MsgspecError):
         return _DECODER.decode_lines(text)
@@ -339,7 +341,7 @@ def _read_foreign(text: str, file: str, columns: Mapping[str, str]) -> HistoryFi
         ops, places = rows_to_operations(table, file, called)
         if "result" not in table.columns:
             _note_no_results(ops)
-        _answers_in_place(ops)
+        _move_read_results(ops)
     if has_statements:
         ops, places = join_statements(ops, places, file, id_column)
     if has_statements or not has_events:
@@ -382,9 +384,9 @@ def _are_events(table: ColumnTable) -> bool:
     """Return whether the rows are separate invocations and completions rather than whole
     operations.
     """
-    there = table.columns.keys()
+    names = table.columns.keys()
     return (
-        not {"time", "type"}.isdisjoint(there) and "invoke" not in there and "complete" not in there
+        not {"time", "type"}.isdisjoint(names) and "invoke" not in names and "complete" not in names
     )
 
 
@@ -410,7 +412,7 @@ def _written_lines(text: str, lines: list[int]) -> list[int]:
     return lines
 
 
-def _answers_in_place(ops: Sequence[Operation]) -> None:
+def _move_read_results(ops: Sequence[Operation]) -> None:
     """Move the results of reads from `value`, where Jepsen stores them, to `result`.
 
     Nothing changes if any successful read already has a `result`.

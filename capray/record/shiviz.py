@@ -73,26 +73,26 @@ def events(record: Record) -> list[Event]:
         if message.arrived is not None:
             out.append(Event(message.arrived, RECEIVE, dst, number, f"receive {what} from {src}"))
     for op in record.history:
-        out += [event for event in _asked(op) if first <= event.at <= last]
+        out += [event for event in _operation_events(op) if first <= event.at <= last]
     for fault in record.faults:
-        out += [event for event in _fault(fault) if first <= event.at <= last]
+        out += [event for event in _fault_events(fault) if first <= event.at <= last]
     return sorted(out)
 
 
-def _asked(op: Operation) -> list[Event]:
+def _operation_events(op: Operation) -> list[Event]:
     if op.node is None:
         return []
-    host, asked = f"n{op.node}", f"{op.f} {op.key}"
-    asked += "" if op.f == "read" else f" = {json.dumps(op.value)}"
-    out = [Event(op.invoke, ASK, host, -1, f"client {op.process} invokes {asked}")]
+    host, request = f"n{op.node}", f"{op.f} {op.key}"
+    request += "" if op.f == "read" else f" = {json.dumps(op.value)}"
+    out = [Event(op.invoke, ASK, host, -1, f"client {op.process} invokes {request}")]
     if op.complete is not None:
         answer = f" -> {json.dumps(op.result)}" if op.f == "read" and op.type == "ok" else ""
-        text = f"client {op.process} completes {asked}{answer} ({op.type})"
+        text = f"client {op.process} completes {request}{answer} ({op.type})"
         out.append(Event(op.complete, ANSWER, host, -1, text))
     return out
 
 
-def _fault(fault: FaultWindow) -> list[Event]:
+def _fault_events(fault: FaultWindow) -> list[Event]:
     where = " | ".join(
         ",".join(f"n{node}" for node in group) for group in fault.groups
     ) or ",".join(f"n{node}" for node in fault.nodes)

@@ -69,34 +69,36 @@ def normalize_columns(
     Return the table, and the file's name for each field that was renamed. Print a note about
     ignored columns, and raise InputError if one of them might change the verdict.
     """
-    there = table.columns
-    if "valid?" in there:
+    file_columns = table.columns
+    if "valid?" in file_columns:
         raise InputError(
             f"{file}: this file is not a history, but Jepsen's results. The history is the "
             "file history.edn in the same directory."
         )
     if (
         not columns
-        and OWN.issuperset(there)
-        and "f" in there
-        and not {"invoke", "time"} <= {*there}
+        and OWN.issuperset(file_columns)
+        and "f" in file_columns
+        and not {"invoke", "time"} <= {*file_columns}
     ):
         return table, {}
     words = {theirs: word for word, theirs in columns.items() if word in OUR_WORDS}
     fields = {field: name for field, name in columns.items() if field not in OUR_WORDS}
-    told = _told(fields, list(there), file)
-    ours = {name: field for name, field in told.items() if field != OTHER}
-    ours |= _usual_names(table, told)
-    others = [name for name in there if name not in {**ours, **told}]
-    table, pair = _with_pairs(table, ours, others)
+    explicit = _explicit_mappings(fields, list(file_columns), file)
+    mapped = {name: field for name, field in explicit.items() if field != OTHER}
+    mapped |= _usual_names(table, explicit)
+    others = [name for name in file_columns if name not in {**mapped, **explicit}]
+    table, pair = _merge_cas_columns(table, mapped, others)
     others = [name for name in others if name not in pair]
-    if idle := check_unused_columns(table, ours, others, file, told):
-        way = (
-            "" if "key" in ours.values() else " If one of them is the key, add --columns key=NAME."
+    if ignored := check_unused_columns(table, mapped, others, file, explicit):
+        advice = (
+            ""
+            if "key" in mapped.values()
+            else " If one of them is the key, add --columns key=NAME."
         )
-        warn_input(f"These fields are ignored: {', '.join(idle)}.{way}")
-    called = {field: name for name, field in ours.items() if name != field}
-    left_out = {name for name in others if name in called} | {*told} - {*ours}
+        warn_input(f"These fields are ignored: {', '.join(ignored)}.{advice}")
+    called = {field: name for name, field in mapped.items() if name != field}
+    left_out = {name for name in others if name in called} | {*explicit} - {*mapped}
     table = table.renamed({name: field for field, name in called.items()}, left_out)
     changed = {}
     if "type" in called:
@@ -108,7 +110,7 @@ def normalize_columns(
     return ColumnTable(table.lines, {**table.columns, **changed}), called
 
 
-def _with_pairs(
+def _merge_cas_columns(
     table: ColumnTable, ours: dict[str, str], others: Sequence[str]
 ) -> tuple[ColumnTable, tuple[str, ...]]:
     """Merge separate old and new columns of compare-and-sets into values of the form `[old, new]`.
@@ -134,36 +136,38 @@ def _with_pairs(
     return ColumnTable(table.lines, {**table.columns, name: values}), (old, new)
 
 
-def _told(columns: Mapping[str, str], there: Sequence[str], file: str) -> dict[str, str]:
+def _explicit_mappings(
+    columns: Mapping[str, str], file_columns: Sequence[str], file: str
+) -> dict[str, str]:
     """Map each column that `--columns` names to its field. Raise InputError if a column is
     missing.
     """
-    told = {}
+    mappings = {}
     for field, names in columns.items():
         for name in names.split("|") if field == OTHER else (names,):
-            if name not in there:
-                accepts = "a column of " + file + ": " + ", ".join(there)
+            if name not in file_columns:
+                accepts = "a column of " + file + ": " + ", ".join(file_columns)
                 raise invalid_value(f"columns: {field}", name, accepts)
-            told[name] = field
-    return told
+            mappings[name] = field
+    return mappings
 
 
-def _usual_names(table: ColumnTable, told: Mapping[str, str]) -> dict[str, str]:
+def _usual_names(table: ColumnTable, explicit: Mapping[str, str]) -> dict[str, str]:
     """Map the columns that `--columns` did not name to capray's fields, using the known aliases."""
     free: dict[str, str] = {}
     for name in table.columns:
-        if name not in told:
-            free.setdefault(_use_of(name, table), name)
-    ours, taken = dict[str, str](), set(told.values())
+        if name not in explicit:
+            free.setdefault(_lookup_alias(name, table), name)
+    mapped, taken = dict[str, str](), set(explicit.values())
     for field in (*USUAL, *EXTRAS, "at", "final?"):
-        options = [one for one in (field, *USUAL.get(field, "").split()) if one in free]
+        options = [alias for alias in (field, *USUAL.get(field, "").split()) if alias in free]
         if options and field not in taken and not (field == "time" and "invoke" in taken):
-            ours[free.pop(options[0])] = field
+            mapped[free.pop(options[0])] = field
             taken.add(field)
-    return ours
+    return mapped
 
 
-def _use_of(name: str, table: ColumnTable) -> str:
+def _lookup_alias(name: str, table: ColumnTable) -> str:
     """Return the alias under which to look a column up. The cells decide if its name is
     ambiguous.
     """
@@ -202,7 +206,7 @@ def _holds_events(cells: Sequence[Any]) -> bool:
 
 def normalize_nested_fields(cells: Mapping[str, Any]) -> dict[str, Any]:
     """Rename the keys of a nested map in a row to the fields f, key, value and result."""
-    usual = {one: field for field in FIELDS[1:5] for one in (field, *USUAL[field].split())}
+    usual = {alias: field for field in FIELDS[1:5] for alias in (field, *USUAL[field].split())}
     usual |= dict.fromkeys(("type", "kind", "optype"), "f")
     return {
         usual.get(bare_column_name(name.lstrip(":")), name): cell for name, cell in cells.items()

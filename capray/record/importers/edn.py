@@ -108,7 +108,7 @@ def forms(text: str) -> Iterator[tuple[int, Any]]:
     either a sequence of maps or one vector of maps.
     """
     stack = [_Open("[", 0)]
-    given = stack[0]  # the collection whose items are yielded
+    outermost = stack[0]  # the collection whose items are yielded
     wrapped = _first_opener(text) in ("[", "(")
     known: dict[str, Any] = {}  # a cache of keywords and symbols, which repeat often
     line = counted = position = 0
@@ -128,14 +128,14 @@ def forms(text: str) -> Iterator[tuple[int, Any]]:
         elif kind == "open":
             stack.append(_Open(token, began))
             if wrapped and len(stack) == 2:
-                given, wrapped = stack[1], False
+                outermost, wrapped = stack[1], False
             continue
         elif kind == "close":
             if len(stack) == 1 or _CLOSER[stack[-1].opener] != token:
                 raise EdnError(_line(text, began), f"{token!r} has no matching opening bracket")
             closed = stack.pop()
-            if closed is given:
-                given = stack[0]
+            if closed is outermost:
+                outermost = stack[0]
                 continue
             began = closed.began
             if len(closed.items) % 2 and closed.opener == "{":
@@ -151,10 +151,10 @@ def forms(text: str) -> Iterator[tuple[int, Any]]:
         else:
             value = _literal(str(kind), token)
         stack[-1].add(value)
-        if stack[-1] is given and given.items:
+        if stack[-1] is outermost and outermost.items:
             line += text.count("\n", counted, began)
             counted = began
-            yield line + 1, given.items.pop()
+            yield line + 1, outermost.items.pop()
     if len(stack) > 1:
         opened = stack[-1]
         problem = f"the file ends inside the {opened.opener!r} opened here"

@@ -140,17 +140,17 @@ def _map(line: bytes) -> dict[str, Any]:
 # ---- lines with the same layout ------------------------------------------------------------------
 
 
-def _like_the_first(lines: _Lines, some: Places) -> tuple[Flags, dict[str, Column]]:
+def _like_the_first(lines: _Lines, candidates: Places) -> tuple[Flags, dict[str, Column]]:
     """Find the lines among `some` that have the first line's layout, and parse their columns.
 
     Return a mask of these lines and the columns, which are empty if the lines need the full parser.
     """
-    head, *others = lines.line(some[0]).split(_BETWEEN)
+    head, *others = lines.line(candidates[0]).split(_BETWEEN)
     tag, brace, cell = head.partition(b"{:")  # A tag may precede the map.
-    names = [one.partition(b" ")[0] for one in (cell, *others)]
+    names = [part.partition(b" ")[0] for part in (cell, *others)]
     marks = [tag + brace + names[0] + b" ", *(_BETWEEN + name + b" " for name in names[1:])]
-    alike = lines.before[some + 1] - lines.before[some] == len(others)
-    same = some[alike]
+    alike = lines.before[candidates + 1] - lines.before[candidates] == len(others)
+    same = candidates[alike]
     between = [lines.between[lines.before[same] + n] for n in range(len(others))]
     edges = [lines.begins[same], *between, lines.ends[same] - 1]
     fits = lines.signs[edges[-1]] == ord("}")
@@ -160,7 +160,7 @@ def _like_the_first(lines: _Lines, some: Places) -> tuple[Flags, dict[str, Colum
         fits &= is_word == is_word[0]
     alike[alike] = fits
     if not alike[0] or len(set(names)) < len(names):
-        return np.arange(len(some)) == 0, {}
+        return np.arange(len(candidates)) == 0, {}
     begins = [places[fits] + len(mark) for mark, places in zip(marks, edges)]
     ends = [places[fits] for places in edges[1:]]
     try:

@@ -37,13 +37,13 @@ def rows_to_operations(
 
     `called` maps capray's fields to the file's column names. Raise InputError for a malformed row.
     """
-    table = keep_client_rows(_spread(table))
-    _refuse_strangers(table, file)
+    table = keep_client_rows(_flatten_maps(table))
+    _require_operation_fields(table, file)
     names = ("f", "key", "value", "result", "type")
     functions, keys, values, results, types = (table.cells(name) for name in names)
     errors = table.cells("error")
     times = _read_times(table, file, called)
-    written = set(map(str, values)) if any(map(_ended_by_word, results)) else set[str]()
+    written = set(map(str, values)) if any(map(_outcome_in_result, results)) else set[str]()
     ops = []
     for i, process in enumerate(numbered_processes(table.cells("process"))):
         op = Operation(
@@ -59,7 +59,7 @@ def rows_to_operations(
             deadline=times["deadline"][i],
         )
         if types[i] is None:
-            op.type = _by_its_end(op, written)
+            op.type = _infer_outcome(op, written)
         else:
             op.type = _outcome(types[i], f"{file}:{table.lines[i]}")
         if errors[i] is not None and op.type == "ok" and (types[i] is None or "type" in called):
@@ -71,9 +71,9 @@ def rows_to_operations(
     return ops, table.lines
 
 
-def _refuse_strangers(table: ColumnTable, file: str) -> None:
+def _require_operation_fields(table: ColumnTable, file: str) -> None:
     """Raise InputError for the first row that lacks a process, an operation name or a time."""
-    needed = ("process", "f", "complete" if _tells_lengths_to_ends(table) else "invoke")
+    needed = ("process", "f", "complete" if _has_end_and_duration(table) else "invoke")
     columns = [table.numbers(name) for name in needed]
     if all(column is not None for column in columns):
         return
@@ -91,19 +91,19 @@ def clear_info_completion(op: Operation) -> None:
         op.deadline, op.complete = op.complete, None
 
 
-def _spread(table: ColumnTable) -> ColumnTable:
+def _flatten_maps(table: ColumnTable) -> ColumnTable:
     """Flatten requests and responses that are maps, as in Porcupine, into f, key, value and
     result.
     """
-    if "f" in table.columns or not any(isinstance(one, dict) for one in table.cells("value")):
+    if "f" in table.columns or not any(isinstance(cell, dict) for cell in table.cells("value")):
         return table
     rows = []
     for line, row in table.rows():
-        asked, answered = row.get("value"), row.get("result")
-        if isinstance(asked, dict):
-            row = {**row, "value": None, **normalize_nested_fields(asked)}
-            if isinstance(answered, dict):
-                inner = normalize_nested_fields(answered)
+        request, response = row.get("value"), row.get("result")
+        if isinstance(request, dict):
+            row = {**row, "value": None, **normalize_nested_fields(request)}
+            if isinstance(response, dict):
+                inner = normalize_nested_fields(response)
                 row["result"] = inner.get("result", inner.get("value"))
         rows.append((line, row))
     return _numbers_as_words(ColumnTable.of(rows))
@@ -137,26 +137,26 @@ def _outcome(word: Any, place: str) -> Outcome:
     return kind  # type: ignore[return-value]
 
 
-def _ended_by_word(result: Any) -> str:
+def _outcome_in_result(result: Any) -> str:
     """Return the outcome that a result such as `timeout` stands for, or "" for an ordinary
     result.
     """
     if result.__class__ is not str or len(result) > _LONGEST_WORD or result[-1:].isdecimal():
         return ""
-    said = parse_outcome(result)
-    return "" if said == "invoke" or result.lower() in ("true", "false") else said
+    outcome = parse_outcome(result)
+    return "" if outcome == "invoke" or result.lower() in ("true", "false") else outcome
 
 
-def _by_its_end(op: Operation, written: set[str]) -> Outcome:
+def _infer_outcome(op: Operation, written: set[str]) -> Outcome:
     if op.complete is None:
         return "info"
-    said = _ended_by_word(op.result)
-    if not said:
+    outcome = _outcome_in_result(op.result)
+    if not outcome:
         return "ok"
     if op.f in ASK_NOTHING and str(op.result) in written:
         return "ok"
     op.result = None
-    return said  # type: ignore[return-value]
+    return outcome  # type: ignore[return-value]
 
 
 # ---- times ---------------------------------------------------------------------------------------
@@ -177,14 +177,14 @@ def _read_times(
     }
     if "duration" in table.columns and not {"invoke", "complete"} <= table.columns.keys():
         known, wanted, sign = ("invoke", "complete", 1)
-        if _tells_lengths_to_ends(table):
+        if _has_end_and_duration(table):
             known, wanted, sign = ("complete", "invoke", -1)
         lengths = read_durations(table, called, known, default, file)
         columns[wanted] = [
             None if at is None or length is None else at + sign * length
             for at, length in zip(columns[known], lengths)
         ]
-    moved = dict(_moments(columns))
+    moved = dict(_ordered_microseconds(columns))
     return {
         name: [
             moved.get((name, at), None if time is None else time // 1000)
@@ -194,12 +194,14 @@ def _read_times(
     }
 
 
-def _tells_lengths_to_ends(table: ColumnTable) -> bool:
+def _has_end_and_duration(table: ColumnTable) -> bool:
     """Return whether the rows have an end time and a duration, but no start time."""
     return "invoke" not in table.columns and {"complete", "duration"} <= table.columns.keys()
 
 
-def _moments(columns: Mapping[str, list[int | None]]) -> Iterator[tuple[tuple[str, int], int]]:
+def _ordered_microseconds(
+    columns: Mapping[str, list[int | None]],
+) -> Iterator[tuple[tuple[str, int], int]]:
     """Yield ((column, row), microseconds) for each start and end, so that rounding keeps their
     order.
 

@@ -92,15 +92,15 @@ def keep_client_rows(table: ColumnTable) -> ColumnTable:
     if table.numbers("process") is not None:
         return table
     processes = table.cells("process")
-    left_out = _each(is_nemesis, processes)
+    left_out = _map_distinct(is_nemesis, processes)
     if None in processes and not all(process is None for process in processes):
-        left_out = list(map(operator.or_, left_out, _remarks(table)))
+        left_out = list(map(operator.or_, left_out, _flag_comment_rows(table)))
     if not any(left_out):
         return table
     return table.take([i for i, is_left_out in enumerate(left_out) if not is_left_out])
 
 
-def _remarks(table: ColumnTable) -> list[bool]:
+def _flag_comment_rows(table: ColumnTable) -> list[bool]:
     """Flag the rows without a process, an operation or a value, and print a note if there are
     any.
     """
@@ -128,17 +128,17 @@ def _events(table: ColumnTable, file: str, clock: str) -> Events:
     processes, times = table.numbers("process"), _times(table, file, clock)
     if processes is None:
         processes = np.array(numbered_processes(table.cells("process")))
-    if (times[1:] < times[:-1]).any() and _keep_turns(processes, times):
+    if (times[1:] < times[:-1]).any() and _are_monotonic_by_process(processes, times):
         order = np.argsort(times, kind="stable").tolist()
         table, times, processes = table.take(order), times[order], processes[order]
         kinds = [kinds[i] for i in order]
     begins = np.array([kind == "invoke" for kind in kinds], np.bool_)
-    functions = _each(lambda f: str(f or "").strip().lstrip(":"), table.cells("f"))
+    functions = _map_distinct(lambda f: str(f or "").strip().lstrip(":"), table.cells("f"))
     at = _instants(times, begins, table.cells("at") if "at" in table.columns else ())
     return Events(table, processes, kinds, begins, functions, at)
 
 
-def _each(meaning: Callable[[Any], T], cells: Sequence[Any]) -> list[T]:
+def _map_distinct(meaning: Callable[[Any], T], cells: Sequence[Any]) -> list[T]:
     """Apply `meaning` to each cell, but only once for each distinct value if the cells are
     simple.
     """
@@ -153,7 +153,7 @@ def _kinds(table: ColumnTable, file: str) -> list[str]:
     event.
     """
     known = {f":{kind}": kind for kind in KINDS}
-    kinds = _each(lambda one: known.get(str(one), ""), table.cells("type"))
+    kinds = _map_distinct(lambda cell: known.get(str(cell), ""), table.cells("type"))
     names, processes = table.cells("f"), table.cells("process")
     if "" in kinds or None in names or None in processes:
         for i, kind in enumerate(kinds):
@@ -186,15 +186,15 @@ def numbered_processes(names: Sequence[Any]) -> list[int]:
     """Convert process ids to integers. Names get unused numbers in order of first appearance."""
     if set(map(type, names)) <= {int}:
         return list(names)
-    given = [coerce_integer(name) for name in names]
-    free = max((name for name in given if isinstance(name, int)), default=-1) + 1
+    ids = [coerce_integer(name) for name in names]
+    free = max((name for name in ids if isinstance(name, int)), default=-1) + 1
     numbers: dict[str, int] = {}
-    for name in given:
+    for name in ids:
         if not isinstance(name, int) or isinstance(name, bool):
             numbers.setdefault(dumps(name), free + len(numbers))
     return [
         name if isinstance(name, int) and not isinstance(name, bool) else numbers[dumps(name)]
-        for name in given
+        for name in ids
     ]
 
 
@@ -218,13 +218,13 @@ def _times(table: ColumnTable, file: str, clock: str) -> Numbers:
     return np.array(times, np.int64)
 
 
-def _keep_turns(processes: Numbers, times: Numbers) -> bool:
+def _are_monotonic_by_process(processes: Numbers, times: Numbers) -> bool:
     """Return whether the timestamps never decrease within any one process."""
-    former = _former(processes)
+    former = _previous_events(processes)
     return not (times < times[former])[former >= 0].any()
 
 
-def _former(processes: Numbers) -> Numbers:
+def _previous_events(processes: Numbers) -> Numbers:
     """Return the index of the previous event of each event's process, or -1 if there is none."""
     order = np.argsort(processes, kind="stable")
     same = processes[order[1:]] == processes[order[:-1]]
@@ -233,7 +233,7 @@ def _former(processes: Numbers) -> Numbers:
     return former
 
 
-def _instants(times: Numbers, begins: npt.NDArray[np.bool_], given: Sequence[Any]) -> Numbers:
+def _instants(times: Numbers, begins: npt.NDArray[np.bool_], exact_times: Sequence[Any]) -> Numbers:
     """Convert event times to microseconds that never decrease and that keep the events' order.
 
     Without timestamps, the events are numbered. `given` holds the exact times (`:at`) that capray's
@@ -244,7 +244,7 @@ def _instants(times: Numbers, begins: npt.NDArray[np.bool_], given: Sequence[Any
     at, moves = times // 1000, begins.copy()
     if times.min() == -1:
         at = np.maximum(at, 0)
-    for i, place in enumerate(given):
+    for i, place in enumerate(exact_times):
         if place is not None:
             at[i], moves[i] = place, False
     # An invocation directly after a completion must be at least one microsecond later. The
@@ -257,7 +257,7 @@ def _instants(times: Numbers, begins: npt.NDArray[np.bool_], given: Sequence[Any
 
 def _paired(events: Events, file: str) -> EventPairs:
     """Match each invocation with its completion. Raise InputError if the events do not pair up."""
-    begins, functions, former = events.begins, events.functions, _former(events.processes)
+    begins, functions, former = events.begins, events.functions, _previous_events(events.processes)
     is_open = (former >= 0) & begins[former]  # The event's process has a pending operation.
     completions = np.flatnonzero(is_open & ~begins)
     ends = np.full(len(former), -1)
@@ -303,20 +303,22 @@ def _operations(events: Events, pairs: EventPairs) -> list[Operation]:
     cells, keys, results = table.cells("value"), table.cells("key"), table.given("result")
     kinds = [*events.kinds, "info"]  # Index -1 means that there is no completion.
     functions = [events.functions[i] for i in pairs.begins]
-    asked, answers = [cells[i] for i in pairs.begins], [cells[i] for i in pairs.ends]
+    arguments, answers = [cells[i] for i in pairs.begins], [cells[i] for i in pairs.ends]
     if "cas" in functions and "key" not in table.columns:
-        asked, answers = _cas_of_pairs(functions, asked), _cas_of_pairs(functions, answers)
-    if "key" not in table.columns and are_independent_tuples(functions, asked):
-        keys, asked = [key for key, _ in asked], [value for _, value in asked]
-        answers = [one[1] if one.__class__ is list and len(one) == 2 else one for one in answers]
+        arguments, answers = _cas_of_pairs(functions, arguments), _cas_of_pairs(functions, answers)
+    if "key" not in table.columns and are_independent_tuples(functions, arguments):
+        keys, arguments = [key for key, _ in arguments], [value for _, value in arguments]
+        answers = [
+            pair[1] if pair.__class__ is list and len(pair) == 2 else pair for pair in answers
+        ]
     else:
         keys = [keys[i] for i in pairs.begins]
     ops = []
     for process, f, key, value, answer, begin, end, invoke, complete in zip(
         events.processes[begins].tolist(),
         functions,
-        _each(key_text, keys),
-        asked,
+        _map_distinct(key_text, keys),
+        arguments,
         answers,
         *pairs,
         events.at[begins].tolist(),
@@ -409,9 +411,9 @@ def copy_optional_fields(
         if name == "node":
             cells = _nodes(cells, file)
         elif name == "error":
-            cells = [one if isinstance(one, (str, *_NOTHING)) else dumps(one) for one in cells]
+            cells = [cell if isinstance(cell, (str, *_NOTHING)) else dumps(cell) for cell in cells]
         elif name == "final?":  # Jepsen's generators mark the final reads this way.
-            name, cells = "final", [True if one is True else UNSET for one in cells]
+            name, cells = "final", [True if cell is True else UNSET for cell in cells]
         for op, begin, end in zip(ops, *pairs):
             if end >= 0 and cells[end] is not UNSET:
                 setattr(op, name, cells[end])

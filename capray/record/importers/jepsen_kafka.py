@@ -30,10 +30,10 @@ def are_kafka_micro_ops(value: Any) -> bool:
     return isinstance(value, list) and bool(value) and all(map(_is_part, value))
 
 
-def _is_part(one: Any) -> bool:
-    if not isinstance(one, list) or not one:
+def _is_part(part: Any) -> bool:
+    if not isinstance(part, list) or not part:
         return False
-    name, *rest = one
+    name, *rest = part
     is_poll = str(name) in (":poll", "poll") and len(rest) <= 1
     return (
         is_poll
@@ -58,12 +58,12 @@ def split_sends_and_polls(
             if begins is True and op.type == "ok":
                 rewound[op.process] = set()
             continue
-        for number, one in enumerate(_parts(op)):
-            one.process, one.session = clients * number + op.process, op.process
-            if one.f == "poll" and one.key is not None and op.process in rewound:
-                one.value = None if one.key in rewound[op.process] else 0
-                rewound[op.process].add(one.key)
-            singles.append(one)
+        for number, part in enumerate(_parts(op)):
+            part.process, part.session = clients * number + op.process, op.process
+            if part.f == "poll" and part.key is not None and op.process in rewound:
+                part.value = None if part.key in rewound[op.process] else 0
+                rewound[op.process].add(part.key)
+            singles.append(part)
             places.append(line)
     return singles, places
 
@@ -86,7 +86,11 @@ def _parts(op: Operation) -> Iterator[Operation]:
         else:
             answer = (rest and rest[0]) or {None: []}
             for key, records in answer.items():
-                placed = [list(one) for one in records if _is_placed(one) and one[0] is not None]
+                placed = [
+                    list(record)
+                    for record in records
+                    if _is_placed(record) and record[0] is not None
+                ]
                 yield replace(op, f="poll", key=key, value=None, result=placed)
 
 

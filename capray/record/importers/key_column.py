@@ -32,19 +32,21 @@ def find_second_key_row(
     """
     if word in _NO_OBJECTS or "f" not in fields or not set(map(type, cells)) <= _NAMES:
         return -1
-    functions, asked = table.cells(fields["f"]), defaultdict(set)
+    functions, functions_by_key = table.cells(fields["f"]), defaultdict(set)
     for cell, f in zip(cells, functions):
         if cell is not None:
-            asked[cell].add(str(f))
-    if len(asked) < 2:
+            functions_by_key[cell].add(str(f))
+    if len(functions_by_key) < 2:
         return -1
-    own, stray = _sources(cells, functions, table, fields)
-    if stray > _MOST_STRAY * (own + stray) or max(map(len, asked.values())) < 2:
+    matching, stray = _sources(cells, functions, table, fields)
+    if stray > _MOST_STRAY * (matching + stray) or max(map(len, functions_by_key.values())) < 2:
         return -1
     clients = list(map(str, table.cells(fields.get("process", ""))))
-    if not own and len(set(zip(clients, cells))) == len(set(clients)):  # a property of the client
+    if not matching and len(set(zip(clients, cells))) == len(
+        set(clients)
+    ):  # a property of the client
         return -1
-    return cells.index(list(asked)[1])
+    return cells.index(list(functions_by_key)[1])
 
 
 _NAMES = frozenset((int, str, type(None)))
@@ -57,11 +59,11 @@ def _sources(
     keys.
     """
     values, results = (table.cells(fields.get(name, "")) for name in ("value", "result"))
-    written, found = defaultdict(set), []
+    written, reads = defaultdict(set), []
     for cell, f, value, result in zip(cells, functions, values, results):
         if str(f).lstrip(":") in ASK_NOTHING:
-            found.append((cell, str(value if result is None else result)))
+            reads.append((cell, str(value if result is None else result)))
         elif value is not None:
             written[str(value)].add(cell)
-    own = [cell in written[value] for cell, value in found if value in written]
-    return sum(own), len(own) - sum(own)
+    matches = [cell in written[value] for cell, value in reads if value in written]
+    return sum(matches), len(matches) - sum(matches)

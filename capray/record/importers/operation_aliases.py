@@ -61,7 +61,7 @@ def rename_for_model(ops: Sequence[Operation], functions: Collection[str]) -> li
     words = {}
     for f in {op.f for op in ops} - {*functions}:
         alike = (
-            *(one for one in functions if _letters(one) == _letters(f)),
+            *(name for name in functions if _letters(name) == _letters(f)),
             *_GROUPS.get(_letters(f), ()),
         )
         words[f] = next((word for word in alike if word in functions), f)
@@ -95,5 +95,7 @@ def _letters(f: str) -> str:
 
 def expand_spellings(words: Iterable[str]) -> frozenset[str]:
     """Return these operation names and their synonyms, each spelled like `get`, `Get` and `GET`."""
-    alike = {one for word in words for one in (word, *_GROUPS.get(word, ()))}
-    return frozenset(form(one) for one in alike for form in (str.lower, str.capitalize, str.upper))
+    alike = {synonym for word in words for synonym in (word, *_GROUPS.get(word, ()))}
+    return frozenset(
+        form(synonym) for synonym in alike for form in (str.lower, str.capitalize, str.upper)
+    )

@@ -91,25 +91,25 @@ def outcome_of_error(error: Any) -> str:
 
 def translate_outcome_codes(name: str, cells: Sequence[Any]) -> Sequence[Any]:
     """Replace the status codes, booleans or log levels in the column `name` with outcome words."""
-    plain, numbers = (
+    bare_name, numbers = (
         bare_column_name(name),
         set(map(coerce_integer, cells)) if _are_plain(cells) else set(),
     )
-    if plain in LOG_LEVELS:
+    if bare_name in LOG_LEVELS:
         return ["info" if str(cell).lower() in _GRAVE else "ok" for cell in cells]
-    if plain in COMMIT_FLAGS:
-        yes, no = COMMIT_FLAGS[plain]
+    if bare_name in COMMIT_FLAGS:
+        yes, no = COMMIT_FLAGS[bare_name]
         meanings = dict.fromkeys(_YES, yes) | dict.fromkeys(_NO, no)
         return [meanings.get(str(cell).lower(), cell) for cell in cells]
-    if plain in FLAGS and numbers <= {0, 1, None}:
+    if bare_name in FLAGS and numbers <= {0, 1, None}:
         return [
             None if cell is None else "ok" if coerce_integer(cell) else "info" for cell in cells
         ]
-    codes = [one for one in numbers if one.__class__ is int]
+    codes = [number for number in numbers if number.__class__ is int]
     is_http = bool(codes) and all(100 <= code < 600 for code in codes)
-    if codes and (is_http or plain in CODES):
+    if codes and (is_http or bare_name in CODES):
         return [
-            _of_code(one) if (one := coerce_integer(cell)).__class__ is int else cell
+            _of_code(number) if (number := coerce_integer(cell)).__class__ is int else cell
             for cell in cells
         ]
     return cells

@@ -171,7 +171,9 @@ def _json(text: str, path: str | Path) -> list[Row]:
             except msgspec.MsgspecError as error:
                 is_cut = number == len(lines) and "truncated" in str(error)
                 cause = ". The last line is incomplete, so the writer may still be running."
-                raise _no_row(line, f"{path}:{number}", f"{error}{cause * is_cut}") from None
+                raise _no_row(
+                    line, f"{path}:{number}", f"{error}{cause if is_cut else ''}"
+                ) from None
             if not isinstance(row, dict):
                 raise _no_row(line, f"{path}:{number}", "the line is not a JSON object")
             rows.append((number, row))

@@ -59,7 +59,7 @@ def check_unused_columns(
         word, cells = bare_column_name(name), table.cells(name)
         if all(cell is None for cell in cells):
             continue
-        field, at = _telling(word, name, cells, table, fields)
+        field, at = _find_relevance(word, name, cells, table, fields)
         is_settled = field in told.values()
         if field and not (is_settled and field in ("invoke", "time")):  # The user chose the clock.
             so_far = "".join(f"{theirs}={column}," for column, theirs in told.items())
@@ -75,7 +75,7 @@ def check_unused_columns(
     ]
 
 
-def _telling(
+def _find_relevance(
     word: str, name: str, cells: Cells, table: ColumnTable, fields: Mapping[str, str]
 ) -> tuple[str, int]:
     """Return the field that an unused column may hold, and the first row where that would matter.
@@ -92,7 +92,7 @@ def _telling(
         field = "error" if word in ERRORS else "type"
         at = _first_failure(field, name, cells, table, fields)
     elif word in ANSWERS and "result" in fields:
-        field, at = "result", _first_other(cells, table, fields, ("result", "value"))
+        field, at = "result", _first_different_result(cells, table, fields, ("result", "value"))
     elif word in CLOCKS or unit_in(name):
         field = "invoke" if "invoke" in fields else "time"
         at = _first_in_another_order(name, cells, table, fields)
@@ -129,14 +129,14 @@ def _first_failure(
         ]
     if "type" in fields:
         known = translate_outcome_codes(fields["type"], table.cells(fields["type"]))
-        fails = [fail and parse_outcome(one) == "ok" for fail, one in zip(fails, known)]
+        fails = [fail and parse_outcome(used_cell) == "ok" for fail, used_cell in zip(fails, known)]
     elif "error" in fields:
         known = table.cells(fields["error"])
-        fails = [fail and not outcome_of_error(one) for fail, one in zip(fails, known)]
+        fails = [fail and not outcome_of_error(used_cell) for fail, used_cell in zip(fails, known)]
     return fails.index(True) if True in fails else -1
 
 
-def _first_other(
+def _first_different_result(
     cells: Cells, table: ColumnTable, fields: Mapping[str, str], known: Collection[str]
 ) -> int:
     """Return the first row in which a second result column differs from the used columns, or -1."""
@@ -161,16 +161,20 @@ def _first_in_another_order(
     if times is None or _spread(times) == 0:
         return -1
     clocks = [fields[field] for field in ("invoke", "complete", "time") if field in fields]
-    known = [one for clock in clocks if (one := _as_times(table.cells(clock), clock)) is not None]
+    known = [
+        used_times
+        for clock in clocks
+        if (used_times := _as_times(table.cells(clock), clock)) is not None
+    ]
     if not known:
         return int(np.flatnonzero(~np.isnan(times))[0])
     if bare_column_name(name) not in CLOCKS and 2 * _spread(times) < max(map(_spread, known)):
         return -1
-    firsts = [_first_back(times, one) for one in known]
+    firsts = [_first_decrease(times, used_times) for used_times in known]
     return -1 if -1 in firsts else firsts[0]
 
 
-def _first_back(times: Times, known: Times) -> int:
+def _first_decrease(times: Times, known: Times) -> int:
     """Return the first row at which `times` decreases when the rows are sorted by `known`, or
     -1.
     """

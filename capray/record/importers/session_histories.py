@@ -114,15 +114,15 @@ def _read_dbcop_text(text: str, file: str) -> Iterator[SessionTransaction]:
             session += 1
             continue
         while position < len(line):
-            found = _TEXT_TRANSACTION.match(line, position)
-            events = [_TEXT_EVENT.fullmatch(word) for word in found[1].split()] if found else []
-            if found is None or not all(events):
+            match = _TEXT_TRANSACTION.match(line, position)
+            events = [_TEXT_EVENT.fullmatch(word) for word in match[1].split()] if match else []
+            if match is None or not all(events):
                 takes = "dbcop's transactions, such as [x:=1 y==2 z==?]"
                 problem = invalid_value("transaction", line[position:][:80].strip(), takes)
                 raise InputError(f"{file}:{number}: {problem}")
             steps = [_text_step(*event.groups()) for event in events if event]
-            yield SessionTransaction(number, session, steps, not found[2])
-            position = found.end()
+            yield SessionTransaction(number, session, steps, not match[2])
+            position = match.end()
 
 
 def _text_step(variable: str, written: str | None, read: str) -> list[Any]:

@@ -51,19 +51,22 @@ def parse_times_ns(cells: Sequence[Any], name: str, default: str) -> list[int | 
     if set(map(type, cells)) == {int} and max(map(abs, cells)) < 1 << 63:
         scale = NS[_unit(cells, name, default)]
         return [cell * scale for cell in cells]
-    read = [_number(cell) for cell in cells]
-    numbers = [one for one in read if one is not None and not isinstance(one, _Stamp)]
+    parsed = [_number(cell) for cell in cells]
+    numbers = [time for time in parsed if time is not None and not isinstance(time, _Stamp)]
     if not numbers:
-        return [None if one is None else int(one) for one in read]
-    units = {split_unit(cell)[1] for cell, one in zip(cells, read) if isinstance(one, _Stamp)}
-    told = units.pop() if len(units) == 1 and not unit_in(name) else ""  # `10 ms`, then 20, 30
-    scale = NS[told or _unit(numbers, name, default)]
-    return [one if one is None or isinstance(one, _Stamp) else _scaled(one, scale) for one in read]
+        return [None if time is None else int(time) for time in parsed]
+    units = {split_unit(cell)[1] for cell, time in zip(cells, parsed) if isinstance(time, _Stamp)}
+    cell_unit = units.pop() if len(units) == 1 and not unit_in(name) else ""  # `10 ms`, then 20, 30
+    scale = NS[cell_unit or _unit(numbers, name, default)]
+    return [
+        time if time is None or isinstance(time, _Stamp) else _scaled(time, scale)
+        for time in parsed
+    ]
 
 
 def _unit(numbers: Sequence[int | float], name: str, default: str) -> str:
     unit = detect_epoch_unit(min(numbers)) or unit_in(name)
-    if not unit and any(isinstance(one, float) for one in numbers):
+    if not unit and any(isinstance(number, float) for number in numbers):
         warn_input(f"The times in {name} have fractions and no unit, so they are read as seconds.")
         unit = "s"
     return unit or default
@@ -131,21 +134,21 @@ def read_durations(
     """
     name, cells = called.get("duration", "duration"), _with_points(table, "duration")
     clocks = [_number(cell) for cell in _with_points(table, clock)]
-    numbers = [one for one in clocks if one is not None and not isinstance(one, _Stamp)]
+    numbers = [time for time in clocks if time is not None and not isinstance(time, _Stamp)]
     units = {split_unit(cell)[1] for cell in cells if cell.__class__ is str} - {""}
     unit = unit_in(name) or (units.pop() if len(units) == 1 else "")
     if not unit and numbers:
         unit = _unit(numbers, called.get(clock, clock), default)
     lengths: list[int | None] = []
     for line, cell in zip(table.lines, cells):
-        number, own = split_unit(cell)
+        number, cell_unit = split_unit(cell)
         if number is None and cell in (None, ""):
             lengths.append(None)
-        elif number is None or number < 0 or not (own or unit):
+        elif number is None or number < 0 or not (cell_unit or unit):
             takes = "a duration with a unit, either in the cell or in the column's name (took_ms)"
             raise InputError(f"{file}:{line}: {invalid_value(name, cell, takes)}")
         else:
-            lengths.append(round(number * NS[own or unit]))
+            lengths.append(round(number * NS[cell_unit or unit]))
     return lengths
 
 
@@ -204,7 +207,7 @@ def _refuse(cell: Any) -> int:
 
 
 def _of_a_day(hours: str, minutes: str, seconds: str, fraction: str, half: str) -> int:
-    hour = int(hours) % 12 + 12 * (half.lower() == "pm") if half else int(hours)
+    hour = int(hours) % 12 + (12 if half.lower() == "pm" else 0) if half else int(hours)
     whole_s = 3600 * hour + 60 * int(minutes) + int(seconds or 0)
     return whole_s * NS["s"] + int(fraction.ljust(9, "0")[:9])
 
