@@ -78,14 +78,18 @@ def counterexamples(rows: Sequence[Row], deadline_us: int) -> list[str]:
     Such a configuration was fully available and linearizable, without stale reads, in all trials
     with a partition. This can happen if the partition blocked no message that mattered.
     """
-    cut: dict[tuple[str, int], list[Row]] = {}
+    rows_by_configuration: dict[tuple[str, int], list[Row]] = {}
     for row in partitioned_rows(rows, deadline_us):
-        cut.setdefault((row["label"], row["nodes"]), []).append(row)
-    places = {where: at for where, own in cut.items() if (at := estimate_cap_point(own))}
+        rows_by_configuration.setdefault((row["label"], row["nodes"]), []).append(row)
+    places = {
+        key: point
+        for key, trials in rows_by_configuration.items()
+        if (point := estimate_cap_point(trials))
+    }
     return [
         f"{name} ({nodes} nodes)"
-        for (name, nodes), at in places.items()
-        if at.filled and at.x.mean == at.y.mean == 1
+        for (name, nodes), point in places.items()
+        if point.filled and point.x.mean == point.y.mean == 1
     ]
 
 

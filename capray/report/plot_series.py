@@ -183,9 +183,12 @@ def pick_size_and_duration(places: Iterable[tuple[int, str, float]]) -> tuple[in
     for nodes, text, us in places:
         lengths.setdefault(nodes, {})[text] = us
     nodes = min(lengths, key=lambda n: (-len(lengths[n]), abs(n - 5), n))
-    own = lengths[nodes]
-    wanted = MINUTE_US if MINUTE_US in own.values() else SHOWN_US
-    return nodes, min(own, key=lambda text: (not own[text], abs(own[text] - wanted), -own[text]))
+    durations = lengths[nodes]
+    wanted = MINUTE_US if MINUTE_US in durations.values() else SHOWN_US
+    return nodes, min(
+        durations,
+        key=lambda text: (not durations[text], abs(durations[text] - wanted), -durations[text]),
+    )
 
 
 def build_series(rows: Iterable[Row], label: str, nodes: int) -> list[Point]:
@@ -222,25 +225,29 @@ def project_columns(rows: Iterable[Row], columns: Iterable[str]) -> list[Row]:
     settings, and the whole-trial columns that `measure_value` falls back to.
     """
     kept = list(
-        dict.fromkeys(one for column in columns for one in (column, _NARROWED.sub("", column)))
+        dict.fromkeys(
+            variant for column in columns for variant in (column, _NARROWED.sub("", column))
+        )
     )
-    named: dict[tuple[str, ...], list[str]] = {}  # the columns to keep, cached by a row's columns
+    kept_by_layout: dict[
+        tuple[str, ...], list[str]
+    ] = {}  # the columns to keep, cached by a row's columns
     seen: dict[Any, Any] = {}  # Equal values share one object, because most are 0 or 1.
     out = []
     for row in rows:
-        there = tuple(row)
-        if there not in named:
+        row_columns = tuple(row)
+        if row_columns not in kept_by_layout:
             more = [
                 name
-                for name in there
+                for name in row_columns
                 if _WHO_WAS_SERVED.match(name) or is_user_measure(name) or name.startswith(GRID)
             ]
             whole = [_NARROWED.sub("", name) for name in more]
-            named[there] = [*kept, *more, *whole]
+            kept_by_layout[row_columns] = [*kept, *more, *whole]
         out.append(
             {
                 name: seen.setdefault((type(row[name]), row[name]), row[name])
-                for name in named[there]
+                for name in kept_by_layout[row_columns]
                 if row.get(name) is not None
             }
         )

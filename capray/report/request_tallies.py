@@ -68,22 +68,22 @@ class OutcomeRow(NamedTuple):
 
 def tally_requests(label: str, requests: Sequence[RequestOutcome]) -> OutcomeRow:
     """Count the outcomes of `requests`, and compute their median and p99 latency."""
-    answered = [one for one in requests if one.mark != "missing"]
-    waits = sorted([one.wait_us for one in answered if one.wait_us is not None])
-    marks = [one.mark for one in requests]
+    successful = [request for request in requests if request.mark != "missing"]
+    waits = sorted([request.wait_us for request in successful if request.wait_us is not None])
+    marks = [request.mark for request in requests]
     by_kind = {}
     for kind in ("write", "read"):
-        own = [one for one in requests if one.kind == kind]
-        wrong = sum(one.mark in ("stale", "lost") or one.unread for one in own)
-        by_kind[kind] = (len(own), sum(one.mark != "missing" for one in own), wrong)
+        of_kind = [request for request in requests if request.kind == kind]
+        wrong = sum(request.mark in ("stale", "lost") or request.unread for request in of_kind)
+        by_kind[kind] = (len(of_kind), sum(request.mark != "missing" for request in of_kind), wrong)
     return OutcomeRow(
         label,
         asked=len(requests),
-        answered=len(answered),
+        answered=len(successful),
         reads=by_kind["read"][1],
         stale=marks.count("stale"),
         lost=marks.count("lost"),
-        unread=sum(one.unread for one in requests),
+        unread=sum(request.unread for request in requests),
         by_kind=by_kind,
         waits_us=(quantile(waits, 500), quantile(waits, 990)),
     )

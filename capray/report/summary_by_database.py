@@ -147,7 +147,7 @@ class PartitionSummary(NamedTuple):
     def broke(self) -> str:
         """The faults other than the partition as a phrase that follows "with", or "" for none."""
         own = {store.broke for store in self.stores}
-        return own.pop() if len(own) == 1 else f"different faults for each configuration"
+        return own.pop() if len(own) == 1 else "different faults for each configuration"
 
     @property
     def shows_theorem(self) -> bool:
@@ -167,23 +167,23 @@ def summarize_partition(
     deadline_us: int,
 ) -> PartitionSummary:
     """Summarize every configuration's trials with `nodes` nodes and a partition of `length`."""
-    own = [row for row in rows if row["nodes"] == nodes and row["duration"] == length]
-    lasted = max(float(row["duration_us"]) for row in own)
+    point_rows = [row for row in rows if row["nodes"] == nodes and row["duration"] == length]
+    lasted = max(float(row["duration_us"]) for row in point_rows)
     stores = [
-        _store([row for row in own if row["label"] == label], name)
-        for label, name in names_by_label(own).items()
+        _summarize_configuration([row for row in point_rows if row["label"] == label], name)
+        for label, name in names_by_label(point_rows).items()
     ]
     return PartitionSummary(
         nodes,
         length if lasted else "",
         lasted > deadline_us,
-        tuple(sorted(stores, key=_place)),
+        tuple(sorted(stores, key=_display_order)),
         tuple(sorted({row["nodes"] for row in rows} - {nodes})),
-        any(row.get("real_server") for row in own),
+        any(row.get("real_server") for row in point_rows),
     )
 
 
-def _place(store: DatabaseSummary) -> tuple[int, float, float, str]:
+def _display_order(store: DatabaseSummary) -> tuple[int, float, float, str]:
     """Order by group, then by lost writes or stale reads, and then by availability."""
     anomalies = store.lost_writes or store.stale
     return GROUPS.index(store.group), -anomalies, -store.answered, store.label
@@ -218,29 +218,29 @@ def default_size_and_duration(manifest: Mapping[str, Any], rows: Iterable[Row]) 
     The planned grid is preferred to the finished rows, so that the choice is stable while the sweep
     runs.
     """
-    there = {(row["nodes"], row["duration"]): float(row.get("duration_us") or 0) for row in rows}
+    finished = {(row["nodes"], row["duration"]): float(row.get("duration_us") or 0) for row in rows}
     grids = (manifest.get("spec") or {}).get("grids") or ()
-    asked = [
+    planned = [
         (nodes, length, float(duration_us(length)))
         for grid in grids
         for nodes in grid["nodes"]
         for length in grid["durations"]
         if length[:1].isdigit()  # A named distribution gives each seed another duration.
     ]
-    opened = pick_size_and_duration(asked) if asked else (0, "")
-    if opened in there or not there:
-        return opened
-    return pick_size_and_duration([(nodes, length, us) for (nodes, length), us in there.items()])
+    default = pick_size_and_duration(planned) if planned else (0, "")
+    if default in finished or not finished:
+        return default
+    return pick_size_and_duration([(nodes, length, us) for (nodes, length), us in finished.items()])
 
 
 # ---- one configuration ---------------------------------------------------------------------------
-def _store(rows: Sequence[Row], name: str) -> DatabaseSummary:
+def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
     """Summarize the trials of one configuration at one cluster size and one partition duration."""
-    old = _known(rows, "stale_share_ordered_during", "stale_share_during")
+    old = _first_estimate(rows, "stale_share_ordered_during", "stale_share_during")
     verdicts = [row["linearizable"] for row in rows if row.get("linearizable")]
     before = _mean(rows, "availability_before")
     old_before = _mean(rows, "stale_share_ordered_before", "stale_share_before") or 0.0
-    lost = _lost_of_confirmed(rows)
+    lost = _lost_of_acknowledged(rows)
     whole = 1.0 if before is None else before
     lost_writes = _mean(rows, "lost_writes", "lost_writes_during") or 0.0
     # A log has no verdict, but it can still have lost records or stale reads.
@@ -257,7 +257,7 @@ def _store(rows: Sequence[Row], name: str) -> DatabaseSummary:
         old=old,
         lost=lost,
         truth=truth,
-        why=_why(rows, sides, truth, lost) if len(sides) > 1 else "",
+        why=_explain(rows, sides, truth, lost) if len(sides) > 1 else "",
         broke=str(rows[0].get(BROKE, "")),
         lost_writes=lost_writes,
         lost_time_us=_mean(rows, "lost_write_time_us"),
@@ -278,7 +278,9 @@ def _is_leader_in_minority(rows: Sequence[Row]) -> bool | None:
     return None if _mean(rows, "no_leader_us") is None else False
 
 
-def _why(rows: Sequence[Row], sides: Sequence[SideSummary], truth: bool | None, lost: float) -> str:
+def _explain(
+    rows: Sequence[Row], sides: Sequence[SideSummary], truth: bool | None, lost: float
+) -> str:
     """Return a short explanation of a configuration's behaviour during the partition, or ""."""
     facts = PartitionFacts(
         truth=truth,
@@ -292,14 +294,14 @@ def _why(rows: Sequence[Row], sides: Sequence[SideSummary], truth: bool | None, 
     return explain_behaviour(str(rows[0].get("policy", "")), facts)
 
 
-def _known(rows: Sequence[Row], *columns: str) -> Estimate | None:
+def _first_estimate(rows: Sequence[Row], *columns: str) -> Estimate | None:
     """Return the estimate over seeds for the first of `columns` that has values, or None."""
     estimates = (estimate(rows, column) for column in columns)
-    return next((one for one in estimates if one is not None), None)
+    return next((candidate for candidate in estimates if candidate is not None), None)
 
 
 def _mean(rows: Sequence[Row], *columns: str) -> float | None:
-    known = _known(rows, *columns)
+    known = _first_estimate(rows, *columns)
     return None if known is None else known.mean
 
 
@@ -309,7 +311,7 @@ def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
     if not rows[0]["duration_us"] or not sizes:
         return [("", nodes)]
     if _mean(rows, "availability_during_minority") is not None:
-        few = nodes - sizes[-1] if len(sizes) > 1 else _machines_asked(rows, nodes)
+        few = nodes - sizes[-1] if len(sizes) > 1 else _minority_size(rows, nodes)
         return [("minority", few), ("majority", nodes - few)]
     members = {match[1] for row in rows for name in row if (match := MEMBERS.match(name))}
     named = [
@@ -320,7 +322,7 @@ def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
     return sorted(named, key=lambda one: (one[1], one[0])) or [("", nodes)]
 
 
-def _machines_asked(rows: Sequence[Row], nodes: int) -> int:
+def _minority_size(rows: Sequence[Row], nodes: int) -> int:
     """Estimate the minority's node count from its fraction of requests, which all nodes share
     evenly.
     """
@@ -340,13 +342,13 @@ def _side(rows: Sequence[Row], side: str, machines: int, of_all: Estimate | None
     write, read = (share or 0.0 for share in shares)
     return SideSummary(
         machines=machines,
-        measured=_known(rows, f"availability_{where}"),
+        measured=_first_estimate(rows, f"availability_{where}"),
         writes=OutcomeShares(write, min(write, _lost(rows, side)), shares[0] is not None),
         reads=OutcomeShares(read, read * (old or 0.0), shares[1] is not None),
     )
 
 
-def _lost_of_confirmed(rows: Sequence[Row]) -> float:
+def _lost_of_acknowledged(rows: Sequence[Row]) -> float:
     """Return the fraction of the writes acknowledged during the partition that were later lost."""
     lost = sum(measure_value(row, "lost_writes_during") or 0.0 for row in rows)
     confirmed = sum(

@@ -69,38 +69,38 @@ def build_print_figures(
     versions: light and dark, each wide and narrow.
     """
     deadline_us, names = deadline_of(manifest), variants_of(manifest)
-    tidied = normalize_rows(add_display_names(sort_rows(rows, names), manifest))
-    nodes, length = default_size_and_duration(manifest, tidied)
-    cut = summarize_partition(tidied, nodes, length, deadline_us)
-    looks = {
+    normalized = normalize_rows(add_display_names(sort_rows(rows, names), manifest))
+    nodes, length = default_size_and_duration(manifest, normalized)
+    cut = summarize_partition(normalized, nodes, length, deadline_us)
+    svgs = {
         name.removesuffix(".svg"): svg
         for name, svg in render_svg_versions(
             "headline", lambda *look: draw_headline_dots(cut, *look)
         ).items()
     }
     if width:  # In a paper, the caption replaces the headline.
-        looks = {"headline": draw_headline_dots(cut, width >= NARROW_PX, titled=False)}
-    drawn: dict[str, Any] = plot_sweep_figures(tidied, deadline_us, names, width)
-    lengths = durations_by_size(tidied)[nodes]
-    cuts = [summarize_partition(tidied, nodes, one, deadline_us) for one in lengths]
-    own = [row for row in tidied if row["nodes"] == nodes]
+        svgs = {"headline": draw_headline_dots(cut, width >= NARROW_PX, titled=False)}
+    drawn: dict[str, Any] = plot_sweep_figures(normalized, deadline_us, names, width)
+    lengths = durations_by_size(normalized)[nodes]
+    cuts = [summarize_partition(normalized, nodes, one, deadline_us) for one in lengths]
+    rows_of_size = [row for row in normalized if row["nodes"] == nodes]
     for name, panels in (
         ("answered", draw_duration_panels(cuts, LIGHT) if len(cuts) > 1 else []),
-        ("allowed", draw_bound_panels(own, lengths, LIGHT)),
+        ("allowed", draw_bound_panels(rows_of_size, lengths, LIGHT)),
     ):
         drawn |= {name: tile_panels(panels, KEYS[name])} if panels else {}
-    at = [row for row in tidied if (row["nodes"], row["duration"]) == (nodes, length)]
-    named = dict.fromkeys(name for row in at for name in row if MEMBERS.match(name))
-    numbers = {"headline": as_csv(at, [*DOTS, *named])}
+    default_rows = [row for row in normalized if (row["nodes"], row["duration"]) == (nodes, length)]
+    named = dict.fromkeys(name for row in default_rows for name in row if MEMBERS.match(name))
+    numbers = {"headline": as_csv(default_rows, [*DOTS, *named])}
     for name in drawn:
         every = [column for _, column, _ in SUMMARY]
         columns = every if name in ("lengths", "sizes") else COLUMNS.get(name, DOTS)
-        numbers[name] = as_csv(tidied, [one for one in columns if one != "linearizable"])
-    curves = build_curves(tidied, manifest)
+        numbers[name] = as_csv(normalized, [one for one in columns if one != "linearizable"])
+    curves = build_curves(normalized, manifest)
     if curves.panels:
         numbers["curves"] = curves_as_csv(curves)
-        looks |= _curves_versions(curves, width)
-    return {**looks, **drawn}, numbers
+        svgs |= _curves_versions(curves, width)
+    return {**svgs, **drawn}, numbers
 
 
 def _curves_versions(curves: Curves, width: int) -> dict[str, str]:

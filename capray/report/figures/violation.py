@@ -124,11 +124,16 @@ def draw_violation(
     return figure.svg(f"{told.problem} {told.one_copy}")
 
 
-def _places(told: NarratedRequest, is_wide: bool) -> dict[int, float]:
+def _places(explanation: NarratedRequest, is_wide: bool) -> dict[int, float]:
     """Map the start and end times of the shown requests to evenly spaced x coordinates."""
     left, right = (LEFT, RIGHT) if is_wide else (NARROW_LEFT, NARROW_RIGHT)
-    times = {at for one in told.requests for at in (one.begin, one.end) if at is not None}
-    instants = sorted(times | ({told.since[0]} if told.since else set()))
+    times = {
+        at
+        for request in explanation.requests
+        for at in (request.begin, request.end)
+        if at is not None
+    }
+    instants = sorted(times | ({explanation.since[0]} if explanation.since else set()))
     apart = (right - left - 16) / max(1, len(instants) - 1)
     return {at: left + 8 + apart * number for number, at in enumerate(instants)}
 
@@ -147,35 +152,44 @@ def _draw_request(
         ground = f'<path d="M0 {top:g}h{width:g}v{high}h-{width:g}z" fill="{colours["warn"]}"/>'
         edge = f'<path d="M0 {top:g}h4v{high}h-4z" fill="{colours["stale"]}"/>'
         figure.parts += [ground, edge]
-    without = request.end is None or request.answer == "outcome unknown"
-    colour = "stale" if request.wrong else "missing" if without else "answered"
+    is_unknown = request.end is None or request.answer == "outcome unknown"
+    colour = "stale" if request.wrong else "missing" if is_unknown else "answered"
     tone = (
         "said"
         if request.wrong
         else "ink"
-        if without or request.answer in ("rejected", "failed", "timed out")
+        if is_unknown or request.answer in ("rejected", "failed", "timed out")
         else "answered"
     )
     begin = places[request.begin]
     end = (RIGHT if is_wide else NARROW_RIGHT) if request.end is None else places[request.end]
     figure.y = top + (high / 2 if is_wide else high - 16)
-    look = 'stroke-linecap="round"' + (' stroke-dasharray="2 16"' if without else "")
+    look = 'stroke-linecap="round"' + (' stroke-dasharray="2 16"' if is_unknown else "")
     figure.path(f"M{begin:g} {figure.y:g}H{max(end, begin + 9):g}", colour, 13, look)
-    answer = figure.width - (RIGHT if is_wide else NARROW_RIGHT) - 24
-    told = _cut(request.answer if is_wide else request.answer.partition(";")[0], answer / 8.6)
+    answer_width = figure.width - (RIGHT if is_wide else NARROW_RIGHT) - 24
+    result_text = _truncate(
+        request.answer if is_wide else request.answer.partition(";")[0], answer_width / 8.6
+    )
     figure.text(
-        (RIGHT if is_wide else NARROW_RIGHT) + 18, told, 15 if is_wide else 13, tone, 700, down=5
+        (RIGHT if is_wide else NARROW_RIGHT) + 18,
+        result_text,
+        15 if is_wide else 13,
+        tone,
+        700,
+        down=5,
     )
     figure.y = top + (25 if is_wide else 20)
     figure.text(12, request.when, 13, "faint")
     figure.text(
-        84 if is_wide else 70, _cut(request.asked, 33 if is_wide else 40), 15 if is_wide else 13.5
+        84 if is_wide else 70,
+        _truncate(request.asked, 33 if is_wide else 40),
+        15 if is_wide else 13.5,
     )
     figure.y = top + high
     figure.path(f"M0 {figure.y:g}H{width:g}", "rule", 1)
 
 
-def _cut(text: str, most: float) -> str:
+def _truncate(text: str, most: float) -> str:
     """Truncate a text to `most` characters with an ellipsis."""
     return text if len(text) <= most else text[: int(most) - 1] + "\u2026"
 
@@ -193,8 +207,8 @@ def explain_record_violation(record: Record) -> tuple[NarratedRequest, str] | No
     def is_valid(some: Sequence[Operation]) -> bool:
         return check_linearizable(some, REGISTER, initial, QUICK).status == "valid"
 
-    told = narrate_violation(record.history, evidence, REGISTER.name, initial, is_valid)
-    return told, format_evidence(record.history, evidence)
+    explanation = narrate_violation(record.history, evidence, REGISTER.name, initial, is_valid)
+    return explanation, format_evidence(record.history, evidence)
 
 
 def _evidence(record: Record) -> Evidence | None:
@@ -216,13 +230,13 @@ def plot_record_violation(record: Record, title: str) -> tuple[Any, str] | None:
         return None
     figure = timeline(record.history, evidence)
     processes = len({name for trace in figure.data for name in trace.y})
-    said = escape_for_plotly(f"key {evidence.key}; " if evidence.key is not None else "")
-    said += (
+    subtitle = escape_for_plotly(f"key {evidence.key}; " if evidence.key is not None else "")
+    subtitle += (
         f"the {len(evidence.operations)} operations that prove it, by process, from invocation to "
         "completion; no valid order exists beyond the dotted line"
     )
     words = "Why it was not linearizable: " + escape_for_plotly(title)
-    apply_common_layout(figure, words, said, 190 + 44 * max(2, processes))
+    apply_common_layout(figure, words, subtitle, 190 + 44 * max(2, processes))
     return figure.update_layout(margin={"t": 84, "b": 96}), format_evidence(
         record.history, evidence
     )
@@ -284,7 +298,7 @@ def _bars(
         else f"{done - ops[i].invoke} µs long"
         for i in group
     ]
-    told = [
+    tooltips = [
         f"{format_operation(ops[i], names)}<br>from {ops[i].invoke / 1e6:.6f} s, {last}"
         for i, last in zip(group, lasts)
     ]
@@ -307,7 +321,7 @@ def _bars(
         name=legend,
         legendgroup=legend,
         showlegend=False,
-        hovertext=told,
+        hovertext=tooltips,
         hoverinfo="text",
         marker={"color": colour, "size": 9, "symbol": "square"},
     )

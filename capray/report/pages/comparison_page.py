@@ -52,20 +52,20 @@ def write_comparison(
     rows = sorted(
         (
             {**row, "label": f"{row['label']} [{name}]", OF_RESULT: name}
-            for own, name in zip((first, second), names)
-            for row in sort_rows(own)
+            for result_rows, name in zip((first, second), names)
+            for row in sort_rows(result_rows)
         ),
         key=lambda row: str(row["label"]),
     )
-    apart = [line for line in table if line["told_apart"]]
-    said = f"Of the {len(table):,} compared values, {_count_differences(len(apart))}."
+    significant = [line for line in table if line["told_apart"]]
+    summary = f"Of the {len(table):,} compared values, {_count_differences(len(significant))}."
     first, second = (
-        normalize_rows(add_display_names(sort_rows(own, variants_of(manifest)), manifest))
-        for own, manifest in zip((first, second), manifests)
+        normalize_rows(add_display_names(sort_rows(result_rows, variants_of(manifest)), manifest))
+        for result_rows, manifest in zip((first, second), manifests)
     )
-    changed = [str(line["measure"]) for line in apart]
+    changed = [str(line["measure"]) for line in significant]
     legend = names if told is None else told.names
-    differences = f"<p>{said}</p>{_lines(apart)}"
+    differences = f"<p>{summary}</p>{_lines(significant)}"
     write_page(
         path,
         f"capray: {first_name} and {second_name}",
@@ -74,14 +74,18 @@ def write_comparison(
         [
             render_comparison_panels((first, second), legend, pairs or {}, measures, changed),
             *([] if told is None else [comparison_section(told)]),
-            ANSWER.format(said=said, apart=_lines(apart) if apart else "")
+            ANSWER.format(said=summary, apart=_lines(significant) if significant else "")
             if told is None
-            else collapsible_section("apart", "Significant differences", differences) * bool(apart),
+            else (
+                collapsible_section("apart", "Significant differences", differences)
+                if significant
+                else ""
+            ),
             collapsible_section("differences", "All compared values", _all(table)),
             trials_table(rows, {}, DEFAULT_DEADLINE_US),
             definitions_section(),
         ],
-        _heading(table, apart) if told is None else told.said,
+        _heading(table, significant) if told is None else told.said,
     )
 
 
@@ -103,18 +107,18 @@ def comparison_section(told: NarratedComparison) -> str:
         drawn = render_responsive(
             lambda is_wide: draw_headline_dots(cut, is_wide, PAGE, titled=False, clicks=False)
         )
-    one, other = map(html.escape, told.names)
+    first_name, second_name = map(html.escape, told.names)
     body = "".join(
         f"<tr><td>{html.escape(change.name)}<td class=n>{change.first}<td class=n>{change.second}"
         f"<td class=n>{change.change}<br><small>{change.between}</small>"
         for change in told.changes
     )
-    sure = (
+    interval_heading = (
         "<br><small>95% confidence interval</small>"
         if any(change.between for change in told.changes)
         else ""
     )
-    head = f"<tr><th>metric<th>{one}<th>{other}<th>change{sure}"
+    head = f"<tr><th>metric<th>{first_name}<th>{second_name}<th>change{interval_heading}"
     table = (
         f"<h2>Metrics that changed</h2><div class=scroll><table>{head}{body}</table></div>"
         if body
@@ -159,7 +163,7 @@ def _lines(lines: Sequence[Mapping[str, Any]]) -> str:
 
 
 def _cell(value: Any) -> str:
-    said = f"{value:.5g}" if isinstance(value, float) else html.escape(str(value))
+    text = f"{value:.5g}" if isinstance(value, float) else html.escape(str(value))
     if value is None or isinstance(value, bool):
-        said = {None: "null", True: "yes", False: "no"}[value]
-    return f"<td class={'w' if isinstance(value, str) else 'n'}>{said}</td>"
+        text = {None: "null", True: "yes", False: "no"}[value]
+    return f"<td class={'w' if isinstance(value, str) else 'n'}>{text}</td>"

@@ -106,8 +106,8 @@ def split_off_title(figure: Any, wide: int = 1000) -> tuple[dict[str, Any], str,
     below = legend.get("orientation") == "h" and layout.get("showlegend") is not False
     above = below and (room <= LINE or high > WHOLE)
     top = layout.get("margin", {}).get("t")
-    titled = (TITLE + 16 * subtitle.count("<br>")) * bool(text)
-    saved = min(titled, top or 0) - room * above
+    titled = TITLE + 16 * subtitle.count("<br>") if text else 0
+    saved = min(titled, top or 0) - (room if above else 0)
     layout["margin"] = {**layout.get("margin", {}), "t": (80 if top is None else top) - saved}
     layout["height"] = high - saved
     if above:

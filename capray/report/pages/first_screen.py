@@ -107,15 +107,18 @@ class SweepOverview(NamedTuple):
 
 def merge_durations(lists: Sequence[Sequence[str]]) -> list[str]:
     """Merge lists of partition durations into one ascending list, with named distributions last."""
-    lengths = dict.fromkeys(one for own in lists for one in own)
-    measured = [one for one in lengths if one[:1].isdigit()]
-    return [*sorted(measured, key=duration_us), *(one for one in lengths if one not in measured)]
+    lengths = dict.fromkeys(duration for durations in lists for duration in durations)
+    measured = [duration for duration in lengths if duration[:1].isdigit()]
+    return [
+        *sorted(measured, key=duration_us),
+        *(duration for duration in lengths if duration not in measured),
+    ]
 
 
-def _option(value: str, said: str, chosen: bool, missing: bool = False) -> str:
+def _option(value: str, text: str, chosen: bool, missing: bool = False) -> str:
     """Return an HTML `<option>`, which is disabled if the choice is `missing` from the results."""
-    state = " selected" * chosen + " disabled" * missing
-    return f"<option value='{escape(value)}'{state}>{escape(said)}</option>"
+    state = (" selected" if chosen else "") + (" disabled" if missing else "")
+    return f"<option value='{escape(value)}'{state}>{escape(text)}</option>"
 
 
 def build_sweep_overview(rows: Sequence[Row], manifest: Mapping[str, Any]) -> SweepOverview:
@@ -130,14 +133,18 @@ def build_sweep_overview(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Sw
     pieces: dict[tuple[int, str], dict[str, str]] = {}
     for nodes, lengths in sizes.items():
         step = -(-len(lengths) * len(sizes) // MOST_CUTS)
-        kept = [one for i, one in enumerate(lengths) if not i % step or (nodes, one) == shown]
-        own = [summarize_partition(rows, nodes, one, deadline_us) for one in kept]
-        for length, cut in zip(kept, own):
-            at = [row for row in rows if (row["nodes"], row["duration"]) == (nodes, length)]
+        kept = [
+            duration
+            for i, duration in enumerate(lengths)
+            if not i % step or (nodes, duration) == shown
+        ]
+        summaries = [summarize_partition(rows, nodes, duration, deadline_us) for duration in kept]
+        for length, cut in zip(kept, summaries):
+            point_rows = [row for row in rows if (row["nodes"], row["duration"]) == (nodes, length)]
             cuts[nodes, length] = cut
             pieces[nodes, length] = {
                 **_pieces_of(cut, summarize_each_size(rows, length, deadline_us) if alone else ()),
-                "numbers-at": render_summary_table(at, cut),
+                "numbers-at": render_summary_table(point_rows, cut),
             }
     return SweepOverview(cuts, pieces, shown)
 
@@ -150,5 +157,5 @@ def _pieces_of(cut: PartitionSummary, sizes: Sequence[PartitionSummary]) -> dict
         "heading": escape(bold),
         "proof": "".join(f"<span>{escape(line)}</span>" for line in proof.splitlines()),
         "dots": draw_headline_dots(cut, True, PAGE, titled=False),
-        "dots-narrow": first + OTHERS.format(others=others) * bool(others),
+        "dots-narrow": first + (OTHERS.format(others=others) if others else ""),
     }

@@ -166,12 +166,12 @@ def collapsible_section(anchor: str, heading: str, body: str, inside: str = "") 
 
     `inside` is a short description of the contents, which is shown beside the heading.
     """
-    said = html.escape(inside or INSIDE.get(anchor, ""))
+    description = html.escape(inside or INSIDE.get(anchor, ""))
     return FOLDED.format(
         anchor=anchor,
         heading=html.escape(heading),
         body=body,
-        inside=f" <span class=faint>{said}</span>" * bool(said),
+        inside=f" <span class=faint>{description}</span>" if description else "",
     )
 
 

@@ -56,7 +56,7 @@ BOUNDS = {
 def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureColumn]:
     """Return the metrics of `SUMMARY` that have values in these rows, then any custom metrics."""
     columns = dict.fromkeys(name for row in rows for name in row)
-    own = [
+    custom = [
         MeasureColumn(
             name.removesuffix("_us").replace("_", " "),
             name,
@@ -65,9 +65,15 @@ def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureCol
         for name in columns
         if name not in (OF_RESULT, BROKE, WORKLOAD) and is_user_measure(name)
     ]
-    lines = [*SUMMARY, *own]
-    known = {one.column for one in lines if any(row.get(one.column) is not None for row in rows)}
-    return [one for one in lines if one.column in known and BOUNDS.get(one.column) not in known]
+    lines = [*SUMMARY, *custom]
+    known = {
+        metric.column for metric in lines if any(row.get(metric.column) is not None for row in rows)
+    }
+    return [
+        metric
+        for metric in lines
+        if metric.column in known and BOUNDS.get(metric.column) not in known
+    ]
 
 
 class Caption(NamedTuple):

@@ -54,16 +54,16 @@ def write_run(
     of a failure.
     """
     name, record = trial
-    said = make_units_nonbreaking(
+    outcome = make_units_nonbreaking(
         describe_trial_outcome(summarize_trial(record, asked), name, record)
     )
-    title, heading, first = f"One trial, seed {row['seed']}", said, ""
+    title, heading, first = f"One trial, seed {row['seed']}", outcome, ""
     if record.real is not None:
         busy = ", on a machine that was too busy" if record.real.was_busy else ""
         title = f"One trial on real {record.real.server} servers{busy}"
     if story is not None:
         title, heading = story.title or title, story.line
-        first = f"<section id=story><p>{escape(said)}</p>{story.steps}</section>"
+        first = f"<section id=story><p>{escape(outcome)}</p>{story.steps}</section>"
     sections = [
         first,
         trial_section([trial], notes=notes, asked=[asked], alone=True),
@@ -77,7 +77,7 @@ def write_run(
 
 def _measures(row: Row) -> str:
     """Return an HTML table of a trial's metrics. Columns that share a definition show it once."""
-    lines, told = [], ""
+    lines, previous_metric = [], ""
     for column in sorted(row):
         definition, value = definition_of(column), row[column]
         if definition is None or value is None:
@@ -85,9 +85,10 @@ def _measures(row: Row) -> str:
         shown = str(value)
         if isinstance(value, (int, float)) and not isinstance(value, bool):
             shown = show_value(value, "us" if column.endswith("_us") else definition.how)
+        meaning = definition.text if definition.measure != previous_metric else ""
         lines.append(
             f"<tr><td><code>{escape(column)}</code></td><td class=n>{escape(shown)}</td>"
-            f"<td>{escape(definition.text) if definition.measure != told else ''}</td></tr>"
+            f"<td>{escape(meaning)}</td></tr>"
         )
-        told = definition.measure
+        previous_metric = definition.measure
     return MEASURED.format(lines="".join(lines))

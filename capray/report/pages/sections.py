@@ -73,11 +73,15 @@ def figure_section(name: str, figure: Mapping[str, Any], fold: bool = False) -> 
 
 def caption(name: str) -> str:
     """Return the HTML caption of the figure `name`, with links to its data and its definitions."""
-    own = CAPTIONS[name]
-    wanted = json.dumps({"columns": own.columns, "figure": f"fig-{name}"})
-    defined = dict.fromkeys(one.measure for column in own.columns if (one := definition_of(column)))
+    figure_caption = CAPTIONS[name]
+    wanted = json.dumps({"columns": figure_caption.columns, "figure": f"fig-{name}"})
+    defined = dict.fromkeys(
+        definition.measure
+        for column in figure_caption.columns
+        if (definition := definition_of(column))
+    )
     return CAPTION.format(
-        text=html.escape(own.text),
+        text=html.escape(figure_caption.text),
         rows=html.escape(wanted, quote=True),
         links=", ".join(f"<a href='#def-{measure}'>{measure}</a>" for measure in defined),
     )
@@ -88,22 +92,24 @@ def run_section(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     results.
     """
     first = ("name", "digest", "kind", "engine", "version")
-    known = {name: manifest[name] for name in first if manifest.get(name)} | {"trials": len(rows)}
+    details = {name: manifest[name] for name in first if manifest.get(name)} | {"trials": len(rows)}
     for name, value in manifest.items():
         plain = isinstance(value, (str, int, float)) and value != ""
         if plain and name not in {*first, "command", "trials", "format"}:
-            known[name] = value
+            details[name] = value
     filled = normalize_rows(rows)
     shapes = dict.fromkeys(row["shape"] for row in filled if row["shape"] != "none")
-    known["partition durations"] = ", ".join(length_axis(filled).values)
-    known["partition topologies"] = ", ".join(shapes) or "none"
+    details["partition durations"] = ", ".join(length_axis(filled).values)
+    details["partition topologies"] = ", ".join(shapes) or "none"
     untouched = sum(row.get("fault_touched_nothing") is True for row in rows)
     if untouched:
-        known["warning"] = (
+        details["warning"] = (
             f"In {untouched} trials, a fault had no effect because it hit no message."
         )
-    plain_text = ((html.escape(str(name)), html.escape(str(one))) for name, one in known.items())
-    items = "".join(f"<dt>{name}</dt><dd class='{name}'>{said}</dd>" for name, said in plain_text)
+    plain_text = (
+        (html.escape(str(name)), html.escape(str(detail))) for name, detail in details.items()
+    )
+    items = "".join(f"<dt>{name}</dt><dd class='{name}'>{text}</dd>" for name, text in plain_text)
     spec = json.dumps(manifest.get("spec", {}), indent=1, ensure_ascii=False)
     command = html.escape(str(manifest.get("command") or ""))
     return RUN.format(
@@ -125,9 +131,10 @@ def _describe_repetition(rows: Sequence[Row], manifest: Mapping[str, Any]) -> st
 def definitions_section() -> str:
     """Return the folded HTML section that defines every metric."""
     lines = "".join(
-        f"<tr id='def-{one.measure}'><td><code>{one.measure}</code></td><td>{KINDS[one.of]}</td>"
-        f"<td>{html.escape(one.text)}</td><td>{html.escape(one.source)}</td></tr>"
-        for one in DEFINITIONS
+        f"<tr id='def-{definition.measure}'><td><code>{definition.measure}</code></td>"
+        f"<td>{KINDS[definition.of]}</td>"
+        f"<td>{html.escape(definition.text)}</td><td>{html.escape(definition.source)}</td></tr>"
+        for definition in DEFINITIONS
     )
     return collapsible_section(
         "definitions", "Definitions of the metrics", MEANINGS.format(lines=lines)

@@ -41,12 +41,12 @@ OTHERS = "<details><summary>{count} more metrics</summary>{table}</details>"
 def render_summary_table(rows: Sequence[Row], cut: PartitionSummary) -> str:
     """Return the summary table as HTML. `rows` are the trials that `cut` summarizes."""
     columns = select_measure_columns(rows)
-    seen = [one for one in columns if one.column in SEEN]
-    others = [one for one in columns if one not in seen]
+    main_columns = [column for column in columns if column.column in SEEN]
+    others = [column for column in columns if column not in main_columns]
     more = OTHERS.format(count=len(others), table=_table(rows, cut, others, truth=False))
     return WHOLE.format(
         said=escape(describe_conditions(cut)),
-        seen=_table(rows, cut, seen, truth=True),
+        seen=_table(rows, cut, main_columns, truth=True),
         others=more if others else "",
     )
 
@@ -55,36 +55,39 @@ def _table(
     rows: Sequence[Row], cut: PartitionSummary, columns: Sequence[MeasureColumn], truth: bool
 ) -> str:
     """Return an HTML table of `columns` by configuration. `truth` adds the linearizable trials."""
-    head = "".join(f"<th class=n>{_heading(one)}</th>" for one in columns)
+    head = "".join(f"<th class=n>{_heading(column)}</th>" for column in columns)
     lines = []
     for store in cut.stores:
-        own = [row for row in rows if row["label"] == store.label]
-        told = [f"<td class=n>{_truth(store, cut, own)}</td>"] if truth else []
-        cells = [_estimated(best_estimate(own, one.column), one.how, own) for one in columns]
+        trials = [row for row in rows if row["label"] == store.label]
+        verdict_cells = [f"<td class=n>{_truth(store, cut, trials)}</td>"] if truth else []
+        cells = [
+            _estimated(best_estimate(trials, column.column), column.how, trials)
+            for column in columns
+        ]
         exact = f"<small>{escape(store.label)}</small>" if store.label != store.name else ""
-        shown = "".join([*told, *(f"<td class=n>{cell}</td>" for cell in cells)])
+        shown = "".join([*verdict_cells, *(f"<td class=n>{cell}</td>" for cell in cells)])
         lines.append(f"<tr><td class=w>{escape(store.name)}{exact}</td>{shown}</tr>")
-    return TABLE.format(head=TRUTH * truth + head, lines="".join(lines))
+    return TABLE.format(head=(TRUTH if truth else "") + head, lines="".join(lines))
 
 
-def _heading(one: MeasureColumn) -> str:
+def _heading(column: MeasureColumn) -> str:
     """Return a column's title as HTML, linked to the metric's definition if there is one."""
-    definition = definition_of(one.column)
+    definition = definition_of(column.column)
     if definition is None:
-        return escape(one.title)
-    return f"<a href='#def-{definition.measure}'>{escape(one.title)}</a>"
+        return escape(column.title)
+    return f"<a href='#def-{definition.measure}'>{escape(column.title)}</a>"
 
 
-def _truth(store: DatabaseSummary, cut: PartitionSummary, own: Sequence[Row]) -> str:
+def _truth(store: DatabaseSummary, cut: PartitionSummary, trials: Sequence[Row]) -> str:
     """Return how many checked trials were linearizable (`8 of 8 trials`), as a link to the
     trials.
     """
-    verdicts = [row.get("linearizable") for row in own]
-    told, known = verdicts.count("valid"), verdicts.count("valid") + verdicts.count("invalid")
-    said = f"{told} of {known} trials" if known else "not checked"
-    length = str(own[0]["duration"])
+    verdicts = [row.get("linearizable") for row in trials]
+    valid, checked = verdicts.count("valid"), verdicts.count("valid") + verdicts.count("invalid")
+    text = f"{valid} of {checked} trials" if checked else "not checked"
+    length = str(trials[0]["duration"])
     wanted = {"pick": {"label": store.label, "nodes": str(cut.nodes), "duration": length}}
-    return f"<a href='#trials' data-rows='{escape(json.dumps(wanted))}'>{said}</a>"
+    return f"<a href='#trials' data-rows='{escape(json.dumps(wanted))}'>{text}</a>"
 
 
 def _estimated(estimate: Estimate | None, how: str, rows: Sequence[Row]) -> str:

@@ -129,26 +129,29 @@ def write_report(
     else:
         rows = sort_rows(rows, names)
         table = trials_table(rows, manifest, deadline_us)
-    tidied = normalize_rows(add_display_names(rows, manifest))
-    answered = build_sweep_overview(tidied, manifest)
-    further = plots.plot_detail_figures(tidied, answered.shown)
+    normalized = normalize_rows(add_display_names(rows, manifest))
+    overview = build_sweep_overview(normalized, manifest)
+    further = plots.plot_detail_figures(normalized, overview.shown)
     sections = {
-        "curves": _curves(tidied, manifest),
-        **_timeout_section(tidied, manifest),
+        "curves": _curves(normalized, manifest),
+        **_timeout_section(normalized, manifest),
         "single": trial_section(
-            _named(trials, manifest), notes=notes, asked=asked, among=_among(rows)
+            _with_display_names(trials, manifest),
+            notes=notes,
+            asked=asked,
+            among=_count_trials_by_digest(rows),
         ),
-        "theorem": theorem_section(tidied, manifest, answered.shown),
-        "numbers": answered.numbers(),
-        **_setting_sections(tidied, answered.shown),
+        "theorem": theorem_section(normalized, manifest, overview.shown),
+        "numbers": overview.numbers(),
+        **_setting_sections(normalized, overview.shown),
         **{name: figure_section(name, figure, fold=True) for name, figure in further.items()},
-        "allowed": _allowed(tidied, answered),
+        "allowed": _limits_section(normalized, overview),
         "trials": table,
         "definitions": definitions_section(),
     }
     manifest = manifest if at_last is None else at_last()
     sections["run"] = run_section(rows, manifest)
-    _write(path, answered, sections, rows, manifest, own)
+    _write(path, overview, sections, rows, manifest, own)
 
 
 def write_early_report(
@@ -160,19 +163,19 @@ def write_early_report(
 ) -> None:
     """Write the preliminary report of an unfinished sweep, without the expensive sections."""
     rows = sort_rows(rows, variants_of(manifest))
-    tidied = normalize_rows(add_display_names(rows, manifest))
-    answered = build_sweep_overview(tidied, manifest)
+    normalized = normalize_rows(add_display_names(rows, manifest))
+    overview = build_sweep_overview(normalized, manifest)
     sections = {
-        "curves": _curves(tidied, manifest),
-        **_timeout_section(tidied, manifest),
+        "curves": _curves(normalized, manifest),
+        **_timeout_section(normalized, manifest),
         "single": trial_section(trials, light=True),
-        "numbers": answered.numbers(),
+        "numbers": overview.numbers(),
         "run": run_section(rows, manifest),
     }
-    _write(path, answered, sections, rows, manifest, (), status)
+    _write(path, overview, sections, rows, manifest, (), status)
 
 
-def _among(rows: Sequence[Row]) -> dict[str, int]:
+def _count_trials_by_digest(rows: Sequence[Row]) -> dict[str, int]:
     """Map each trial's digest to the number of trials at the same grid point."""
     places = [(row.get("label"), row.get("nodes"), row.get("duration")) for row in rows]
     runs = Counter(places)
@@ -204,12 +207,12 @@ def _curves(tidied: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     return curves_as_html(curves) if curves.varies else ""
 
 
-def _allowed(tidied: Sequence[Row], answered: SweepOverview) -> str:
+def _limits_section(tidied: Sequence[Row], overview: SweepOverview) -> str:
     """Return the section on availability limits, or "" if every node has a replica of every key."""
-    nodes, _ = answered.shown
-    lengths = [length for size, length in answered.cuts if size == nodes]
-    own = [row for row in tidied if row["nodes"] == nodes]
-    drawn = "".join(draw_bound_panels(own, lengths))
+    nodes, _ = overview.shown
+    lengths = [length for size, length in overview.cuts if size == nodes]
+    rows_of_size = [row for row in tidied if row["nodes"] == nodes]
+    drawn = "".join(draw_bound_panels(rows_of_size, lengths))
     if not drawn:
         return ""
     body = f"<div class=panels>{drawn}</div>{caption('allowed')}"
@@ -218,7 +221,7 @@ def _allowed(tidied: Sequence[Row], answered: SweepOverview) -> str:
 
 def _write(
     path: Path,
-    answered: SweepOverview,
+    overview: SweepOverview,
     sections: Mapping[str, str],
     rows: Sequence[Row],
     manifest: Mapping[str, Any],
@@ -232,14 +235,14 @@ def _write(
     drawn = [figure_as_html(f"own-{i}", text) for i, (_, text) in enumerate(own)]
     heading = drawn[0][0] if drawn else ""
     figures = "".join(figure for _, figure in drawn)
-    there = [
+    links = [
         f"<li><a href='#{name}'>{link}</a><span>{INSIDE[name]}</span>"
         for name, link in LINKS.items()
         if sections.get(name)
     ]
     if (path.parent / LESSON).exists():
-        there.insert(0, NEW)
-    first = answered.first(f"<ul class=on>{''.join(there)}</ul>", not heading, sections["curves"])
+        links.insert(0, NEW)
+    first = overview.first(f"<ul class=on>{''.join(links)}</ul>", not heading, sections["curves"])
     write_page(
         path,
         f"capray: {manifest.get('name', 'report')}",
@@ -250,7 +253,7 @@ def _write(
             first,
             *(text for name, text in sections.items() if text and name != "curves"),
         ],
-        heading or answered.sentence,
+        heading or overview.sentence,
         status,
         subtitle=describe_where_trials_ran(manifest),
     )
@@ -263,7 +266,7 @@ def _kicker(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     setups = len(labels(normalize_rows(rows)))
     databases = len({row.get("policy", row.get("label")) for row in rows})
     counted = ((setups, "configuration"), (databases, "database"), (len(rows), "trial"))
-    one, other, runs = (f"{count:,} {what}{'s' * (count != 1)}" for count, what in counted)
+    one, other, runs = (f"{count:,} {what}{'s' if count != 1 else ''}" for count, what in counted)
     note = f". Note: {manifest['read as']}" if manifest.get("read as") else ""
     source = {"sweep": ", simulated", "recorded": ", recorded"}.get(manifest.get("kind", ""), "")
     if manifest.get("engine") == "real":
@@ -299,25 +302,27 @@ def add_display_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[
 
     A display name is left out if two configurations of the same cluster size would share it.
     """
-    names, broke = {}, describe_sweep_faults(manifest)
+    names, faults = {}, describe_sweep_faults(manifest)
     workloads = describe_sweep_workloads(manifest)
     for nodes in {row.get("nodes") or 0 for row in rows}:
         # Only configurations that ran at this size can be confused with each other.
         present = {str(row.get("label")) for row in rows if (row.get("nodes") or 0) == nodes}
         every_name = _names(manifest, nodes)
         by_label = {label: name for label, name in every_name.items() if label in present}
-        called = list(by_label.values())
-        names[nodes] = {label: name for label, name in by_label.items() if called.count(name) == 1}
+        used_names = list(by_label.values())
+        names[nodes] = {
+            label: name for label, name in by_label.items() if used_names.count(name) == 1
+        }
 
     def named(row: Row) -> Row:
         label, nodes = str(row.get("label")), row.get("nodes") or 0
         place = label, nodes, str(row.get("duration"))
         words = {
             "name": names[nodes].get(label),
-            BROKE: broke.get(place),
+            BROKE: faults.get(place),
             WORKLOAD: workloads.get(place),
         }
-        more = {column: said for column, said in words.items() if said}
+        more = {column: text for column, text in words.items() if text}
         return row | more if more else row
 
     return list(map(named, rows))
@@ -331,7 +336,7 @@ def _names(manifest: Mapping[str, Any], nodes: int) -> dict[str, str]:
     return {policy: database_name(policy, ran.get("settings") or {}, nodes)}
 
 
-def _named(
+def _with_display_names(
     trials: Sequence[tuple[str, Record]], manifest: Mapping[str, Any]
 ) -> list[tuple[str, Record]]:
     """Replace the label of each record with its configuration's display name."""

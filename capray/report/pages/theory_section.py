@@ -92,27 +92,29 @@ def render_expectations(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str
     """
     spec = manifest.get("spec") or {}
     notes = [
-        (str(one["label"]), str(one["note"])) for one in spec.get("variants", ()) if one.get("note")
+        (str(variant["label"]), str(variant["note"]))
+        for variant in spec.get("variants", ())
+        if variant.get("note")
     ]
     if not notes or not rows or not rows[0]["duration_us"]:
         return ""
     lines = []
     for label, note in notes:
-        own = [row for row in rows if row["label"] == label]
-        numbers_told = [
-            f"{text} {format_estimate_briefly(value, how)}{format_coverage_note(value, own)}"
+        trials = [row for row in rows if row["label"] == label]
+        measurements = [
+            f"{text} {format_estimate_briefly(value, how)}{format_coverage_note(value, trials)}"
             for text, column, how in MEASURED
-            if (value := best_estimate(own, column)) is not None
+            if (value := best_estimate(trials, column)) is not None
         ]
-        if (linear := share_linearizable(own)) is not None:
-            numbers_told.append(f"linearizable trials {format_estimate_briefly(linear)}")
+        if (linear := share_linearizable(trials)) is not None:
+            measurements.append(f"linearizable trials {format_estimate_briefly(linear)}")
         numbers = (
-            f"<br><span class=note>Measured: {escape('; '.join(numbers_told))}; "
-            f"{format_trial_count(own)}.</span>"
-            if own
+            f"<br><span class=note>Measured: {escape('; '.join(measurements))}; "
+            f"{format_trial_count(trials)}.</span>"
+            if trials
             else ""
         )
-        name = str(own[0].get("name") or label) if own else label
+        name = str(trials[0].get("name") or label) if trials else label
         lines.append(f"<dt>{escape(name)}</dt><dd>{_marked(note)}{numbers}</dd>")
     return EXPECTED.format(nodes=rows[0]["nodes"], length=rows[0]["duration"], lines="".join(lines))
 

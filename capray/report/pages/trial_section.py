@@ -89,28 +89,31 @@ def trial_section(
     if not trials:
         return ""
     shown = [
-        DisplayedTrial(title, digest := record.digest(), record, own, alone, among.get(digest, 1))
-        for (title, record), own in zip(trials, chain(asked, repeat(UNASKED)))
+        DisplayedTrial(
+            title, digest := record.digest(), record, details, alone, among.get(digest, 1)
+        )
+        for (title, record), details in zip(trials, chain(asked, repeat(UNASKED)))
     ]
-    first = max(range(len(shown)), key=lambda i: (outcome_entropy(_told_trial(shown[i])), -i))
+    first = max(range(len(shown)), key=lambda i: (outcome_entropy(_cached_summary(shown[i])), -i))
     if light:
         shown, first = [shown[first]], 0
     pages = _pages(shown, first, light)
     strips = pages[first].strips
     words = "".join(pages[i].words for i in sorted(pages))
-    left = [one.title for i, one in enumerate(shown) if i not in pages]
+    omitted = [trial.title for i, trial in enumerate(shown) if i not in pages]
     return SECTION.format(
         heading="Request by request" if alone else "One trial, request by request",
         options="".join(
-            f"<option value={i}{' selected' * (i == first)}>{escape(shown[i].title)}</option>"
+            f"<option value={i}{' selected' if i == first else ''}>"
+            f"{escape(shown[i].title)}</option>"
             for i in sorted(pages)
         ),
         hidden=" hidden" if len(pages) == 1 else "",
         notes="".join(NOTE.format(note=escape(note)) for note in notes),
         wide=strips["strips"],
         narrow=strips["strips-narrow"],
-        closer="" if light else _closer(pages[first], words),
-        note=LEFT.format(titles=escape("; ".join(left))) if left else "",
+        closer="" if light else _details_section(pages[first], words),
+        note=LEFT.format(titles=escape("; ".join(omitted))) if omitted else "",
         data="".join(page.data for page in pages.values()),
     )
 
@@ -132,28 +135,28 @@ def _pages(shown: Sequence[DisplayedTrial], first: int, light: bool) -> dict[int
     """Render as many trials as fit into `TRIAL_BYTES`, keyed by index. `first` is always
     included.
     """
-    out: dict[int, TrialPage] = {}
+    pages: dict[int, TrialPage] = {}
     spent, most = 0, TRIAL_BYTES // len(shown) // 110  # the most operations with tooltips
     for i in sorted(range(len(shown)), key=lambda i: i != first):
         trial, strips = shown[i], draw_request_strips(shown[i])
         figures: dict[str, SerializedFigure] = {}
-        why = ""
+        evidence = ""
         if not light:
             figures = plot_trial_details(trial, len(trial.record.history) <= most)
-            drawn, why = draw_trial_violation(trial)
+            drawn, evidence = draw_trial_violation(trial)
             strips = {**strips, **drawn}
-        data = "".join(embed_json(f"{kind}-{i}", one.json) for kind, one in figures.items())
+        data = "".join(embed_json(f"{kind}-{i}", figure.json) for kind, figure in figures.items())
         data += embed_json(f"strips-{i}", strips) if len(shown) > 1 else ""
         if spent + len(data) > TRIAL_BYTES and i != first:
             continue
         spent += len(data)
-        words = WHY.format(title=escape(trial.title), text=escape(why)) if why else ""
-        heights = {kind: one.height for kind, one in figures.items()}
-        out[i] = TrialPage(strips, data, heights, words)
-    return out
+        words = WHY.format(title=escape(trial.title), text=escape(evidence)) if evidence else ""
+        heights = {kind: figure.height for kind, figure in figures.items()}
+        pages[i] = TrialPage(strips, data, heights, words)
+    return pages
 
 
-def _closer(page: TrialPage, words: str) -> str:
+def _details_section(page: TrialPage, words: str) -> str:
     high = page.heights
     boxes = "".join(
         BOX.format(kind=kind, high=high.get(kind, 0), low=high.get(f"narrow-{kind}", 0))
@@ -173,10 +176,10 @@ class SerializedFigure(NamedTuple):
 @lru_cache(maxsize=KEPT)
 def draw_request_strips(trial: DisplayedTrial) -> dict[str, str]:
     """Return the wide and the narrow request strips of a trial as SVG, keyed by element id."""
-    told, name = _told_trial(trial), "" if trial.alone else trial.title
+    summary, name = _cached_summary(trial), "" if trial.alone else trial.title
     return {
-        "strips": draw_trial(told, name, True, PAGE, trial.among),
-        "strips-narrow": draw_trial(told, name, False, PAGE, trial.among),
+        "strips": draw_trial(summary, name, True, PAGE, trial.among),
+        "strips-narrow": draw_trial(summary, name, False, PAGE, trial.among),
     }
 
 
@@ -185,16 +188,19 @@ def plot_trial_details(trial: DisplayedTrial, hover: bool) -> dict[str, Serializ
     """Return a trial's timeline and message diagram, each in a wide and a narrow version."""
     record, title = trial.record, trial.title
     drawn: dict[str, Any] = {
-        "timeline": build_timeline_dict(record, title, hover, _told_trial(trial).wrong)
+        "timeline": build_timeline_dict(record, title, hover, _cached_summary(trial).wrong)
     }
     if record.trace:
         drawn["spacetime"] = build_spacetime_dict(record, title=title)
     figures = {}
     for kind, figure in drawn.items():
-        made, *said = split_off_title(figure)
-        made["layout"]["meta"] = ": ".join(said)  # The page shows this as a caption.
-        for name, one in ((kind, made), (f"narrow-{kind}", adapt_for_phone(made) or made)):
-            figures[name] = SerializedFigure(as_json(one), height_of(one))
+        untitled, *titles = split_off_title(figure)
+        untitled["layout"]["meta"] = ": ".join(titles)  # The page shows this as a caption.
+        for name, version in (
+            (kind, untitled),
+            (f"narrow-{kind}", adapt_for_phone(untitled) or untitled),
+        ):
+            figures[name] = SerializedFigure(as_json(version), height_of(version))
     return figures
 
 
@@ -207,17 +213,17 @@ def draw_trial_violation(trial: DisplayedTrial) -> tuple[dict[str, str], str]:
     explained = explain_record_violation(trial.record)
     if explained is None:
         return dict.fromkeys(EVIDENCE, ""), ""
-    told, text = explained
+    explanation, text = explained
     count = len(trial.record.history)
     drawn = {
-        place: draw_violation(told, trial.title, count, is_wide, PAGE)
+        place: draw_violation(explanation, trial.title, count, is_wide, PAGE)
         for place, is_wide in EVIDENCE.items()
     }
     return drawn, text
 
 
 @lru_cache(maxsize=KEPT)
-def _told_trial(trial: DisplayedTrial) -> TrialSummary:
+def _cached_summary(trial: DisplayedTrial) -> TrialSummary:
     return summarize_trial(trial.record, trial.asked)
 
 
@@ -226,6 +232,6 @@ def outcome_entropy(trial: TrialSummary) -> float:
     variety.
     """
     since, until = trial.during
-    seen = Counter(one.mark for one in trial.requests if since <= one.at < until)
+    seen = Counter(request.mark for request in trial.requests if since <= request.at < until)
     total = seen.total()
     return -sum(count / total * log(count / total) for count in seen.values())

@@ -79,12 +79,12 @@ def trials_table(
         "unit": unit,
         "command": str(manifest.get("command", "")),
         "columns": coordinates + [name for name in ESSENTIAL if name in packed],
-        "titles": {name: one.text for name in packed if (one := definition_of(name))},
+        "titles": {name: definition.text for name in packed if (definition := definition_of(name))},
     }
     note = f" Another {left} columns do not fit here, and are in table.csv and table.parquet."
     data = embed_json("rows", {"count": len(shown), "columns": packed}) + embed_json("meta", meta)
     return collapsible_section(
-        "trials", "All trials", SECTION.format(note=note * bool(left), data=data)
+        "trials", "All trials", SECTION.format(note=note if left else "", data=data)
     )
 
 
@@ -161,10 +161,10 @@ def _rounded(column: list[Any]) -> list[Any]:
     """Round a column's floats to five significant digits, and serialize nested values as JSON."""
     kinds = set(map(type, column))
     if kinds & {dict, list}:
-        column = [json.dumps(one) if isinstance(one, (dict, list)) else one for one in column]
+        column = [json.dumps(cell) if isinstance(cell, (dict, list)) else cell for cell in column]
     if float not in kinds:
         return column
-    short = {value: _short(value) for value in {one for one in column if type(one) is float}}
+    short = {value: _short(value) for value in {cell for cell in column if type(cell) is float}}
     return [short[value] if type(value) is float else value for value in column]
 
 

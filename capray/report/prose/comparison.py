@@ -76,41 +76,48 @@ def narrate_comparison(
 ) -> NarratedComparison:
     """Describe how two results differ. `table` is the output of `compare_rows` for them."""
     names = name_compared_results(manifests, folders)
-    if not any(map(_is_seen, table)):
-        return _nothing(rows, names, table)
-    place = _place(table, default_size_and_duration(manifests[0], rows[0]))
-    here = [line for line in table if _place_of(line) == place]
-    cut = _both(rows, place, names)
-    apart = [line for line in here if _is_seen(line)]
+    if not any(map(_is_visible_change, table)):
+        return _describe_no_difference(rows, names, table)
+    place = _choose_point(table, default_size_and_duration(manifests[0], rows[0]))
+    point_lines = [line for line in table if _place_of(line) == place]
+    cut = _summarize_both(rows, place, names)
+    significant = [line for line in point_lines if _is_visible_change(line)]
     subject = ""
     if len({line["label"] for line in table}) > 1:
         display_names = variant_display_names({"kind": "", **manifests[0]}, place[1])
         subject = display_names.get(place[0], place[0])
-    said = _sentence(apart, names, subject)
-    changes = [_change(line) for line in apart if not _is_part(line, apart)]
+    summary = _sentence(significant, names, subject)
+    changes = [_change(line) for line in significant if not _is_part(line, significant)]
     return NarratedComparison(
-        names, said, cut, changes, len(here) - len(apart), _ran(rows, place, table, here)
+        names,
+        summary,
+        cut,
+        changes,
+        len(point_lines) - len(significant),
+        _describe_scope(rows, place, table, point_lines),
     )
 
 
-def _is_seen(line: Line) -> bool:
+def _is_visible_change(line: Line) -> bool:
     """Return whether a difference is significant and still visible after rounding for display."""
     first, second = (_value(line[which], line["measure"]) for which in ("first", "second"))
     return bool(line["told_apart"]) and first != second
 
 
-def _nothing(rows: Both, names: tuple[str, str], table: Sequence[Line]) -> NarratedComparison:
+def _describe_no_difference(
+    rows: Both, names: tuple[str, str], table: Sequence[Line]
+) -> NarratedComparison:
     """Describe two results that have no visible significant difference at any grid point."""
     small = sum(line["told_apart"] is True for line in table)
-    said = f"There is no significant difference between {names[0]} and {names[1]}."
+    summary = f"There is no significant difference between {names[0]} and {names[1]}."
     if small:
-        said = f"The differences between {names[0]} and {names[1]} are too small to matter."
+        summary = f"The differences between {names[0]} and {names[1]} are too small to matter."
     places = {_place_of(line) for line in table}
-    ran = _ran(rows, next(iter(places)), table, table)
+    ran = _describe_scope(rows, next(iter(places)), table, table)
     if len(places) > 1:
         runs = max(line["trials"] for line in table)
         ran = f"This compares {len(places)} points, using up to {_count(runs, 'trial')} per result."
-    return NarratedComparison(names, said, None, [], len(table), ran)
+    return NarratedComparison(names, summary, None, [], len(table), ran)
 
 
 # ---- choosing the grid point and the names -------------------------------------------------------
@@ -118,12 +125,12 @@ def _place_of(line: Line) -> Place:
     return line["label"], line["nodes"], line["duration"]
 
 
-def _place(table: Sequence[Line], opened: tuple[int, str]) -> Place:
+def _choose_point(table: Sequence[Line], opened: tuple[int, str]) -> Place:
     """Choose the grid point to describe among those with changes.
 
     The report's default size and duration (`opened`) are preferred, and then the most changes.
     """
-    apart = Counter(_place_of(line) for line in table if _is_seen(line))
+    apart = Counter(_place_of(line) for line in table if _is_visible_change(line))
     places = dict.fromkeys(map(_place_of, table))
     return max(places, key=lambda place: (bool(apart[place]), place[1:] == opened, apart[place]))
 
@@ -158,7 +165,7 @@ def _time(name: str, value: str) -> str:
     return show_us(int(value)) if name.endswith("_us") and value.isdecimal() else value
 
 
-def _both(rows: Both, place: Place, names: tuple[str, str]) -> PartitionSummary | None:
+def _summarize_both(rows: Both, place: Place, names: tuple[str, str]) -> PartitionSummary | None:
     """Summarize one grid point of both results as two rows of a dot figure, or return None."""
     stores = []
     for own, name in zip(rows, names):
@@ -171,7 +178,7 @@ def _both(rows: Both, place: Place, names: tuple[str, str]) -> PartitionSummary 
     return cut._replace(stores=tuple(stores))
 
 
-def _ran(rows: Both, place: Place, table: Sequence[Line], here: Sequence[Line]) -> str:
+def _describe_scope(rows: Both, place: Place, table: Sequence[Line], here: Sequence[Line]) -> str:
     """Describe the point that is shown, and say whether other points changed too."""
     label, nodes, duration = place
     policies = {
@@ -186,9 +193,10 @@ def _ran(rows: Both, place: Place, table: Sequence[Line], here: Sequence[Line]) 
     trials = _count(max((line["trials"] for line in here), default=0), "trial")
     text = f"This compares {subject}{_count(nodes, 'node')}{partition}, using {trials} per result."
     others = {_place_of(line) for line in table} - {place}
-    changed = {_place_of(line) for line in table if _is_seen(line)} - {place}
+    changed = {_place_of(line) for line in table if _is_visible_change(line)} - {place}
     if changed:
-        return f"{text} The results also differ at {len(changed)} of {_count(len(others), 'other point')}."
+        total = _count(len(others), "other point")
+        return f"{text} The results also differ at {len(changed)} of {total}."
     if others:
         return f"{text} The results do not differ at the {_count(len(others), 'other point')}."
     return text

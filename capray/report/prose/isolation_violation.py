@@ -69,11 +69,13 @@ def narrate_isolation_violation(
     remarks = {link.before: _before(ops, link, labels) for link in circle[:MOST_SHOWN]}
     guilty = {link.before for link in circle if link.why == RW} or set(evidence.offending)
     if evidence.anomaly in _FOUND:
-        said = _FOUND[evidence.anomaly]
-        remarks = {at: said[at not in guilty].format(value=_value(evidence.value)) for at in places}
-    some = places[:MOST_SHOWN]
-    requests = build_request_lines(ops, some, remarks, guilty, names, timed)
-    for number, at in enumerate(some):
+        templates = _FOUND[evidence.anomaly]
+        remarks = {
+            at: templates[at not in guilty].format(value=_value(evidence.value)) for at in places
+        }
+    shown = places[:MOST_SHOWN]
+    requests = build_request_lines(ops, shown, remarks, guilty, names, timed)
+    for number, at in enumerate(shown):
         keys = {str(link.key) for link in circle if at in link[:2]} | {str(evidence.key)}
         steps, name = (
             _steps(ops[at], keys, evidence),
@@ -81,10 +83,12 @@ def narrate_isolation_violation(
         )
         line = f"{name} {'; '.join(steps)}"
         requests[number] = requests[number]._replace(asked=line, parts=(name, *steps))
-    more = f" The first {len(some)} of {len(places):,} transactions are shown." * (
-        len(places) > len(some)
+    more = (
+        f" The first {len(shown)} of {len(places):,} transactions are shown."
+        if len(places) > len(shown)
+        else ""
     )
-    first = next((number for number, at in enumerate(some) if at in guilty), 0)
+    first = next((number for number, at in enumerate(shown) if at in guilty), 0)
     return NarratedRequest(
         f"{evidence.problem}.", _holds(strongest) + more, requests, first, circle=len(circle)
     )
@@ -119,9 +123,9 @@ def _steps(op: Operation, keys: Collection[str], evidence: Evidence) -> list[str
     `keys`.
     """
     steps = [step for step in steps_of(op) if op.type == "ok" or verb_of(step) != READ]
-    some = [step for step in steps if str(canonical(step[1])) in keys] or steps
-    told = list(dict.fromkeys(_step(step, evidence.value) for step in some))
-    return told[:_MOST_STEPS] + ["\u2026"] * (len(told) > _MOST_STEPS)
+    relevant = [step for step in steps if str(canonical(step[1])) in keys] or steps
+    descriptions = list(dict.fromkeys(_step(step, evidence.value) for step in relevant))
+    return descriptions[:_MOST_STEPS] + (["\u2026"] if len(descriptions) > _MOST_STEPS else [])
 
 
 def _step(step: Step, wanted: Any) -> str:
@@ -135,8 +139,8 @@ def _step(step: Step, wanted: Any) -> str:
     if not isinstance(value, list) or len(value) <= _TAIL:
         return f"reads {key}: {_value(value)}"
     end = max(_TAIL, len(value) - value[::-1].index(wanted)) if wanted in value else len(value)
-    around = "\u2026, " * (end > _TAIL) + _value(value[end - _TAIL : end])
-    return f"reads {key}: {around}" + ", \u2026" * (end < len(value))
+    around = ("\u2026, " if end > _TAIL else "") + _value(value[end - _TAIL : end])
+    return f"reads {key}: {around}" + (", \u2026" if end < len(value) else "")
 
 
 def _value(value: Any) -> str:

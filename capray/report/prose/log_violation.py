@@ -86,14 +86,14 @@ def _at(poll: Operation, offset: int) -> object:
 def _answer(op: Operation, value: object, fault: LogAnomaly) -> str:
     """Describe the result of an append or a poll, as far as it concerns the affected record."""
     if op.f == "append":
-        said = "ok" if op.type == "ok" else describe_response(op)
-        where = f", at offset {offset_of(op)}" * (offset_of(op) != UNKNOWN)
-        return said + where + ", but lost" * (fault.how == LOST)
-    had = [offset for offset, one in op.result if canonical(one) == canonical(value)]
-    if had:
-        return f"{describe_value(value)} at offset {' and '.join(map(str, had))}"
-    behind = [(offset, one) for offset, one in op.result if offset >= fault.offset]
-    if not behind:
+        outcome = "ok" if op.type == "ok" else describe_response(op)
+        where = f", at offset {offset_of(op)}" if offset_of(op) != UNKNOWN else ""
+        return outcome + where + (", but lost" if fault.how == LOST else "")
+    offsets = [offset for offset, one in op.result if canonical(one) == canonical(value)]
+    if offsets:
+        return f"{describe_value(value)} at offset {' and '.join(map(str, offsets))}"
+    later = [(offset, one) for offset, one in op.result if offset >= fault.offset]
+    if not later:
         return f"no record at offset {fault.offset} or later"
-    offset, other = min(behind, key=lambda one: one[0])
+    offset, other = min(later, key=lambda one: one[0])
     return f"{describe_value(other)} at offset {offset}"

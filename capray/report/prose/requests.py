@@ -112,11 +112,11 @@ def describe_value(value: Any) -> str:
         return "nothing"
     if isinstance(value, dict):
         return describe_value(
-            [f"{str(name).lstrip(':')} {describe_value(one)}" for name, one in value.items()]
+            [f"{str(name).lstrip(':')} {describe_value(item)}" for name, item in value.items()]
         )
     if isinstance(value, (list, tuple)):
-        some = ", ".join(map(describe_value, value[:_ITEMS])) or "nothing"
-        return some + (f" and {len(value) - _ITEMS:,} more" if len(value) > _ITEMS else "")
+        shown = ", ".join(map(describe_value, value[:_ITEMS])) or "nothing"
+        return shown + (f" and {len(value) - _ITEMS:,} more" if len(value) > _ITEMS else "")
     text = " ".join(str(value).split()) or '""'
     text = text[1:] if _KEYWORD.fullmatch(text) else text
     return text if len(text) <= _LONGEST else text[: _LONGEST - 1] + "\u2026"
@@ -130,22 +130,22 @@ def quote_value(value: Any) -> str:
 def describe_invocation(op: Operation) -> str:
     """Describe a request as a phrase that follows the client's name, such as `writes x = 1`."""
     if isinstance(op.value, dict) and op.f == "transfer":
-        parts = {str(name).lstrip(":"): describe_value(one) for name, one in op.value.items()}
+        parts = {str(name).lstrip(":"): describe_value(item) for name, item in op.value.items()}
         if parts.keys() == {"from", "to", "amount"}:
             return "transfers {amount} from {from} to {to}".format(**parts)
     pair = op.value if isinstance(op.value, (list, tuple)) and len(op.value) == 2 else (None, None)
     form = _ASKED.get(op.f, f"calls {op.f}" + ("" if op.value is None else " {value}"))
     if op.key is None and op.f in _NAMELESS:
         return form.format(key=_NAMELESS[op.f], value=describe_value(op.value))
-    told = form.format(
+    phrase = form.format(
         key="\0",
         value=describe_value(op.value),
         old=describe_value(pair[0]),
         new=describe_value(pair[1]),
     )
     if op.key is not None:
-        return told.replace("\0", describe_value(op.key))
-    return told.replace("\0 = ", "").replace(" to \0", "").replace(" \0", "").replace("\0", "it")
+        return phrase.replace("\0", describe_value(op.key))
+    return phrase.replace("\0 = ", "").replace(" to \0", "").replace(" \0", "").replace("\0", "it")
 
 
 def describe_response(op: Operation) -> str:
@@ -185,7 +185,7 @@ def format_request_times(times: Sequence[int], first: int, timed: bool) -> list[
         (u, s) for u, s in (("s", 1e6), ("ms", 1e3), ("us", 1)) if longest >= s or s == 1
     )
     for digits in range(4):
-        told = [f"{time / size:.{digits}f} {unit}" for time in since]
-        if len(set(told)) == len(set(since)):
+        texts = [f"{time / size:.{digits}f} {unit}" for time in since]
+        if len(set(texts)) == len(set(since)):
             break
-    return told
+    return texts

@@ -139,7 +139,8 @@ def print_story(title: str, told: NarratedStory, heading: str, width: int = 80) 
             below = " " * (widths[0] + widths[1] + 8) + held
             console.print(below if len(below) <= width else held.rjust(width), style=style)
         if line.judged is not None and failed:
-            outcome = f"EXPECTED {line.judged.expect}, but the result was: {line.result or line.judged.found}"
+            result = line.result or line.judged.found
+            outcome = f"EXPECTED {line.judged.expect}, but the result was: {result}"
             console.print(" " * (widths[0] + 6) + outcome, style=style)
     for expectation in told.expect:
         outcome = (

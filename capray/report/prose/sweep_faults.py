@@ -56,7 +56,7 @@ def describe_faults(faults: Sequence[FaultWindow], nodes: int) -> str:
         who=_who(faults, nodes), kind=first.kind.split(":")[-1]
     )
     in_turn = len({fault.at for fault in faults}) > 1
-    return state + lasting + ", one after another" * in_turn
+    return state + lasting + (", one after another" if in_turn else "")
 
 
 def _who(faults: Sequence[FaultWindow], nodes: int) -> str:
@@ -64,7 +64,7 @@ def _who(faults: Sequence[FaultWindow], nodes: int) -> str:
     if not struck:
         return f"some of {nodes} nodes"
     if min(struck) < 0:  # A negative number stands for a role at the time of the fault.
-        others = f" and {len(struck) - 1} more" * (len(struck) > 1)
+        others = f" and {len(struck) - 1} more" if len(struck) > 1 else ""
         return f"{'the leader' if -1 in struck else 'a follower'}{others} of {nodes} nodes"
     return f"all {nodes} nodes" if len(struck) == nodes else f"{len(struck)} of {nodes} nodes"
 

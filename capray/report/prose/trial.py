@@ -257,7 +257,10 @@ def _groups(record: Record, requests: Sequence[RequestOutcome]) -> list[OutcomeR
     names = dict.fromkeys(visitor.group for visitor in record.visitors)
     if len(names) < 2:
         return []
-    return [tally_requests(name, [one for one in requests if one.group == name]) for name in names]
+    return [
+        tally_requests(name, [request for request in requests if request.group == name])
+        for name in names
+    ]
 
 
 def _sides(
@@ -275,7 +278,7 @@ def _sides(
         whole = 1 < len(fault.groups) <= MOST_PARTS and not (fault.blocked and is_partial(fault))
         parts = sorted(fault.groups, key=len) if whole else []
         sizes = [len(part) for part in parts]
-        labels = [_machines(part, sizes.count(len(part)) == 1) for part in parts]
+        labels = [_side_label(part, sizes.count(len(part)) == 1) for part in parts]
     else:
         struck = nodes or tuple(fault.nodes)
         others = tuple(node for node in range(record.nodes) if node not in struck)
@@ -286,14 +289,14 @@ def _sides(
             f"the other {len(others)} nodes" if len(others) > 1 else "the other node",
         ]
     return [
-        tally_requests(label, [one for one in requests if one.node in part])
+        tally_requests(label, [request for request in requests if request.node in part])
         for label, part in zip(labels, parts)
     ]
 
 
-def _machines(part: Sequence[int], by_size: bool) -> str:
+def _side_label(part: Sequence[int], by_size: bool) -> str:
     """Return `2 nodes`, or `nodes 0, 1` if another side has as many nodes."""
-    many = "s" * (len(part) > 1)
+    many = "s" if len(part) > 1 else ""
     if by_size:
         return f"{len(part)} node{many}"
     return f"node{many} {', '.join(map(str, part[:MOST_NAMED]))}" + (
@@ -308,66 +311,66 @@ def describe_trial(trial: TrialSummary) -> str:
     An example is `2 of 5 nodes were isolated for 20 s: 94% of requests succeeded, and 47% of reads
     were stale.`
     """
-    return f"{trial.broke}: {_what_people_met(trial)}."
+    return f"{trial.broke}: {_describe_effect(trial)}."
 
 
-def _what_people_met(trial: TrialSummary) -> str:
+def _describe_effect(trial: TrialSummary) -> str:
     before, main, sides, after = trial.rows
     if not main.asked:  # The fault was instantaneous.
         main, sides = (after, []) if after.asked else (before, [])
     if not main.asked:
         return "clients sent no requests"
-    got, nothing = _got(main), _nothing(trial, main)
+    availability, consistency = _describe_availability(main), _describe_consistency(trial, main)
     if main.lost:  # the loss comes first
-        confirmed = main.by_kind["write"][1]
+        acknowledged = main.by_kind["write"][1]
         lost, *updates = _lost(main)
-        share = f"{lost}, {percent(main.lost / confirmed)} of the {confirmed:,} acknowledged"
-        return f"{share}; {', and '.join([*updates, *_old(main), got])}"
+        share = f"{lost}, {percent(main.lost / acknowledged)} of the {acknowledged:,} acknowledged"
+        return f"{share}; {', and '.join([*updates, *_stale_clauses(main), availability])}"
     if main.wrong:
-        *first, last = [got, *_wrong(main)]
+        *first, last = [availability, *_anomaly_clauses(main)]
         joined = "but" if len(first) == 1 and (main.share or 0) >= WELL else "and"
         return f"{', '.join(first)}, {joined} {last}"
     if main is trial.rows.main and (after.wrong or before.wrong):
         when, row = ("afterwards", after) if after.wrong else ("before the fault", before)
-        return f"{got}, but {when} {' and '.join(_wrong(row))}"
+        return f"{availability}, but {when} {' and '.join(_anomaly_clauses(row))}"
     if trial.fault is not None and trial.fault.kind in DOWN and len(sides) == 2:
         others = sides[-1]
         served = "all" if others.share == 1 else f"{percent(others.share)} of"
-        return f"{others.label} served {served} requests, and {nothing}"
+        return f"{others.label} served {served} requests, and {consistency}"
     if min([row.share or 0 for row in sides if row.asked] or [main.share or 0]) >= WELL:
-        return f"{got}, and {nothing}"
-    return f"{nothing}, but {_who_was_not_served(main, sides)} succeeded"
+        return f"{availability}, and {consistency}"
+    return f"{consistency}, but {_describe_unavailability(main, sides)} succeeded"
 
 
-def _got(row: OutcomeRow) -> str:
+def _describe_availability(row: OutcomeRow) -> str:
     who = "all requests" if row.share == 1 else f"{percent(row.share)} of requests"
     return f"{who} succeeded"
 
 
-def _wrong(row: OutcomeRow) -> list[str]:
+def _anomaly_clauses(row: OutcomeRow) -> list[str]:
     """Return a clause for each kind of anomaly in `row`: stale reads, lost writes and lost
     updates.
     """
-    return _old(row) + _lost(row)
+    return _stale_clauses(row) + _lost(row)
 
 
-def _old(row: OutcomeRow) -> list[str]:
-    return [f"{percent(row.old)} of reads were stale"] * bool(row.stale)
+def _stale_clauses(row: OutcomeRow) -> list[str]:
+    return [f"{percent(row.old)} of reads were stale"] if row.stale else []
 
 
 def _lost(row: OutcomeRow) -> list[str]:
     """Return clauses that count the lost writes and the lost updates in `row`."""
-    said = []
+    clauses = []
     for count, what in (
         (row.lost, "write{} lost"),
         (row.unread, "update{} lost to concurrent writers"),
     ):
         if count:
-            said.append(f"{count:,} {what.format(' was' if count == 1 else 's were')}")
-    return said
+            clauses.append(f"{count:,} {what.format(' was' if count == 1 else 's were')}")
+    return clauses
 
 
-def _nothing(trial: TrialSummary, main: OutcomeRow) -> str:
+def _describe_consistency(trial: TrialSummary, main: OutcomeRow) -> str:
     """Return the clause on consistency for a trial without stale reads or lost writes."""
     if trial.truth is False:
         return trial.harm or "the responses contradicted each other"
@@ -375,17 +378,17 @@ def _nothing(trial: TrialSummary, main: OutcomeRow) -> str:
     return f"no {noun} was {'found to be ' if trial.truth is None else ''}{wrong}"
 
 
-def _who_was_not_served(main: OutcomeRow, sides: Sequence[OutcomeRow]) -> str:
+def _describe_unavailability(main: OutcomeRow, sides: Sequence[OutcomeRow]) -> str:
     if (main.share or 0) <= NONE:
         return "no request"
-    none = next((row for row in sides if row.asked and (row.share or 0) <= NONE), None)
-    if none is None:
+    unavailable = next((row for row in sides if row.asked and (row.share or 0) <= NONE), None)
+    if unavailable is None:
         return f"only {percent(main.share)} of requests"
-    if not none.label[0].isdigit():
-        return f"no request at {none.label}"
+    if not unavailable.label[0].isdigit():
+        return f"no request at {unavailable.label}"
     if len(sides) == 2:
-        return f"no request on the {'minority' if none is sides[0] else 'majority'} side"
-    return f"no request on the side with {none.label}"
+        return f"no request on the {'minority' if unavailable is sides[0] else 'majority'} side"
+    return f"no request on the side with {unavailable.label}"
 
 
 # ---- linearizability -----------------------------------------------------------------------------
@@ -397,13 +400,12 @@ def describe_linearizability(trial: TrialSummary) -> str:
         return "Unknown"
     if trial.truth:
         return "Yes"
-    return (
-        f"No: {' and '.join(_counted(trial.requests)) or 'the responses contradicted each other'}"
-    )
+    anomalies = " and ".join(_count_anomalies(trial.requests))
+    return f"No: {anomalies or 'the responses contradicted each other'}"
 
 
-def _counted(requests: Sequence[RequestOutcome]) -> list[str]:
+def _count_anomalies(requests: Sequence[RequestOutcome]) -> list[str]:
     """Return clauses that count the stale reads, lost writes and lost updates among `requests`."""
     row = tally_requests("", requests)
     reads = f"{row.stale:,} read{' was' if row.stale == 1 else 's were'} stale"
-    return [reads] * bool(row.stale) + _lost(row)
+    return ([reads] if row.stale else []) + _lost(row)

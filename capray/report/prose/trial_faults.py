@@ -113,13 +113,17 @@ def describe_trial_faults(record: Record, asked: FaultDetails = UNASKED) -> str:
             f"{record.nodes} nodes ran without faults" if record.nodes > 1 else "No fault occurred"
         )
     if len(faults) > 1:
-        return _several(record)
+        return _describe_several(record)
     fault = faults[0]
-    said = _cut(record, fault) if fault.groups else _struck(record, fault, asked)
-    return f"{said[0].upper()}{said[1:]}{_for(record, fault)}"
+    clause = (
+        _describe_partition(record, fault)
+        if fault.groups
+        else _describe_node_fault(record, fault, asked)
+    )
+    return f"{clause[0].upper()}{clause[1:]}{_describe_duration(record, fault)}"
 
 
-def _for(record: Record, fault: FaultWindow) -> str:
+def _describe_duration(record: Record, fault: FaultWindow) -> str:
     if fault.until == fault.at:
         return ""
     if fault.until is None:
@@ -127,7 +131,7 @@ def _for(record: Record, fault: FaultWindow) -> str:
     return f" for {format_duration(fault.until - fault.at)}"
 
 
-def _several(record: Record) -> str:
+def _describe_several(record: Record) -> str:
     """Count several faults and give their time span. If each hit another node alike, name the
     kind.
     """
@@ -140,12 +144,12 @@ def _several(record: Record) -> str:
     if alike and len(struck) == len(faults) and all(len(fault.nodes) == 1 for fault in faults):
         every = len(struck) == record.nodes
         who = f"all {record.nodes} nodes" if every else f"{len(struck)} of {record.nodes} nodes"
-        said = _filled(faults[0], who, many=True)
-        return f"{said[0].upper()}{said[1:]}, one after another,{within}".rstrip(",")
+        clause = _fill_wording(faults[0], who, many=True)
+        return f"{clause[0].upper()}{clause[1:]}, one after another,{within}".rstrip(",")
     return f"{len(faults):,} faults occurred{within}"
 
 
-def _cut(record: Record, fault: FaultWindow) -> str:
+def _describe_partition(record: Record, fault: FaultWindow) -> str:
     if fault.blocked and is_partial(fault):
         return "the network was partially partitioned"
     if len(fault.groups) != 2:
@@ -153,15 +157,15 @@ def _cut(record: Record, fault: FaultWindow) -> str:
     few = min(fault.groups, key=len)
     whole = any(record.faults[number] is fault for number, _, _ in record.whole)
     again = " repeatedly" if whole else ""
-    return _filled(fault, _machines(record, fault, few), many=len(few) > 1) + again
+    return _fill_wording(fault, _name_nodes(record, fault, few), many=len(few) > 1) + again
 
 
-def _struck(record: Record, fault: FaultWindow, asked: FaultDetails) -> str:
+def _describe_node_fault(record: Record, fault: FaultWindow, asked: FaultDetails) -> str:
     nodes = asked.nodes or fault.nodes
-    return _filled(fault, _machines(record, fault, nodes), len(nodes) > 1, asked.manner)
+    return _fill_wording(fault, _name_nodes(record, fault, nodes), len(nodes) > 1, asked.manner)
 
 
-def _filled(fault: FaultWindow, who: str, many: bool, manner: str = "") -> str:
+def _fill_wording(fault: FaultWindow, who: str, many: bool, manner: str = "") -> str:
     words = fault_wording(fault)
     return words.said.format(
         who=who,
@@ -172,7 +176,7 @@ def _filled(fault: FaultWindow, who: str, many: bool, manner: str = "") -> str:
     )
 
 
-def _machines(record: Record, fault: FaultWindow, struck: Sequence[int]) -> str:
+def _name_nodes(record: Record, fault: FaultWindow, struck: Sequence[int]) -> str:
     """Name the nodes that a fault hit, as in `2 of 5 nodes` or `1 of 5 nodes, the leader,`."""
     if not struck:
         return "the cluster"

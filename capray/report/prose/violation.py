@@ -132,13 +132,13 @@ def narrate_violation(
         timed: Whether the history has real timestamps, and not only an order of events.
         is_start_known: Whether `start` was specified rather than inferred.
     """
-    at = _guilty(ops, evidence)
+    at = _find_offender(ops, evidence)
     end = ops[at].complete or 0
     same = [i for i, op in enumerate(ops) if op.key == ops[at].key and i != at]
     before = [i for i in same if ops[i].invoke <= end and ops[i].type != "fail"]
     case = ViolationContext(ops, before, at, start, judge, is_start_known)
     explain = _EXPLAINED.get(model, _any_order)
-    cause = explain(case) or _any_order(case) if model else _as_proved(ops, evidence)
+    cause = explain(case) or _any_order(case) if model else _explain_weak_level(ops, evidence)
     if cause.problem == "":
         count = len(evidence.operations) or len(evidence.offending)
         these = f"these {count} operations" if count <= MOST_SHOWN else f"{count:,} operations"
@@ -160,7 +160,7 @@ def narrate_violation(
     )
 
 
-def _guilty(ops: Sequence[Operation], evidence: Evidence) -> int:
+def _find_offender(ops: Sequence[Operation], evidence: Evidence) -> int:
     """Return the index of the offending operation that completed last, preferring observations.
 
     An observation is a read, a dequeue, a lock acquisition or a membership test.
@@ -173,7 +173,7 @@ def _guilty(ops: Sequence[Operation], evidence: Evidence) -> int:
 # ---- explanations for each model -----------------------------------------------------------------
 
 
-def _as_proved(ops: Sequence[Operation], evidence: Evidence) -> Explanation:
+def _explain_weak_level(ops: Sequence[Operation], evidence: Evidence) -> Explanation:
     """Explain a violation of a level below linearizability from the checker's description.
 
     If the evidence has only writes, the reads of one client that observed these writes are shown
@@ -222,57 +222,73 @@ def _register(case: ViolationContext) -> Explanation | None:
     if not fitting:
         return None
     if bad.f == "cas":
-        return _conditional(case, fitting)
-    instead, copy = fitting[0], f"A linearizable store would have returned {_either(fitting)}."
+        return _explain_cas(case, fitting)
+    instead, expected = fitting[0], f"A linearizable store would have returned {_either(fitting)}."
     sources = [i for i, op in enumerate(ops) if op.key == bad.key and _writes(op, bad.result)]
-    problem = _out_of_nowhere(case, sources)
+    problem = _describe_impossible_read(case, sources)
     old = [i for i in sources if problem or i in case.before][-1:]
-    knew = [
-        i for i in case.done(*READS, "write", "put", "cas", "delete") if _tells(ops[i], instead)
+    witnesses = [
+        i
+        for i in case.done(*READS, "write", "put", "cas", "delete")
+        if _shows_value(ops[i], instead)
     ]
     if old:  # Ignore observations from before the stale value was written.
-        knew = [i for i in knew if (ops[i].complete or 0) > ops[old[0]].invoke] or knew[-1:]
-    is_sure = bool(knew) and len(fitting) == 1
+        witnesses = [
+            i for i in witnesses if (ops[i].complete or 0) > ops[old[0]].invoke
+        ] or witnesses[-1:]
+    is_sure = bool(witnesses) and len(fitting) == 1
     since = (
-        (ops[knew[0]].complete or 0, f"{_key(bad)} is {describe_value(instead)}")
+        (ops[witnesses[0]].complete or 0, f"{_key(bad)} is {describe_value(instead)}")
         if is_sure
         else None
     )
     if problem:
-        return Explanation(problem, copy, {}, [*old, *knew[-1:]], since)
-    if lost := _never_seen(case, instead, knew):
+        return Explanation(problem, expected, {}, [*old, *witnesses[-1:]], since)
+    if lost := _find_lost_write(case, instead, witnesses):
         write, reads = lost
         answers = {i: f"{describe_value(ops[i].result)} (stale)" for i in reads[: MOST_SHOWN - 3]}
-        said = f"An acknowledged write was lost: no read returned {describe_value(instead)}."
-        return Explanation(said, copy, {**answers, write: "ok, but lost"}, old, since, guilty=write)
-    if not sources and bad.result is not None and case.is_start_known:
-        said = f"A stale read returned the initial value {describe_value(bad.result)}."
+        sentence = f"An acknowledged write was lost: no read returned {describe_value(instead)}."
         return Explanation(
-            said, copy, {case.at: f"{describe_value(bad.result)} (stale)"}, knew[:1], since
+            sentence, expected, {**answers, write: "ok, but lost"}, old, since, guilty=write
+        )
+    if not sources and bad.result is not None and case.is_start_known:
+        sentence = f"A stale read returned the initial value {describe_value(bad.result)}."
+        return Explanation(
+            sentence,
+            expected,
+            {case.at: f"{describe_value(bad.result)} (stale)"},
+            witnesses[:1],
+            since,
         )
     if not sources and bad.result is not None:  # The checker inferred this initial value.
-        found = f"{describe_value(bad.result)}, which was never written"
-        return Explanation(f"A read returned {found}.", copy, {case.at: found}, knew[:1], since)
+        description = f"{describe_value(bad.result)}, which was never written"
+        return Explanation(
+            f"A read returned {description}.",
+            expected,
+            {case.at: description},
+            witnesses[:1],
+            since,
+        )
     answer = {case.at: f"{describe_value(bad.result)} (stale)"}
-    said = f"A stale read returned {describe_value(bad.result)}."
-    return Explanation(said, copy, answer, [*old, *knew[:1]], since)
+    sentence = f"A stale read returned {describe_value(bad.result)}."
+    return Explanation(sentence, expected, answer, [*old, *witnesses[:1]], since)
 
 
 def _of_another_type(case: ViolationContext, writes: Sequence[int]) -> Explanation | None:
     """Explain a read that returned the string "7" after the number 7 was written, or the
     reverse.
     """
-    found = case.bad.result
-    alike = [i for i in writes if str(_written(case.ops[i])) == str(found)]
-    if not alike or found is None or any(_writes(case.ops[i], found) for i in alike):
+    result = case.bad.result
+    alike = [i for i in writes if str(_written(case.ops[i])) == str(result)]
+    if not alike or result is None or any(_writes(case.ops[i], result) for i in alike):
         return None
     read, wrote = (
         f"the {'string' if isinstance(value, str) else 'number'} {quote_value(value)}"
-        for value in (found, _written(case.ops[alike[-1]]))
+        for value in (result, _written(case.ops[alike[-1]]))
     )
-    way = "A string never equals a number, so log written and read values with the same type."
+    advice = "A string never equals a number, so log written and read values with the same type."
     return Explanation(
-        f"A read returned {read}, but {wrote} was written.", way, {case.at: read}, alike[-1:]
+        f"A read returned {read}, but {wrote} was written.", advice, {case.at: read}, alike[-1:]
     )
 
 
@@ -288,7 +304,7 @@ def _text(case: ViolationContext) -> Explanation | None:
         i for i in appended if ops[i].invoke > since and str(ops[i].value) not in str(bad.result)
     ]
     if not missing:
-        return _twice(case, appended, str(bad.result))
+        return _explain_duplicate(case, appended, str(bad.result))
     lacks = describe_value(ops[missing[0]].value)
     known = (ops[missing[0]].complete or 0, f"the value contains {lacks}")
     return Explanation(
@@ -300,7 +316,7 @@ def _text(case: ViolationContext) -> Explanation | None:
     )
 
 
-def _twice(
+def _explain_duplicate(
     case: ViolationContext, appended: Sequence[int], answer: str | list[Any]
 ) -> Explanation | None:
     """Explain a read that contains an element twice, although the element was appended once."""
@@ -309,12 +325,16 @@ def _twice(
     for i in appended[-MOST_TRIED:]:
         value = str(case.ops[i].value) if isinstance(answer, str) else case.ops[i].value
         if (written.count(value), answer.count(value)) == (1, 2):
-            said = f"A read returned {describe_value(value)} twice, although it was appended once."
-            return Explanation(said, "A linearizable store would have returned it once.", {}, [i])
+            sentence = (
+                f"A read returned {describe_value(value)} twice, although it was appended once."
+            )
+            return Explanation(
+                sentence, "A linearizable store would have returned it once.", {}, [i]
+            )
     return None
 
 
-def _conditional(case: ViolationContext, fitting: Sequence[Any]) -> Explanation | None:
+def _explain_cas(case: ViolationContext, fitting: Sequence[Any]) -> Explanation | None:
     """Explain a compare-and-set that succeeded although the register held another value."""
     bad = case.bad
     if bad.result is False or not isinstance(bad.value, (list, tuple)):
@@ -353,14 +373,14 @@ def _writes(op: Operation, value: Any) -> bool:
     return writes and canonical(_written(op)) == canonical(value)
 
 
-def _tells(op: Operation, value: Any) -> bool:
+def _shows_value(op: Operation, value: Any) -> bool:
     """Return whether `op` shows that its key held `value`, by reading or by writing that value."""
     if op.f in READS:
         return canonical(op.result) == canonical(value)
     return _writes(op, value)
 
 
-def _out_of_nowhere(case: ViolationContext, sources: Sequence[int]) -> str:
+def _describe_impossible_read(case: ViolationContext, sources: Sequence[int]) -> str:
     """Describe a read of a value whose write is missing, failed or came later. Otherwise return
     "".
     """
@@ -376,7 +396,7 @@ def _out_of_nowhere(case: ViolationContext, sources: Sequence[int]) -> str:
     return ""
 
 
-def _never_seen(
+def _find_lost_write(
     case: ViolationContext, value: Any, knew: Sequence[int]
 ) -> tuple[int, list[int]] | None:
     """Find a lost write of `value`: no read returned the value, and at least two reads missed it.
@@ -462,23 +482,27 @@ def _items(case: ViolationContext) -> Explanation | None:
     answer = bad.result or []
     adds, removed = case.done("add", "append"), case.done("remove")
     gone = {canonical(ops[i].value) for i in removed}
-    there = [ops[i].value for i in adds if canonical(ops[i].value) not in gone]
+    present = [ops[i].value for i in adds if canonical(ops[i].value) not in gone]
     seen = set(map(canonical, answer))
     missing = [i for i in adds if canonical(ops[i].value) not in {*seen, *gone}]
-    copy = (
-        f"A linearizable store would have returned {describe_value(there)}."
-        if case.fits(there)
+    expected = (
+        f"A linearizable store would have returned {describe_value(present)}."
+        if case.fits(present)
         else ""
     )
     if not missing:
         known = {canonical(ops[i].value) for i in case.before if ops[i].f in ("add", "append")}
-        strange = [one for one in answer if canonical(one) not in known - gone]
-        if not strange:
-            return _twice(case, case.done("append"), answer)
-        why = "which had been removed" if canonical(strange[0]) in gone else "which was never added"
+        unexpected = [element for element in answer if canonical(element) not in known - gone]
+        if not unexpected:
+            return _explain_duplicate(case, case.done("append"), answer)
+        why = (
+            "which had been removed"
+            if canonical(unexpected[0]) in gone
+            else "which was never added"
+        )
         return Explanation(
-            f"A read returned {describe_value(strange[0])}, {why}.",
-            copy,
+            f"A read returned {describe_value(unexpected[0])}, {why}.",
+            expected,
             {},
             [*adds[-3:], *removed[-3:]],
         )
@@ -491,7 +515,7 @@ def _items(case: ViolationContext) -> Explanation | None:
         i for i in case.done("read") if ops[i].result and ops[missing[0]].value in ops[i].result
     ]
     return Explanation(
-        f"A read missed {lacks}.", copy, answers, [*adds[-4:], missing[0], *better[-1:]], since
+        f"A read missed {lacks}.", expected, answers, [*adds[-4:], missing[0], *better[-1:]], since
     )
 
 
@@ -520,15 +544,15 @@ def _bank(case: ViolationContext) -> Explanation | None:
     ops = case.ops
     reads = [i for i in (case.at, *reversed(case.before)) if isinstance(ops[i].result, dict)]
     for i in reads:
-        below = [(name, one) for name, one in _balances(ops[i].result) if one < 0]
+        below = [(name, balance) for name, balance in _balances(ops[i].result) if balance < 0]
         if below:
             name, amount = below[0]
-            said = f"A balance was negative: account {name} had {amount}."
+            sentence = f"A balance was negative: account {name} had {amount}."
             moves = case.done("transfer")[-3:]
             return Explanation(
-                said, "A correct bank would have rejected a transfer.", {}, moves, guilty=i
+                sentence, "A correct bank would have rejected a transfer.", {}, moves, guilty=i
             )
-    totals = {i: sum(one for _, one in _balances(ops[i].result)) for i in reversed(reads)}
+    totals = {i: sum(balance for _, balance in _balances(ops[i].result)) for i in reversed(reads)}
     first = next(iter(totals.values()), 0)
     if reads[:1] == [case.at] and totals[case.at] != first:
         return Explanation(
@@ -549,7 +573,7 @@ def _balances(accounts: Mapping[Any, Any]) -> Iterator[tuple[str, float]]:
             yield str(name).lstrip(":"), amount
 
 
-def _numbers(case: ViolationContext) -> Explanation | None:
+def _unique_ids(case: ViolationContext) -> Explanation | None:
     """Explain an id that was generated twice."""
     same = [i for i in case.before if case.ops[i].result == case.bad.result]
     return (
@@ -572,5 +596,5 @@ _EXPLAINED: Mapping[str, Callable[[ViolationContext], Explanation | None]] = {
     "list-append": _items,
     "counter": _counter,
     "bank": _bank,
-    "unique-ids": _numbers,
+    "unique-ids": _unique_ids,
 }

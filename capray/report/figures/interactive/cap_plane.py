@@ -137,7 +137,7 @@ def build_cap_plane_dict(
     if frame.narrow:
         room = 14 + KEY * len(names)
         frame = frame._replace(height=frame.height + room, bottom=frame.bottom + room)
-    frame = _showing([at for own in pairs.values() for two in own for at in two], frame)
+    frame = _fit_frame([at for own in pairs.values() for two in own for at in two], frame)
     traces: list[dict[str, Any]] = []
     choices = []
     policies = {row["label"]: row.get("policy", "") for own in trials.values() for row in own}
@@ -148,13 +148,13 @@ def build_cap_plane_dict(
             for mark in _marks(pairs[nodes], names, names_by_label(own), frame)
         ]
         drawn = [trace for mark in marks for trace in _traces(mark, nodes, frame)]
-        words = format_figure_title(title, _drawn_from(own, nodes, deadline_us, frame))
-        said = IMPOSSIBLE.rpartition(": ")[2] if frame.narrow else IMPOSSIBLE
+        full_title = format_figure_title(title, _subtitle(own, nodes, deadline_us, frame))
+        corner_text = IMPOSSIBLE.rpartition(": ")[2] if frame.narrow else IMPOSSIBLE
         corner = make_annotation(
-            1, 1, said, xanchor="right", yanchor="bottom", xshift=12, yshift=13
+            1, 1, corner_text, xanchor="right", yanchor="bottom", xshift=12, yshift=13
         )
-        beside = [] if frame.narrow else _names(marks, frame)
-        changes = {"title.text": words, "annotations": [corner, *beside]}
+        name_labels = [] if frame.narrow else _labels(marks, frame)
+        changes = {"title.text": full_title, "annotations": [corner, *name_labels]}
         own_traces = range(len(traces), len(traces) + len(drawn))
         choices.append(MenuChoice(f"{nodes} nodes", own_traces, changes))
         traces += drawn
@@ -162,7 +162,7 @@ def build_cap_plane_dict(
     return add_choice_menu(figure, choices, list(trials).index(main_size(rows))) if traces else None
 
 
-def _showing(places: Sequence[CapPoint | None], frame: Frame) -> Frame:
+def _fit_frame(places: Sequence[CapPoint | None], frame: Frame) -> Frame:
     """Return `frame` with axis ranges that include all of these points."""
     lowest = min([0.9, *(at.x.mean if at.x.low is None else at.x.low for at in places if at)])
     left = max(-0.04, lowest - 0.04)
@@ -171,27 +171,31 @@ def _showing(places: Sequence[CapPoint | None], frame: Frame) -> Frame:
 
 
 def _layout(frame: Frame) -> dict[str, Any]:
-    made = page_layout("", frame.height, legend=frame.narrow)
-    made["legend"] |= {"orientation": "v", "font": {"size": 11}, "tracegroupgap": 0}
-    made["margin"] = {"l": frame.left, "r": frame.right, "t": frame.top, "b": frame.bottom}
-    for name, span, said, given_up in (
+    layout = page_layout("", frame.height, legend=frame.narrow)
+    layout["legend"] |= {"orientation": "v", "font": {"size": 11}, "tracegroupgap": 0}
+    layout["margin"] = {"l": frame.left, "r": frame.right, "t": frame.top, "b": frame.bottom}
+    for name, span, axis_title, given_up in (
         ("xaxis", frame.x, "reads that were not stale", "consistency"),
         ("yaxis", frame.y, "availability at the worst node", "availability"),
     ):
-        text = f"{said} \u2192" if frame.narrow else f"\u2190 gives up {given_up}      {said}"
-        made[name] |= {"range": list(span), "automargin": False, "tickformat": ".0%"}
-        made[name]["title"] = {"text": text}
-    made["yaxis"]["tickvals"] = [0, 0.2, 0.4, 0.6, 0.8, 1]
+        text = (
+            f"{axis_title} \u2192"
+            if frame.narrow
+            else f"\u2190 gives up {given_up}      {axis_title}"
+        )
+        layout[name] |= {"range": list(span), "automargin": False, "tickformat": ".0%"}
+        layout[name]["title"] = {"text": text}
+    layout["yaxis"]["tickvals"] = [0, 0.2, 0.4, 0.6, 0.8, 1]
     (x, y), (across, down) = frame.pixel(1, 1), frame.plot[2:]
     ends = {"x0": (x - 12) / across, "x1": (x + 12) / across}
     ends |= {"y0": 1 - (y - 12) / down, "y1": 1 - (y + 12) / down}
     line = {"color": FAINT, "dash": "dot", "width": 1.2}
     circle = {"type": "circle", "xref": "paper", "yref": "paper", "line": line, "layer": "below"}
-    made["shapes"] = [{**circle, **ends}]
-    return made
+    layout["shapes"] = [{**circle, **ends}]
+    return layout
 
 
-def _drawn_from(used: Sequence[Row], nodes: int, deadline_us: int, frame: Frame) -> str:
+def _subtitle(used: Sequence[Row], nodes: int, deadline_us: int, frame: Frame) -> str:
     cut, uncut = (
         format_trial_count(partitioned_rows(used, deadline_us)),
         format_trial_count(healthy_rows(used)),
@@ -274,7 +278,7 @@ def _traces(mark: Mark, nodes: int, frame: Frame) -> list[dict[str, Any]]:
         textposition="middle center",
         textfont={"size": 11, "color": contrasting_text_colour(colour) if filled else INK},
         cliponaxis=False,
-        **_on_hover(mark, nodes, mark.state, at),
+        **_tooltip(mark, nodes, mark.state, at),
     )
     if frame.narrow:
         large["name"] = escape_for_plotly(f"{mark.number} {mark.name}")
@@ -285,11 +289,11 @@ def _traces(mark: Mark, nodes: int, frame: Frame) -> list[dict[str, Any]]:
     quiet = {"legendgroup": mark.label, "showlegend": False, "hoverinfo": "skip"}
     way = scatter([x0, x], [y0, y], mode="lines", line=line, **quiet)
     small = scatter([x0], [y0], mode="markers", marker={"size": 7, "color": colour})
-    small |= {"showlegend": False, **_on_hover(mark, nodes, "healthy", mark.before)}
+    small |= {"showlegend": False, **_tooltip(mark, nodes, "healthy", mark.before)}
     return [way, small, large]
 
 
-def _on_hover(mark: Mark, nodes: int, state: str, at: CapPoint) -> dict[str, Any]:
+def _tooltip(mark: Mark, nodes: int, state: str, at: CapPoint) -> dict[str, Any]:
     """Return a marker's tooltip, and the data by which a click on the marker finds its trials."""
     verdicts, name = at.linearizable, escape_for_plotly(mark.label)
     linear = (
@@ -318,24 +322,24 @@ def _on_hover(mark: Mark, nodes: int, state: str, at: CapPoint) -> dict[str, Any
 
 
 # ---- labels --------------------------------------------------------------------------------------
-def _names(marks: Sequence[Mark], frame: Frame) -> list[dict[str, Any]]:
+def _labels(marks: Sequence[Mark], frame: Frame) -> list[dict[str, Any]]:
     """Return a label for each group of adjacent markers, with one line for each configuration."""
     x, y = frame.pixel(1, 1)
-    taken = [box_around(*mark.spot, MARK + 2) for mark in marks]
-    taken.append(Box(x - 7 * len(IMPOSSIBLE), y - 30, x + 14, y + 12))
-    faint = [box for mark in marks for box in _crossed(mark.at, frame)]
-    out = []
+    occupied = [box_around(*mark.spot, MARK + 2) for mark in marks]
+    occupied.append(Box(x - 7 * len(IMPOSSIBLE), y - 30, x + 14, y + 12))
+    faint = [box for mark in marks for box in _areas_to_avoid(mark.at, frame)]
+    annotations = []
     groups = group_overlapping_marks(
         [frame.pixel(mark.at.x.mean, mark.at.y.mean) for mark in marks], MARK
     )
     for group in sorted(groups, key=lambda group: (-len(group), group)):
-        own = [marks[i] for i in group]
-        whole = bounding_box([box_around(*mark.spot, MARK) for mark in own])
-        lines = [mark.name for mark in own]
+        members = [marks[i] for i in group]
+        whole = bounding_box([box_around(*mark.spot, MARK) for mark in members])
+        lines = [mark.name for mark in members]
         if len(group) > 1:  # The numbers match the names to the markers.
-            lines = [f"{mark.number} {mark.name}" for mark in own]
-        spot = place_label(whole, lines, frame.plot, taken, faint)
-        taken.append(spot.box)
+            lines = [f"{mark.number} {mark.name}" for mark in members]
+        spot = place_label(whole, lines, frame.plot, occupied, faint)
+        occupied.append(spot.box)
         middle = frame.place((whole.left + whole.right) / 2, (whole.top + whole.bottom) / 2)
         text = make_annotation(
             *middle, "<br>".join(map(escape_for_plotly, lines)), 12, INK, borderpad=0
@@ -345,20 +349,20 @@ def _names(marks: Sequence[Mark], frame: Frame) -> list[dict[str, Any]]:
         # The label is offset from its point by an arrow, which is usually invisible.
         text |= {"showarrow": True, "arrowhead": 0, "arrowwidth": 1, "standoff": MARK // 2}
         text["arrowcolor"] = GRID if spot.led else "rgba(0,0,0,0)"
-        out.append(text)
-    return out
+        annotations.append(text)
+    return annotations
 
 
-def _crossed(at: CapPoint, frame: Frame) -> list[Box]:
+def _areas_to_avoid(at: CapPoint, frame: Frame) -> list[Box]:
     """Return the areas that labels should avoid: a marker's error bars and its line to (1, 1)."""
     x, y = frame.pixel(at.x.mean, at.y.mean)
     x1, y1 = frame.pixel(1, 1)
     steps = [(x + (x1 - x) * i / 9, y + (y1 - y) * i / 9) for i in range(9)]
-    out = [box_around(*step, 12) for step in steps]
+    boxes = [box_around(*step, 12) for step in steps]
     if at.x.low is not None and at.x.high is not None:
         left, right = (frame.pixel(end, at.y.mean)[0] for end in (at.x.low, at.x.high))
-        out.append(Box(left, y - 4, right, y + 4))
+        boxes.append(Box(left, y - 4, right, y + 4))
     if at.y.low is not None and at.y.high is not None:
         low, high = (frame.pixel(at.x.mean, end)[1] for end in (at.y.low, at.y.high))
-        out.append(Box(x - 4, high, x + 4, low))
-    return out
+        boxes.append(Box(x - 4, high, x + 4, low))
+    return boxes

@@ -65,12 +65,14 @@ def group_overlapping_marks(places: Sequence[tuple[float, float]], size: float) 
     """
     groups = [[i] for i in range(len(places))]
 
-    def touch(one: list[int], other: list[int]) -> bool:
-        return _extent(places, one, size).shared(_extent(places, other, size)) > 0
+    def touch(group: list[int], other: list[int]) -> bool:
+        return _extent(places, group, size).shared(_extent(places, other, size)) > 0
 
-    while pair := next((two for two in combinations(groups, 2) if touch(*two)), None):
-        one, other = pair
-        one[:] = sorted(one + other)
+    while pair := next(
+        (candidates for candidates in combinations(groups, 2) if touch(*candidates)), None
+    ):
+        group, other = pair
+        group[:] = sorted(group + other)
         groups.remove(other)
     return groups
 

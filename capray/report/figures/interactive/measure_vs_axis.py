@@ -84,8 +84,8 @@ def plot_measures_vs_axis(
         scale = None if measure.how == "share" else SymlogScale.of_values(values, 4)
         lines = _lines(stores, styles, by_place, axis, measure, scale)
         vertical = {**layout["yaxis"], **_vertical(measure, scale, max(values))}
-        own = range(len(data), len(data) + len(lines))
-        choices.append(MenuChoice(measure.title, own, {"yaxis": vertical}))
+        trace_indices = range(len(data), len(data) + len(lines))
+        choices.append(MenuChoice(measure.title, trace_indices, {"yaxis": vertical}))
         data += lines
     if not data:
         return None
@@ -109,7 +109,7 @@ def _values(rows: Sequence[Row], measure: MeasureColumn) -> list[float]:
     known = (
         next((v for name in columns if (v := row.get(name)) is not None), None) for row in rows
     )
-    return [float(one) for one in known if one is not None]
+    return [float(value) for value in known if value is not None]
 
 
 def _lines(
@@ -124,30 +124,38 @@ def _lines(
 
     Fractions use a linear axis. Durations and counts use `scale`, a log scale that includes 0.
     """
-    out = []
-    for label, look in styles.items():
+    traces = []
+    for label, style in styles.items():
         trials = [by_place.get((label, at), []) for at in axis.values]
-        points = [(i, best_estimate(own, measure.column)) for i, own in enumerate(trials)]
-        known = [(i, one) for i, one in points if one]
+        points = [
+            (i, best_estimate(tick_rows, measure.column)) for i, tick_rows in enumerate(trials)
+        ]
+        known = [(i, estimate) for i, estimate in points if estimate]
         name = escape_for_plotly(stores[label])
         line = scatter(
             [axis.places[i] for i, _ in known],
-            [scale(one.mean) if scale else one.mean for _, one in known],
+            [scale(estimate.mean) if scale else estimate.mean for _, estimate in known],
             mode="lines+markers",
             name=name,
-            line={"color": look.colour, "dash": look.dash, "width": 1.8},
-            marker={"symbol": look.marker, "size": 8, "color": look.colour},
-            error_y=make_error_bars([one for _, one in known], scale, None if scale else 1.0),
-            customdata=[_behind(trials[i], one, axis.values[i], measure) for i, one in known],
+            line={"color": style.colour, "dash": style.dash, "width": 1.8},
+            marker={"symbol": style.marker, "size": 8, "color": style.colour},
+            error_y=make_error_bars(
+                [estimate for _, estimate in known], scale, None if scale else 1.0
+            ),
+            customdata=[
+                _point_details(trials[i], estimate, axis.values[i], measure)
+                for i, estimate in known
+            ],
             hovertemplate=f"<b>{name}</b><br>{axis.title}: %{{customdata[3]}}<br>"
-            f"{escape_for_plotly(measure.title)}: %{{customdata[4]}}<br>%{{customdata[5]}}<extra></extra>",
+            f"{escape_for_plotly(measure.title)}: %{{customdata[4]}}<br>"
+            "%{customdata[5]}<extra></extra>",
         )
-        line["error_y"]["color"] = look.colour
-        out.append(line)
-    return out
+        line["error_y"]["color"] = style.colour
+        traces.append(line)
+    return traces
 
 
-def _behind(
+def _point_details(
     trials: Sequence[Row], estimate: Estimate, at: str, measure: MeasureColumn
 ) -> list[Any]:
     """Return a point's `customdata`: the grid coordinates of its trials, then its tooltip texts."""

@@ -26,14 +26,16 @@ def plot_measures_vs_settings(rows: Sequence[Row]) -> dict[str, Plain]:
     names = swept_settings(rows)
     drawn = {}
     for name in names:
-        others = [one for one in names if one != name]
-        there = [_on_line(row, others) for row in rows if row.get(GRID + name) is not None]
-        place = {_value(row, name): _in_order(row, name) for row in there}
-        values = sorted(place, key=place.__getitem__)
-        numbers = [place[value][0] for value in values]
+        others = [other for other in names if other != name]
+        line_rows = [
+            _assign_to_line(row, others) for row in rows if row.get(GRID + name) is not None
+        ]
+        sort_keys = {_value(row, name): _sort_key(row, name) for row in line_rows}
+        values = sorted(sort_keys, key=sort_keys.__getitem__)
+        numbers = [sort_keys[value][0] for value in values]
         positions = numbers if all(map(math.isfinite, numbers)) else ()
         axis = Axis(name.replace("_", " "), values, partial(_value, name=name), positions)
-        figure = plot_measures_vs_axis(there, axis, select_measure_columns(rows))
+        figure = plot_measures_vs_axis(line_rows, axis, select_measure_columns(rows))
         if figure is not None:
             drawn[axis.title] = figure
     return drawn
@@ -47,14 +49,16 @@ def swept_settings(rows: Sequence[Row]) -> list[str]:
     return [name.removeprefix(GRID) for name in columns if name not in times]
 
 
-def _on_line(row: Row, others: Sequence[str]) -> Row:
+def _assign_to_line(row: Row, others: Sequence[str]) -> Row:
     """Relabel a row with its configuration and the values of the settings `others`.
 
     The original label moves to `variant`, because a click looks for that label in the table of
     trials.
     """
-    said = [f"{name.replace('_', ' ')} {row[GRID + name]}" for name in others if GRID + name in row]
-    line = ", ".join([str(row.get(f"{GRID}label") or row["label"]), *said])
+    settings = [
+        f"{name.replace('_', ' ')} {row[GRID + name]}" for name in others if GRID + name in row
+    ]
+    line = ", ".join([str(row.get(f"{GRID}label") or row["label"]), *settings])
     return {**row, "label": line, "name": line, "variant": row["label"]}
 
 
@@ -62,7 +66,7 @@ def _value(row: Row, name: str) -> str:
     return str(row[GRID + name])
 
 
-def _in_order(row: Row, name: str) -> tuple[float, Any]:
+def _sort_key(row: Row, name: str) -> tuple[float, Any]:
     """Return the sort key of a setting's value: durations and numbers first, then text."""
     value = row.get(f"{GRID}{name}_us", row[GRID + name])
     return (float(value), "") if isinstance(value, int | float) else (float("inf"), str(value))

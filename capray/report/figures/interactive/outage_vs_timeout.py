@@ -55,15 +55,22 @@ def is_timeout_sweep(manifest: Mapping[str, Any]) -> bool:
     The configurations must share one policy and one partition topology.
     """
     variants = (manifest.get("spec") or {}).get("variants") or ()
-    if len(variants) < 2 or len({(one["policy"], one.get("shape")) for one in variants}) > 1:
+    if (
+        len(variants) < 2
+        or len({(variant["policy"], variant.get("shape")) for variant in variants}) > 1
+    ):
         return False
-    settings = [one.get("settings") or {} for one in variants]
-    names = {name for own in settings for name in own}
-    differing = [name for name in names if len({str(own.get(name)) for own in settings}) > 1]
+    settings = [variant.get("settings") or {} for variant in variants]
+    names = {name for variant_settings in settings for name in variant_settings}
+    differing = [
+        name
+        for name in names
+        if len({str(variant_settings.get(name)) for variant_settings in settings}) > 1
+    ]
     return bool(differing) and all(
-        TIMED.search(name) or DURATION.fullmatch(str(own.get(name)))
+        TIMED.search(name) or DURATION.fullmatch(str(variant_settings.get(name)))
         for name in differing
-        for own in settings
+        for variant_settings in settings
     )
 
 
@@ -76,17 +83,17 @@ def plot_outage_vs_timeout(
     clients' timeout. `form` is unused, and is accepted for compatibility.
     """
     nodes = main_size(rows)
-    cut = partitioned_rows([row for row in rows if row["nodes"] == nodes], deadline_us)
-    if not cut:
+    partitioned = partitioned_rows([row for row in rows if row["nodes"] == nodes], deadline_us)
+    if not partitioned:
         return None
-    longest = max(cut, key=lambda row: float(row["duration_us"]))["duration"]
-    cut = [row for row in cut if row["duration"] == longest]
-    stores = names_by_label(cut)
+    longest = max(partitioned, key=lambda row: float(row["duration_us"]))["duration"]
+    partitioned = [row for row in partitioned if row["duration"] == longest]
+    stores = names_by_label(partitioned)
     names = list(stores)
-    data = [_marks(cut, names, nodes, longest, series) for series in SERIES]
-    said = f"{nodes} nodes, partition of {longest}, {len(cut)} trials; "
-    said += "means over seeds with 95% confidence intervals"
-    layout = page_layout(format_figure_title(title, said), TOP + ROW * len(names) + BELOW)
+    data = [_marks(partitioned, names, nodes, longest, series) for series in SERIES]
+    subtitle = f"{nodes} nodes, partition of {longest}, {len(partitioned)} trials; "
+    subtitle += "means over seeds with 95% confidence intervals"
+    layout = page_layout(format_figure_title(title, subtitle), TOP + ROW * len(names) + BELOW)
     layout["margin"] = {"l": LEFT, "r": 34, "t": TOP, "b": BELOW}
     layout["xaxis"] |= {"title": {"text": "seconds"}, "rangemode": "tozero"}
     layout["yaxis"] |= {
@@ -106,26 +113,27 @@ def plot_outage_vs_timeout(
 
 
 def _marks(
-    cut: Sequence[Row], names: Sequence[str], nodes: int, length: str, series: Series
+    rows: Sequence[Row], names: Sequence[str], nodes: int, length: str, series: Series
 ) -> dict[str, Any]:
     """Return the plotly trace that shows one metric for every configuration."""
     marks = [
-        (i, name, one)
+        (i, name, value)
         for i, name in enumerate(names)
-        if (one := estimate([row for row in cut if row["label"] == name], series.column))
+        if (value := estimate([row for row in rows if row["label"] == name], series.column))
     ]
     return scatter(
-        [one.mean / S for _, _, one in marks],
+        [value.mean / S for _, _, value in marks],
         [i + series.aside for i, _, _ in marks],
         error_x={
-            **make_error_bars([one for _, _, one in marks], lambda us: us / S),
+            **make_error_bars([value for _, _, value in marks], lambda us: us / S),
             "color": series.colour,
         },
         mode="markers",
         name=series.name,
         marker={"symbol": series.marker, "size": 9, "color": series.colour},
         customdata=[
-            [name, nodes, length, format_estimate(one, "us"), one.trials] for _, name, one in marks
+            [name, nodes, length, format_estimate(value, "us"), value.trials]
+            for _, name, value in marks
         ],
         hovertemplate=f"<b>%{{customdata[0]}}</b><br>{series.name}: %{{customdata[3]}}<br>"
         "%{customdata[4]} trials<extra></extra>",

@@ -98,25 +98,27 @@ def build_spacetime_dict(
         hoverinfo="skip",
         showlegend=False,
     )
-    data = [*_messages(shown, _held_from(sent), order, view), lifelines]
+    data = [*_messages(shown, _delay_threshold(sent), order, view), lifelines]
     more = "" if len(shown) == len(sent) else f" (of {len(sent)} traced)"
     name = escape_for_plotly(title or f"{record.policy}, {record.nodes} nodes, seed {record.seed}")
-    said = "a fault is shaded; drag to pan, or double-click to see all messages"
-    words = format_figure_title(
-        f"Messages between the nodes: {name}", f"{len(shown)} messages{more}; {said}"
+    hint = "a fault is shaded; drag to pan, or double-click to see all messages"
+    full_title = format_figure_title(
+        f"Messages between the nodes: {name}", f"{len(shown)} messages{more}; {hint}"
     )
-    called = [*lane_names(record, nodes), *(f"n{node}, a client" for node in clients)]
+    lane_labels = [*lane_names(record, nodes), *(f"n{node}, a client" for node in clients)]
     if names:
-        words = format_figure_title(name, f"Messages between the nodes{more}; {said}")
-        called = lane_names(record, order, names)
+        full_title = format_figure_title(name, f"Messages between the nodes{more}; {hint}")
+        lane_labels = lane_names(record, order, names)
         for path in data[:-1]:
-            path["text"] = [_NODE.sub(lambda it: names[int(it[1])], one) for one in path["text"]]
-    layout = page_layout(words, 190 + max(74 * min(record.nodes, 9), 36 * record.nodes))
+            path["text"] = [
+                _NODE.sub(lambda match: names[int(match[1])], text) for text in path["text"]
+            ]
+    layout = page_layout(full_title, 190 + max(74 * min(record.nodes, 9), 36 * record.nodes))
     layout["margin"] |= {"t": 84, "b": 90}
     layout["shapes"] = _shades(record, view[0], start, end)
     layout["yaxis"] |= {
         "tickvals": list(range(len(order))),
-        "ticktext": called,
+        "ticktext": lane_labels,
         "range": [len(order) - 0.5, -0.5],
         "showgrid": False,
     }
@@ -136,8 +138,10 @@ def _window_and_messages(
     if not record.trace:
         accepts = "a window of time (from, to) in which the trial keeps its messages"
         raise invalid_value("trace_us", "(none)", accepts)
-    view = window or _interesting(record.trace)
-    sent = [one for one in record.trace if window is None or window[0] <= one.sent < window[1]]
+    view = window or _choose_window(record.trace)
+    sent = [
+        event for event in record.trace if window is None or window[0] <= event.sent < window[1]
+    ]
     if not sent:
         first, last = record.trace[0].sent, record.trace[-1].sent
         accepts = f"a window that holds messages: they were traced from {first} to {last}"
@@ -178,25 +182,25 @@ def _messages(
     reach = (view[1] - view[0]) / 1000 * 0.012
     late = [event for event in shown if event.arrived and event.arrived - event.sent >= held]
     dropped = [event for event in shown if event.arrived is None]
-    out = []
+    traces = []
     for kind, (colour, dash) in KIND_LOOKS.items():
-        own = [e for e in shown if e.kind == kind and e not in late and e not in dropped]
-        if own:
-            out.append(_path(own, kind, Stroke(colour, dash, size=10), lane, view[0]))
+        events = [e for e in shown if e.kind == kind and e not in late and e not in dropped]
+        if events:
+            traces.append(_path(events, kind, Stroke(colour, dash, size=10), lane, view[0]))
     if late:
         name, look = (
             "delayed by the partition",
             Stroke(LINES["wine"], "dot", "triangle-right-open"),
         )
-        out.append(_path(late, name, look, lane, view[0], reach))
+        traces.append(_path(late, name, look, lane, view[0], reach))
     for reason in dict.fromkeys(event.dropped or "" for event in dropped):
         name = f"dropped: {REASONS.get(reason, reason or 'unknown reason')}"
-        own = [event for event in dropped if (event.dropped or "") == reason]
-        out.append(_path(own, name, Stroke(LIGHT["cut"], "dot", "x"), lane, view[0], reach))
-    return out
+        events = [event for event in dropped if (event.dropped or "") == reason]
+        traces.append(_path(events, name, Stroke(LIGHT["cut"], "dot", "x"), lane, view[0], reach))
+    return traces
 
 
-def _held_from(events: Sequence[TraceEvent]) -> int:
+def _delay_threshold(events: Sequence[TraceEvent]) -> int:
     """Return the latency in microseconds from which a message counts as delayed by a partition.
 
     The threshold is 50 times the median latency, and at least 100 ms, which is below TCP's first
@@ -206,14 +210,14 @@ def _held_from(events: Sequence[TraceEvent]) -> int:
     return max(100_000, 50 * flights[len(flights) // 2]) if flights else 0
 
 
-def _interesting(trace: Sequence[TraceEvent]) -> tuple[int, int]:
+def _choose_window(trace: Sequence[TraceEvent]) -> tuple[int, int]:
     """Choose the time window that the space-time diagram opens with.
 
     The window starts shortly before a dropped or delayed message, and is the one with the most
     messages. It is 40 median latencies long, and grows by factors of four until it holds six
     messages or spans the whole trace.
     """
-    held = _held_from(trace)
+    held = _delay_threshold(trace)
     flights = sorted(
         event.arrived - event.sent
         for event in trace
@@ -287,5 +291,6 @@ def _message(event: TraceEvent) -> str:
         else f"dropped: {REASONS.get(event.dropped or '', event.dropped)}"
     )
     return escape_for_plotly(
-        f"{event.label} ({event.kind}) n{event.src} -> n{event.dst}, sent at {event.sent / S:.6f} s, {end}"
+        f"{event.label} ({event.kind}) n{event.src} -> n{event.dst}, "
+        f"sent at {event.sent / S:.6f} s, {end}"
     )

@@ -56,20 +56,28 @@ def assign_line_styles(
     and `label [second]` then share a colour and a marker. They differ in their dash, and the second
     line's markers have a dot.
     """
-    of = results or {}
-    stem_of = {name: name.replace(f" [{of[name]}]", "") if name in of else name for name in names}
-    stems, both = list(dict.fromkeys(stem_of.values())), list(dict.fromkeys(of.values()))
-    out = {}
+    result_of = results or {}
+    stem_of = {
+        name: name.replace(f" [{result_of[name]}]", "") if name in result_of else name
+        for name in names
+    }
+    stems, result_names = (
+        list(dict.fromkeys(stem_of.values())),
+        list(dict.fromkeys(result_of.values())),
+    )
+    styles = {}
     for name in names:
         i = stems.index(stem_of[name])
         marker = MARKERS[(i + i // len(COLOURS)) % len(MARKERS)]
-        which = both.index(of[name]) if name in of else 0
+        which = result_names.index(result_of[name]) if name in result_of else 0
         # plotly has no dotted form of these two markers.
         dotted = "-dot" if which and marker not in ("bowtie", "hourglass") else ""
-        out[name] = LineStyle(
-            COLOURS[i % len(COLOURS)], marker + dotted, DASHES[(which if of else i) % len(DASHES)]
+        styles[name] = LineStyle(
+            COLOURS[i % len(COLOURS)],
+            marker + dotted,
+            DASHES[(which if result_of else i) % len(DASHES)],
         )
-    return out
+    return styles
 
 
 def hollow_marker(marker: str) -> str:
@@ -224,14 +232,14 @@ def format_trial_coverage(estimate: Estimate, rows: Sequence[Mapping[str, Any]])
 
 def format_trial_count(rows: Sequence[Mapping[str, Any]]) -> str:
     """Return the number of rows as `1 trial` or `8 trials`."""
-    return f"{len(rows)} trial" + "s" * (len(rows) != 1)
+    return f"{len(rows)} trial" + ("s" if len(rows) != 1 else "")
 
 
 def show_value(x: float, how: str) -> str:
     """Format a metric's value as a percentage (`share`), a duration (`us`) or a rounded count."""
     if how == "us":
         if abs(x) >= 1000:
-            return "-" * (x < 0) + format_duration(abs(x))
+            return ("-" if x < 0 else "") + format_duration(abs(x))
         return show_us(round(x)) if abs(x) >= 0.5 else "0"
     return percent(x) if how == "share" else f"{x:,.3g}" if abs(x) < 1000 else f"{x:,.0f}"
 
@@ -311,11 +319,13 @@ def make_error_bars(
     """
     place, most = scale or float, math.inf if ceiling is None else ceiling
     ends: list[tuple[float | None, float | None]] = []
-    for one in estimates:
-        if one is None or one.low is None or one.high is None:
+    for estimate in estimates:
+        if estimate is None or estimate.low is None or estimate.high is None:
             ends.append((None, None))
         else:
-            up = place(min(most, one.high)) - place(one.mean)
-            ends.append((max(0.0, up), max(0.0, place(one.mean) - place(max(0.0, one.low)))))
+            up = place(min(most, estimate.high)) - place(estimate.mean)
+            ends.append(
+                (max(0.0, up), max(0.0, place(estimate.mean) - place(max(0.0, estimate.low))))
+            )
     plain = {"type": "data", "symmetric": False, "thickness": 1.2, "width": 3}
     return {**plain, "array": [up for up, _ in ends], "arrayminus": [down for _, down in ends]}

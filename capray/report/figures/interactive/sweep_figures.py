@@ -79,10 +79,13 @@ def plot_by_duration(rows: Sequence[Row]) -> Plain | None:
 def length_axis(rows: Sequence[Row]) -> Axis:
     """Return the axis of the partition durations in `rows`, in ascending order."""
     lengths = {row["duration"]: float(row["duration_us"]) for row in rows}
-    said = {text: text if us else "no partition" for text, us in lengths.items()}
+    tick_texts = {text: text if us else "no partition" for text, us in lengths.items()}
     ordered = sorted(lengths, key=lambda text: (lengths[text], text))
-    values, seconds = [said[text] for text in ordered], [lengths[text] / 1e6 for text in ordered]
-    return Axis("partition duration", values, lambda row: said[row["duration"]], seconds)
+    values, seconds = (
+        [tick_texts[text] for text in ordered],
+        [lengths[text] / 1e6 for text in ordered],
+    )
+    return Axis("partition duration", values, lambda row: tick_texts[row["duration"]], seconds)
 
 
 def plot_by_cluster_size(rows: Sequence[Row]) -> Plain | None:

@@ -71,13 +71,13 @@ def side_names_by_node(record: Record) -> dict[int, str]:
     The result is empty if the trial had no partition.
     """
     groups = next((fault.groups for fault in record.faults if fault.groups), ())
-    out: dict[int, str] = {}
+    sides: dict[int, str] = {}
     for i, group in enumerate(groups, 1):
-        said = "majority" if 2 * len(group) > record.nodes else f"side {i}"
+        side = "majority" if 2 * len(group) > record.nodes else f"side {i}"
         if len(groups) == 2 and 2 * len(group) < record.nodes:
-            said = "minority"
-        out |= dict.fromkeys(group, said)
-    return out
+            side = "minority"
+        sides |= dict.fromkeys(group, side)
+    return sides
 
 
 def lane_names(
@@ -139,12 +139,12 @@ def build_timeline_dict(
     for i, op in enumerate(record.history):
         outcomes[_outcome(op, wrong.get(i))].append((op, wrong.get(i)))
     data = [_ticks(outcomes[name], tick, order, hover) for name, tick in TICKS.items()]
-    curve = _curve(record)
+    curve = _divergence_trace(record)
     data += [curve] if curve else []
     name = escape_for_plotly(title or f"{record.policy}, {record.nodes} nodes, seed {record.seed}")
-    said = _counted(record, outcomes)
-    words = format_figure_title(f"Node by node: {name}", said)
-    return {"data": data, "layout": _timeline_layout(record, order, words, bool(curve))}
+    subtitle = _subtitle(record, outcomes)
+    full_title = format_figure_title(f"Node by node: {name}", subtitle)
+    return {"data": data, "layout": _timeline_layout(record, order, full_title, bool(curve))}
 
 
 def _timeline_layout(
@@ -204,43 +204,44 @@ def _ticks(
             middle, at = lane[op.node] + tick.row, round(op.invoke / S, 4)
             x += [at, at, None]
             y += [round(middle - 0.08, 2), round(middle + 0.08, 2), None]
-            text += [_operation(op, wrong) if hover else "", "", ""]
-    said: dict[str, Any] = {"hoverinfo": "x+name"}
+            text += [_tooltip(op, wrong) if hover else "", "", ""]
+    tooltips: dict[str, Any] = {"hoverinfo": "x+name"}
     if hover:
-        said = {"text": text, "hovertemplate": "%{x} s: %{text}<extra></extra>"}
+        tooltips = {"text": text, "hovertemplate": "%{x} s: %{text}<extra></extra>"}
     line, name = {"color": tick.colour, "width": tick.width}, f"{tick.name} ({len(chosen)})"
-    return scatter(x, y, mode="lines", line=line, name=name, showlegend=True, **said)
+    return scatter(x, y, mode="lines", line=line, name=name, showlegend=True, **tooltips)
 
 
-def _operation(op: Operation, wrong: WrongAnswer | None) -> str:
+def _tooltip(op: Operation, wrong: WrongAnswer | None) -> str:
     """Return the tooltip of an operation, such as `n2 read k3 -> 17, ok 1.2ms`."""
-    said = f"n{op.node} {op.f} {op.key}"
+    text = f"n{op.node} {op.f} {op.key}"
     if op.f != "read":
-        said += f" = {op.value}"
+        text += f" = {op.value}"
     elif op.type == "ok":
-        said += f" -> {op.result}"
-    said += ", ok" if op.type == "ok" else f", {TICKS[_outcome(op, wrong)].name}"
+        text += f" -> {op.result}"
+    text += ", ok" if op.type == "ok" else f", {TICKS[_outcome(op, wrong)].name}"
     if op.complete is not None:
-        said += f" {show_us(op.complete - intended_start_us(op))}"
+        text += f" {show_us(op.complete - intended_start_us(op))}"
     if wrong is not None:
         age = f"stale: overwritten {show_us(wrong.age_us)} before"
-        said += ", but lost" if wrong.how == LOST else f", {age}"
-    said += f" ({op.error})" if op.error else ""
-    return escape_for_plotly(said + ", final read" * op.final)
+        text += ", but lost" if wrong.how == LOST else f", {age}"
+    text += f" ({op.error})" if op.error else ""
+    return escape_for_plotly(text + (", final read" if op.final else ""))
 
 
-def _counted(record: Record, outcomes: Mapping[str, Sequence[object]]) -> str:
-    asked = sum(not op.final and op.node is not None for op in record.history)
-    said = [f"1 trial, {asked:,} requests", f"{len(outcomes[OLD])} stale reads"]
+def _subtitle(record: Record, outcomes: Mapping[str, Sequence[object]]) -> str:
+    request_count = sum(not op.final and op.node is not None for op in record.history)
+    parts = [f"1 trial, {request_count:,} requests", f"{len(outcomes[OLD])} stale reads"]
     if outcomes[LOST]:
-        said.append(f"{len(outcomes[LOST])} lost writes")
+        parts.append(f"{len(outcomes[LOST])} lost writes")
     for fault in record.faults:
         until = "on, never healed" if fault.until is None else f"to {show_us(fault.until)}"
         touched = " (no effect)" if fault.touched_nothing else ""
-        said.append(f"{fault_name(fault)} from {show_us(fault.at)} {until}{touched}")
-    more = [f"and {len(said) - 4} more faults"] if len(said) > 4 else []
+        parts.append(f"{fault_name(fault)} from {show_us(fault.at)} {until}{touched}")
+    more = [f"and {len(parts) - 4} more faults"] if len(parts) > 4 else []
     rows = ", ".join(tick.name for tick in TICKS.values())
-    return f"{escape_for_plotly('; '.join(said[:4] + more))}<br>the rows of each node, from the top: {rows}"
+    counts = escape_for_plotly("; ".join(parts[:4] + more))
+    return f"{counts}<br>the rows of each node, from the top: {rows}"
 
 
 def fault_name(fault: FaultWindow) -> str:
@@ -267,17 +268,21 @@ def _shades(record: Record, order: Sequence[int]) -> list[dict[str, Any]]:
 
 
 def _fault_label(fault: FaultWindow) -> dict[str, Any]:
-    said = escape_for_plotly(fault.kind + (f": {fault.shape}" if fault.shape else ""))
+    label = escape_for_plotly(fault.kind + (f": {fault.shape}" if fault.shape else ""))
     place = {"xref": "x", "yref": "y domain", "xanchor": "left", "yanchor": "bottom"}
-    return make_annotation(fault.at / S, 1, said, 11, LIGHT["cut"], **place)
+    return make_annotation(fault.at / S, 1, label, 11, LIGHT["cut"], **place)
 
 
-def _curve(record: Record) -> dict[str, Any] | None:
+def _divergence_trace(record: Record) -> dict[str, Any] | None:
     """Plot the fraction of replica pairs that disagree on a key, or return None without
     versions.
     """
-    seen = [(one.at, one.differing / one.pairs) for one in divergence_curve(record) if one.pairs]
-    steps = [next(same) for _, same in groupby(seen, lambda one: round(one[1], 4))]
+    seen = [
+        (sample.at, sample.differing / sample.pairs)
+        for sample in divergence_curve(record)
+        if sample.pairs
+    ]
+    steps = [next(same) for _, same in groupby(seen, lambda sample: round(sample[1], 4))]
     if not steps:
         return None
     return scatter(

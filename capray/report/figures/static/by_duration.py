@@ -57,28 +57,30 @@ def draw_duration_panels(
     """
     stores = {store.label: store for cut in cuts for store in cut.stores}
     lengths = [cut.length for cut in cuts]
-    out = []
+    panels = []
     for label in dict.fromkeys(store.label for cut in reversed(cuts) for store in cut.stores):
-        own = {cut.length: one for cut in cuts for one in cut.stores if one.label == label}
+        by_duration = {
+            cut.length: summary for cut in cuts for summary in cut.stores if summary.label == label
+        }
         sides = stores[label].sides
         lines = []
         for i, side in enumerate(sides):
             known = {
-                length: at
-                for length, one in own.items()
-                if i < len(one.sides) and (at := one.sides[i].measured)
+                length: availability
+                for length, summary in by_duration.items()
+                if i < len(summary.sides) and (availability := summary.sides[i].measured)
             }
             machines = f"availability on the {side.machines}-node side"
             lines.append(PanelLine("answered", 4 if i == len(sides) - 1 else 1.6, machines, known))
-        if any(one.stale for one in own.values()):
-            old = {length: one.old for length, one in own.items() if one.old}
-            lines.append(PanelLine("stale", 3, "of reads were stale", old))
-        if any(one.lost for one in own.values()):
-            lost = {length: _lost(one) for length, one in own.items()}
+        if any(summary.stale for summary in by_duration.values()):
+            stale = {length: summary.old for length, summary in by_duration.items() if summary.old}
+            lines.append(PanelLine("stale", 3, "of reads were stale", stale))
+        if any(summary.lost for summary in by_duration.values()):
+            lost = {length: _lost(summary) for length, summary in by_duration.items()}
             lines.append(PanelLine("stale", 3, "of acknowledged writes were lost", lost, DASHED))
         place = PanelSubject(stores[label].name, label, cuts[0].nodes, lengths)
-        out.append(draw_panel(place, lines, colours))
-    return out
+        panels.append(draw_panel(place, lines, colours))
+    return panels
 
 
 def _lost(store: DatabaseSummary) -> Estimate:
@@ -97,31 +99,35 @@ def draw_bound_panels(
     The limit follows from the replica placement and the partition. Only configurations with fewer
     replicas than nodes get a panel. All `rows` must have the same cluster size.
     """
-    out = []
+    panels = []
     for label, name in names_by_label(rows).items():
-        own = {
+        by_duration = {
             length: [row for row in rows if (row["label"], row["duration"]) == (label, length)]
             for length in lengths
         }
         lines = []
         for kind, look in (("read", ""), ("write", DASHED)):
-            for column, width, said, more in (
+            for column, width, tooltip, more in (
                 (f"allowed_availability_{kind}", 8, f"of {kind}s could succeed", BOUND),
                 (f"availability_during_{kind}", 2, f"of {kind}s succeeded", look),
             ):
-                points = {at: one for at in lengths if (one := estimate(own[at], column))}
-                lines.append(PanelLine("answered", width, said, points, more))
+                points = {
+                    duration: value
+                    for duration in lengths
+                    if (value := estimate(by_duration[duration], column))
+                }
+                lines.append(PanelLine("answered", width, tooltip, points, more))
         if any(line.points for line in lines if line.look == BOUND):
             place = PanelSubject(name, label, rows[0]["nodes"], lengths)
-            out.append(draw_panel(place, lines, colours))
-    return out
+            panels.append(draw_panel(place, lines, colours))
+    return panels
 
 
 def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping[str, str]) -> str:
     """Return the SVG panel of one configuration, with `lines` plotted by partition duration."""
     figure = Drawing(WIDTH, dict(colours))
-    for i, said in enumerate(wrap_evenly(place.name, 28)[:2]):
-        figure.text(0, said, 13, weight=600, down=14 + 16 * i)
+    for i, text in enumerate(wrap_evenly(place.name, 28)[:2]):
+        figure.text(0, text, 13, weight=600, down=14 + 16 * i)
     for share in (0.0, 0.5, 1.0):
         y = _height(share)
         figure.path(f"M{LEFT:g} {y:g}H{RIGHT:g}", "rule", 1)
@@ -129,18 +135,21 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
     step = (RIGHT - LEFT - 8) / max(1, len(place.lengths) - 1)
     places = {length: LEFT + 4 + i * step for i, length in enumerate(place.lengths)}
     for line in lines:
-        spots = [(places[length], length, one) for length, one in line.points.items()]
-        way = "L".join(f"{x:.1f} {_height(one.mean):.1f}" for x, _, one in spots)
+        spots = [(places[length], length, value) for length, value in line.points.items()]
+        path = "L".join(f"{x:.1f} {_height(value.mean):.1f}" for x, _, value in spots)
         if len(spots) == 1:  # A single point is drawn as a short dash.
-            way += "m-4 0h8"
+            path += "m-4 0h8"
         figure.path(
-            f"M{way}" * bool(way), line.colour, line.width, f'stroke-linejoin="round" {line.look}'
+            f"M{path}" if path else "",
+            line.colour,
+            line.width,
+            f'stroke-linejoin="round" {line.look}',
         )
-        figure.parts += [_spot(x, length, one, place, line) for x, length, one in spots]
+        figure.parts += [_spot(x, length, value, place, line) for x, length, value in spots]
     measured = {length for line in lines for length in line.points}
     if len(measured) == 1 < len(place.lengths):
-        said = f"only measured at {format_partition_duration(measured.pop())}"
-        figure.text(LEFT, said, 11, "faint", down=TOP - 5)
+        text = f"only measured at {format_partition_duration(measured.pop())}"
+        figure.text(LEFT, text, 11, "faint", down=TOP - 5)
     every = -(-LABEL // step)
     for i, (length, x) in enumerate(places.items()):
         if not i % every:
@@ -152,16 +161,16 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
 def tile_panels(panels: Sequence[str], key: str) -> str:
     """Arrange SVG panels in a grid as one SVG, with the explanation `key` below them."""
     across = min(ACROSS, len(panels))
-    whole = Drawing(across * (WIDTH + 16) - 16, LIGHT)
-    for i, one in enumerate(panels):
+    sheet = Drawing(across * (WIDTH + 16) - 16, LIGHT)
+    for i, panel in enumerate(panels):
         place = f'x="{i % across * (WIDTH + 16):g}" y="{i // across * (HEIGHT + 10):g}"'
-        whole.parts.append(one.replace("<svg ", f"<svg {place} ", 1))
-    whole.y = -(-len(panels) // across) * (HEIGHT + 10)
+        sheet.parts.append(panel.replace("<svg ", f"<svg {place} ", 1))
+    sheet.y = -(-len(panels) // across) * (HEIGHT + 10)
     for line in wrap_evenly(key, 38 * across):
-        whole.y += 17
-        whole.text(0, line, 12, "faint")
-    whole.y += 6
-    return whole.svg(key)
+        sheet.y += 17
+        sheet.text(0, line, 12, "faint")
+    sheet.y += 6
+    return sheet.svg(key)
 
 
 def _height(share: float) -> float:
@@ -171,9 +180,10 @@ def _height(share: float) -> float:
 def _spot(x: float, length: str, estimate: Estimate, place: PanelSubject, line: PanelLine) -> str:
     """Return an invisible circle that gives a point its tooltip and its link to the trials."""
     wanted = {"pick": {"label": place.label, "nodes": str(place.nodes), "duration": length}}
-    trials = f"{estimate.trials} trial{'s' * (estimate.trials != 1)}"
-    said = f"{format_partition_duration(length)}: {format_estimate_briefly(estimate)} {line.said}, {trials}"
+    trials = f"{estimate.trials} trial{'s' if estimate.trials != 1 else ''}"
+    value = format_estimate_briefly(estimate)
+    tooltip = f"{format_partition_duration(length)}: {value} {line.said}, {trials}"
     return (
         f'<circle cx="{x:.1f}" cy="{_height(estimate.mean):.1f}" r="7" fill="transparent" '
-        f'data-rows="{escape(json.dumps(wanted))}"><title>{escape(said)}</title></circle>'
+        f'data-rows="{escape(json.dumps(wanted))}"><title>{escape(tooltip)}</title></circle>'
     )

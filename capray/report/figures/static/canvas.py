@@ -79,10 +79,10 @@ class Drawing:
 
         `does` is the tooltip, and `data` becomes `data-` attributes for the page's script.
         """
-        told = "".join(f' data-{name}="{escape(value)}"' for name, value in data.items())
+        attributes = "".join(f' data-{name}="{escape(value)}"' for name, value in data.items())
         place = f'x="-6" y="{top:g}" width="{self.width + 6:g}" height="{self.y - top:g}"'
         self.parts[first:] = [
-            f'<g class="button" tabindex="0" role="button"{told}>',
+            f'<g class="button" tabindex="0" role="button"{attributes}>',
             # The title is only a tooltip, because a button's name must be its visible text.
             f'<rect {place} rx="6" fill="transparent"><title>{escape(does)}</title></rect>',
             *self.parts[first:],

@@ -121,11 +121,11 @@ def draw_narrow(cut: PartitionSummary, colours: Mapping[str, str]) -> tuple[str,
     if len(first) > FEW:
         first = []
         for heading in GROUPS:
-            own = [one for one in cut.stores if one.group == heading]
-            leaders = {one.policy: one for one in reversed(own)}.values()
-            first += sorted(own, key=lambda one: one not in leaders)[: FEW // 2]
+            members = [store for store in cut.stores if store.group == heading]
+            leaders = {store.policy: store for store in reversed(members)}.values()
+            first += sorted(members, key=lambda store: store not in leaders)[: FEW // 2]
     # The second figure stands below the first, so it does not repeat the workload.
-    others = tuple(one._replace(workload="") for one in cut.stores if one not in first)
+    others = tuple(store._replace(workload="") for store in cut.stores if store not in first)
     parts = cut._replace(stores=tuple(first)), cut._replace(stores=others, forced=False)
     drawn = [
         draw_headline_dots(part, False, colours, titled=False) if part.stores else ""
@@ -213,28 +213,28 @@ class DotsDrawing(Drawing):
             min(one.before.answered for one in self.cut.stores),
             max(one.before.wrong for one in self.cut.stores),
         )
-        late = max(self.cut.stores, key=lambda one: one.before.wrong)
-        whole = worst.answered > 0.99 and worst.wrong < SEEN
+        most_stale = max(self.cut.stores, key=lambda one: one.before.wrong)
+        is_healthy = worst.answered > 0.99 and worst.wrong < SEEN
         one = len(self.cut.stores) == 1
-        who = "Before the partition"
+        heading = "Before the partition"
         if not one:
-            who += " (all configurations)" if whole else " (the worst case)"
+            heading += " (all configurations)" if is_healthy else " (the worst case)"
         self.y += 20
         blocks = self.common or self.blocks((self.cut.nodes,))
         self.machines(blocks)
         if not self.wide:
-            if whole:
+            if is_healthy:
                 return
             self.y += 20
-            self.text(0, who, 14, weight=600)
+            self.text(0, heading, 14, weight=600)
         self.y += 8
         if self.wide:
-            self.text(0, who, 14, weight=600, down=28 if self.deep > 1 else 17)
-            if whole and worst.wrong and self.deep > 1:
-                name = theme.policy_name(late.policy, self.cut.nodes)
-                said = _short(f"{name}: {percent(worst.wrong)} stale reads", 50)
-                self.text(0, said, 12, "faint", down=44)
-        if whole:
+            self.text(0, heading, 14, weight=600, down=28 if self.deep > 1 else 17)
+            if is_healthy and worst.wrong and self.deep > 1:
+                name = theme.policy_name(most_stale.policy, self.cut.nodes)
+                note = _short(f"{name}: {percent(worst.wrong)} stale reads", 50)
+                self.text(0, note, 12, "faint", down=44)
+        if is_healthy:
             worst = OutcomeShares(1.0)
         sides = [SideSummary(0, None, OutcomeShares(worst.answered), worst) for _ in blocks]
         self.requests(blocks, sides)
@@ -243,12 +243,12 @@ class DotsDrawing(Drawing):
     def machines(self, blocks: list[DotBlock]) -> None:
         """Write the number of nodes above each side of the partition."""
         for block, count in zip(blocks, self.cut.sides or (self.cut.nodes,)):
-            said = theme.format_count(count, "node")
+            heading = theme.format_count(count, "node")
             # The text would overlap the next heading.
-            if len(said) * LETTER > block.right - block.left:
-                said = str(count)
+            if len(heading) * LETTER > block.right - block.left:
+                heading = str(count)
             x, anchor = (block.right, "end") if block.leftwards else (block.left, "start")
-            self.text(x, said, 13, weight=600, anchor=anchor)
+            self.text(x, heading, 13, weight=600, anchor=anchor)
         if self.wide and self.cut_at:
             self.text(self.form.left - 8, "available", 12, "answered", anchor="end")
             self.text(self.right + 8, "available", 12, "answered")
@@ -257,26 +257,28 @@ class DotsDrawing(Drawing):
     def stores(self) -> None:
         """Draw the rows of all configurations, grouped under headings by what they gave up."""
         for heading in GROUPS:
-            own = [one for one in self.cut.stores if one.group == heading]
-            if own:
+            members = [summary for summary in self.cut.stores if summary.group == heading]
+            if members:
                 self.y += 22 if self.wide else 30
                 self.text(0, heading, 15, weight=700)
                 self.y += 10 if self.wide else 6
-            for store in own:
+            for store in members:
                 (self.row if self.wide else self.narrow_row)(store)
 
     def row(self, store: DatabaseSummary) -> None:
         """Draw one configuration in the wide layout: its name, its dots and its numbers."""
         thick, first, above = self.deep > 1, len(self.parts), self.y - 3
         high = 29 if thick else 17  # the baseline of the row's numbers
-        self.text(0, _short(store.name), self.named, weight=600, down=high - 8 * thick)
+        self.text(0, _short(store.name), self.named, weight=600, down=high - (8 if thick else 0))
         if thick:
-            said = store.why or (store.label if store.label != store.name else "")
+            subtitle = store.why or (store.label if store.label != store.name else "")
             if store.broke != self.cut.broke:
-                said = f"with {store.broke or 'no other fault'}"
+                subtitle = f"with {store.broke or 'no other fault'}"
             if not self.common:
-                said = f"{' | '.join(str(side.machines) for side in store.sides)}  {said}".strip()
-            self.text(0, _short(said, 50), 12, "faint", down=38)
+                subtitle = (
+                    f"{' | '.join(str(side.machines) for side in store.sides)}  {subtitle}".strip()
+                )
+            self.text(0, _short(subtitle, 50), 12, "faint", down=38)
         blocks = self.common or self.blocks(tuple(side.machines for side in store.sides))
         self.wrong(store, high, thick)
         beside = len(blocks) <= 2
@@ -373,7 +375,7 @@ class DotsDrawing(Drawing):
                 for i, mark in enumerate(assign_dot_outcomes(served, block.dots)):
                     across = (i // self.deep + 0.5) * self.pitch
                     x = block.right - across if block.leftwards else block.left + across
-                    y = (first + i % self.deep + 0.5) * self.pitch + 2 * (first > 0)
+                    y = (first + i % self.deep + 0.5) * self.pitch + (2 if first > 0 else 0)
                     places[mark].append((x, self.y + y))
         for mark, spots in places.items():
             self.marks(mark, spots, self.pitch - 2.4)

@@ -70,17 +70,17 @@ class MessagesDrawing(Drawing):
         self.text(0, f"Each dot is one of {COUNT} messages:", 13, "faint")
         x = 230.0 if self.wide else 0.0
         self.y += 0 if self.wide else 21
-        for mark, said, width in LEGEND:
+        for mark, meaning, width in LEGEND:
             self.marks(mark, [(x + 5, self.y - 4.5)], 10)
-            self.text(x + 15, said, 13)
+            self.text(x + 15, meaning, 13)
             x += width
 
     def row(self, fate: MessageOutcomes) -> None:
         """Draw the name, the dots and the percentages of one configuration."""
         self.y += 0 if self.wide else 16
-        self.text(0, fate.name, 14, weight=600, down=20 * self.wide)
+        self.text(0, fate.name, 14, weight=600, down=20 if self.wide else 0)
         self.y += 0 if self.wide else 16
-        self.text(0, fate.exact, 12, "faint", down=37 * self.wide)
+        self.text(0, fate.exact, 12, "faint", down=37 if self.wide else 0)
         self.y += 0 if self.wide else 6
         counts = theme.allocate_dots(COUNT, fate.arrived + fate.lost, fate.lost)
         first = 0
@@ -104,9 +104,9 @@ class MessagesDrawing(Drawing):
         """Write the percentages of messages that arrived and were lost, beside or below the
         dots.
         """
-        said = [(f"{percent(fate.arrived)} arrived", "answered")]
-        said += [(f"{percent(fate.lost)} lost", "said")] * (fate.lost > 0)
-        for i, (words, colour) in enumerate(said):
+        labels = [(f"{percent(fate.arrived)} arrived", "answered")]
+        labels += [(f"{percent(fate.lost)} lost", "said")] if fate.lost > 0 else []
+        for i, (words, colour) in enumerate(labels):
             x = self.right + 12 if self.wide else self.left + 130 * i
             down = 20 + 18 * i if self.wide else DEEP * self.pitch + 16
             self.text(x, words, 14, colour, 700, down=down)

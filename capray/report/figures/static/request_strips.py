@@ -46,7 +46,7 @@ def draw_trial(
     cluster size and partition duration.
     """
     figure = StripsDrawing(trial, wide, colours)
-    words = f"This is one of {among} trials. " * (among > 1) + describe_trial(trial)
+    words = (f"This is one of {among} trials. " if among > 1 else "") + describe_trial(trial)
     if name:
         figure.heading(name, [words])
     figure.y += 20
@@ -93,14 +93,18 @@ class StripsDrawing(Drawing):
         since, until = (self.at(second) for second in trial.during)
         faults = sorted(filter(None, (trial.fault, *trial.others)), key=lambda fault: fault.at)
         self.words(faults)
-        there = {one.kind for one in trial.requests}
-        kinds = [kind for kind in ("write", "read") if kind in there]
+        present = {request.kind for request in trial.requests}
+        kinds = [kind for kind in ("write", "read") if kind in present]
         for i, group in enumerate(trial.groups):
-            own = [one for one in trial.requests if one.node in group]
-            self.text(0, f"{len(group)} node{'s' * (len(group) > 1)}", 13, weight=700, down=12)
+            side_requests = [request for request in trial.requests if request.node in group]
+            self.text(
+                0, f"{len(group)} node{'s' if len(group) > 1 else ''}", 13, weight=700, down=12
+            )
             self.y += 0 if self.wide else 17
             for kind in kinds:
-                self.strip([one for one in own if one.kind == kind], f"{kind}s")
+                self.strip(
+                    [request for request in side_requests if request.kind == kind], f"{kind}s"
+                )
             if i + 1 < len(trial.groups):
                 self.y += 10
                 dashed = 'stroke-dasharray="5 4"'
@@ -118,14 +122,14 @@ class StripsDrawing(Drawing):
         free = 0.0
         for number, fault in enumerate(faults):
             since, until = (self.at(second) for second in self.trial.lasted(fault))
-            said = CUT if fault.groups else fault_wording(fault).during
-            since = min(since, self.width - LETTER * len(said))
+            label = CUT if fault.groups else fault_wording(fault).during
+            since = min(since, self.width - LETTER * len(label))
             if since < free:
                 continue
-            self.text(since, said, 12.5, "cut", 700, down=-6)
-            free = since + LETTER * len(said) + 6
+            self.text(since, label, 12.5, "cut", 700, down=-6)
+            free = since + LETTER * len(label) + 6
             after, over = max(until + 3, free), "healed" if fault.groups else "ended"
-            following = [self.at(one.at / S) for one in faults[number + 1 :]]
+            following = [self.at(later.at / S) for later in faults[number + 1 :]]
             if fault.until is not None and after + LETTER * len(over) < min(
                 [self.width, *following]
             ):
@@ -140,10 +144,10 @@ class StripsDrawing(Drawing):
             room = (self.at(one.until) - x) / LETTER + (0 if self.wide else 4)
             short = SAID[one.mark]
             tried = (one.said(short), short)
-            said = next((said for said in tried if len(said) < room), "")
+            label = next((label for label in tried if len(label) < room), "")
             colour = "ink" if one.mark == "missing" else "said"
-            self.text(x, said, 12.5, colour, 700, down=12)
-            after = x + LETTER * len(said) + 8
+            self.text(x, label, 12.5, colour, 700, down=12)
+            after = x + LETTER * len(label) + 8
         self.y += 17
         for mark, (colour, width) in LOOKS.items():
             # Lines at the same position are drawn only once.
@@ -158,7 +162,10 @@ class StripsDrawing(Drawing):
         """Write the tick labels of the time axis."""
         steps = (1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600)
         most = 10 if self.wide else 5
-        step = next((one for one in steps if self.trial.end / one <= most), self.trial.end / most)
+        step = next(
+            (candidate for candidate in steps if self.trial.end / candidate <= most),
+            self.trial.end / most,
+        )
         for i in range(int(self.trial.end / step) + 1):
             anchor = "end" if self.width - self.at(i * step) < 16 else "middle" if i else "start"
             self.text(self.at(i * step), f"{i * step:g} s", 12, "faint", anchor=anchor, down=20)
@@ -167,21 +174,21 @@ class StripsDrawing(Drawing):
     def legend(self) -> None:
         """Draw the legend that explains the colours of the requests."""
         x = self.left if self.wide else 0.0
-        said = {
+        meanings = {
             "answered": "succeeded",
             "stale": "stale",
             "rejected": "rejected",
             "missing": "timed out",
         }
-        there = {one.mark for one in self.trial.requests}
-        if "lost" in there:  # Lost writes have the same colour as stale reads.
-            said["stale"] = "stale or lost" if "stale" in there else "lost"
-        for mark in said:
+        present = {request.mark for request in self.trial.requests}
+        if "lost" in present:  # Lost writes have the same colour as stale reads.
+            meanings["stale"] = "stale or lost" if "stale" in present else "lost"
+        for mark, meaning in meanings.items():
             length = 5 if mark == "rejected" else 13
             stroke = f"M{x + 3:g} {self.y + 2 - length:.1f}v{length}"
             self.path(stroke, LOOKS[mark][0], 3 if mark in ("answered", "stale") else 1.5)
-            self.text(x + 10, said[mark], 13)
-            x += (36 if self.wide else 22) + 6.8 * len(said[mark])
+            self.text(x + 10, meaning, 13)
+            x += (36 if self.wide else 22) + 6.8 * len(meaning)
         if self.wide:
             many = f"Each line is one of {len(self.trial.requests):,} requests."
             self.text(self.width, many, 13, "faint", anchor="end")

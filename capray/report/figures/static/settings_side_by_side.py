@@ -68,7 +68,7 @@ class SettingsGridDrawing(Drawing):
     def __init__(self, shown: SettingsGrid, wide: bool, colours: Mapping[str, str]) -> None:
         super().__init__(WIDE if wide else PHONE, dict(colours))
         self.shown, self.wide = shown, wide
-        left = NAMED + DOTTED * (shown.cut is not None) if wide else 0
+        left = NAMED + (DOTTED if shown.cut is not None else 0) if wide else 0
         count = max(1, len(shown.columns))
         self.step = min(190.0, (self.width - left) / count)
         self.places = [left + self.step * at for at in range(len(shown.columns))]
@@ -125,13 +125,13 @@ class SettingsGridDrawing(Drawing):
         x = NAMED + 50 if self.wide else 0
         above = self.y - (14 if self.wide else 0)
         for block, side in zip(blocks, store.sides):
-            said = percent(side.answered)
+            availability = percent(side.answered)
             if self.wide:
                 place = (x - 6, "end") if block.leftwards else (x + block.right + 6, "start")
-                self.text(place[0], said, 14, "answered", 700, place[1])
+                self.text(place[0], availability, 14, "answered", 700, place[1])
             else:
                 place = (block.right, "end") if block.leftwards else (block.left, "start")
-                self.text(place[0], said, 13, "answered", 700, place[1], dots.y + 14)
+                self.text(place[0], availability, 13, "answered", 700, place[1], dots.y + 14)
         self.y = above
         self._put(dots, x)
         self.y += 0 if self.wide else 16
@@ -143,14 +143,14 @@ class SettingsGridDrawing(Drawing):
         for i, (x, column) in enumerate(zip(self.places, self.shown.columns)):
             y = top if self.wide else top + 20 * (i + 1)
             colour = "stale" if column.wrong else "missing"
-            said = column.cells[number]
+            cell = column.cells[number]
             if not self.wide:
                 self.text(0, column.head, 13, "faint", down=y - self.y)
                 x = 130.0
             room = self.step - GAP if self.wide else 110.0
             size = room * column.bars[number]
             ink = "said" if column.wrong and size else "ink"
-            self.text(x, said, 14, ink, 600, down=y - self.y)
+            self.text(x, cell, 14, ink, 600, down=y - self.y)
             begins = f"M{x:g} {y + 9:g}" if self.wide else f"M{x + 90:g} {y - 5:g}"
             self.path(f"{begins}h{size:g}" if size else "", colour, 5)
         return top + (14 if self.wide else 20 * len(self.places) + 2)
