@@ -56,7 +56,7 @@ def _stores(
     wide = max(len(store.name) for store in stores) + 2
     is_lost = any(store.lost for store in stores)
     head = f"{'':{wide}}availability  {''.join(kind.ljust(DOTS + 2) for kind in kinds)}stale reads"
-    lines = [Text(head + "  lost writes" * is_lost, TERMINAL["faint"])]
+    lines = [Text(head + ("  lost writes" if is_lost else ""), TERMINAL["faint"])]
     for store in stores:
         line = Text(f"{store.name:{wide}}{percent(store.answered):>12}  ")
         for kind in kinds:
@@ -100,7 +100,7 @@ def _changes(told: NarratedComparison, width: int) -> list[Text]:
     ranges = max(len(change.between) for change in told.changes)
     is_beside = wide + first + second + size + 2 + max(ranges, len(SURE)) <= width
     head = f"{'':{wide}}{one:>{first}}{other:>{second}}{'change':>{size}}"
-    lines = [Text(head + f"  {SURE}" * bool(ranges and is_beside), TERMINAL["faint"])]
+    lines = [Text(head + (f"  {SURE}" if ranges and is_beside else ""), TERMINAL["faint"])]
     for change in told.changes:
         line = Text(f"{change.name:{wide}}{change.first:>{first}}{change.second:>{second}}")
         lines.append(line.append(f"{change.change:>{size}}"))
