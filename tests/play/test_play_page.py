@@ -428,11 +428,14 @@ def test_the_banner_of_a_free_cluster_leads_to_a_lost_write(browser: Browser) ->
         finally:
             server.shutdown()
             thread.join()
-    assert said[0] == "Make Redis lose a write. First click A, and cut it off."
+    assert (
+        said[0] == "Make Redis lose a write. First click A, and cut it off (a network partition)."
+    )
     assert said[1].startswith("A is cut off, and still leads.")
     assert said[2].startswith("Two leaders: A and ") and "Write ann at A." in said[2]
     assert said[3].endswith("Now heal the network: whose write is gone?")
-    assert said[4].startswith("You did it. The write of dan was answered ok, and it is gone.")
+    lost = "The write of dan was answered ok, and it is gone (a lost write)."
+    assert said[4].startswith(f"You did it. {lost}")
     assert not browser.errors()
 
 

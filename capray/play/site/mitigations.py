@@ -24,9 +24,9 @@ SEEDS = 3  # The number of trials for each outage.
 WRITES_A_SECOND = 30  # The rate that `capray run` uses for three nodes.
 WAITED_US = 120_000_000  # How long a trial waits for a new leader.
 METHOD = (
-    f"The first column is the story itself. Cuts and deaths are the mean of {SEEDS} runs with "
-    f"{WRITES_A_SECOND} writes and as many reads a second. Out of date is a share of the reads "
-    "that were answered, no answer one of all requests."
+    "The first column is the story itself. Cuts (network partitions) and deaths (crashes) are "
+    f"the mean of {SEEDS} runs with {WRITES_A_SECOND} writes and as many reads a second. Out of "
+    "date (stale) is a share of the reads that were answered, no answer one of all requests."
 )
 FEW = 0.005  # A smaller fraction of unanswered requests is not mentioned.
 WRONG = "stale"  # The CSS class of a cell that reports lost writes or stale reads.

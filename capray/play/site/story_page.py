@@ -38,7 +38,10 @@ POLICY = (
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; "
     "frame-src 'self'"
 )
-KEY = "A circle is a machine, with what it holds. ★ leads. The dashed line is the cut."
+KEY = (
+    "A circle is a machine (a node), with what it holds. ★ leads. "
+    "The dashed line is the cut (a network partition)."
+)
 COUNTS = "The number in a machine counts the requests that it answered ok until the next step."
 BANK = "Each line of boxes is what a server shows. A padlock says who has the row locked."
 LOCKS = "Who takes the lock for their own is filled."

@@ -6,8 +6,8 @@ import {isAnswered, leadersAt, plain, writes, wrote} from "./ring.js";
 /** @typedef {import("./types.js").Store} Store */
 /** @typedef {{bold: string, says: string, kind?: string}} Banner  `kind` is "warn" or "done". */
 
-const HOW = "Click a machine to write or read there. Draw a line across the links to cut them, or click one link.";
-const HOW_TO_TAP = "Tap a machine to write or read there; draw a line across the links to cut them.";
+const HOW = "Click a machine to write or read there. Draw a line across the links to cut them (a network partition), or click one link.";
+const HOW_TO_TAP = "Tap a machine to write or read there; draw a line across the links to cut them (a network partition).";
 const BESIDE = " The same clicks at etcd: capray play --policy redis --policy etcd --nodes 5";
 
 /** Return a database's name without its settings. @param {Store} store */
@@ -17,9 +17,9 @@ const brand = ({title}) => title.split(/, | with | under /)[0];
  * @param {Store} store */
 function won({film}, {since, at}) {
   const lost = film.asked.findLast((op) => op.at >= since && op.gone <= at);
-  if (lost) return `The write of ${plain(wrote(lost))} was answered ok, and it is gone.`;
+  if (lost) return `The write of ${plain(wrote(lost))} was answered ok, and it is gone (a lost write).`;
   const old = film.asked.findLast((op) => op.at >= since && op.stale && op.ended <= at);
-  return old && !film.asked.some((op) => op.at >= since && op.at <= at && op.lost) ? `A read found ${plain(old.result)}, which was out of date.` : "";
+  return old && !film.asked.some((op) => op.at >= since && op.at <= at && op.lost) ? `A read found ${plain(old.result)}, which was out of date (a stale read).` : "";
 }
 
 /** Return the banner for one database during a network partition, if there is news.
@@ -31,11 +31,11 @@ function whileCut({film, decides}, {at, cut, fresh}) {
   const away = asked.findLast((op) => !isAnswered(op)), isLast = away && away === asked.at(-1);
   if (leaders.length > 1 && decides === "primary" && !(isLast && small.includes(away.node))) {
     const then = told.some((op) => small.includes(op.node)) ? "Now" : `Write ${fresh} at ${name(old ?? leaders[0])}. Then`;
-    return {bold: `Two leaders: ${leaders.map(name).join(" and ")}.`, says: `Neither knows of the other. ${then} heal the network: whose write is gone?`, kind: "warn"};
+    return {bold: `Two leaders: ${leaders.map(name).join(" and ")}.`, says: `Neither knows of the other (split brain). ${then} heal the network: whose write is gone?`, kind: "warn"};
   }
   const pair = film.verdict.rivals.findLast(([, second]) => told.includes(film.asked[second]));
   if (pair) return {bold: `Yes to both ${pair.map((i) => plain(wrote(film.asked[i]))).join(" and ")}.`, says: "Now heal the network: whose write is gone?", kind: "warn"};
-  if (isLast) return {bold: `Turned away at ${name(away.node ?? small[0])}.`, says: `${decides ? "" : "That is the price of one truth. "}Try the other side, let time run, or heal the network.`};
+  if (isLast) return {bold: `Turned away at ${name(away.node ?? small[0])}.`, says: `${decides ? "" : "That is the price of one truth (linearizability). "}Try the other side, let time run, or heal the network.`};
   if (decides === "primary" && small.includes(old)) {
     return {bold: `${name(old)} is cut off, and still leads.`, says: "Let time run: do the others choose a new leader? 10× hurries."};
   }
@@ -47,7 +47,7 @@ function task(stores, {at, phone}) {
   const store = stores.find(({decides}) => decides === "primary") ?? stores[0], {names} = store.film;
   const how = phone ? HOW_TO_TAP : HOW, first = names[leadersAt(store.film, at)[0] ?? 0], click = phone ? "tap" : "click";
   if (names.length < 2) return {bold: "", says: how};
-  if (brand(store) === "Redis") return {bold: "Make Redis lose a write.", says: `First ${click} ${first}, and cut it off.`};
+  if (brand(store) === "Redis") return {bold: "Make Redis lose a write.", says: `First ${click} ${first}, and cut it off (a network partition).`};
   return {bold: "", says: phone ? how : `${how} Try this: click ${first} and choose “Cut off”. Click it again, and write something.`};
 }
 

@@ -7,11 +7,13 @@ import {PHONE, answered, isAnswered, newest, plain, reads, request} from "./ring
 
 const MOST_VALUES = 2; // If replicas hold more distinct values, only their number is shown.
 const TITLES = [
-  ["answered", "Answered", "Of all that was asked since the start, how much was answered; below, what was asked while the network was cut, by side"],
-  ["stale", "Out of date", "Of all reads answered since the start, how many said what had been overwritten before"],
-  ["alike", "Copies alike?", "Whether all machines that are up and keep a copy hold the same at this moment"],
+  ["answered", "Answered", "Of all that was asked since the start, how much was answered (availability); below, what was asked while the network was cut (a network partition), by side"],
+  ["stale", "Out of date", "Of all reads answered since the start, how many said what had been overwritten before (stale reads)"],
+  ["alike", "Copies alike?", "Whether all machines that are up and keep a copy hold the same at this moment (the replicas have converged)"],
   ["one", "One truth?", "Whether a single copy could have given all the answers so far (linearizability), and no write that was answered ok is lost. It says nothing of who did not ask"],
 ];
+// The standard term beside each plain title. A phone has room for it only in the tooltip.
+const TERMS = {answered: "availability", stale: "stale reads", alike: "converged", one: "linearizable"};
 
 /** Create an HTML element with attributes, event listeners ("onclick") and children. */
 export function make(name, attributes = {}, ...inside) {
@@ -67,8 +69,8 @@ export class Figures {
     this.element = make("dl", {class: "figures"});
     const sides = make("dd", {class: "sides"});
     this.rows = Object.fromEntries(TITLES.map(([name, title, meaning]) => {
-      const value = make("dd");
-      this.element.append(make("div", {title: meaning}, make("dt", {}, title), value, name === "answered" ? sides : ""));
+      const value = make("dd"), term = make("span", {class: "term"}, ` (${TERMS[name]})`);
+      this.element.append(make("div", {title: meaning}, make("dt", {}, title, term), value, name === "answered" ? sides : ""));
       return [name, value];
     }));
     this.rows.sides = sides;
