@@ -126,9 +126,9 @@ def _links(pages: Mapping[str, str], here: str = "") -> str:
 
 def _task_links(tasks: Sequence[Exercise], file: str = "") -> str:
     return "".join(
-        f'<a href="{file}#{escape(urlencode({"do": one.name}))}" data-task="{escape(one.name)}">'
-        f"{escape(one.title)}</a>"
-        for one in tasks
+        f'<a href="{file}#{escape(urlencode({"do": task.name}))}" data-task="{escape(task.name)}">'
+        f"{escape(task.title)}</a>"
+        for task in tasks
     )
 
 

@@ -85,12 +85,12 @@ def folders_in(folder: Path) -> list[Path]:
     """Return `folder` if it is an exercise, and otherwise its exercise subfolders sorted by name.
     Raise InputError if there is no exercise.
     """
-    found = [folder] if (folder / "task.md").is_file() else []
-    found = found or sorted(task.parent for task in folder.glob("*/task.md"))
-    if not found:
+    folders = [folder] if (folder / "task.md").is_file() else []
+    folders = folders or sorted(task.parent for task in folder.glob("*/task.md"))
+    if not folders:
         accepts = "an exercise (task.md, policy.py, answers.toml), or a folder of exercises"
         raise invalid_value("folder", str(folder), f"{accepts}; --new begins one")
-    return found
+    return folders
 
 
 def name_of(folder: Path) -> str:
@@ -113,8 +113,8 @@ def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) ->
     if len(HOLE.findall(code)) != 1:
         accepts = "a policy with one hole: lines one after the other that end with  # your turn"
         raise invalid_value("policy", str(folder / "policy.py"), accepts)
-    answers = _answers(folder / "answers.toml")
-    with _about(str(folder / "policy.py")):
+    answers = _read_answer_key(folder / "answers.toml")
+    with _errors_prefixed_with(str(folder / "policy.py")):
         claims = claims_of(load_policy_from_code(code))
     if not claims:
         accepts = (
@@ -126,16 +126,16 @@ def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) ->
     for file in sorted(folder.glob("checks/*.toml")):
         read_toml(file)  # This reports the position of a TOML syntax error.
         checks.append(read_text(file))
-        _hold_to(
+        _require_pass(
             checks[-1],
             f"{file}, with the right answer",
             fill_in_answer(code, answers.right),
             claims,
         )
-    found = _against_wrong_answers(folder, code, answers, claims, checks)
+    new_checks = _against_wrong_answers(folder, code, answers, claims, checks)
     if made is not None:
-        for check in found:
-            made(_keep(folder / "checks", check))
+        for check in new_checks:
+            made(_save_check(folder / "checks", check))
     return Exercise(
         name=name_of(folder),
         title=title.strip("# "),
@@ -143,8 +143,8 @@ def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) ->
         code=code,
         claims=claims,
         faults=list(answers.faults),
-        sizes=sorted({*SIZES, *(one.nodes for one in answers.wrong)}),
-        checks=[*checks, *found],
+        sizes=sorted({*SIZES, *(wrong.nodes for wrong in answers.wrong)}),
+        checks=[*checks, *new_checks],
         solution=fill_in_answer(code, answers.right),
     )
 
@@ -155,7 +155,7 @@ def fill_in_answer(code: str, answer: str) -> str:
     return HOLE.sub(lambda hole: textwrap.indent(lines, hole["indent"]), code)
 
 
-def _answers(file: Path) -> AnswerKey:
+def _read_answer_key(file: Path) -> AnswerKey:
     raw = read_toml(file)
     try:
         answers = msgspec.convert(raw, AnswerKey)
@@ -176,27 +176,27 @@ def _against_wrong_answers(
     new checks.
     """
     tried = [(f"{folder / 'policy.py'} as it is", code, 3)]
-    for one in answers.wrong:
-        called = f"{folder / 'answers.toml'}, wrong answer {one.answer.strip()!r}"
-        tried.append((called, fill_in_answer(code, one.answer), one.nodes))
+    for wrong in answers.wrong:
+        called = f"{folder / 'answers.toml'}, wrong answer {wrong.answer.strip()!r}"
+        tried.append((called, fill_in_answer(code, wrong.answer), wrong.nodes))
     solution = fill_in_answer(code, answers.right)
-    found: list[str] = []
+    new_checks: list[str] = []
     for called, mistaken, nodes in tried:
-        with _about(called):
-            if _fails_any(mistaken, [*checks, *found], claims):
+        with _errors_prefixed_with(called):
+            if _fails_any(mistaken, [*checks, *new_checks], claims):
                 continue
             check = _search_check(mistaken, claims, nodes, answers.faults, SCHEDULES)
             unlisted = ""
             if not check:
                 check, unlisted = _search_further(mistaken, solution, claims, nodes, answers.faults)
-        _hold_to(check, f"{folder / 'answers.toml'}, the right answer", solution, claims)
+        _require_pass(check, f"{folder / 'answers.toml'}, the right answer", solution, claims)
         if unlisted:
             warn_input(
                 f'{called} fails only under the fault "{unlisted}". Add that fault to `faults` in '
                 "answers.toml, so that grading injects it too."
             )
-        found.append(check)
-    return found
+        new_checks.append(check)
+    return new_checks
 
 
 def _fails_any(code: str, checks: Sequence[str], claims: list[str]) -> bool:
@@ -209,8 +209,14 @@ def _search_check(
 ) -> str:
     """Return a story that the policy in `code` fails, or "" if the search finds none."""
     policy = load_policy_from_code(code)
-    found = search_counterexample(policy, claims, nodes, schedules=schedules, faults=faults)
-    return found.story if found and first_complaint(policy, found.story, claims) else ""
+    counterexample = search_counterexample(
+        policy, claims, nodes, schedules=schedules, faults=faults
+    )
+    return (
+        counterexample.story
+        if counterexample and first_complaint(policy, counterexample.story, claims)
+        else ""
+    )
 
 
 def _search_further(
@@ -236,7 +242,7 @@ def _search_further(
     )
 
 
-def _keep(folder: Path, check: str) -> Path:
+def _save_check(folder: Path, check: str) -> Path:
     """Save a check as `found-N.toml` with the first unused number, and return its path."""
     names = (folder / f"found-{number}.toml" for number in count(1))
     file = next(name for name in names if not name.exists())
@@ -248,15 +254,15 @@ def _keep(folder: Path, check: str) -> Path:
     return file
 
 
-def _hold_to(check: str, called: str, code: str, claims: list[str]) -> None:
+def _require_pass(check: str, called: str, code: str, claims: list[str]) -> None:
     """Raise InputError, prefixed with `called`, if the policy in `code` fails `check`."""
-    with _about(called):
+    with _errors_prefixed_with(called):
         if says := first_complaint(load_policy_from_code(code), check, claims, technical=True):
             raise InputError(says)
 
 
 @contextmanager
-def _about(called: str) -> Iterator[None]:
+def _errors_prefixed_with(called: str) -> Iterator[None]:
     """Guard user code, and re-raise any error in the block as an InputError prefixed with
     `called`.
     """

@@ -23,13 +23,15 @@ HOME = Path("/capray")  # This folder is on `sys.path`, both during the build an
 SAMPLE = HOME / "capray/browser/exercises/sample.py"
 # From these packages, only the modules that were loaded are included. All others are included
 # whole.
-NEEDLESS = """
-    capray/benchmarks capray/choose capray/commands capray/rendering capray/report capray/studies
-    capray/configs capray/sweep capray/why capray/browser/exercises capray/browser/web mpmath/tests
-    capray/real _pyrepl argparse asyncio concurrent curses dbm doctest email encodings ftplib http imaplib
-    logging mailbox multiprocessing optparse pdb pickletools poplib pydoc smtplib sqlite3 tarfile
-    unittest urllib venv wsgiref xml xmlrpc _pydecimal _pyio
-"""
+NEEDLESS = (
+    "capray/benchmarks", "capray/choose", "capray/commands", "capray/rendering", "capray/report",
+    "capray/studies", "capray/configs", "capray/sweep", "capray/why", "capray/browser/exercises",
+    "capray/browser/web", "mpmath/tests", "capray/real", "_pyrepl", "argparse", "asyncio",
+    "concurrent", "curses", "dbm", "doctest", "email", "encodings", "ftplib", "http", "imaplib",
+    "logging", "mailbox", "multiprocessing", "optparse", "pdb", "pickletools", "poplib", "pydoc",
+    "smtplib", "sqlite3", "tarfile", "unittest", "urllib", "venv", "wsgiref", "xml", "xmlrpc",
+    "_pydecimal", "_pyio",
+)  # fmt: skip
 # The header of a .pyc file that is not checked against its source.
 UNCHECKED = (1).to_bytes(4, "little") + bytes(8)
 
@@ -40,7 +42,7 @@ def archives(stdlib: bytes) -> tuple[bytes, bytes]:
     """
     _ask_as_a_page_does()
     loaded = {str(getattr(module, "__file__", "")) for module in list(sys.modules.values())}
-    return _zipped(_standard(stdlib, loaded)), _zipped(_own(loaded))
+    return _zipped(_stdlib_files(stdlib, loaded)), _zipped(_capray_files(loaded))
 
 
 def _ask_as_a_page_does() -> None:
@@ -51,15 +53,15 @@ def _ask_as_a_page_does() -> None:
     from capray.policies import POLICIES, load
 
     worker = Worker(lambda news: None, lambda line: None)
-    lesson, own = {"story": "lesson"}, {"code": SAMPLE.read_text(encoding="utf-8")}
+    lesson, sample = {"story": "lesson"}, {"code": SAMPLE.read_text(encoding="utf-8")}
     for path, cast, question in (
         ("/stage", lesson, {}),
         ("/story", lesson, {"steps": []}),
-        ("/break", own, {"faults": ["cut"], "seconds": 300}),
+        ("/break", sample, {"faults": ["cut"], "seconds": 300}),
     ):
-        status, _, said = worker.ask(path, json.dumps(cast), json.dumps(question))
+        status, _, body = worker.ask(path, json.dumps(cast), json.dumps(question))
         if status != 200:
-            raise RuntimeError(f"{path}: {said}")
+            raise RuntimeError(f"{path}: {body}")
     for name in POLICIES:
         load(name)
     for name in ("mpmath", "encodings.utf_8_sig"):
@@ -67,10 +69,10 @@ def _ask_as_a_page_does() -> None:
 
 
 def _is_needless(name: str) -> bool:
-    return f"{name.removesuffix('.py')}/".startswith(tuple(f"{one}/" for one in NEEDLESS.split()))
+    return f"{name.removesuffix('.py')}/".startswith(tuple(f"{package}/" for package in NEEDLESS))
 
 
-def _standard(stdlib: bytes, loaded: set[str]) -> Iterator[tuple[str, bytes]]:
+def _stdlib_files(stdlib: bytes, loaded: set[str]) -> Iterator[tuple[str, bytes]]:
     """Yield the files of the standard library archive. Loaded modules become bytecode without
     docstrings, and other modules that a user might import stay source code.
     """
@@ -84,7 +86,7 @@ def _standard(stdlib: bytes, loaded: set[str]) -> Iterator[tuple[str, bytes]]:
                 yield name, archive.read(name)
 
 
-def _own(loaded: set[str]) -> Iterator[tuple[str, bytes]]:
+def _capray_files(loaded: set[str]) -> Iterator[tuple[str, bytes]]:
     """Yield the files of capray and its dependencies, with each module as bytecode and an empty
     source file. capray's modules keep their docstrings, because metrics are defined in them.
     """

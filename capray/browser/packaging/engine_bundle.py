@@ -76,7 +76,8 @@ def engine_files(tell: Callable[[str], object] = lambda text: None) -> dict[str,
                 older.unlink(missing_ok=True)
             replace_file(file, built[name])
     except OSError as error:
-        helps = "; XDG_CACHE_HOME names another place" * (str(cache()) in str(error.filename))
+        in_cache = str(cache()) in str(error.filename)
+        helps = "; XDG_CACHE_HOME names another place" if in_cache else ""
         raise EngineBuildError(f"{error.filename}: {error.strerror}{helps}") from None
     return built
 
@@ -98,7 +99,7 @@ def _build(sources: dict[str, bytes], tell: Callable[[str], object]) -> dict[str
     node = find_program("node")
     tell("Downloading the parts of the browser engine")
     with tarfile.open(fileobj=io.BytesIO(fetch_package(PYODIDE))) as archive:
-        opened = {Path(one.name).name: archive.extractfile(one) for one in archive}
+        opened = {Path(member.name).name: archive.extractfile(member) for member in archive}
         pyodide = {name: file.read() for name, file in opened.items() if file}
     libraries: dict[str, bytes] = {}
     for wheel in WHEELS:
@@ -138,8 +139,8 @@ def _worker(pyodide: dict[str, bytes]) -> str:
     )
     parts = [f'const NOWHERE = "{NOWHERE}";', "globalThis.importScripts = undefined;"]
     for name, file, export in exports:
-        body, found = re.subn(export, r"return \1;", pyodide[file].decode(), flags=re.DOTALL)
-        if found != 1:
+        body, replacements = re.subn(export, r"return \1;", pyodide[file].decode(), flags=re.DOTALL)
+        if replacements != 1:
             raise EngineBuildError(f"Pyodide's {file} does not export {name} as it did")
         parts.append(
             f"const {name} = (() => {{{body.replace('import.meta.url', 'NOWHERE')}\n}})();"
@@ -150,8 +151,12 @@ def _worker(pyodide: dict[str, bytes]) -> str:
 def _licences(libraries: dict[str, bytes]) -> str:
     parts = [NOTICE.format(engine=ENGINE, pyodide=PYODIDE.version, python=PYTHON)]
     for wheel in WHEELS:
-        own = f"{wheel.name}-{wheel.version}.dist-info/"
-        texts = [data for name, data in libraries.items() if re.match(f"{own}.*LICENSE", name)]
+        metadata_folder = f"{wheel.name}-{wheel.version}.dist-info/"
+        texts = [
+            data
+            for name, data in libraries.items()
+            if re.match(f"{metadata_folder}.*LICENSE", name)
+        ]
         parts.append(f"---- {wheel.name} {wheel.version}, {wheel.licence}\n\n{texts[0].decode()}")
     if (python := Path(sysconfig.get_path("stdlib")) / "LICENSE.txt").is_file():
         parts.append(f"---- Python\n\n{python.read_text(encoding='utf-8')}")

@@ -84,10 +84,10 @@ def fetch_package(package: Package) -> bytes:
     EngineBuildError if the download fails or has the wrong hash.
     """
     kept = cache() / f"{package.name}-{package.version}"
-    if kept.is_file() and _is(package, data := kept.read_bytes()):
+    if kept.is_file() and _has_pinned_hash(package, data := kept.read_bytes()):
         return data
     with tempfile.TemporaryDirectory() as folder:
-        command = (_by_npm if package == PYODIDE else _by_pip)(package, folder)
+        command = (_npm_command if package == PYODIDE else _pip_command)(package, folder)
         try:
             run(command, f"{package.name} {package.version} could not be fetched")
         except EngineBuildError as error:
@@ -96,7 +96,7 @@ def fetch_package(package: Package) -> bytes:
                 f"{error}. Is this machine offline, or behind a proxy?"
             ) from None
         data = b"".join(file.read_bytes() for file in Path(folder).iterdir())
-    if not _is(package, data):
+    if not _has_pinned_hash(package, data):
         raise EngineBuildError(
             f"{package.name} {package.version} came with another hash than is pinned"
         )
@@ -105,18 +105,18 @@ def fetch_package(package: Package) -> bytes:
     return data
 
 
-def _is(package: Package, data: bytes) -> bool:
+def _has_pinned_hash(package: Package, data: bytes) -> bool:
     return hashlib.sha256(data).hexdigest() == package.sha256
 
 
-def _by_npm(package: Package, folder: str) -> list[str]:
+def _npm_command(package: Package, folder: str) -> list[str]:
     patience = ["--fetch-retries=0", f"--fetch-timeout={PATIENCE_S * 1000}"]
     quiet = ["--ignore-scripts", "--loglevel=error", "--no-update-notifier"]
     wanted = f"{package.name}@{package.version}"
     return [find_program("npm"), "pack", wanted, f"--pack-destination={folder}", *patience, *quiet]
 
 
-def _by_pip(package: Package, folder: str) -> list[str]:
+def _pip_command(package: Package, folder: str) -> list[str]:
     if find_spec("pip") is None:
         raise EngineBuildError("pip is missing. Install capray with the extra `browser`.")
     return [
@@ -131,8 +131,8 @@ def find_program(name: str) -> str:
     """Return the path of `node` or `npm`. Raise EngineBuildError if the program is not
     installed.
     """
-    if found := shutil.which(name):
-        return found
+    if path := shutil.which(name):
+        return path
     raise EngineBuildError(
         f"{name} is not installed. Building the browser engine needs Node.js 18 or later with npm "
         "(apt install npm, brew install node, or conda install nodejs)."

@@ -61,37 +61,43 @@ def search_counterexample(
     try:
         withstands(policy, claims, nodes=nodes, **{"schedules": 0, **how})
     except ClaimViolation as broken:
-        return _breach(broken.find, nodes)
+        return _counterexample_as_story(broken.find, nodes)
     return None
 
 
-def _breach(find: Counterexample, nodes: int) -> CounterexampleStory:
+def _counterexample_as_story(counterexample: Counterexample, nodes: int) -> CounterexampleStory:
     # The policy raised an exception, so list the steps in the error instead of playing them.
-    if find.claim == RUNS:
-        slip = parse_user_code_error(find.complaint)
-        steps = story_of(Schedule(find.scenario, find.seed), "", []).steps
+    if counterexample.claim == RUNS:
+        error = parse_user_code_error(counterexample.complaint)
+        steps = story_of(Schedule(counterexample.scenario, counterexample.seed), "", []).steps
         led = "".join(f"\nafter: {format_step_action(step)}" for step in steps)
-        raise UserCodeError(f"{slip}{led}", slip.line)
-    story = story_of(Schedule(_on_as_many(find, nodes), find.seed), "", [])
-    says = _in_words(find.claim, find.complaint, run(story.scenario(), story.seed), story)
+        raise UserCodeError(f"{error}{led}", error.line)
+    story = story_of(
+        Schedule(_at_requested_size(counterexample, nodes), counterexample.seed), "", []
+    )
+    says = _describe_violation(
+        counterexample.claim, counterexample.complaint, run(story.scenario(), story.seed), story
+    )
     setup = {name: value for name, value in story.setup.items() if name != "policy"}
-    told = Story(setup=setup, steps=story.steps, story=says, seed=story.seed)
-    return CounterexampleStory(story_toml(told), says)
+    exported = Story(setup=setup, steps=story.steps, story=says, seed=story.seed)
+    return CounterexampleStory(story_toml(exported), says)
 
 
-def _on_as_many(find: Counterexample, nodes: int) -> dict[str, Any]:
+def _at_requested_size(counterexample: Counterexample, nodes: int) -> dict[str, Any]:
     """Return the counterexample's scenario with the requested number of nodes if it still fails at
     that size, and otherwise unchanged. Minimization may have removed nodes.
     """
-    larger = {**find.scenario, "nodes": nodes}
+    larger = {**counterexample.scenario, "nodes": nodes}
     try:
         return (
             larger
-            if run_and_check_claim(parse_scenario_quietly(larger), find.seed, find.claim)
-            else find.scenario
+            if run_and_check_claim(
+                parse_scenario_quietly(larger), counterexample.seed, counterexample.claim
+            )
+            else counterexample.scenario
         )
     except InputError:  # A network partition that lists every node does not fit a larger cluster.
-        return find.scenario
+        return counterexample.scenario
 
 
 def first_complaint(
@@ -114,7 +120,7 @@ def first_complaint(
                 detail = complaint.splitlines()[0].removeprefix(f"not {claim}").lstrip(": ")
                 violated = f'The property "{claim}" is violated'
                 return f"{violated}: {name_nodes_by_letter(detail)}" if detail else violated
-            return _in_words(claim, complaint, ended, story)
+            return _describe_violation(claim, complaint, ended, story)
     for step in story.steps:
         if step.do in ASKS and step.expect:
             judged = judge_answer(step.expect, operation_of_step(step, story, ended.record.history))
@@ -131,25 +137,25 @@ def first_complaint(
 def operation_of_step(step: Step, story: Story, history: Sequence[Operation]) -> Operation:
     """Return the operation in `history` that the request `step` of `story` started."""
     names = story.node_names()
-    then = [op for op in history if (op.invoke, op.key) == (step.at_us, step.key)]
-    there = [op for op in then if op.node is not None and names[op.node] == step.on]
-    return next((op for op in there if op.f == step.do), then[0])
+    same_time = [op for op in history if (op.invoke, op.key) == (step.at_us, step.key)]
+    same_node = [op for op in same_time if op.node is not None and names[op.node] == step.on]
+    return next((op for op in same_node if op.f == step.do), same_time[0])
 
 
-def _in_words(claim: str, complaint: str, ended: FinishedTrial, story: Story) -> str:
+def _describe_violation(claim: str, complaint: str, ended: FinishedTrial, story: Story) -> str:
     history, names = ended.record.history, story.node_names()
     stale = stale_reads(history) if claim in OF_STALE_READS else None
     if not stale:
-        found = name_nodes_by_letter(
+        detail = name_nodes_by_letter(
             complaint.splitlines()[0].removeprefix(f"not {claim}").lstrip(": ")
         )
-        return WORDS.get(claim) or f"It does not keep “{claim}”" + f": {found}" * bool(found)
-    old, age_us = history[stale[0].position], stale[0].age_us
-    done = ("write", old.key, "ok", old.invoke - age_us)
+        return WORDS.get(claim) or f"It does not keep “{claim}”" + (f": {detail}" if detail else "")
+    stale_read, age_us = history[stale[0].position], stale[0].age_us
+    done = ("write", stale_read.key, "ok", stale_read.invoke - age_us)
     newer = [
         f"{format_stored_value(op.value)} is written at {names[op.node or 0]}"
         for op in history
         if (op.f, op.key, op.type, op.complete) == done
     ]
-    reads = f"{names[old.node or 0]} answers “{format_stored_value(old.result)}”"
+    reads = f"{names[stale_read.node or 0]} answers “{format_stored_value(stale_read.result)}”"
     return f"{(newer or ['Something is written'])[0]}, but {format_duration(age_us)} later {reads}"

@@ -94,7 +94,7 @@ def load_policy_from_code(code: str) -> str:
             policy = vars(module).get(part.name)
             if isinstance(policy, type) and issubclass(policy, Replica):
                 copies.isolate(policy, part.name)
-                return _accepted(policy, part.lineno)
+                return _validate_policy(policy, part.lineno)
     raise UserCodeError("There is no policy here: it begins with  class Mine(Replica):")
 
 
@@ -104,12 +104,12 @@ def _refuse_numpy(tree: ast.Module) -> None:
     """
     for part in ast.walk(tree):
         if isinstance(part, (ast.Import, ast.ImportFrom)):
-            names = [getattr(part, "module", None) or one.name for one in part.names]
+            names = [getattr(part, "module", None) or alias.name for alias in part.names]
             if any(name.partition(".")[0] == "numpy" for name in names):
                 raise UserCodeError("ModuleNotFoundError: No module named 'numpy'", part.lineno)
 
 
-def _accepted(policy: type[Replica], line: int) -> str:
+def _validate_policy(policy: type[Replica], line: int) -> str:
     """Validate a user's policy class, and return the name by which a scenario refers to it."""
     missing = sorted(getattr(policy, "__abstractmethods__", ()))
     needed = ("on_request", "on_message") if policy.MESSAGES else ("on_request",)

@@ -115,7 +115,7 @@ class Worker:
         reports an error in the user's code, with its line and message as JSON.
         """
         try:
-            return self._answer(path, _read_cast(cast), question)
+            return self._answer(path, _parse_stage_spec(cast), question)
         except UserCodeError as slip:
             self.staged = None
             return 422, JSON, msgspec.json.encode({"line": slip.line, "says": str(slip)}).decode()
@@ -139,7 +139,12 @@ class Worker:
 
     def _about_stage(self, path: str, cast: StageSpec, question: str) -> tuple[int, str, str]:
         if self.staged is None or self.staged[0] != cast:
-            self.staged = cast, _known(cast) if cast.code is None else _own(cast.code, cast)
+            self.staged = (
+                cast,
+                _build_builtin_stage(cast)
+                if cast.code is None
+                else _build_user_stage(cast.code, cast),
+            )
         stage = self.staged[1]
         if path == "/stage":
             shown: PlayerData = stage.show(msgspec.json.decode(question, type=WorkerRequest).steps)
@@ -175,7 +180,9 @@ class Worker:
     def _check(self, policy: str, nodes: int, asked: WorkerRequest) -> Outcome:
         claims = asked.claims or claims_of(policy)
         failed = [
-            (one, says) for one in asked.checks if (says := first_complaint(policy, one, claims))
+            (check, says)
+            for check in asked.checks
+            if (says := first_complaint(policy, check, claims))
         ]
         told, says = failed[0] if failed else ("", "")
         tried = len(asked.checks)
@@ -184,7 +191,7 @@ class Worker:
         )
 
 
-def _read_cast(text: str) -> StageSpec:
+def _parse_stage_spec(text: str) -> StageSpec:
     plain = msgspec.json.decode(text)
     try:
         return msgspec.convert(plain, StageSpec)
@@ -192,7 +199,7 @@ def _read_cast(text: str) -> StageSpec:
         raise translate_msgspec_error("address", plain, str(error)) from None
 
 
-def _known(cast: StageSpec) -> Stage:
+def _build_builtin_stage(cast: StageSpec) -> Stage:
     """Build a stage of built-in policies. Other names are rejected, so that a URL cannot load a
     file or a module.
     """
@@ -201,8 +208,8 @@ def _known(cast: StageSpec) -> Stage:
             raise invalid_value("policy", name, f"one of {', '.join(POLICIES)}")
     if cast.story not in ("", LESSON, *incidents()):
         raise invalid_value("story", cast.story, f"{LESSON}, or an incident that the page lists")
-    given = {"seed": cast.seed, "link": cast.link or None}
-    setup: dict[str, Any] = {name: value for name, value in given.items() if value is not None}
+    overrides = {"seed": cast.seed, "link": cast.link or None}
+    setup: dict[str, Any] = {name: value for name, value in overrides.items() if value is not None}
     if not cast.story:
         raw = {"story": _machines(cast.nodes), "nodes": cast.nodes, **NOBODY_ASKS, **setup}
         return build_stage_from_dict(raw, cast.policy, cast.set)
@@ -210,7 +217,7 @@ def _known(cast: StageSpec) -> Stage:
     return build_stage_from_file(file, cast.policy, cast.set, setup, cast.variant)
 
 
-def _own(code: str, cast: StageSpec) -> Stage:
+def _build_user_stage(code: str, cast: StageSpec) -> Stage:
     """Load the user's policy from `code`, run a smoke test, and build a stage titled with its class
     name.
     """

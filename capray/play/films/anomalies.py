@@ -95,67 +95,70 @@ def find_trial_anomalies(record: Record) -> TrialAnomalies:
     The linearizability check leaves out lock operations, and keys that can hold a value that nobody
     wrote, such as a total or a value that has expired.
     """
-    calendar = FaultTimeline(record.faults, record.nodes)
+    timeline = FaultTimeline(record.faults, record.nodes)
     sides = [
-        _side(calendar, intended_start_us(one), _stands(record, one)) for one in record.history
+        _partition_side(timeline, intended_start_us(one), _client_side_node(record, one))
+        for one in record.history
     ]
-    others = {operation.key for operation in record.history if operation.f in UNWRITTEN}
+    non_register_keys = {operation.key for operation in record.history if operation.f in UNWRITTEN}
     places = [
         i
         for i, operation in enumerate(record.history)
-        if operation.f not in LOCKS and operation.key not in others
+        if operation.f not in LOCKS and operation.key not in non_register_keys
     ]
-    whole = TrialData(record.history, calendar, record=record)
+    whole = TrialData(record.history, timeline, record=record)
     registers = replace(record, history=[record.history[i] for i in places])
     is_all = len(places) == len(record.history)
-    seen = whole if is_all else TrialData(registers.history, calendar, record=registers)
+    register_data = whole if is_all else TrialData(registers.history, timeline, record=registers)
     wrong = wrong_answers(record, whole)
     stale, lost = ({i for i, one in wrong.items() if one.how == how} for how in (OLD, LOST))
     unread = {id(one) for one in lost_updates(whole)} if record.visitors else set()
     return TrialAnomalies(
-        judged=_judged(registers, seen, places),
+        judged=_check_linearizability(registers, register_data, places),
         sides=sides,
         stale=frozenset(stale),
         lost=lost_writes(record, lost),
         unread=frozenset(i for i, one in enumerate(record.history) if id(one) in unread),
-        versions=frozenset() if has_commuting_updates(seen.keys) else _versions(record.history),
+        versions=frozenset()
+        if has_commuting_updates(register_data.keys)
+        else _find_sibling_reads(record.history),
     )
 
 
-def _judged(record: Record, seen: TrialData, places: Sequence[int]) -> FilmJudgement:
+def _check_linearizability(record: Record, seen: TrialData, places: Sequence[int]) -> FilmJudgement:
     """Check a history for linearizability with the checker for its data type.
 
     `places` maps each index in this history to the index in the trial's full history.
     """
     keys = seen.keys
     if seen.logs is not None:
-        verdict = _log(seen)
+        verdict = _check_logs(seen)
     elif has_commuting_updates(keys):
         kind = infer_set_or_counter(record.history)
         witness = build_visibility_witness(record) if kind == "counter" else None
         verdict = check_commuting_linearizable(record.history, kind, witness, BUDGET)
     else:
-        verdict = _register(record)
-    broken = _broken(record, verdict.evidence, has_commuting_updates(keys))
+        verdict = _check_registers(record)
+    broken = _violation_from_evidence(record, verdict.evidence, has_commuting_updates(keys))
     status: str = verdict.status
     if status == "unknown":  # The order of the writes on the replicas may still decide it.
         status = {True: "valid", False: "invalid", None: status}[is_trial_consistent(seen)]
     return FilmJudgement(
         linearizable=status,
-        broken=None if broken is None else _placed(broken, places),
+        broken=None if broken is None else _reindex_violation(broken, places),
         keepers=replicas_by_key(seen),
     )
 
 
-def _versions(history: Sequence[Operation]) -> frozenset[int]:
+def _find_sibling_reads(history: Sequence[Operation]) -> frozenset[int]:
     """Return the indexes of the reads that returned several written values at once (siblings)."""
-    written = {(one.key, str(one.value)) for one in history if one.f == "write"}
+    written = {(op.key, str(op.value)) for op in history if op.f == "write"}
     return frozenset(
         i
-        for i, one in enumerate(history)
-        if one.f == "read"
-        and isinstance(one.result, (list, tuple))
-        and sum((one.key, str(value)) in written for value in one.result) > 1
+        for i, op in enumerate(history)
+        if op.f == "read"
+        and isinstance(op.result, (list, tuple))
+        and sum((op.key, str(value)) in written for value in op.result) > 1
     )
 
 
@@ -173,7 +176,7 @@ def snapshot_time_us(f: str, value: Any, asked: int, answered: int | None, befor
     return answered if f in READS else max(settled, answered)
 
 
-def _log(seen: TrialData) -> Verdict:
+def _check_logs(seen: TrialData) -> Verdict:
     """Check the append-only logs of a trial. A violation is dated at the last response of the
     trial, because only then is a record known to be lost.
     """
@@ -186,13 +189,15 @@ def _log(seen: TrialData) -> Verdict:
     return Verdict(status="invalid", evidence=proof)
 
 
-def _placed(broken: LinearizabilityViolation, places: Sequence[int]) -> LinearizabilityViolation:
+def _reindex_violation(
+    broken: LinearizabilityViolation, places: Sequence[int]
+) -> LinearizabilityViolation:
     """Return the violation with its operation indexes translated to the trial's full history."""
     proof = None if broken.proof is None else places[broken.proof]
     return replace(broken, operations=[places[i] for i in broken.operations], proof=proof)
 
 
-def _stands(record: Record, operation: Operation) -> int | None:
+def _client_side_node(record: Record, operation: Operation) -> int | None:
     """Return the node whose side of a network partition the operation's client is on.
 
     This is the node beside which a remote client is placed, or otherwise the node that the client
@@ -204,14 +209,14 @@ def _stands(record: Record, operation: Operation) -> int | None:
     return operation.node
 
 
-def _register(record: Record) -> Verdict:
+def _check_registers(record: Record) -> Verdict:
     try:
         return check(record.history, budget=BUDGET)
     except InputError as error:  # The history has results that the checker has no model for.
         return Verdict(status="unknown", note=str(error))
 
 
-def _broken(
+def _violation_from_evidence(
     record: Record, evidence: Evidence | None, merging: bool
 ) -> LinearizabilityViolation | None:
     """Convert a checker's evidence into a violation that is dated at the end of the smallest
@@ -228,26 +233,26 @@ def _broken(
         if merging or proof is None
         else linearizable_read_values(record.history, record.history[proof])
     )
-    told = [i for value in instead for i in _writing(record.history, value, proof)]
+    source_writes = [i for value in instead for i in _last_write_of(record.history, value, proof)]
     return LinearizabilityViolation(
         at=max(ends, default=0) if evidence.end_us is None else evidence.end_us,
         problem=evidence.problem,
-        operations=[*shown, *(i for i in told if i not in shown)],
+        operations=[*shown, *(i for i in source_writes if i not in shown)],
         proof=proof if instead else None,
         instead=instead,
     )
 
 
-def _writing(history: Sequence[Operation], value: Any, read: int | None) -> list[int]:
+def _last_write_of(history: Sequence[Operation], value: Any, read: int | None) -> list[int]:
     """Return a list with the index of the last write of `value` that was invoked before `read`
     completed, or an empty list. The player uses it to show where the value came from.
     """
     assert read is not None
-    asked, end = history[read], history[read].complete or 0
+    read_op, end = history[read], history[read].complete or 0
     writes = [
         i
-        for i, one in enumerate(history)
-        if (one.f, one.key, one.value) == ("write", asked.key, value) and one.invoke <= end
+        for i, op in enumerate(history)
+        if (op.f, op.key, op.value) == ("write", read_op.key, value) and op.invoke <= end
     ]
     return writes[-1:]
 
@@ -256,26 +261,26 @@ def linearizable_read_values(history: Sequence[Operation], read: Operation) -> l
     """Return the other values that a linearizable store could have returned for `read`, given the
     history up to the completion of that read.
     """
-    before = [_as_at(one, read.complete or 0) for one in history if one.key == read.key]
-    known = [one for one in before if one is not None and one is not read]
+    before = [_as_known_at(op, read.complete or 0) for op in history if op.key == read.key]
+    known = [op for op in before if op is not None and op is not read]
     values: list[Any] = [None]
-    for write in sorted(known, key=lambda one: one.invoke):
+    for write in sorted(known, key=lambda op: op.invoke):
         value = write.value[1] if write.f == "cas" else write.value
         if write.f in ("write", "cas") and value not in values:
             values.append(value)
     return [
         value
         for value in values[:1] + values[1:][-MOST_ANSWERS:]
-        if value != read.result and _could_be(known, replace(read, result=value))
+        if value != read.result and _is_linearizable_with(known, replace(read, result=value))
     ]
 
 
-def _could_be(known: Sequence[Operation], read: Operation) -> bool:
-    history = sorted([*known, read], key=lambda one: one.invoke)
+def _is_linearizable_with(known: Sequence[Operation], read: Operation) -> bool:
+    history = sorted([*known, read], key=lambda op: op.invoke)
     return check(history, budget=BUDGET).status == "valid"
 
 
-def _as_at(operation: Operation, at: int) -> Operation | None:
+def _as_known_at(operation: Operation, at: int) -> Operation | None:
     """Return an operation as it was known at time `at`.
 
     A write that was still in flight becomes indeterminate. The result is None if the operation had
@@ -294,15 +299,15 @@ def replicas_by_key(seen: TrialData) -> dict[str, tuple[int, ...]] | None:
     """Map each key that clients used to the nodes that hold a replica of it. Return None if the
     policy does not report its replicas.
     """
-    asked = {operation.key for operation in seen.history}
+    used_keys = {operation.key for operation in seen.history}
     if seen.logs is not None:
-        return {key: own for key, own in seen.record.placement.items() if key in asked}
+        return {key: nodes for key, nodes in seen.record.placement.items() if key in used_keys}
     if seen.keys is None:
         return None
-    return {key: holdings.replicas for key, holdings in seen.keys.items() if key in asked}
+    return {key: holdings.replicas for key, holdings in seen.keys.items() if key in used_keys}
 
 
-def _side(calendar: FaultTimeline, at: int, node: int | None) -> str:
+def _partition_side(calendar: FaultTimeline, at: int, node: int | None) -> str:
     """Return the nodes on `node`'s side of the network partition at time `at`, such as "1,2". The
     text is empty if there is no partition.
     """

@@ -66,8 +66,8 @@ class Bank(msgspec.Struct, frozen=True, kw_only=True):
 
     def sheet(self, node: int, at: int) -> AccountsSnapshot:
         """Return the account balances and row locks that `node` shows at time `at`."""
-        own = self.sheets[node]
-        return own[max(0, bisect_right(own, at, key=lambda sheet: sheet.at) - 1)]
+        snapshots = self.sheets[node]
+        return snapshots[max(0, bisect_right(snapshots, at, key=lambda sheet: sheet.at) - 1)]
 
 
 def rows_of(story: Story) -> list[str]:
@@ -91,16 +91,21 @@ def add_transactions_to_film(film: Film, story: Story, scenario: Scenario, recor
         return film
     each, whole = outcomes_by_attempt(record), outcomes_by_transaction(record)
     asked = [
-        _in_words(shown, original_request(one), each[one.value["id"]], whole.get(one.value["id"]))
+        _with_outcome(
+            shown, original_request(one), each[one.value["id"]], whole.get(one.value["id"])
+        )
         if is_transaction_attempt(one)
         else shown
         for shown, one in zip(film.asked, record.history)
     ]
     if not rows_of(story):
         return replace(film, asked=asked)
-    bank = _bank(film, story, scenario, record)
+    bank = _build_bank(film, story, scenario, record)
     looks = [
-        [replace(look, holds={**look.holds, ROWS: _joined(one)}) for look, one in zip(own, sheets)]
+        [
+            replace(look, holds={**look.holds, ROWS: _format_balances(one)})
+            for look, one in zip(own, sheets)
+        ]
         or own
         for own, sheets in zip(film.looks, bank.sheets)
     ]
@@ -121,12 +126,14 @@ def accounts_snapshot_time_us(film: Film, op: FilmOperation, before: int) -> int
     if film.bank and op.f == "check" and op.ended and op.node is not None:
         for sheet in reversed(film.bank.sheets[op.node]):
             held = dict(zip(film.bank.rows, sheet.values))
-            if sheet.at <= op.ended and all(held.get(row, it) == it for _, row, it, _ in op.result):
+            if sheet.at <= op.ended and all(
+                held.get(row, value) == value for _, row, value, _ in op.result
+            ):
                 return max(sheet.at, op.at)
     return before - 1
 
 
-def _in_words(
+def _with_outcome(
     shown: FilmOperation,
     asked: tuple[str, str | None, int | None],
     fate: TransactionOutcome,
@@ -146,14 +153,14 @@ def _in_words(
     )
 
 
-def _joined(sheet: AccountsSnapshot) -> str:
+def _format_balances(sheet: AccountsSnapshot) -> str:
     return "·".join(map(str, sheet.values))
 
 
-def _bank(film: Film, story: Story, scenario: Scenario, record: Record) -> Bank:
-    named, how = rows_of(story), next(iter(application_settings_by_host(scenario).values()))
-    rows, on_call = named[:MOST], how.work == "on_call"
-    opening: Sequence[int] = [how.opening(row) for row in rows]
+def _build_bank(film: Film, story: Story, scenario: Scenario, record: Record) -> Bank:
+    named, application = rows_of(story), next(iter(application_settings_by_host(scenario).values()))
+    rows, on_call = named[:MOST], application.work == "on_call"
+    opening: Sequence[int] = [application.opening(row) for row in rows]
     people = dict(enumerate(story.people(), scenario.nodes))
 
     def sheet(look: NodeSnapshot) -> AccountsSnapshot:
@@ -171,6 +178,9 @@ def _bank(film: Film, story: Story, scenario: Scenario, record: Record) -> Bank:
     return Bank(
         rows=rows,
         on_call=on_call,
-        sheets=[list(map(sheet, own)) * (n in servers) for n, own in enumerate(film.looks)],
+        sheets=[
+            list(map(sheet, snapshots)) if node in servers else []
+            for node, snapshots in enumerate(film.looks)
+        ],
         primaries=[(at, primary_at(record, at)) for at in turns],
     )

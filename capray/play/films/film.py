@@ -172,9 +172,9 @@ class FilmRecorder:
         self.trial.advance(until)
         self.now = until
         self.looks = [[look for look in looks if look.at <= until] for looks in like.looks]
-        self.doings = [its[: len(looks)] for its, looks in zip(like.doings, self.looks)]
+        self.doings = [entries[: len(looks)] for entries, looks in zip(like.doings, self.looks)]
         self.ends = [[end for end in ends if end[0] <= until] for ends in like.ends]
-        self.stands = [[one for one in its if one[0] <= until] for its in like.stands]
+        self.stands = [[stand for stand in entries if stand[0] <= until] for entries in like.stands]
 
     def advance(self, until: int) -> None:
         """Run and record every event of the trial up to and including time `until`."""
@@ -287,8 +287,8 @@ class FilmRecorder:
         gone = {i: self._gone_at(record, record.history[i]) for i in findings.lost}
         ends = {
             id(operation): end
-            for node, its in zip(self.trial.nodes, self.ends)
-            for operation, end in zip(node.client.history, its)
+            for node, node_ends in zip(self.trial.nodes, self.ends)
+            for operation, end in zip(node.client.history, node_ends)
         }
         film = Film(
             until=self.now,
@@ -321,12 +321,12 @@ class FilmRecorder:
         cut = partition_active_at(record, write.invoke)
         ends = [write.complete or write.invoke, *([cut.until or record.end] if cut else [])]
         for looks in self.looks:
-            has = [_has(look, write) for look in looks]
+            has = [_holds_value(look, write) for look in looks]
             ends += [look.at for look, had, now in zip(looks[1:], has, has[1:]) if had and not now]
         return max(ends)
 
 
-def _has(look: NodeSnapshot, write: Operation) -> bool:
+def _holds_value(look: NodeSnapshot, write: Operation) -> bool:
     held = look.holds.get(write.key or "")
     return held == write.value or (isinstance(held, (list, tuple)) and write.value in held)
 
@@ -413,30 +413,32 @@ def select_film_messages(record: Record, answers: list[int]) -> list[FilmMessage
     kept, and the others are sampled at one message for each link and time slot. `answers` has the
     times of the responses.
     """
-    trace = [one for one in record.trace if max(one.src, one.dst) < record.nodes]
+    trace = [message for message in record.trace if max(message.src, message.dst) < record.nodes]
     if len(trace) > MOST_MESSAGES:
         busy = [(operation.invoke, operation.invoke + AFTERMATH_US) for operation in record.history]
         busy += [(end - AFTERMATH_US, end + AFTERMATH_US) for end in answers]
         links = record.nodes * (record.nodes - 1)
         moment_us = max(1, record.end * links // MOST_MESSAGES)
-        trace = list(_thinned(trace, sorted(busy), moment_us))
+        trace = list(_sample_messages(trace, sorted(busy), moment_us))
     return [
-        FilmMessage(one.sent, one.arrived, one.src, one.dst, one.label, one.dropped)
-        for one in trace
+        FilmMessage(
+            message.sent, message.arrived, message.src, message.dst, message.label, message.dropped
+        )
+        for message in trace
     ]
 
 
-def _thinned(
+def _sample_messages(
     trace: list[TraceEvent], busy: list[tuple[int, int]], moment_us: int
 ) -> Iterator[TraceEvent]:
     """Yield all messages that were sent in a `busy` interval, and otherwise the first message of
     each link in each time slot of `moment_us`. Both lists must be sorted by time.
     """
     place, seen = 0, set()
-    for one in trace:
-        while place < len(busy) and busy[place][1] < one.sent:
+    for message in trace:
+        while place < len(busy) and busy[place][1] < message.sent:
             place += 1
-        moment = (one.src, one.dst, one.sent // moment_us)
-        if (place < len(busy) and busy[place][0] <= one.sent) or moment not in seen:
+        moment = (message.src, message.dst, message.sent // moment_us)
+        if (place < len(busy) and busy[place][0] <= message.sent) or moment not in seen:
             seen.add(moment)
-            yield one
+            yield message

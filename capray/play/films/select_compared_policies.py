@@ -82,7 +82,7 @@ def build_stage_from_dict(
     if is_lesson and (
         raw.get("nodes", LESSON_NODES) != LESSON_NODES or any(map(_is_log, policies))
     ):
-        _empty(raw)
+        _clear_lesson(raw)
     load = raw.get("workload", {})
     if not raw.get("steps") and isinstance(load, dict):
         # A story without steps gets a background workload, which continues when steps are added.
@@ -95,15 +95,15 @@ def build_stage_from_dict(
             raw.pop("settings", None)
         variants = _with_policies(raw, policies)
     for pair in settings:
-        _set([raw, *variants.values()], pair)
+        _apply_setting([raw, *variants.values()], pair)
     whole = {**raw, "variants": variants}
     names = [raw.get("policy", "zookeeper"), *variants]
     plain = [raw, *(apply_variant(whole, name) for name in variants)]
-    stores = _by_what_differs([_store(name, one) for name, one in zip(names, plain)])
+    stores = _retitle_by_difference([_build_store(name, one) for name, one in zip(names, plain)])
     return Stage(stores, _lines(raw.get("steps", "")), variants)
 
 
-def _by_what_differs(stores: list[Store]) -> list[Store]:
+def _retitle_by_difference(stores: list[Store]) -> list[Store]:
     """Retitle configurations of the same policy by what distinguishes them.
 
     The title is the configuration's display name if those names differ, and otherwise names the
@@ -124,15 +124,15 @@ def _by_what_differs(stores: list[Store]) -> list[Store]:
         return stores
     (name,) = differ
     titled = []
-    for store, scenario, own in zip(stores, scenarios, values):
-        value = own.get(name)
-        said = name.removeprefix(PREFIX).removesuffix("_us").replace("_", " ")
+    for store, scenario, settings in zip(stores, scenarios, values):
+        value = settings.get(name)
+        difference = name.removeprefix(PREFIX).removesuffix("_us").replace("_", " ")
         if isinstance(value, bool):
-            said = f"with {said}" if value else f"without {said}"
+            difference = f"with {difference}" if value else f"without {difference}"
         else:
             shown = show_us(value) if name.endswith("_us") and isinstance(value, int) else value
-            said = f"with {said} {shown}"
-        title = f"{policy_name(scenario.policy, scenario.nodes, plain=True)} {said}"
+            difference = f"with {difference} {shown}"
+        title = f"{policy_name(scenario.policy, scenario.nodes, plain=True)} {difference}"
         titled.append(replace(store, title=title))
     return titled if len({one.title for one in titled}) == len(stores) else stores
 
@@ -149,7 +149,7 @@ def _is_log(policy: str) -> bool:
     return from_dict({"policy": policy}).keeps_logs
 
 
-def _empty(raw: dict[str, Any]) -> None:
+def _clear_lesson(raw: dict[str, Any]) -> None:
     """Remove the lesson's steps and node names from `raw`, and keep its databases. The lesson's
     text does not apply to a log or to a cluster of another size.
     """
@@ -182,7 +182,7 @@ def _lines(steps: str | Sequence[str]) -> list[str]:
     ]
 
 
-def _store(name: str, plain: dict[str, Any]) -> Store:
+def _build_store(name: str, plain: dict[str, Any]) -> Store:
     story = story_from_dict(plain)
     if story.nodes > MOST_NODES:
         raise invalid_value(
@@ -197,7 +197,7 @@ def _store(name: str, plain: dict[str, Any]) -> Store:
     )
 
 
-def _set(sides: Sequence[dict[str, Any]], pair: str) -> None:
+def _apply_setting(sides: Sequence[dict[str, Any]], pair: str) -> None:
     """Apply one `--set` option to the stories in `sides`.
 
     `KEY=VALUE` changes every database that has the setting, and `2.KEY=VALUE` changes only the
@@ -214,15 +214,19 @@ def _set(sides: Sequence[dict[str, Any]], pair: str) -> None:
     chosen = sides if not dot else sides[int(number) - 1 : int(number)]
     key = (rest if dot else name).replace("-", "_")
     table = "transactions" if of_application else "settings"
-    having = [one for one in chosen if of_application or _has(one.get("policy", "zookeeper"), key)]
-    if not having:
+    matching = [
+        story
+        for story in chosen
+        if of_application or _has_setting(story.get("policy", "zookeeper"), key)
+    ]
+    if not matching:
         raise invalid_value(
             "--set", pair, "a setting of a database that is shown; capray policies lists them"
         )
-    for one in having:
-        one[table] = {**one.get(table, {}), key: value}
+    for story in matching:
+        story[table] = {**story.get(table, {}), key: value}
 
 
-def _has(policy: str, key: str) -> bool:
+def _has_setting(policy: str, key: str) -> bool:
     fields = fields_of(load(policy).Settings)
     return key in fields or f"{key}_us" in fields

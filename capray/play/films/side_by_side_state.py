@@ -175,28 +175,28 @@ class Stage:
     def _title(self, scenes: Sequence[Scene]) -> str:
         """Return the story's title, or "Played by hand" if the user has replaced its first step."""
         first = parse_scenes(self.lines)[1][:1]
-        own = self.stores[0].story.story
-        return own if not first or scenes[:1] == first else "Played by hand"
+        title = self.stores[0].story.story
+        return title if not first or scenes[:1] == first else "Played by hand"
 
     def _film(self, number: int, story: Story, until: int) -> Film:
         """Record the film of the database with the index `number`. Raise TrialsFailed if its policy
         raises an exception or hangs.
         """
-        camera = self.cameras.get(number)
+        recorder = self.cameras.get(number)
         try:
-            if camera is None or camera.story != story or camera.now > until:
-                camera = FilmRecorder(story, camera)
-            trial = camera.trial
+            if recorder is None or recorder.story != story or recorder.now > until:
+                recorder = FilmRecorder(story, recorder)
+            trial = recorder.trial
             with watch_for_stall(lambda: trial.now):
-                camera.advance(until)
-            film = camera.film()
+                recorder.advance(until)
+            film = recorder.film()
         except InputError:
             raise
         except Exception as error:  # noqa: BLE001  # A policy may raise any exception.
             self.cameras.pop(number, None)
             title = self.stores[number].title
             raise TrialsFailed(f"{title} failed in this trial:\n{error_text(error)}") from None
-        self.cameras[number] = camera
+        self.cameras[number] = recorder
         return film
 
     def save(self, lines: Sequence[str], until: int = 0) -> ExportedStory:
@@ -217,19 +217,19 @@ class Stage:
         first, *others = stories
         variants = {
             name: one
-            if own.steps == first.steps
-            else {**one, "steps": [*map(format_step_line, own.steps)]}
-            for (name, one), own in zip(variants.items(), others)
+            if variant_story.steps == first.steps
+            else {**one, "steps": [*map(format_step_line, variant_story.steps)]}
+            for (name, one), variant_story in zip(variants.items(), others)
         }
         lines = [format_step_line(step) for step in first.steps]
         scenes = [msgspec.structs.replace(one, line=line) for one, line in zip(scenes, lines)]
-        told = msgspec.structs.replace(first, variants=variants)
+        exported = msgspec.structs.replace(first, variants=variants)
         if changed:
-            told = msgspec.structs.replace(told, expect=(), story=self._title(scenes))
+            exported = msgspec.structs.replace(exported, expect=(), story=self._title(scenes))
         beside = [f"capray run story.toml --variant {name}" for name in self.variants]
         commands = ["capray run story.toml", *beside]
         return ExportedStory(
-            toml=story_toml(told, format_scene_lines(opening, scenes)),
+            toml=story_toml(exported, format_scene_lines(opening, scenes)),
             digests={
                 command: simulate(story.scenario(), story.seed).digest()
                 for command, story in zip(commands, stories)
@@ -239,7 +239,7 @@ class Stage:
 
 def _common(lists: Sequence[Sequence[str]]) -> list[str]:
     """Return the items that occur in all the lists, in the order of the first list."""
-    return [one for one in lists[0] if all(one in other for other in lists)]
+    return [item for item in lists[0] if all(item in other for other in lists)]
 
 
 def without_expectation(scene: Scene) -> Scene:
@@ -257,11 +257,11 @@ def with_steps(story: Story, scenes: Sequence[Scene], setup: Mapping[str, Any] =
     steps = read_steps([scene.line for scene in scenes])
     if story.scenario().keeps_logs:
         steps = tuple(map(_for_a_log, steps))
-    told = msgspec.structs.replace(story, steps=steps, setup={**story.setup, **setup})
-    if told.asks_load() and not story.asks_load():
-        nobody = {**told.setup.get("workload", {}), "rate": 0}
-        return msgspec.structs.replace(told, setup={**told.setup, "workload": nobody})
-    return told
+    changed = msgspec.structs.replace(story, steps=steps, setup={**story.setup, **setup})
+    if changed.asks_load() and not story.asks_load():
+        no_workload = {**changed.setup.get("workload", {}), "rate": 0}
+        return msgspec.structs.replace(changed, setup={**changed.setup, "workload": no_workload})
+    return changed
 
 
 def _for_a_log(step: Step) -> Step:
@@ -278,16 +278,16 @@ def parse_scenes(lines: Sequence[str]) -> tuple[str, list[Scene]]:
 
     The comments after a step become that scene's remark. Raise InputError for an invalid step.
     """
-    said = [split_remark(line) for line in lines]
-    steps = read_steps([step for step, _ in said if step])
+    split_lines = [split_remark(line) for line in lines]
+    steps = read_steps([step for step, _ in split_lines if step])
     if len(steps) > MOST_STEPS:
         raise invalid_value("steps", len(steps), f"at most {MOST_STEPS}")
     remarks: list[list[str]] = [[]]
-    for step, remark in said:
+    for step, remark in split_lines:
         if step:
             remarks.append([])
         remarks[-1] += [remark] if remark else []
-    opening, *others = [" ".join(some) for some in remarks]
+    opening, *others = [" ".join(comments) for comments in remarks]
     return opening, [
         Scene(
             at=step.at_us,

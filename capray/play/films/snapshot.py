@@ -32,7 +32,9 @@ class Instant:
     def cuts(self) -> list[FaultWindow]:
         """The network partitions that are active at this time, with the newest last."""
         faults = self.film.faults
-        return [one for one in faults if one.groups and self._is_during(one.at, one.until)]
+        return [
+            fault for fault in faults if fault.groups and self._is_during(fault.at, fault.until)
+        ]
 
     @property
     def groups(self) -> list[tuple[int, ...]]:

@@ -99,7 +99,10 @@ def verdict_of(
     each lost write in that history to the time at which the write was lost.
     """
     record = without_lock_notifications(whole)
-    faults, doubts = [*_shared_locks(whole), *_faults(record, found, gone)], list(_doubts(record))
+    faults, doubts = (
+        [*_shared_locks(whole), *_find_violations(record, found, gone)],
+        list(_find_write_conflicts(record)),
+    )
     faults[:0] = [
         ConsistencyViolation(harm.at_us, "no", harm.said) for harm in find_bank_anomalies(record)
     ]
@@ -108,7 +111,7 @@ def verdict_of(
         said = "a reader saw a state that no serial order of the transactions gives"
         faults.append(ConsistencyViolation(max(op.complete or 0 for op in anomaly), "no", said))
     undecided = [doubt for doubt in doubts if doubt.until is None]
-    unserved = _unserved(record)
+    unserved = _describe_failed_requests(record)
     if faults:
         truth, reach = NO, ""
         answer = f"No: {faults[0].said}"
@@ -117,7 +120,7 @@ def verdict_of(
     elif found.judged.linearizable == "unknown":
         truth, answer, reach = OPEN, "Nobody can say", ""
     else:
-        truth, answer, reach = YES, "Yes", unserved or _unasked(record, names)
+        truth, answer, reach = YES, "Yes", unserved or _explain_untested_partition(record, names)
         if anomaly:
             reach = f"{HARMLESS_ANOMALY} {reach}".strip()
     only_locks = bool(record.history) and all(op.f in LOCKS for op in record.history)
@@ -127,7 +130,7 @@ def verdict_of(
         answer=answer,
         reach=reach,
         moral=_moral(truth, answer, reach, not unserved, only_locks),
-        figure=_figure(faults, doubts, found.judged.linearizable == "unknown"),
+        figure=_running_verdict(faults, doubts, found.judged.linearizable == "unknown"),
         rivals=[doubt.writes for doubt in doubts],
     )
 
@@ -150,32 +153,36 @@ def _shared_locks(record: Record) -> Iterator[ConsistencyViolation]:
         yield ConsistencyViolation(since, f"no: two had {lock}", f"two had the lock for {together}")
 
 
-def _faults(
-    record: Record, found: TrialAnomalies, gone: Mapping[int, int]
+def _find_violations(
+    record: Record, anomalies: TrialAnomalies, gone: Mapping[int, int]
 ) -> Iterator[ConsistencyViolation]:
     """Yield the trial's consistency violations, with the most severe kind first."""
-    broken = found.judged.broken
-    if found.lost:
-        since = min(gone.get(i, record.end) for i in found.lost)
+    broken = anomalies.judged.broken
+    if anomalies.lost:
+        since = min(gone.get(i, record.end) for i in anomalies.lost)
         yield ConsistencyViolation(
-            since, f"no: {len(found.lost)} lost", f"{_counted(len(found.lost), 'write')} lost"
+            since,
+            f"no: {len(anomalies.lost)} lost",
+            f"{_format_count(len(anomalies.lost), 'write')} lost",
         )
-    if found.unread:
-        said = f"{_counted(len(found.unread), 'update')} lost to others"
-        yield ConsistencyViolation(_first_answer(record, found.unread), "no", said)
-    if found.stale:
-        said = f"{_counted(len(found.stale), 'read')} out of date"
-        yield ConsistencyViolation(_first_answer(record, found.stale), "no", said)
-    if found.versions:
-        said = "two versions, and both were kept"
-        yield ConsistencyViolation(_first_answer(record, found.versions), "no: two versions", said)
-    if found.judged.linearizable == "invalid":
+    if anomalies.unread:
+        description = f"{_format_count(len(anomalies.unread), 'update')} lost to others"
+        yield ConsistencyViolation(_first_answer(record, anomalies.unread), "no", description)
+    if anomalies.stale:
+        description = f"{_format_count(len(anomalies.stale), 'read')} out of date"
+        yield ConsistencyViolation(_first_answer(record, anomalies.stale), "no", description)
+    if anomalies.versions:
+        description = "two versions, and both were kept"
+        yield ConsistencyViolation(
+            _first_answer(record, anomalies.versions), "no: two versions", description
+        )
+    if anomalies.judged.linearizable == "invalid":
         yield ConsistencyViolation(
             broken.at if broken else record.end, "no", "some answers contradicted one another"
         )
 
 
-def _counted(count: int, what: str) -> str:
+def _format_count(count: int, what: str) -> str:
     """Format a count with its noun and verb, such as "1 write was" or "1,146 writes were"."""
     return f"{count:,} {what}{' was' if count == 1 else 's were'}"
 
@@ -184,39 +191,39 @@ def _first_answer(record: Record, positions: frozenset[int]) -> int:
     return min(record.history[i].complete or record.end for i in positions)
 
 
-def _doubts(record: Record) -> Iterator[WriteConflict]:
+def _find_write_conflicts(record: Record) -> Iterator[WriteConflict]:
     """Yield each pair of conflicting acknowledged writes, with the first later read that shows the
     winner. A read during the same network partition does not count.
     """
     for first, second in find_conflicting_writes(record):
-        one, other = record.history[first], record.history[second]
-        cut = partition_active_at(record, other.invoke)
+        earlier, later = record.history[first], record.history[second]
+        cut = partition_active_at(record, later.invoke)
         reads = (
             op.complete
             for op in record.history[second:]
-            if (op.f, op.key, op.type) == ("read", other.key, "ok")
+            if (op.f, op.key, op.type) == ("read", later.key, "ok")
             and (cut is None or cut is not partition_active_at(record, op.invoke))
         )
-        said = f"The writes of {one.value} and {other.value} were both told yes."
+        description = f"The writes of {earlier.value} and {later.value} were both told yes."
         yield WriteConflict(
-            other.complete or other.invoke, next(reads, None), (first, second), said
+            later.complete or later.invoke, next(reads, None), (first, second), description
         )
 
 
-def _figure(
+def _running_verdict(
     faults: Sequence[ConsistencyViolation], doubts: Sequence[WriteConflict], unknown: bool
 ) -> list[tuple[int, str, str]]:
     """Return (time, short answer, truth) for each time at which the running verdict changes."""
 
     def so_far(at: int) -> tuple[str, str]:
-        if known := [one.short for one in faults if one.at <= at]:
+        if known := [event.short for event in faults if event.at <= at]:
             return known[0], NO
-        if any(one.at <= at and (one.until is None or at < one.until) for one in doubts):
+        if any(event.at <= at and (event.until is None or at < event.until) for event in doubts):
             return NOBODY_ASKED.lower(), OPEN
         return ("not known", OPEN) if unknown and not faults else ("yes", YES)
 
-    turns = {0, *(one.at for one in faults)}
-    turns |= {at for one in doubts for at in (one.at, one.until or 0)}
+    turns = {0, *(event.at for event in faults)}
+    turns |= {at for event in doubts for at in (event.at, event.until or 0)}
     figure: list[tuple[int, str, str]] = []
     for at in sorted(turns):
         if not figure or figure[-1][1:] != so_far(at):
@@ -225,7 +232,7 @@ def _figure(
 
 
 # ---- Qualifications of a positive verdict --------------------------------------------------------
-def _unserved(record: Record) -> str:
+def _describe_failed_requests(record: Record) -> str:
     """Describe the requests that failed or had to wait for a network partition to heal, or return
     "" if there were none.
 
@@ -255,7 +262,7 @@ def _unserved(record: Record) -> str:
     return "Somebody had to wait until the network healed." if waited else ""
 
 
-def _unasked(record: Record, names: Sequence[str]) -> str:
+def _explain_untested_partition(record: Record, names: Sequence[str]) -> str:
     """Explain how a database could stay both available and consistent in a network partition, for
     example because one side got no requests. Return "" if there was no partition.
     """

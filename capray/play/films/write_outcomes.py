@@ -29,7 +29,11 @@ def lost_writes(record: Record, measured: Collection[int]) -> frozenset[int]:
     return frozenset(
         i
         for i, op in enumerate(record.history)
-        if (not _is_written_over(record, op, dropped) if i in measured else _gave_way(record, op))
+        if (
+            not _is_written_over(record, op, dropped)
+            if i in measured
+            else _lost_a_conflict(record, op)
+        )
     )
 
 
@@ -38,47 +42,49 @@ def _is_written_over(record: Record, write: Operation, by: list[Operation]) -> b
     value.
     """
     return write.f == "write" and any(
-        one.f in WRITES_OVER
-        and one.key == write.key
-        and one.invoke > write.invoke
-        and not _is_unseen(record, write, one)
-        for one in by
+        later.f in WRITES_OVER
+        and later.key == write.key
+        and later.invoke > write.invoke
+        and not _is_unseen(record, write, later)
+        for later in by
     )
 
 
-def _gave_way(record: Record, write: Operation) -> bool:
+def _lost_a_conflict(record: Record, write: Operation) -> bool:
     """Return whether an acknowledged write lost a conflict: its value is not readable at the end,
     although no write that could have seen it overwrote it.
     """
     if write.f != "write" or write.type != "ok" or write.key is None:
         return False
-    values = _readable(record, write.key)
+    values = _final_values(record, write.key)
     if not values or canonical(write.value) in values:
         return False
     done = [
         op
         for op in record.history
-        if op.type == "ok" or (op.type == "info" and canonical(_value(op)) in values)
+        if op.type == "ok" or (op.type == "info" and canonical(_written_value(op)) in values)
     ]
     return not _is_written_over(record, write, done)
 
 
-def _readable(record: Record, key: str) -> list[object]:
+def _final_values(record: Record, key: str) -> list[object]:
     """Return the values of `key` that the replicas hold at the end of the trial.
 
     If all replicas hold the same siblings and the last operation read only one of them, only that
     value is returned, because the database picks it.
     """
     held = list((replica_values_at(record, key, record.end) or {}).values())
-    values: list[object] = [canonical(value) for own in held for value in own]
+    values: list[object] = [canonical(value) for replica_values in held for value in replica_values]
     last = next(op for op in reversed(record.history) if op.key == key)
-    is_settled = all(len(own) > 1 and own == held[0] for own in held)
+    is_settled = all(
+        len(replica_values) > 1 and replica_values == held[0] for replica_values in held
+    )
     if is_settled and (last.f, last.type) == ("read", "ok") and canonical(last.result) in values:
         return [canonical(last.result)]
     return values
 
 
-def _value(write: Operation) -> object:
+def _written_value(write: Operation) -> object:
     return write.value[1] if write.f == "cas" else write.value
 
 
@@ -92,12 +98,19 @@ def _is_unseen(record: Record, write: Operation, later: Operation) -> bool:
     if len({side for side in cut.groups if write.node in side or later.node in side}) < 2:
         return False
     until = record.end if later.complete is None else later.complete
-    versions = [one for one in record.versions or () if one.key == write.key and one.at <= until]
-    had = {one.node for one in versions if canonical(one.value) == canonical(write.value)}
+    versions = [
+        version
+        for version in record.versions or ()
+        if version.key == write.key and version.at <= until
+    ]
+    had = {
+        version.node for version in versions if canonical(version.value) == canonical(write.value)
+    }
     took = {
-        one.node
-        for one in versions
-        if one.at >= later.invoke and canonical(one.value) == canonical(_value(later))
+        version.node
+        for version in versions
+        if version.at >= later.invoke
+        and canonical(version.value) == canonical(_written_value(later))
     }
     return not had & took
 

@@ -166,4 +166,5 @@ def _need(others: int, reached: Sequence[str], what: str = " to agree") -> str:
     if not reached:
         return f"needs {machines}{what}, and can reach none"
     whom = join_names(reached) if len(reached) <= 3 else str(len(reached))
-    return f"needs {machines}{what}, and can reach {'only ' * (others > len(reached))}{whom}"
+    only = "only " if others > len(reached) else ""
+    return f"needs {machines}{what}, and can reach {only}{whom}"

@@ -63,30 +63,30 @@ ASKS = {
 def describe_step(step: Step) -> str:
     """Return a sentence that describes a story's step, such as "Ann reads seat at A." """
     if step.do == "cut":
-        return _cut(step.on)
+        return _describe_partition(step.on)
     if step.do == "skew":
         way = "back" if step.by < 0 else "ahead"
         return f"The clock of {step.on} jumps {way} by {show_us(abs(step.by))}."
     place = {"leader": "the leader"}.get(step.on, step.on)
     if step.do in DOES:
-        told = DOES[step.do].format(
+        sentence = DOES[step.do].format(
             on=place, by=step.by, newcomer=step.newcomer, expect=step.expect
         )
-        return told[0].upper() + told[1:]
+        return sentence[0].upper() + sentence[1:]
     value = show_value(step.value)
     form = CREATES if step.old == NOTHING else ASKS[step.do]
     rows = step.key.split(",") if step.do in TRANSACTIONS else [step.key]
-    told = form.format(who=step.who or "Somebody", key=join_names(rows), rows=rows, value=value)
-    told += "" if step.on == ANY else f" at {place}"
-    told += f" with {step.level}" if step.level else ""
+    sentence = form.format(who=step.who or "Somebody", key=join_names(rows), rows=rows, value=value)
+    sentence += "" if step.on == ANY else f" at {place}"
+    sentence += f" with {step.level}" if step.level else ""
     if step.old not in (None, NOTHING):
-        told += f", if it is {show_value(step.old)}"
+        sentence += f", if it is {show_value(step.old)}"
     if step.for_us:
-        told += f", for {show_us(step.for_us)}"
-    return f"{told[0].upper()}{told[1:]}."
+        sentence += f", for {show_us(step.for_us)}"
+    return f"{sentence[0].upper()}{sentence[1:]}."
 
 
-def _cut(words: str) -> str:
+def _describe_partition(words: str) -> str:
     """Describe a network partition that is given as sides ("A|B,C"), as a link ("A-B") or as the
     name of a topology.
     """

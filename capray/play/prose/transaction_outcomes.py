@@ -66,31 +66,31 @@ def outcomes_by_attempt(record: Record) -> dict[int, TransactionOutcome]:
     if not tries:
         return {}
     kept = final_ledger(record).transactions
-    found = {one.value["id"]: _as_told(one, kept) for one in tries}
+    outcomes = {attempt.value["id"]: _client_outcome(attempt, kept) for attempt in tries}
     for harm in reversed(bank_anomalies.find_bank_anomalies(record)):
         added, why = HARMED[harm.what]
-        for one in harm.tries:
-            fate = _as_told(one, kept)
-            found[one.value["id"]] = TransactionOutcome(
-                fate.told + added * (one.type == "ok"), WRONG, why
+        for attempt in harm.tries:
+            outcome = _client_outcome(attempt, kept)
+            outcomes[attempt.value["id"]] = TransactionOutcome(
+                outcome.told + (added if attempt.type == "ok" else ""), WRONG, why
             )
-    return found
+    return outcomes
 
 
-def _as_told(one: Operation, kept: set[int]) -> TransactionOutcome:
-    do, waited_us, error = one.value["do"], one.value["waited_us"], one.error or ""
-    waited = f"waited {format_duration(waited_us)} for a row" * (waited_us > LONG_US)
-    if one.type == "ok" and do == "check":
+def _client_outcome(attempt: Operation, kept: set[int]) -> TransactionOutcome:
+    do, waited_us, error = attempt.value["do"], attempt.value["waited_us"], attempt.error or ""
+    waited = f"waited {format_duration(waited_us)} for a row" if waited_us > LONG_US else ""
+    if attempt.type == "ok" and do == "check":
         return TransactionOutcome(
-            ", ".join(f"{row} {value}" for _, row, value, _ in one.result), OK
+            ", ".join(f"{row} {value}" for _, row, value, _ in attempt.result), OK
         )
-    if one.type == "ok" and waited and (one.complete or 0) > (one.deadline or 0):
-        return TransactionOutcome(f"{DONE[do][not has_written(one)]}, late", SILENT, waited)
-    if one.type == "ok":
-        return TransactionOutcome(DONE[do][not has_written(one)], OK, error or waited)
-    if one.type == "info":
+    if attempt.type == "ok" and waited and (attempt.complete or 0) > (attempt.deadline or 0):
+        return TransactionOutcome(f"{DONE[do][not has_written(attempt)]}, late", SILENT, waited)
+    if attempt.type == "ok":
+        return TransactionOutcome(DONE[do][not has_written(attempt)], OK, error or waited)
+    if attempt.type == "info":
         return TransactionOutcome(
-            "no answer", SILENT, "it was done" if one.value["id"] in kept else "not done"
+            "no answer", SILENT, "it was done" if attempt.value["id"] in kept else "not done"
         )
     if known := ERRORS.get(error.partition(" ")[0]):
         return TransactionOutcome(
@@ -116,9 +116,9 @@ def combine_attempt_outcomes(tries: Sequence[TransactionOutcome]) -> Transaction
 def outcomes_by_transaction(record: Record) -> dict[int, TransactionOutcome]:
     """Return the overall outcome of each transaction, keyed by the ID of its first attempt."""
     each, tried = outcomes_by_attempt(record), dict[int, list[TransactionOutcome]]()
-    for one in transaction_attempts(record.history):
-        tried.setdefault(one.value["first_try"], []).append(each[one.value["id"]])
-    return {first: combine_attempt_outcomes(some) for first, some in tried.items()}
+    for attempt in transaction_attempts(record.history):
+        tried.setdefault(attempt.value["first_try"], []).append(each[attempt.value["id"]])
+    return {first: combine_attempt_outcomes(outcomes) for first, outcomes in tried.items()}
 
 
 def summarize_transactions(measurement: Mapping[str, Any]) -> list[str]:
@@ -128,8 +128,10 @@ def summarize_transactions(measurement: Mapping[str, Any]) -> list[str]:
     if "aborted" not in measurement:
         return []
     longest, unknown = measurement["waited_for_locks_max_us"], measurement["unknown_outcomes"]
-    met = [f"{percent(measurement['aborted'])} of transactions were told to try again"]
-    met += [f"the longest wait for a row was {format_duration(longest)}"] * (longest > LONG_US)
-    met += [f"{unknown:,} got no answer to COMMIT"] * bool(unknown)
+    clauses = [f"{percent(measurement['aborted'])} of transactions were told to try again"]
+    if longest > LONG_US:
+        clauses.append(f"the longest wait for a row was {format_duration(longest)}")
+    if unknown:
+        clauses.append(f"{unknown:,} got no answer to COMMIT")
     level = str(measurement["isolation"]).replace("-", " ")
-    return [f"{'; '.join(met)}. Isolation that held: {level}."]
+    return [f"{'; '.join(clauses)}. Isolation that held: {level}."]

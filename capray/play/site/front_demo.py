@@ -95,7 +95,7 @@ def render_front_demo(told: StoryPresentation, touch: bool = False) -> str:
             SIDE.format(
                 name=name,
                 machines=machines_svg(film, shown.keys[0], step.at, cast),
-                **dict(zip(("kind", "told"), map(escape, _told(film, buys, step)))),
+                **dict(zip(("kind", "told"), map(escape, _write_caption(film, buys, step)))),
             )
             for name, film in zip(NAMES, films_of(shown))
         )
@@ -104,7 +104,7 @@ def render_front_demo(told: StoryPresentation, touch: bool = False) -> str:
         drawn.append(
             STEP.format(
                 on=step.on,
-                hidden=" hidden" * bool(drawn),
+                hidden=" hidden" if drawn else "",
                 says=count + step.says,
                 then=then if step.click else (TOUCH if touch else LESSON) + AFTER,
                 sides="".join(sides),
@@ -113,7 +113,7 @@ def render_front_demo(told: StoryPresentation, touch: bool = False) -> str:
     return CLICKS.format("".join(drawn))
 
 
-def _told(film: Film, buys: int, step: Step) -> tuple[str, str]:
+def _write_caption(film: Film, buys: int, step: Step) -> tuple[str, str]:
     """Return the CSS class and the caption for the result of Cleo's write, which is made at time
     `buys`. On the last screen, the caption says whether the write survived.
     """

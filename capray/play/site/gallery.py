@@ -128,7 +128,7 @@ def index_page(
         lines=code.count("\n") + 1,
         code=escape(code),
         met=escape(met),
-        touch=TOUCH * touch,
+        touch=TOUCH if touch else "",
         sentence=escape(measured.sentence),
         wide=measured.wide,
         narrow=measured.narrow,
@@ -163,7 +163,7 @@ def incident_card(told: StoryPresentation) -> str:
     frames = [
         FRAME.format(
             kind=moment.cells[0].kind,
-            on=" on" * (i == still),
+            on=" on" if i == still else "",
             says=escape(f"{moment.broke} {moment.says}".strip()),
             machines=machines_svg(
                 film, moment.key, moment.cells[0].at, cast, moment.cells[0].answered
@@ -176,8 +176,8 @@ def incident_card(told: StoryPresentation) -> str:
     harm = next(
         chapter.title
         for chapter in chapters()
-        for one in chapter.incidents
-        if one.file == told.name
+        for incident in chapter.incidents
+        if incident.file == told.name
     )
     database = re.split(", | with | under ", policy_name(told.policy, len(film.names), plain=True))[
         0

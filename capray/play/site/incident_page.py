@@ -73,9 +73,9 @@ def incident_page(
     both used for link previews. `touch` says whether the site includes the interactive page
     play.html.
     """
-    after, side, cast = _after(told.name), told.sides[0], ValueColours()
+    after, side, cast = _next_incident(told.name), told.sides[0], ValueColours()
     moments = moments_of(side.shown)
-    frames = "".join(_frame(side, moment, cast) for moment in moments) + _end(side)
+    frames = "".join(_frame(side, moment, cast) for moment in moments) + _render_verdict_frame(side)
     about = {"title": escape(told.title), "line": escape(told.line)}
     body = INCIDENT.format(
         **about,
@@ -86,10 +86,10 @@ def incident_page(
         frames=frames,
         key=f'<p class="faint below">{COUNTS}</p>' if shows_counts(side) else "",
         player=player_file(told.name),
-        helps=_helps(told.helps) if told.helps else "",
+        helps=_render_mitigations(told.helps) if told.helps else "",
         tables=render_story_tables(told),
-        touch=TOUCH.format(name=told.name) * touch,
-        source=_linked(told.source),
+        touch=TOUCH.format(name=told.name) if touch else "",
+        source=_render_source(told.source),
         name=told.name,
         next=after.file,
         next_title=escape(after.title),
@@ -121,7 +121,7 @@ def player_page(told: StoryPresentation, touch: bool = False) -> str:
 
 
 # ---- Pictures and animation ----------------------------------------------------------------------
-def _says(moment: Moment) -> str:
+def _render_caption(moment: Moment) -> str:
     broke = f"<em>{escape(moment.broke)}</em> " if moment.broke else ""
     return broke + escape(moment.says)
 
@@ -136,7 +136,7 @@ def _still(side: VariantGroup, moment: Moment, cast: ValueColours) -> str:
     return STILL.format(
         kind=cell.kind,
         at=format_duration(moment.at),
-        says=_says(moment),
+        says=_render_caption(moment),
         machines=_machines(side, 0, moment, cast),
         told=escape(cell.told),
     )
@@ -154,10 +154,12 @@ def _frame(side: VariantGroup, moment: Moment, cast: ValueColours) -> str:
         _panel(name, cell, _machines(side, column, moment, cast))
         for column, (name, cell) in enumerate(zip(side.columns, moment.cells))
     )
-    return FRAME.format(at=format_duration(moment.at), says=_says(moment), sides="".join(panels))
+    return FRAME.format(
+        at=format_duration(moment.at), says=_render_caption(moment), sides="".join(panels)
+    )
 
 
-def _end(side: VariantGroup) -> str:
+def _render_verdict_frame(side: VariantGroup) -> str:
     """Render the last frame of the animation, which shows the verdict for each database."""
     films = films_of(side.shown)
     panels = (_panel(name, cell, "") for name, cell in zip(side.columns, map(verdict_cell, films)))
@@ -165,43 +167,47 @@ def _end(side: VariantGroup) -> str:
 
 
 # ---- Mitigations ---------------------------------------------------------------------------------
-def _helps(table: MitigationTable) -> str:
+def _render_mitigations(table: MitigationTable) -> str:
     best = table.best
     first, stop, rest = table.says.partition(". ")
     files = best.lines.items() if best else ()
     lines = "\n".join(
-        f"<small>{escape(file)}</small>\n" + escape("\n".join(own)) for file, own in files
+        f"<small>{escape(file)}</small>\n" + escape("\n".join(settings)) for file, settings in files
     )
     return HELPS.format(
         says=f"<b>{escape(first + stop)}</b>{escape(rest)}",
         lines=f"<pre>{lines}</pre>" if lines else "",
         heads="".join(f"<th>{escape(head)}</th>" for head in table.heads),
-        rows="".join(_row(one, table.heads, cells) for one, cells in zip(table.tried, table.rows)),
+        rows="".join(
+            _row(mitigation, table.heads, cells)
+            for mitigation, cells in zip(table.tried, table.rows)
+        ),
         notes=escape(" ".join([*table.alike, table.method])),
     )
 
 
 def _row(tried: Mitigation, heads: Sequence[str], cells: Sequence[MitigationCell]) -> str:
     # A mitigation is often named by its only configuration line, which is then not repeated.
-    config = [line for own in tried.lines.values() for line in own if line != tried.name]
+    config = [line for settings in tried.lines.values() for line in settings if line != tried.name]
     lines = "".join(f"<code>{escape(line)}</code>" for line in config)
-    said = "".join(
+    columns = "".join(
         f'<td data-is="{escape(head)}" class="{cell.kind}">'
         f"<span>{escape(cell.said)}<small>{escape(cell.small)}</small></span></td>"
         for head, cell in zip(heads, cells)
     )
-    return f'<tr class="{"best" * tried.best}"><td>{escape(tried.name)}{lines}</td>{said}</tr>'
+    kind = "best" if tried.best else ""
+    return f'<tr class="{kind}"><td>{escape(tried.name)}{lines}</td>{columns}</tr>'
 
 
-def _after(name: str) -> Incident:
+def _next_incident(name: str) -> Incident:
     """Return the incident that follows `name` in the gallery. The first follows the last."""
-    every = list(incidents().values())
-    names = [one.file for one in every]
-    return every[(names.index(name) + 1) % len(every)]
+    catalog = list(incidents().values())
+    names = [incident.file for incident in catalog]
+    return catalog[(names.index(name) + 1) % len(catalog)]
 
 
-def _linked(source: str) -> str:
+def _render_source(source: str) -> str:
     """Render an incident's source as HTML, which is a link if the source contains a URL."""
-    said, address = split_source_url(source)
-    said = said.rstrip(".?")
-    return f'<a href="{escape(address)}">{escape(said)}</a>' if address else escape(said)
+    citation, address = split_source_url(source)
+    citation = citation.rstrip(".?")
+    return f'<a href="{escape(address)}">{escape(citation)}</a>' if address else escape(citation)

@@ -69,7 +69,7 @@ def featured_incidents() -> tuple[str, ...]:
 
 def incidents() -> dict[str, Incident]:
     """Return all incidents keyed by name, in the order of the gallery."""
-    return {one.file: one for chapter in chapters() for one in chapter.incidents}
+    return {incident.file: incident for chapter in chapters() for incident in chapter.incidents}
 
 
 def file_of(name: str) -> Path:

@@ -76,18 +76,20 @@ def moments_of(shown: PlayerData) -> list[Moment]:
     key = shown.keys[0]
     if not scenes:  # The story has only a background workload.
         last = max((op.at for op in films[0].asked), default=0)
-        cells = [_load(film, 0, last + 1, last) for film in films]
+        cells = [_workload_outcome(film, 0, last + 1, last) for film in films]
         calm = Moment(0, "", "People write and read. Nothing is broken.", key, cells)
         return [_with_answer_counts(calm, films, shown.until)]
     moments = []
     for scene, after in zip(scenes, [*(scene.at for scene in scenes[1:]), shown.until]):
         key = scene.key or key
-        cells = [_cell(film, scene, key, after) for film in films]
-        moments.append(Moment(scene.at, *_words(scene), key, cells))
+        cells = [_step_outcome(film, scene, key, after) for film in films]
+        moments.append(Moment(scene.at, *_step_caption(scene), key, cells))
     steps = [*(moment.at for moment in moments), shown.until]
     return [
         _with_answer_counts(moment, films, next((at for at in steps if at > moment.at), moment.at))
-        for moment in sorted([*moments, *_between(films, moments)], key=lambda moment: moment.at)
+        for moment in sorted(
+            [*moments, *_moments_between_steps(films, moments)], key=lambda moment: moment.at
+        )
     ]
 
 
@@ -99,7 +101,7 @@ def _with_answer_counts(moment: Moment, films: Sequence[Film], until: int) -> Mo
     cells = []
     for film, cell in zip(films, moment.cells):
         if is_busy(film):
-            heals = [one.until for one in film.faults if one.until and one.until > cell.at]
+            heals = [fault.until for fault in film.faults if fault.until and fault.until > cell.at]
             end = min([until, *heals])
             served = Counter(
                 op.node
@@ -126,11 +128,11 @@ def is_busy(film: Film) -> bool:
 def verdict_cell(film: Film) -> MomentOutcome:
     """Return a film's consistency verdict as the cell for the last row of the story's table."""
     return MomentOutcome(
-        film.verdict.answer, film.verdict.reach, WRONG * (film.verdict.truth == NO)
+        film.verdict.answer, film.verdict.reach, WRONG if film.verdict.truth == NO else ""
     )
 
 
-def _words(scene: Scene) -> tuple[str, str]:
+def _step_caption(scene: Scene) -> tuple[str, str]:
     """Return a step's caption as (fault description, remaining text). A short remark by the author
     takes precedence over the generated sentence.
     """
@@ -143,21 +145,21 @@ def _words(scene: Scene) -> tuple[str, str]:
 
 
 # ---- Outcomes of steps ---------------------------------------------------------------------------
-def _cell(film: Film, scene: Scene, key: str, after: int) -> MomentOutcome:
+def _step_outcome(film: Film, scene: Scene, key: str, after: int) -> MomentOutcome:
     """Return the outcome of a step in one database. `after` is the time of the next step."""
     mends = scene.do == "heal" or (scene.do == "restart" and after == film.until)
     at = min(after - 1, scene.at + (MENDED_US if mends else CALM_US))
     asked = (op for op in film.asked if (op.at, op.f) == (scene.at, scene.f))
     op = next(asked, None) if scene.f else None
     if op is not None:
-        cell = _told(film, op, at, after)
-    elif notes := [one.note for one in film.faults if _is_refused(one, scene)]:
+        cell = _operation_outcome(film, op, at, after)
+    elif notes := [fault.note for fault in film.faults if _is_refused(fault, scene)]:
         cell = MomentOutcome("refused", notes[0], NONE, at)
     elif is_busy(film):
-        ends = [one.until for one in film.faults if one.at == scene.at and one.until]
-        cell = _load(film, scene.at, min([after, *ends]), at)
+        ends = [fault.until for fault in film.faults if fault.at == scene.at and fault.until]
+        cell = _workload_outcome(film, scene.at, min([after, *ends]), at)
     else:
-        cell = _mended(film, key, at) if mends else MomentOutcome(at=at)
+        cell = _recovery_outcome(film, key, at) if mends else MomentOutcome(at=at)
     leaders = Instant(film, at).leaders
     if len(leaders) > 1 and cell.kind != NONE:
         return cell._replace(small=f"{join_names(leaders)} both lead")
@@ -171,7 +173,7 @@ def _is_refused(fault: FaultWindow, scene: Scene) -> bool:
     return fault.kind in CHANGES and fault.at == fault.until == scene.at and bool(fault.note)
 
 
-def _told(film: Film, op: FilmOperation, at: int, after: int) -> MomentOutcome:
+def _operation_outcome(film: Film, op: FilmOperation, at: int, after: int) -> MomentOutcome:
     """Describe the result of one client operation, including whether it was stale or later lost."""
     if op.all_tries:
         told, kind, more = op.all_tries
@@ -182,7 +184,7 @@ def _told(film: Film, op: FilmOperation, at: int, after: int) -> MomentOutcome:
             accounts_snapshot_time_us(film, op, after),
         )
     if op.f == "acquire":
-        return _lock(film, op, at)
+        return _lock_outcome(film, op, at)
     at = snapshot_time_us(op.f, op.value, op.at, op.ended if op.type == "ok" else None, after)
     if op.no:
         return MomentOutcome("no", op.then, OK, at)
@@ -197,15 +199,15 @@ def _told(film: Film, op: FilmOperation, at: int, after: int) -> MomentOutcome:
         if any(film.asked[second] is op for _, second in rivals):
             return MomentOutcome("ok, too", "both were told yes", WRONG, at)
         return MomentOutcome("ok", "", OK, at)
-    result = _value(op.result)
+    result = _format_result(op.result)
     if not op.stale:
         return MomentOutcome(result, "", OK, at)
-    newer = _newer(film, op, result)
+    newer = _missed_value(film, op, result)
     told = "finds nothing" if result == "nothing" else f"{result}, out of date"
     return MomentOutcome(told, f"{newer} was answered ok" if newer else "", WRONG, at)
 
 
-def _lock(film: Film, op: FilmOperation, at: int) -> MomentOutcome:
+def _lock_outcome(film: Film, op: FilmOperation, at: int) -> MomentOutcome:
     if op.type != "ok" or op.ended is None or op.ended > op.at + SLOW_US:
         return MomentOutcome("waits", "", "", at)
     at, owners = max(at, op.ended + 1), Instant(film, op.ended).owners
@@ -214,13 +216,13 @@ def _lock(film: Film, op: FilmOperation, at: int) -> MomentOutcome:
     return MomentOutcome("ok", "", OK, at)
 
 
-def _value(result: Any) -> str:
+def _format_result(result: Any) -> str:
     if isinstance(result, list):
         return join_names([str(one) for one in result]) if result else "nothing"
     return "nothing" if result is None else str(result)
 
 
-def _newer(film: Film, read: FilmOperation, result: str) -> str:
+def _missed_value(film: Film, read: FilmOperation, result: str) -> str:
     """Return the value that a stale read missed, which is that of the latest earlier acknowledged
     write with another value. Return "" if there is no such write.
     """
@@ -232,7 +234,7 @@ def _newer(film: Film, read: FilmOperation, result: str) -> str:
     return next((value for value in writes if value != result), "")
 
 
-def _load(film: Film, since: int, until: int, at: int) -> MomentOutcome:
+def _workload_outcome(film: Film, since: int, until: int, at: int) -> MomentOutcome:
     """Summarize the availability, lost writes and stale reads of the requests that were invoked
     between `since` and `until`.
     """
@@ -240,16 +242,20 @@ def _load(film: Film, since: int, until: int, at: int) -> MomentOutcome:
     if not asked:
         return MomentOutcome(at=at)
     answered = sum(op.type == "ok" for op in asked) / len(asked)
-    old = sum(op.stale for op in asked)
-    got = "everybody answered" if answered == 1 else f"{percent(answered)} answered"
+    stale = sum(op.stale for op in asked)
+    availability = "everybody answered" if answered == 1 else f"{percent(answered)} answered"
     if lost := sum(op.lost for op in asked):
-        return MomentOutcome(f"{lost:,} write{'s' * (lost > 1)} lost", got, WRONG, at)
-    if old:
-        return MomentOutcome(f"{old} read{'s' * (old > 1)} out of date", got, WRONG, at)
-    return MomentOutcome(got, "", OK if answered > 0.99 else NONE, at)
+        return MomentOutcome(
+            f"{lost:,} write{'s' if lost > 1 else ''} lost", availability, WRONG, at
+        )
+    if stale:
+        return MomentOutcome(
+            f"{stale} read{'s' if stale > 1 else ''} out of date", availability, WRONG, at
+        )
+    return MomentOutcome(availability, "", OK if answered > 0.99 else NONE, at)
 
 
-def _mended(film: Film, key: str, at: int) -> MomentOutcome:
+def _recovery_outcome(film: Film, key: str, at: int) -> MomentOutcome:
     """Describe whether the replicas of `key` have converged after recovery, and which writes were
     lost.
     """
@@ -276,20 +282,20 @@ class SpontaneousEvent(NamedTuple):
     says: str
 
 
-def _between(films: Sequence[Film], moments: Sequence[Moment]) -> Iterator[Moment]:
+def _moments_between_steps(films: Sequence[Film], moments: Sequence[Moment]) -> Iterator[Moment]:
     """Yield moments for the first database's events between steps. Each moment also shows the state
     of the other databases at that time.
     """
     steps = [moment.at for moment in moments]
-    for turn in sorted(_turns(films[0], steps))[:MOST_BETWEEN]:
+    for turn in sorted(_find_spontaneous_events(films[0], steps))[:MOST_BETWEEN]:
         key = next(
             (moment.key for moment in reversed(moments) if moment.at <= turn.at), moments[0].key
         )
-        cells = [_state(film, turn.at + CALM_US) for film in films]
+        cells = [_leaders_or_lock_holders(film, turn.at + CALM_US) for film in films]
         yield Moment(turn.at, "", turn.says, key, cells, between=True)
 
 
-def _turns(film: Film, steps: Sequence[int]) -> Iterator[SpontaneousEvent]:
+def _find_spontaneous_events(film: Film, steps: Sequence[int]) -> Iterator[SpontaneousEvent]:
     def far(at: int) -> int:
         return min(abs(at - step) for step in steps)
 
@@ -323,16 +329,16 @@ def _is_in_sight(film: Film, at: int) -> bool:
     return drawn and any(op.at > at for op in film.asked)
 
 
-def _state(film: Film, at: int) -> MomentOutcome:
+def _leaders_or_lock_holders(film: Film, at: int) -> MomentOutcome:
     """Describe which clients hold the lock at time `at` or, without locks, which nodes are
     leaders.
     """
     now, locks = Instant(film, at), has_locks(film)
-    own = now.owners if locks else now.leaders
-    if not own:
+    names = now.owners if locks else now.leaders
+    if not names:
         return MomentOutcome("nobody has it" if locks else "", at=at)
     both, alone = ("both have it", "has it") if locks else ("both lead", "leads")
-    wrong = len(own) > 1 and film.verdict.truth == NO
+    wrong = len(names) > 1 and film.verdict.truth == NO
     return MomentOutcome(
-        f"{join_names(own)} {both if len(own) > 1 else alone}", "", WRONG if wrong else "", at
+        f"{join_names(names)} {both if len(names) > 1 else alone}", "", WRONG if wrong else "", at
     )

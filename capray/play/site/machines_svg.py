@@ -94,10 +94,10 @@ class MachinesDrawing:
             f'stroke="{self.colour(edge)}" stroke-width="{width}"{dashed}/>'
         )
         lines = (values if look.up else ["off"])[:3]
-        for i, one in enumerate(lines):
-            size = min(17 if len(lines) < 2 else 11, 50 / max(1, len(one)))
+        for i, line in enumerate(lines):
+            size = min(17 if len(lines) < 2 else 11, 50 / max(1, len(line)))
             y = MIDDLE + size * 0.36 + 11 * (i - (len(lines) - 1) / 2)
-            self.text(x, y, one, size, "ink" if look.up else "faint", bold=True)
+            self.text(x, y, line, size, "ink" if look.up else "faint", bold=True)
         self.text(x, 62, self.now.film.names[node], 12, "faint", bold=False)
         if self.now.film.names[node] in self.now.leaders:
             ink, paper = self.colour("ink"), self.colour("paper")

@@ -135,8 +135,8 @@ def list_mitigations(raw: dict[str, Any], helps: MitigationSpec) -> list[Mitigat
     """Return the incident's original configuration, followed by each mitigation. Raise InputError
     if a mitigation is invalid.
     """
-    others = [_tried(raw, helps, dict(one)) for one in helps.tried]
-    moved = {name for one in others for name in changed_settings(raw, one.raw)}
+    others = [_build_mitigation(raw, helps, dict(tried)) for tried in helps.tried]
+    moved = {name for tried in others for name in changed_settings(raw, tried.raw)}
     had = {name: value for name, value in settings_of(raw).items() if name in moved}
     return [
         Mitigation(AS_IT_WAS, raw, helps.watch, False, render_config_files(raw["policy"], had)),
@@ -144,22 +144,28 @@ def list_mitigations(raw: dict[str, Any], helps: MitigationSpec) -> list[Mitigat
     ]
 
 
-def _tried(raw: dict[str, Any], helps: MitigationSpec, changes: dict[str, Any]) -> Mitigation:
+def _build_mitigation(
+    raw: dict[str, Any], helps: MitigationSpec, changes: dict[str, Any]
+) -> Mitigation:
     name, variant = changes.pop("name", ""), changes.pop("variant", "")
     if not name:
         raise InputError("helps.tried: each needs a `name`")
     watch, best = changes.pop("watch", helps.watch), changes.pop("best", False)
     lines = changes.pop("lines", {})
     begun = apply_variant(raw, variant) if variant else raw
-    told = apply_variant({**begun, "variants": {name: changes}}, name)
-    lines = lines or render_config_files(told["policy"], changed_settings(raw, told))
-    return Mitigation(name, told, watch, best, lines)
+    changed = apply_variant({**begun, "variants": {name: changes}}, name)
+    lines = lines or render_config_files(changed["policy"], changed_settings(raw, changed))
+    return Mitigation(name, changed, watch, best, lines)
 
 
 def settings_of(raw: Mapping[str, Any]) -> dict[str, Any]:
     """Return the policy settings of a parsed story, merged with the settings of its clients."""
-    own = [group.get("settings", {}) for group in raw.get("clients", ())]
-    return {name: value for one in (raw.get("settings", {}), *own) for name, value in one.items()}
+    client_settings = [group.get("settings", {}) for group in raw.get("clients", ())]
+    return {
+        name: value
+        for table in (raw.get("settings", {}), *client_settings)
+        for name, value in table.items()
+    }
 
 
 def changed_settings(raw: Mapping[str, Any], other: Mapping[str, Any]) -> dict[str, Any]:
@@ -186,43 +192,45 @@ def build_mitigation_table(incident: Path, raw: dict[str, Any]) -> MitigationTab
         list_mitigations(raw, helps),
         msgspec.json.decode(kept.read_bytes(), type=list[MitigationResult]),
     )
-    if [one.name for one in tried] != [run.name for run in runs]:
+    if [mitigation.name for mitigation in tried] != [run.name for run in runs]:
         return None
     who = "the leader" if runs[0].leads else "one machine"
-    columns = {helps.about: [_came(run, runs[0]) for run in runs]}
+    columns = {helps.about: [_story_cell(run, runs[0]) for run in runs]}
     for i, length in enumerate(helps.outages):
         head = f"{who} is cut off for {format_duration(duration_us(length, 'outages'))}"
-        columns[head] = [_outage(run.outages[i]) for run in runs]
+        columns[head] = [_partition_cell(run.outages[i]) for run in runs]
     if helps.outages:
-        columns[f"{who} dies"] = [_death(run) for run in runs]
+        columns[f"{who} dies"] = [_crash_cell(run) for run in runs]
     same = [head for head, cells in list(columns.items())[1:] if len(set(cells)) == 1]
     alike = [_sentence(head, columns.pop(head)[0]) for head in same]
     rows = [list(row) for row in zip(*columns.values())]
     return MitigationTable(
-        helps.says, tried, list(columns), rows, alike, METHOD * bool(helps.outages)
+        helps.says, tried, list(columns), rows, alike, METHOD if helps.outages else ""
     )
 
 
-def _came(run: MitigationResult, was: MitigationResult) -> MitigationCell:
+def _story_cell(run: MitigationResult, was: MitigationResult) -> MitigationCell:
     is_said = run.came.endswith(("lost", "out of date")) or run.came in run.wrong
     said = "ok, and kept" if (run.came, was.came) == ("ok", "ok, and lost") else run.came
-    return MitigationCell(said, "" if is_said else run.wrong, WRONG * bool(run.wrong))
+    return MitigationCell(said, "" if is_said else run.wrong, WRONG if run.wrong else "")
 
 
-def _outage(outage: PartitionImpact) -> MitigationCell:
+def _partition_cell(outage: PartitionImpact) -> MitigationCell:
     """Describe the effect of a network partition in a table cell: first lost writes, then stale
     reads, then unanswered requests.
     """
     lost = max(1, round(outage.lost)) if outage.lost else 0
-    said = [f"{lost:,} write{'s' * (lost > 1)} lost"] * bool(lost)
-    said += [f"{percent(outage.stale)} out of date"] * (outage.stale > 0)
-    kind = WRONG * bool(said)
-    said = said or ["conflicting writes" if outage.conflicts else "nothing lost"]
-    said += [f"{percent(outage.unanswered)} no answer"] * (outage.unanswered > FEW)
-    return MitigationCell(said[0], ", ".join(said[1:]), kind)
+    parts = [f"{lost:,} write{'s' if lost > 1 else ''} lost"] if lost else []
+    if outage.stale > 0:
+        parts.append(f"{percent(outage.stale)} out of date")
+    kind = WRONG if parts else ""
+    parts = parts or ["conflicting writes" if outage.conflicts else "nothing lost"]
+    if outage.unanswered > FEW:
+        parts.append(f"{percent(outage.unanswered)} no answer")
+    return MitigationCell(parts[0], ", ".join(parts[1:]), kind)
 
 
-def _death(run: MitigationResult) -> MitigationCell:
+def _crash_cell(run: MitigationResult) -> MitigationCell:
     if not run.leads:
         return MitigationCell(f"the others answer {percent(run.answered)}")
     if run.again_us is None:
@@ -231,5 +239,5 @@ def _death(run: MitigationResult) -> MitigationCell:
 
 
 def _sentence(head: str, cell: MitigationCell) -> str:
-    small = f"{',' * ('%' in cell.small)} {cell.small}" if cell.small else ""
+    small = f"{',' if '%' in cell.small else ''} {cell.small}" if cell.small else ""
     return f"With each of them, if {head}: {cell.said}{small}."

@@ -44,17 +44,17 @@ def pick_key_moments(
     """
     if shows:
         times = [duration_us(at, "shows") for at in shows]
-        return [min(moments, key=lambda one: abs(one.at - at)) for at in times]
+        return [min(moments, key=lambda moment: abs(moment.at - at)) for at in times]
     first = worst_moment_index(moments) if still is None else still
     kind, end = moments[first].cells[0].kind, len(moments) - 1
-    like = [i for i, one in enumerate(moments) if i > first and one.cells[0].kind == kind]
+    like = [i for i, moment in enumerate(moments) if i > first and moment.cells[0].kind == kind]
     gone = [i for i in like if moments[i].cells[0].told.endswith(" gone")]
     last = (gone or like or [end])[-1]
     between = range(first + 1, last)
     turns = [i for i in between if moments[i].between]
     broke = [i for i in (*between, *range(first)[::-1]) if moments[i].broke]
-    told = [i for i in between if moments[i].cells[0].told]
-    wanted = [first, last, *turns[:1], *told[:1] * (kind == WRONG), *broke[:1], *range(first)[::-1]]
+    results = [i for i in between if moments[i].cells[0].told] if kind == WRONG else []
+    wanted = [first, last, *turns[:1], *results[:1], *broke[:1], *range(first)[::-1]]
     return [moments[i] for i in sorted(list(dict.fromkeys(wanted))[:3])]
 
 
@@ -111,10 +111,10 @@ class Card:
         if title:
             size = next((size for size, most in SIZES if len(title) <= most), 26)
             self.text(EDGE, y, title, size, "ink", 700)
-        size, most = next((one for one in LINES if len(line) <= one[1]), LINES[-1])
-        for i, said in enumerate(wrap(line, most)[:2]):
+        size, most = next((option for option in LINES if len(line) <= option[1]), LINES[-1])
+        for i, text in enumerate(wrap(line, most)[:2]):
             y += 48 if not i else 38
-            self.text(EDGE, y, said, size, colour, 700)
+            self.text(EDGE, y, text, size, colour, 700)
         return y + 26
 
     def moment(

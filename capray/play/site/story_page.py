@@ -115,7 +115,7 @@ def render_story_table(side: VariantGroup) -> str:
         last = verdict_cell(film)
         said = escape(last.told) + _small(last)
         parts.append(f'<div class="end {last.kind}" data-name="{escape(name)}">{said}</div>')
-    many = " three" * (len(films) > 2)
+    many = " three" if len(films) > 2 else ""
     return f'<div class="story{many}" style="--columns:{len(films)}">{"".join(parts)}</div>'
 
 
@@ -134,7 +134,7 @@ def _cells(names: Sequence[str], cells: Sequence[MomentOutcome], drawn: Sequence
     return [
         CELL.format(
             kind=cell.kind,
-            same=("", " same", " again")[alike * (1 + (i > 0))],
+            same=(" again" if i else " same") if alike else "",
             name=escape(name),
             told=escape(cell.told),
             small=_small(cell),

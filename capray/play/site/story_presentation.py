@@ -72,7 +72,7 @@ def presentation_from_dict(raw: dict[str, Any], file: Path, variant: str = "") -
     alone = [name for name, one in variants.items() if "steps" in one]
     if variant:
         beside, alone = [], []
-    shown = [_whole(build_stage_from_dict(raw, variant=name)) for name in (variant, *alone)]
+    shown = [_record_to_end(build_stage_from_dict(raw, variant=name)) for name in (variant, *alone)]
     titles = [store["title"] for store in shown[0].stores]
     first = tuple(names.get(name, title) for name, title in zip((variant, *beside), titles))
     columns = [first, *((names.get(name, name),) for name in alone)]
@@ -99,20 +99,20 @@ def build_player_data(told: StoryPresentation) -> PlayerData:
 
 def split_source_url(source: str) -> tuple[str, str]:
     """Split a citation into its text and its trailing https URL, which is "" if there is none."""
-    said, scheme, address = source.rpartition("https://")
+    citation, scheme, address = source.rpartition("https://")
     if not scheme:
         return source, ""
-    said = said.strip().rstrip(":").removesuffix("as told at").rstrip(", ")
-    return said or address, scheme + address
+    citation = citation.strip().rstrip(":").removesuffix("as told at").rstrip(", ")
+    return citation or address, scheme + address
 
 
-def _whole(stage: Stage) -> PlayerData:
+def _record_to_end(stage: Stage) -> PlayerData:
     """Record the films to the end of the story, because lost writes are known only then.
 
     A film normally continues beyond the last step. With a background workload it stops at the
     story's end instead, so that its counts match those of a normal run.
     """
-    ends = [_end(store.story) for store in stage.stores]
+    ends = [_story_end_us(store.story) for store in stage.stores]
     shown = stage.show(until=max(ends))
     stores = list(shown.stores)
     for i, (store, end) in enumerate(zip(stage.stores, ends)):
@@ -124,5 +124,5 @@ def _whole(stage: Stage) -> PlayerData:
     return msgspec.structs.replace(shown, stores=stores, until=until)
 
 
-def _end(story: Story) -> int:
+def _story_end_us(story: Story) -> int:
     return story.scenario().duration_us if story.asks_load() else story.scenario().end_us
