@@ -23,7 +23,7 @@ INCIDENTS = Path(__file__).parents[2] / "experiments" / "incidents"
 WITH_PEOPLE = [
     file
     for file in sorted(INCIDENTS.glob("*.toml"))
-    if re.search(r"^\S+ +\w+ (locks|writes|reads) ", file.read_text(), re.MULTILINE)
+    if re.search(r"^\d\S* +\w+ (locks|writes|reads) ", file.read_text(), re.MULTILINE)
 ]
 S = 1_000_000
 needs_chromium = pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine")
