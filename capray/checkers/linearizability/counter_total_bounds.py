@@ -178,7 +178,8 @@ def _refute_sequential(ops: Sequence[Operation]) -> Evidence | None:
             low, high = sum(bound for bound, _ in bounds), sum(bound for _, bound in bounds)
             if not low <= total <= high:
                 problem = (
-                    f"{describe_commuting_op(op)}, where in one order of all it must be from {low} to {high}, "
+                    f"{describe_commuting_op(op)}, where in one order of all it must be from "
+                    f"{low} to {high}, "
                     "by what each process had added before it read as much"
                 )
                 return evidence_of(ops, [i], problem)

@@ -244,7 +244,8 @@ def format_evidence(
         bar = " " * begin + ("." if op.complete is None else "=") * max(1, until - begin)
         mark = ">" if i in evidence.offending else " "
         lines.append(
-            f"  {mark} {format_operation(op, names):<34.34} |{bar:<{width}}| [{op.invoke}, {'...' if op.complete is None else op.complete}]"
+            f"  {mark} {format_operation(op, names):<34.34} |{bar:<{width}}| "
+            f"[{op.invoke}, {'...' if op.complete is None else op.complete}]"
         )
     if len(shown) < len(evidence.operations):
         lines.append(f"    ({len(evidence.operations) - len(shown)} more operations in the window)")

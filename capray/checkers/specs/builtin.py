@@ -435,7 +435,10 @@ def model_named(name: str) -> Model:
     if name in MODELS:
         return MODELS[name]
     module, colon, attribute = name.partition(":")
-    accepts = f"one of {', '.join(MODELS)}, or package.module:name of a capray.checkers.specs.builtin.Model"
+    accepts = (
+        f"one of {', '.join(MODELS)}, or package.module:name of a "
+        "capray.checkers.specs.builtin.Model"
+    )
     if not colon:
         raise invalid_value("model", name, accepts)
     try:

@@ -88,7 +88,8 @@ def infer_model(ops: Sequence[Operation], file: str = "history") -> str:
     )
     hint = (
         (
-            f" To map an operation to a known one, use for example --columns read={unknown_functions[0]}."
+            " To map an operation to a known one, use for example "
+            f"--columns read={unknown_functions[0]}."
         )
         if unknown_functions
         else ""

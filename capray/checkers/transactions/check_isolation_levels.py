@@ -192,7 +192,7 @@ def _strongest(levels: Sequence[Verdict]) -> str:
 
 
 class IsolationChecker:
-    """Decides the status of each isolation level in `ladder` when it is constructed.
+    """A check of the isolation levels in `ladder`, which runs when the object is constructed.
 
     Reads whose writer is not known are ignored.
     """

@@ -169,7 +169,8 @@ class PramRule(MonotonicWritesRule):
                         evidence_of(
                             self.story.ops,
                             [i, later_update],
-                            f"{describe_commuting_op(self.story.ops[i])}, with what it added only later",
+                            f"{describe_commuting_op(self.story.ops[i])}, with what it added "
+                            "only later",
                         )
                     )
 

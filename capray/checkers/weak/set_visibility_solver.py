@@ -466,7 +466,7 @@ def _removed_element_evidence(rule: VisibilityRule, read: int, remove: int) -> E
     story, update = rule.story, rule.story.updates[remove]
     op = story.ops[update]
     problem = (
-        f"{describe_commuting_op(story.ops[read])}, {op.value!r} among them, whose remove by process "
-        f"{op.process} it must have seen; {rule.why}"
+        f"{describe_commuting_op(story.ops[read])}, {op.value!r} among them, whose remove by "
+        f"process {op.process} it must have seen; {rule.why}"
     )
     return evidence_of(story.ops, [read, update], problem)
