@@ -46,13 +46,20 @@ def _bank(ops: Ops) -> str:
     )
 
 
+def _elements_shown(op: Operation) -> Sequence[object]:
+    """Return the elements that a successful add, contains or read shows to be in the set."""
+    if op.f == "read":
+        return op.result or ()
+    return [op.value] if op.f == "add" or op.result else []
+
+
 def _set(ops: Ops) -> str:
     if any(op.f == "remove" for op in ops) or not _reads(ops):
         return ""
     known: dict[Hashable, int] = {}
     for op in ops:
         if op.type == "ok" and op.complete is not None:
-            for element in [op.value] if op.f == "add" else op.result or ():
+            for element in _elements_shown(op):
                 name = canonical(element)
                 known[name] = min(op.complete, known.get(name, op.complete))
     left = set(known)

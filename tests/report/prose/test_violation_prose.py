@@ -235,3 +235,11 @@ def test_the_proof_is_in_complete_sentences(
 def test_json_output_keeps_the_checkers_own_description(tmp_path: Path) -> None:
     output = told(tmp_path, history(*UNSEEN_ADD), proof=True, json=True)
     assert "no order of the 2 operations there is legal; without it there is one" in output
+
+
+@pytest.mark.parametrize(("last_read", "passes_set_full"), [([4], True), ([], False)])
+def test_an_invalid_set_history_may_have_a_successful_contains(
+    tmp_path: Path, last_read: list[int], passes_set_full: bool
+) -> None:
+    ops = history(*UNSEEN_ADD, ("contains", 4, True), ("read", None, last_read))
+    assert ("set-full" in told(tmp_path, ops)) is passes_set_full
