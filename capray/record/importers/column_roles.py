@@ -40,8 +40,8 @@ from capray.record.importers.outcome_aliases import (
 from capray.record.importers.reject_unused_columns import check_unused_columns
 from capray.text_files import bare_column_name, unit_in
 
-_ASKS = frozenset(USUAL["f"].split())
-_ID_COLUMNS = frozenset(("transaction", *USUAL["transaction"].split()))
+_ASKS = frozenset(USUAL["f"])
+_ID_COLUMNS = frozenset(("transaction", *USUAL["transaction"]))
 _STEP_COLUMNS = ("txn", "transaction", "steps", "ops", "operations", "statements", "events")
 
 
@@ -160,7 +160,7 @@ def _usual_names(table: ColumnTable, explicit: Mapping[str, str]) -> dict[str, s
             free.setdefault(_lookup_alias(name, table), name)
     mapped, taken = dict[str, str](), set(explicit.values())
     for field in (*USUAL, *EXTRAS, "at", "final?"):
-        options = [alias for alias in (field, *USUAL.get(field, "").split()) if alias in free]
+        options = [alias for alias in (field, *USUAL.get(field, ())) if alias in free]
         if options and field not in taken and not (field == "time" and "invoke" in taken):
             mapped[free.pop(options[0])] = field
             taken.add(field)
@@ -206,7 +206,7 @@ def _holds_events(cells: Sequence[Any]) -> bool:
 
 def normalize_nested_fields(cells: Mapping[str, Any]) -> dict[str, Any]:
     """Rename the keys of a nested map in a row to the fields f, key, value and result."""
-    usual = {alias: field for field in FIELDS[1:5] for alias in (field, *USUAL[field].split())}
+    usual = {alias: field for field in FIELDS[1:5] for alias in (field, *USUAL[field])}
     usual |= dict.fromkeys(("type", "kind", "optype"), "f")
     return {
         usual.get(bare_column_name(name.lstrip(":")), name): cell for name, cell in cells.items()

@@ -14,40 +14,53 @@ OTHER = "other"  # In --columns, this marks a column to ignore.
 TOLD = (*FIELDS, "time", "duration", "transaction", *EXTRAS, OTHER)  # fields in --columns
 OPERATIONS = "(operations)"  # the alias of a column such as `type` that holds operation names
 # The aliases of each field, with the most likely alias first.
-USUAL: Mapping[str, str] = {
-    "process": "client clientid processid worker workerid thread threadid proc pid caller who"
-    " clientname user connection tid goroutine",
-    "f": "op operation function func fn method action command cmd opname operationname"
-    f" statement stmt {OPERATIONS}",
-    "key": "object obj item register variable keyname objectid itemid",
-    "value": "val argument arg args input written",
-    "result": "output answer response returnvalue returned reply ret read",
-    "invoke": "start begin call invoked invocation started began starttime begintime calltime"
-    " invoketime invocationtime startedat starttimestamp startts tstart sent sentat issuedat",
-    "complete": "end finish return completed completion ended finished done endtime finishtime"
-    " returntime completetime completiontime endedat finishedat stop endtimestamp endts tend"
-    " received receivedat",
-    "duration": "elapsed elapsedtime latency took timetaken responsetime",
-    "type": "event status outcome state kind eventtype phase success ok succeeded successful acked"
-    " acknowledged committed code statuscode httpstatus httpcode responsecode returncode resultcode"
-    " exitcode rc iscommitted aborted isaborted rolledback",
-    "transaction": "txn tx trx xact txnid txid trxid xid xactid transactionid txnno txnnumber",
-    "time": "timestamp datetime date at ts t when clock",
-    "node": "server host replica",
-    "error": "err reason errormessage errmsg",
-}
+USUAL: Mapping[str, tuple[str, ...]] = {
+    "process": (
+        "client", "clientid", "processid", "worker", "workerid", "thread", "threadid", "proc",
+        "pid", "caller", "who", "clientname", "user", "connection", "tid", "goroutine",
+    ),
+    "f": (
+        "op", "operation", "function", "func", "fn", "method", "action", "command", "cmd", "opname",
+        "operationname", "statement", "stmt", OPERATIONS,
+    ),
+    "key": ("object", "obj", "item", "register", "variable", "keyname", "objectid", "itemid"),
+    "value": ("val", "argument", "arg", "args", "input", "written"),
+    "result": ("output", "answer", "response", "returnvalue", "returned", "reply", "ret", "read"),
+    "invoke": (
+        "start", "begin", "call", "invoked", "invocation", "started", "began", "starttime",
+        "begintime", "calltime", "invoketime", "invocationtime", "startedat", "starttimestamp",
+        "startts", "tstart", "sent", "sentat", "issuedat",
+    ),
+    "complete": (
+        "end", "finish", "return", "completed", "completion", "ended", "finished", "done",
+        "endtime", "finishtime", "returntime", "completetime", "completiontime", "endedat",
+        "finishedat", "stop", "endtimestamp", "endts", "tend", "received", "receivedat",
+    ),
+    "duration": ("elapsed", "elapsedtime", "latency", "took", "timetaken", "responsetime"),
+    "type": (
+        "event", "status", "outcome", "state", "kind", "eventtype", "phase", "success", "ok",
+        "succeeded", "successful", "acked", "acknowledged", "committed", "code", "statuscode",
+        "httpstatus", "httpcode", "responsecode", "returncode", "resultcode", "exitcode", "rc",
+        "iscommitted", "aborted", "isaborted", "rolledback",
+    ),
+    "transaction": (
+        "txn", "tx", "trx", "xact", "txnid", "txid", "trxid", "xid", "xactid", "transactionid",
+        "txnno", "txnnumber",
+    ),
+    "time": ("timestamp", "datetime", "date", "at", "ts", "t", "when", "clock"),
+    "node": ("server", "host", "replica"),
+    "error": ("err", "reason", "errormessage", "errmsg"),
+}  # fmt: skip
 
 # The names of the columns that hold the old and the new value of a compare-and-set.
 OLD = ("old", "oldvalue", "expected", "expect", "expectedvalue", "compare", "prev", "from")
 NEW = ("new", "newvalue", "desired", "next", "to")
 LOG_LEVELS = frozenset(("level", "loglevel", "lvl", "levelname", "severity", "priority"))
-OUTCOME_COLUMNS = frozenset(("type", *USUAL["type"].split()))
-ENDS = frozenset(USUAL["complete"].split())
-ERRORS = frozenset(("error", *USUAL["error"].split(), "exception", "failure", "failed", "timedout"))
-ANSWERS = frozenset(("result", *USUAL["result"].split()))
-CLOCKS = frozenset(("start", "end", "begin", "finish", "time", *USUAL["time"].split()))
+OUTCOME_COLUMNS = frozenset(("type", *USUAL["type"]))
+ENDS = frozenset(USUAL["complete"])
+ERRORS = frozenset(("error", *USUAL["error"], "exception", "failure", "failed", "timedout"))
+ANSWERS = frozenset(("result", *USUAL["result"]))
+CLOCKS = frozenset(("start", "end", "begin", "finish", "time", *USUAL["time"]))
 TIMES = frozenset(
-    one
-    for field in ("invoke", "complete", "duration", "time")
-    for one in (field, *USUAL[field].split())
+    one for field in ("invoke", "complete", "duration", "time") for one in (field, *USUAL[field])
 )

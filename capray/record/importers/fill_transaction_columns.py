@@ -26,14 +26,14 @@ STEP_VERBS: Mapping[str, str] = {
 _STEP_FIELDS = {
     alias: name
     for name, aliases in {
-        "f": f"{USUAL['f']} type kind verb",
-        "key": f"{USUAL['key']} k var",
-        "value": f"{USUAL['value']} v element",
+        "f": (*USUAL["f"], "type", "kind", "verb"),
+        "key": (*USUAL["key"], "k", "var"),
+        "value": (*USUAL["value"], "v", "element"),
         "result": USUAL["result"],
-        "version": "",
-        "replaced": "",
+        "version": (),
+        "replaced": (),
     }.items()
-    for alias in (name, *aliases.split())
+    for alias in (name, *aliases)
 }
 NO_TIMES = (
     "The transactions have no start and end times, so their real-time order is not checked. "

@@ -17,7 +17,7 @@ from capray.record.importers.field_aliases import USUAL
 from capray.text_files import bare_column_name
 
 _LISTS = ("history", "operations", "ops", "events", "data")  # names of the array, most likely first
-_ASKED = frozenset(("f", "type", "input", *USUAL["f"].split()))
+_ASKED = frozenset(("f", "type", "input", *USUAL["f"]))
 
 
 def rows_of_array(text: str, array: bytes = b"") -> list[Row]:

@@ -10,22 +10,29 @@ code 0 for success.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from capray.record.importers.field_aliases import LOG_LEVELS
 from capray.text_files import bare_column_name, coerce_integer
 
-_WORDS = {
-    "invoke": "invoke invocation call request start begin req",
-    "ok": "ok success succeeded successful done complete completed response return reply end finish"
-    " finished true res resp ack acked committed commit",
-    "fail": "fail failed failure rejected refused aborted abort rolledback rollback"
-    " serializationfailure deadlock",
-    "info": "info timeout timedout unknown error false pending crashed indeterminate"
-    " deadlineexceeded unavailable canceled cancelled",
-}
-OUTCOMES = {word: kind for kind, words in _WORDS.items() for word in words.split()}
+_WORDS: Mapping[str, tuple[str, ...]] = {
+    "invoke": ("invoke", "invocation", "call", "request", "start", "begin", "req"),
+    "ok": (
+        "ok", "success", "succeeded", "successful", "done", "complete", "completed", "response",
+        "return", "reply", "end", "finish", "finished", "true", "res", "resp", "ack", "acked",
+        "committed", "commit",
+    ),
+    "fail": (
+        "fail", "failed", "failure", "rejected", "refused", "aborted", "abort", "rolledback",
+        "rollback", "serializationfailure", "deadlock",
+    ),
+    "info": (
+        "info", "timeout", "timedout", "unknown", "error", "false", "pending", "crashed",
+        "indeterminate", "deadlineexceeded", "unavailable", "canceled", "cancelled",
+    ),
+}  # fmt: skip
+OUTCOMES = {word: kind for kind, words in _WORDS.items() for word in words}
 _REFUSALS = frozenset(
     ("rejected", "refused", "rolledback", "rollback", "serializationfailure", "deadlock")
 )
