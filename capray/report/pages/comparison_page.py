@@ -24,7 +24,8 @@ COLUMNS = (
 )
 ANSWER = """
 <section id=answer><p class=lead>{said}</p>{apart}</section>"""
-ALL = """<p>The difference is the second result minus the first, and low and high are the ends of its
+ALL = """
+<p>The difference is the second result minus the first, and low and high are the ends of its
 95% confidence interval. The comparison is paired if both results used the same seeds, and otherwise
 it uses Welch's interval. A difference is significant if its whole interval lies beyond the
 threshold, which is 0 by default. Durations are in microseconds.{more}</p>"""

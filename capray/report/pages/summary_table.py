@@ -32,7 +32,8 @@ SEEN = (  # the main metrics, which are shown if they were measured
 WHOLE = """<p>The table shows the results with {said}. Each value is a mean over seeds, with its 95%
 confidence interval below it if the seeds differ. A dash means that there is no value. Requests that
 neither succeeded nor timed out were rejected.</p>{seen}{others}"""
-TABLE = """<div class=scroll><table class=summary><thead><tr><th>configuration</th>{head}</tr></thead>
+TABLE = """
+<div class=scroll><table class=summary><thead><tr><th>configuration</th>{head}</tr></thead>
 <tbody>{lines}</tbody></table></div>"""
 TRUTH = "<th class=n><a href='#def-linearizable'>linearizable</a></th>"
 OTHERS = "<details><summary>{count} more metrics</summary>{table}</details>"

@@ -32,15 +32,17 @@ from capray.report.plot_series import (
 
 EXPECTED = """
 <h3>Expected and measured behaviour</h3>
-<p>The numbers are for {nodes} nodes and a partition of {length}. Each is a mean over seeds, with its
-95% confidence interval in brackets unless all seeds agree.</p><dl class=theory>{lines}</dl>"""
+<p>The numbers are for {nodes} nodes and a partition of {length}. Each is a mean over seeds, with
+its 95% confidence interval in brackets unless all seeds agree.</p><dl class=theory>{lines}</dl>"""
 NOT_TESTED = """
 <p class=check>These trials do not test the CAP theorem, because no partition lasted longer than the
 clients' timeout.</p>"""
-HOLDS = """<p class=check>No configuration stayed both available and linearizable. This covers {groups}
-combinations of configuration and cluster size, in {trials} trials whose partition lasted longer than
-the clients' timeout.</p>"""
-BROKEN = """<p class='check bad'>These configurations stayed both available and linearizable during a
+HOLDS = """
+<p class=check>No configuration stayed both available and linearizable. This covers {groups}
+combinations of configuration and cluster size, in {trials} trials whose partition lasted longer
+than the clients' timeout.</p>"""
+BROKEN = """
+<p class='check bad'>These configurations stayed both available and linearizable during a
 partition: {names}. The CAP theorem allows that only if the partition separated no client from the
 replicas that it needs, so check which links the partition blocked.</p>"""
 MEASURED = (

@@ -1,7 +1,7 @@
-"""Describe the longest outage of a trial: its length, where it was, and whether a failover ended it.
+"""Describe the longest outage of a trial: its length, its side, and whether a failover ended it.
 
-The length is the metric `gap`, which looks only at the largest side. The outage is attributed to the
-whole cluster only if no other node served such a request in the meantime.
+The length is the metric `gap`, which looks only at the largest side. The outage is attributed to
+the whole cluster only if no other node served such a request in the meantime.
 """
 
 from __future__ import annotations

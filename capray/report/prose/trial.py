@@ -45,7 +45,7 @@ from capray.report.prose.trial_faults import (
     fault_wording,
 )
 from capray.report.request_tallies import OutcomeRow, TrialRows, tally_requests
-from capray.report.request_tallies import RequestOutcome as RequestOutcome  # noqa: PLC0414 (report/figures/static/request_strips.py has it from here)
+from capray.report.request_tallies import RequestOutcome as RequestOutcome  # noqa: PLC0414
 from capray.theme import format_duration, percent
 
 S = 1_000_000

@@ -251,27 +251,20 @@ def _register(case: ViolationContext) -> Explanation | None:
         return Explanation(
             sentence, expected, {**answers, write: "ok, but lost"}, old, since, guilty=write
         )
-    if not sources and bad.result is not None and case.is_start_known:
-        sentence = f"A stale read returned the initial value {describe_value(bad.result)}."
-        return Explanation(
-            sentence,
-            expected,
-            {case.at: f"{describe_value(bad.result)} (stale)"},
-            witnesses[:1],
-            since,
-        )
-    if not sources and bad.result is not None:  # The checker inferred this initial value.
-        description = f"{describe_value(bad.result)}, which was never written"
-        return Explanation(
-            f"A read returned {description}.",
-            expected,
-            {case.at: description},
-            witnesses[:1],
-            since,
-        )
-    answer = {case.at: f"{describe_value(bad.result)} (stale)"}
-    sentence = f"A stale read returned {describe_value(bad.result)}."
-    return Explanation(sentence, expected, answer, [*old, *witnesses[:1]], since)
+    sentence, result = _describe_outdated_read(case, bool(sources))
+    return Explanation(sentence, expected, {case.at: result}, [*old, *witnesses[:1]], since)
+
+
+def _describe_outdated_read(case: ViolationContext, was_written: bool) -> tuple[str, str]:
+    """Return the sentence and the result text for a read of an overwritten or initial value."""
+    value = describe_value(case.bad.result)
+    if was_written or case.bad.result is None:
+        return f"A stale read returned {value}.", f"{value} (stale)"
+    if case.is_start_known:
+        return f"A stale read returned the initial value {value}.", f"{value} (stale)"
+    # The checker only inferred that this value was the initial value.
+    result = f"{value}, which was never written"
+    return f"A read returned {result}.", result
 
 
 def _of_another_type(case: ViolationContext, writes: Sequence[int]) -> Explanation | None:
