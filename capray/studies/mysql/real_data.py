@@ -24,6 +24,9 @@ KILL_AFTER_S = 5  # in `source_cut_killed`, from the start of the partition to t
 # Eight real clients ran about 2,870 transfers in 12 s, so a transfer took 33 ms. Its pauses account
 # for 30 ms, which leaves 0.6 ms for the round trip of each of its five statements.
 BUSY_LINK = {**LOCAL["link"], "latency": {"shape": "exponential", "mean_us": 250}}
+# The median latency of a real write before the fault, over all runs of a mode. A simulated write
+# spends nearly all of its time on the disk, so the simulated disk gets this median.
+HEALTHY_WRITE_US = {"async": 3_500, "semisync": 6_800, "group": 8_100}
 FAULTS = {
     "none": "no fault",
     "holder_cut": "lock holder partitioned",
@@ -114,6 +117,7 @@ class RealRun(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
         }
         return {
             **LOCAL,
+            "disk": {**LOCAL["disk"], "median_us": HEALTHY_WRITE_US[self.settings["replication"]]},
             "faults": self._faults(),
             "requests": [probe] if "cut" in self.fault else [],
         }
