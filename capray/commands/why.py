@@ -62,7 +62,7 @@ def why(
 
     cut = FaultOptions(partition, at, for_, on, tuple(fear))
     fields = {"policy": policy, "nodes": nodes, "link": link, "disk": disk}
-    trial = trial_from_options(scenario, variant, seed, cut, rate, set_, **fields)
+    trial = trial_from_options(scenario, variant, seed, cut, rate, set_, (), **fields)
     require_writable(figure=figure)
     if figure is not None:
         resolve_file_format(figure, drawn_here=True)

@@ -348,10 +348,10 @@ def build_key_versions(record: Record) -> dict[str, KeyVersions] | None:
         if of_key is not None and of_key.follow(turn, version):
             continue
         if version.value is None and version.kind == "merge":
-            for element in version.superseded if of_key is not None else ():
-                of_key.remove(
-                    version.node, version.at, of_key.write(canonical(element), version.at)
-                )  # type: ignore[union-attr]
+            if of_key is not None:
+                for element in version.superseded:
+                    write = of_key.write(canonical(element), version.at)
+                    of_key.remove(version.node, version.at, write)
         elif version.key:  # a version without a key only announces a restart
             if of_key is None:
                 of_key = keys[version.key] = KeyVersions(everywhere)
