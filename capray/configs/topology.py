@@ -18,7 +18,10 @@ _NO_FAILOVER = "24h"  # No fault in a trial lasts this long.
 
 
 def complete_plain(draft: Draft) -> None:
-    """Count one node for each server that a container or a chart starts."""
+    """Set the number of nodes to the number of servers in the container files or the Helm values.
+
+    This is the last step of reading a product that needs no step of its own.
+    """
     draft.set_nodes(len(draft.servers))
 
 
