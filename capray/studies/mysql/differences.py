@@ -36,7 +36,13 @@ DIFFERENCES = (
         "The real kernel presumably sends the killed source's FIN behind data that has waited since the start "
         "of the partition. The simulated network counts the retransmissions from the kill, 5 s later.",
     ),
-    Difference("no timeout", ("write_gap_s", "stalest_s"), _BACKLOG),
+    Difference("no timeout", ("write_gap_s",), _BACKLOG),
+    Difference(
+        "no timeout",
+        ("stalest_s",),
+        "One real replica probably received TCP's retransmission 2 s after the other replica, which "
+        "is one step of the kernel's timer. The simulated replicas resume together.",
+    ),
     Difference("source killed", ("write_gap_s",), _BACKLOG),
     Difference("primary partitioned for 8 s", ("write_gap_s",), _BACKLOG),
     Difference("consistency=AFTER", ("write_gap_s",), _BACKLOG),
@@ -49,8 +55,9 @@ DIFFERENCES = (
     Difference(
         "secondary partitioned",
         ("write_gap_s", "expelled_s"),
-        "Real XCom sometimes stalls for seconds on the slots of a silent member, which can also delay "
-        "the expulsion. The model has only the typical delay of a commit.",
+        "Real XCom probably stalled while it tried to reconnect to the silent member, which can also "
+        "delay the expulsion. The attempts begin only after a socket's send buffer has filled, and "
+        "the model has no send buffers.",
     ),
     Difference(
         "primary paused",
