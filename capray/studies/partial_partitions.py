@@ -233,7 +233,11 @@ COLUMNS = (
 
 
 class OutcomeCell(NamedTuple):
-    """The result of one configuration under one partition topology, over all seeds."""
+    """The result of one configuration under one partial partition topology.
+
+    `served`, `silence_s` (the longest write outage) and `changes` (the number of leader changes)
+    are means over only those trials that had the most common outcome.
+    """
 
     policy: str
     shape: str

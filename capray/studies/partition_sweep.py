@@ -2,8 +2,9 @@
 
 The sweep runs database configurations x partition durations x cluster sizes x seeds, and is the
 same as `capray sweep`. Every configuration meets a complete partition that isolates (n - 1) / 2
-nodes, including the leader if there is one. The report opens with the 60 s partition, because Redis
-and PostgreSQL have not failed over after 20 s and therefore lose no writes yet.
+nodes, including the leader if there is one. Only the `full` scale also has configurations with the
+leader in the majority. The report opens with the 60 s partition, because Redis and PostgreSQL have
+not failed over after 20 s and therefore lose no writes yet.
 
 At the `default` scale a point gets 3 seeds. It gets up to 8 if the 95% confidence interval of its
 availability is wider than 30 percentage points, which mostly happens in short partitions with few

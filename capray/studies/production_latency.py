@@ -80,7 +80,7 @@ def options(parser: ArgumentParser) -> None:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Build a sweep that runs every database on every link preset."""
+    """Build a sweep that runs the four configurations in `STORES` on each selected link preset."""
     grid = Grid(
         nodes=(given.nodes,),
         durations=tuple(given.durations or DURATIONS[given.scale]),

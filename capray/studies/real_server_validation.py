@@ -223,7 +223,7 @@ def warm_up_read_timeouts(one: str, variant: str) -> dict[str, Any]:
     """Return the setting that gives each Cassandra node the read timeouts of an earlier run.
 
     The function simulates a partition of 10 s with the same topology on three new clusters, and
-    takes the mean number of failed reads at ONE per coordinator. In a trial, each node samples
+    takes the mean number of timed-out reads at ONE per coordinator. In a trial, each node samples
     between 0 and twice that number. For other policies the result is empty.
 
     ONE was the first recorded run for each replication factor. As a result, n2 of rf3_quorum uses
@@ -254,10 +254,11 @@ def shape_of(variant: str) -> str:
 
 
 def systems_and_variants(given: Namespace) -> list[tuple[str, str]]:
-    """Return the requested pairs of system and partition variant.
+    """Return the pairs of system and partition variant that `--system` and `--variant` request.
 
     If both options are given, return every combination. Otherwise use each system's measured
-    variants.
+    variants, or a default variant for a system that was not measured. `--variant` alone filters the
+    measured pairs.
     """
     systems = list(dict.fromkeys(given.system or [system for system, _ in MEASURED]))
     if given.variant and given.system:
@@ -396,7 +397,10 @@ def script_measures(record: Record) -> Row:
 
 
 def value_of(row: Row, measure: str) -> float | None:
-    """Return a trial's metric in the unit of the real runs: seconds, or milliseconds for p50."""
+    """Return a trial's metric in the unit of the real runs.
+
+    Times are in seconds, but p50 latencies are in milliseconds. Counts and fractions are unchanged.
+    """
     column = COLUMNS[measure]
     value = row[column]
     if measure == "lost_acked" and row.get("beside_lost_writes") is not None:
@@ -501,8 +505,8 @@ def repeat_run_columns(
 def median_interval(ordered: list[float]) -> tuple[float | None, float | None]:
     """Return the 95% confidence interval of the median of sorted values, from order statistics.
 
-    The interval is the narrowest symmetric pair of ranks with that coverage. With fewer than 6
-    values it is their range.
+    The interval is the narrowest symmetric pair of ranks with that coverage. With 2 to 5 values it
+    is their range, and with fewer values both ends are None.
     """
     n, rank, tail = len(ordered), 0, 0
     while rank < n // 2 and 40 * (tail + comb(n, rank)) <= 2**n:

@@ -160,12 +160,9 @@ RUNS: dict[tuple[str, str, int], str] = {
 # sequences. Its values were 0.73, 0.85, 0.95, 1.29, 1.43 and 1.47 s. The read availability of those
 # six runs (0.39 to 0.66 and 0.73 to 0.94) is left out, because their servers had run for an hour.
 # See Cassandra's setting stage_latency.
-
+_READS = "av_dur_min_r .6368 .4897 .7005; av_dur_maj_r .8485 .7659 .9353"
 # AGAIN has the same form as RUNS. Some runs recorded only the 10 s after the heal, which contained
 # all failures, so their av_after_* is scaled to 20 s.
-_READS = "av_dur_min_r .6368 .4897 .7005; av_dur_maj_r .8485 .7659 .9353"
-# the same; where only 10 s after heal were recorded, in which all failures fell, av_after_* is as
-# of 20 s
 AGAIN: dict[tuple[str, str, int], str] = {
     ("etcd", "follower_cut", 20): """
         av_after_min .889 .6705 .9935; av_after_maj .939 .713 .998; maj_gap_w 2.2195 1.103 6.582; maj_gap_r 2.234 1.074 6.56;

@@ -138,7 +138,9 @@ def variant(label: str, parts: Sequence[str], repair_every: str, **more: Any) ->
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """Return an answer for each metric, variant and partition duration. None has a published value."""
+    """Return an answer for each metric, variant and partition duration, without published
+    values.
+    """
     answers: list[Answer] = []
     for configuration in sweep.variants:
         for cut in sorted(sweep.grids[0].durations, key=duration_us):

@@ -278,8 +278,9 @@ def fault(kind: str, at: int, node: int) -> dict[str, Any]:
 def row_of(scenario: Scenario, record: Record) -> Row:
     """Compute a trial's standard metrics and three more columns.
 
-    They hold the longest write outage during the membership change, the number of successful writes
-    after the last failure, and the reason if the first step was rejected.
+    They hold the longest write outage from the first step until the last failure, the number of
+    writes that succeeded more than 10 s after the last failure, and the reason if the first step
+    was rejected.
     """
     answered = sorted(
         (op.complete or 0) / SECOND for op in record.history if op.f == "write" and op.type == "ok"

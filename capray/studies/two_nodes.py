@@ -106,7 +106,7 @@ def format_client_view(seen: Seen) -> str:
 
 
 def values_held(seen: Seen, verb: str = "holds", between: str = "  ") -> str:
-    """Describe the value that each node held at the time of a request."""
+    """Describe the value that each node held when a request had finished."""
     return between.join(f"{name} {verb} {value}" for name, value in seen["data"].items())
 
 

@@ -171,7 +171,9 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 def variant(where: str, rest: str, settings: dict[str, Any]) -> Variant:
-    """Build a ZooKeeper variant for the key `where` of SHAPES. `rest` describes its settings."""
+    """Build a ZooKeeper variant with the leader in the majority (`where` is `follower_cut`) or in
+    the minority (`leader_cut`). `rest` describes the settings in the variant's label.
+    """
     side = "minority" if where == "leader_cut" else "majority"
     return Variant(
         label=f"{where}, {rest}",

@@ -172,8 +172,8 @@ def _read_answer_key(file: Path) -> AnswerKey:
 def _against_wrong_answers(
     folder: Path, code: str, answers: AnswerKey, claims: list[str], checks: list[str]
 ) -> list[str]:
-    """Search for a new check for each wrong answer that passes all checks so far, and return the
-    new checks.
+    """Search for a new check for each wrong answer to an exercise that passes all checks so far,
+    and return the new checks. The policy as it is handed out counts as a wrong answer.
     """
     tried = [(f"{folder / 'policy.py'} as it is", code, 3)]
     for wrong in answers.wrong:
@@ -222,10 +222,11 @@ def _search_check(
 def _search_further(
     mistaken: str, solution: str, claims: list[str], nodes: int, faults: Sequence[str]
 ) -> tuple[str, str]:
-    """Find a story that `mistaken` fails and `solution` passes, after the usual search has failed.
+    """Find a check that the wrong code `mistaken` fails and the right code `solution` passes.
 
-    Returns the story, and the kind of fault that it needs if `faults` does not list that kind.
-    Raises InputError if there is no such story.
+    The search tries hidden checks and further kinds of faults, because the ordinary schedule search
+    found nothing. Return the check as a story, and the kind of fault that it needs if `faults` does
+    not list that kind. Raise InputError if no such check is found.
     """
     for check in generate_hidden_checks(solution, claims, faults, [nodes], 0, FURTHER_SCHEDULES):
         if _fails_any(mistaken, [check], claims):

@@ -31,9 +31,10 @@ _generate_once = lru_cache(maxsize=32)(generate_hidden_checks)
 
 
 class Grade(msgspec.Struct, kw_only=True):
-    """The number of the page's checks that an answer `survived`, and its first failure (`says`).
+    """The result of grading a student's answer to an exercise.
 
-    `says` is empty if the answer passed.
+    `survived` is the number of visible checks that the answer passed. `says` describes the answer's
+    failure, and is empty if the answer passed.
     """
 
     survived: int = 0
@@ -51,10 +52,11 @@ class _Job(msgspec.Struct):
 
 
 def grade(exercise: Exercise, code: str, seed: int, schedules: int) -> Grade:
-    """Grade `code` in a new process.
+    """Grade a student's `code` in a new process.
 
-    Each check of the page runs with its own seed and with `seed`. Then `schedules` hidden
-    schedules are generated from `seed`.
+    Each check of the exercise's page runs with its own seed and with `seed`. If the code passes all
+    of these checks, it also runs under up to `schedules` hidden fault schedules, which are
+    generated from `seed`.
     """
     job = msgspec.json.encode(_plan_job(exercise, code, seed, schedules))
     found_by = os.pathsep.join([str(Path(__file__).parents[3]), os.environ.get("PYTHONPATH", "")])
@@ -85,7 +87,10 @@ def grade_in_process(exercise: Exercise, code: str, seed: int, schedules: int) -
 
 
 def _plan_job(exercise: Exercise, code: str, seed: int, schedules: int) -> _Job:
-    """Divide the schedules between hidden checks and the search, and remove the solution."""
+    """Prepare the input for grading one answer, without the exercise's solution.
+
+    Up to half of the `schedules` become hidden checks, and the rest are left to a random search.
+    """
     hidden = []
     if exercise.solution and schedules > 1:
         about = tuple(exercise.claims), tuple(exercise.faults), tuple(exercise.sizes)

@@ -74,8 +74,9 @@ def collect_answers(
 ) -> list[StudentAnswer]:
     """Return the answers in all links, files and folders of `given`, without running their code.
 
-    A folder is searched with its subfolders, except for hidden files and the file `skip`.
-    Raises InputError for a path that does not exist and for a folder without files.
+    A folder is searched with its subfolders, except for the file `skip` and for names that begin
+    with a dot or two underscores. Raises InputError for a path that does not exist and for a folder
+    without files.
     """
     answers: list[StudentAnswer] = []
     for number, argument in enumerate(given, 1):
@@ -131,10 +132,10 @@ def _is_link(text: str) -> bool:
 
 
 def _link_fields(text: str) -> list[dict[str, str]]:
-    """Return the fields of each distinct link with code in `text`.
+    """Return the fields in the URL fragment of each distinct link in `text` that contains code.
 
-    Other links, for example in a signature, count only if no link has code. A text that defines a
-    class is code, whatever links its comments contain.
+    If no link contains code, return the fields of the first link. A text that defines a class
+    counts as Python code and gives an empty list, whatever links its comments contain.
     """
     if CLASS.search(text):
         return []
@@ -165,8 +166,11 @@ def _unpack_code(fields: dict[str, str]) -> str:
 
 
 def _find_exercise(exercises: Sequence[Exercise], code: str, name: str) -> Exercise:
-    """Return the exercise called `name`. Without a name, return the exercise that shares a class
-    and the most lines with `code`."""
+    """Return the exercise that a student's `code` answers, which is the exercise called `name`.
+
+    Without a name, return the only exercise, or else the exercise that shares a class name and the
+    most lines with `code`. Raise `_UnreadableAnswer` if no single exercise fits.
+    """
     names = ", ".join(exercise.name for exercise in exercises)
     if name:
         for exercise in exercises:

@@ -1,8 +1,9 @@
 """Stop a user's code that never ends, and name its line, in a browser that has no threads.
 
-`instrument_module` makes the code call `LoopGuard.at` before each statement. A browser has only a
-wall clock, and a long time on that clock may only mean that the device is slow. The guard therefore
-blames the code only if the code has also run far more statements than a working policy needs.
+`instrument_module` makes the code call `LoopGuard.at` before almost every statement. A browser has
+only a wall clock, and a long time on that clock may only mean that the device is slow. The guard
+therefore blames the code only if the code has also run far more statements than a working policy
+needs.
 """
 
 from __future__ import annotations
@@ -96,8 +97,10 @@ class LoopGuard:
 
 
 def instrument_module(module: ast.Module) -> ast.Module:
-    """Insert a call of `AT` before each statement and into each comprehension of `module`, and
-    return the module.
+    """Insert calls of the endless-loop guard into the syntax tree `module`, and return the tree.
+
+    A call goes into each comprehension, and before each statement except string literals and `from`
+    imports.
     """
     for part in list(ast.walk(module)):
         if isinstance(part, ast.comprehension):

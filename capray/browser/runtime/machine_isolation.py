@@ -65,7 +65,9 @@ class ModuleCopies:
         return namespace
 
     def isolate(self, policy: type[Replica], name: str) -> None:
-        """Make `policy`, the module's class `name`, create each replica from a new copy."""
+        """Patch the class `policy` so that each new replica comes from a fresh run of the module
+        and so has its own global variables. `name` is the name of that class in the module.
+        """
 
         def create(_: type, *arguments: Any) -> Any:
             own = self.run({})[name]

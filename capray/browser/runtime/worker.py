@@ -85,9 +85,10 @@ class WorkerRequest(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Outcome(msgspec.Struct, kw_only=True):
-    """The result of a search or of running checks: the policy `survived` so many of the `tried`
-    schedules or checks. `told` is the first failing story in TOML, and `says` describes its
-    failure.
+    """The result of testing a user's policy in the browser, by a search or by an exercise's checks.
+
+    `tried` is the number of schedules or checks that ran, and `survived` is the number that the
+    policy passed. `told` is the first failing story in TOML, and `says` describes its failure.
     """
 
     tried: int
@@ -200,8 +201,9 @@ def _parse_stage_spec(text: str) -> StageSpec:
 
 
 def _build_builtin_stage(cast: StageSpec) -> Stage:
-    """Build a stage of built-in policies. Other names are rejected, so that a URL cannot load a
-    file or a module.
+    """Build the player's `Stage` for the built-in policies and the story that a page requests.
+
+    Other names of policies or stories are rejected, so that a URL cannot load a file or a module.
     """
     for name in cast.policy:
         if name not in POLICIES:
@@ -218,8 +220,8 @@ def _build_builtin_stage(cast: StageSpec) -> Stage:
 
 
 def _build_user_stage(code: str, cast: StageSpec) -> Stage:
-    """Load the user's policy from `code`, run a smoke test, and build a stage titled with its class
-    name.
+    """Load a user's policy from `code`, run a smoke test, and build the player's `Stage` for it.
+    The database's title is the name of the policy's class.
     """
     policy = load_policy_from_code(code)
     build_stage_from_dict({"nodes": 3, "steps": TRIED, "policy": policy}).show()

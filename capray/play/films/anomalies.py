@@ -258,8 +258,10 @@ def _last_write_of(history: Sequence[Operation], value: Any, read: int | None) -
 
 
 def linearizable_read_values(history: Sequence[Operation], read: Operation) -> list[Any]:
-    """Return the other values that a linearizable store could have returned for `read`, given the
+    """Return other values that a linearizable store could have returned for `read`, given the
     history up to the completion of that read.
+
+    Only None (no value) and the newest `MOST_ANSWERS` written values are tried.
     """
     before = [_as_known_at(op, read.complete or 0) for op in history if op.key == read.key]
     known = [op for op in before if op is not None and op is not read]

@@ -77,8 +77,8 @@ def rows_of(story: Story) -> list[str]:
 
 
 def account_keys_to_peek(story: Story) -> list[str]:
-    """Return the keys that the film recorder reads on each node to get balances and lock
-    holders.
+    """Return the keys that the film recorder reads on each node to get the balances and lock
+    holders of a story's first `MOST` accounts.
     """
     return [key for row in rows_of(story)[:MOST] for key in (row, HOLDER + row)]
 

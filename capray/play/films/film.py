@@ -399,7 +399,9 @@ def make_open_ended_scenario(story: Story) -> Scenario:
 
 
 def keys_of(story: Story, scenario: Scenario) -> list[str]:
-    """Return the keys that a story's steps and its background workload use, without lock names."""
+    """Return the keys that a story's steps and its background workload use, without lock names. The
+    rows of all transactions count as the single pseudo-key `ROWS`.
+    """
     load = scenario.workload
     asks = [step for step in story.steps if step.key and step.do not in ("lock", "unlock")]
     named = [ROWS if step.do in TRANSACTIONS else step.key for step in asks]

@@ -48,11 +48,12 @@ def build_stage_from_file(
     setup: Mapping[str, Any],
     variant: str = "",
 ) -> Stage:
-    """Build the stage for the arguments of `capray play`.
+    """Choose the databases and the steps that `capray play` shows, and return them as a `Stage`.
 
-    The stage shows the story in `file`, or the lesson if `file` is None, beside its variants. If
-    `variant` is given, only that variant is shown. Any `policies` replace the story's databases,
-    and `setup` overrides the story's fields. Raise InputError for invalid input.
+    The player shows the story in `file`, or the lesson if `file` is None, beside those variants
+    that have the same steps. If `variant` is given, only that variant is shown. Any `policies`
+    replace the story's databases, `settings` are the `--set` options, and `setup` overrides the
+    story's fields. Raise InputError for invalid input.
     """
     raw = {**(lesson() if file is None else read_toml(file)), **setup}
     stage = build_stage_from_dict(raw, policies, settings, variant, is_lesson=file is None)
@@ -73,8 +74,9 @@ def build_stage_from_dict(
     variant: str = "",
     is_lesson: bool = False,
 ) -> Stage:
-    """Build the stage for a story that is given as parsed TOML. The options are those of
-    `build_stage_from_file`. Raise InputError for invalid input.
+    """Choose the databases and the steps that the player shows for a story in parsed TOML, and
+    return them as a `Stage`. The options are those of `build_stage_from_file`. Raise InputError for
+    invalid input.
     """
     raw = dict(raw)
     if variant:
@@ -150,8 +152,8 @@ def _is_log(policy: str) -> bool:
 
 
 def _clear_lesson(raw: dict[str, Any]) -> None:
-    """Remove the lesson's steps and node names from `raw`, and keep its databases. The lesson's
-    text does not apply to a log or to a cluster of another size.
+    """Remove the lesson's steps and node names from the story `raw`, turn off its workload, and
+    keep its databases. The lesson's text does not apply to a log or to a cluster of another size.
     """
     del raw["names"], raw["steps"]
     raw.setdefault("nodes", LESSON_NODES)

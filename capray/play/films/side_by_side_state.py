@@ -127,13 +127,10 @@ class Stage:
         self.stores = tuple(stores)
         self.lines = list(lines)
         self.variants = variants
-        self.cameras: dict[
-            int, FilmRecorder
-            # The latest recorder of each database, which is reused if the next story begins alike.
-        ] = {}
-        self.turns: list[
-            DecisiveMoment
-        ] = []  # The decisive moments of the original steps, if the caller has computed them.
+        # The latest recorder of each database, which is reused if the next story begins alike.
+        self.cameras: dict[int, FilmRecorder] = {}
+        # The decisive moments of the original steps, if the caller has computed them.
+        self.turns: list[DecisiveMoment] = []
 
     def show(self, lines: Sequence[str] | None = None, until: int = 0) -> PlayerData:
         """Record a film of each database for the steps in `lines`, at least up to time `until`.
@@ -243,7 +240,7 @@ def _common(lists: Sequence[Sequence[str]]) -> list[str]:
 
 
 def without_expectation(scene: Scene) -> Scene:
-    """Return the scene with the `expect` clause removed from its step."""
+    """Return a copy of a story's step (`scene`) whose line has no `expect` clause."""
     [step] = read_steps([scene.line])
     return msgspec.structs.replace(
         scene, line=format_step_line(msgspec.structs.replace(step, expect=""))

@@ -233,11 +233,11 @@ def _running_verdict(
 
 # ---- Qualifications of a positive verdict --------------------------------------------------------
 def _describe_failed_requests(record: Record) -> str:
-    """Describe the requests that failed or had to wait for a network partition to heal, or return
-    "" if there were none.
+    """Describe how many requests of a story failed. If none failed, say whether a request had to
+    wait for a network partition to heal, or else return "".
 
-    With a background workload, requests before the first success or the first fault are ignored,
-    because the cluster may still be starting.
+    In a history of more than `FEW` requests, only the requests since both the first success and the
+    start of the first fault count, because the cluster may still be starting before then.
     """
     asked = [op for op in record.history if not op.final]
     if len(asked) > FEW:

@@ -143,7 +143,9 @@ def index_page(
 
 
 def sample_policy_code() -> str:
-    """Return the source of the small store on the first page, without its module docstring."""
+    """Return the source of the sample policy on the gallery's front page, without its module
+    docstring.
+    """
     source = Path(__file__).with_name("sample_policy.py").read_text(encoding="utf-8")
     return source.split('"""')[2].strip()
 

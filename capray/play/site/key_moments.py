@@ -68,8 +68,10 @@ class Moment(NamedTuple):
 
 
 def moments_of(shown: PlayerData) -> list[Moment]:
-    """Return a story's moments in time order: its steps, and notable events between the steps, such
-    as a leader change or a lock that is granted late.
+    """Return the events that the static pages show of a story, in time order.
+
+    These are the story's steps except `expect`, and up to `MOST_BETWEEN` notable events between the
+    steps, such as a leader change or a lock that is granted late.
     """
     films = films_of(shown)
     scenes = [scene for scene in shown.scenes if scene.do != "expect"]
@@ -94,9 +96,11 @@ def moments_of(shown: PlayerData) -> list[Moment]:
 
 
 def _with_answer_counts(moment: Moment, films: Sequence[Film], until: int) -> Moment:
-    """Add to each busy film's cell how many requests each machine answered from `moment` on.
+    """Return the event `moment` with the number of successful requests per node, for each database
+    that has too many requests to show single results.
 
-    The count ends at `until`, or earlier if a fault ends, because the picture shows that fault.
+    The count starts at the event and ends at `until`. It ends earlier if a fault ends, because the
+    picture shows that fault.
     """
     cells = []
     for film, cell in zip(films, moment.cells):
@@ -146,7 +150,9 @@ def _step_caption(scene: Scene) -> tuple[str, str]:
 
 # ---- Outcomes of steps ---------------------------------------------------------------------------
 def _step_outcome(film: Film, scene: Scene, key: str, after: int) -> MomentOutcome:
-    """Return the outcome of a step in one database. `after` is the time of the next step."""
+    """Describe what the clients of one database saw at one step of a story. `after` is the time of
+    the next step.
+    """
     mends = scene.do == "heal" or (scene.do == "restart" and after == film.until)
     at = min(after - 1, scene.at + (MENDED_US if mends else CALM_US))
     asked = (op for op in film.asked if (op.at, op.f) == (scene.at, scene.f))
@@ -235,8 +241,9 @@ def _missed_value(film: Film, read: FilmOperation, result: str) -> str:
 
 
 def _workload_outcome(film: Film, since: int, until: int, at: int) -> MomentOutcome:
-    """Summarize the availability, lost writes and stale reads of the requests that were invoked
-    between `since` and `until`.
+    """Summarize the requests that were invoked between `since` and `until` for a story's table.
+
+    The summary gives the availability, and the number of lost writes or else of stale reads.
     """
     asked = [op for op in film.asked if since <= op.at < until]
     if not asked:
@@ -283,8 +290,11 @@ class SpontaneousEvent(NamedTuple):
 
 
 def _moments_between_steps(films: Sequence[Film], moments: Sequence[Moment]) -> Iterator[Moment]:
-    """Yield moments for the first database's events between steps. Each moment also shows the state
-    of the other databases at that time.
+    """Yield additional rows for a story's table, for events that happen between the scripted steps.
+
+    The events are the first `MOST_BETWEEN` leader changes, late lock grants or ends of a client's
+    pause in the first database. Each row shows the leaders or the lock holders of every database
+    shortly after the event. `moments` are the rows of the scripted steps.
     """
     steps = [moment.at for moment in moments]
     for turn in sorted(_find_spontaneous_events(films[0], steps))[:MOST_BETWEEN]:

@@ -126,8 +126,8 @@ def render_event_row(moment: Moment) -> str:
 
 
 def _cells(names: Sequence[str], cells: Sequence[MomentOutcome], drawn: Sequence[str]) -> list[str]:
-    """Render a row's cell for each database. Identical cells get CSS classes that let a narrow
-    screen show only the first.
+    """Render the cell of each database in one row of a story's table. If all cells are identical,
+    they get CSS classes that let a narrow screen show only the first.
     """
     seen = {(cell[:3], picture) for cell, picture in zip(cells, drawn)}
     alike = len(seen) == 1 and len(cells) > 1

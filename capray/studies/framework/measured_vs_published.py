@@ -94,8 +94,8 @@ def answer_from(
     """Build an answer from one value per trial, where None means that nothing was measured.
 
     The answer holds the mean and its 95% confidence interval, which is clipped at 0. The answer
-    agrees with the published value if the mean lies in the range `accepted`. Every value is
-    multiplied by `scale`, which converts it to another unit.
+    agrees with the published value if the mean lies in the range `accepted`. The mean and its
+    interval are first multiplied by `scale`, which converts them to another unit.
 
     >>> answer_from("lost", [3, 4, 5], published=4, accepted=(3.5, 4.5), cut="10s").within
     True

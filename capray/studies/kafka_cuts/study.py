@@ -4,7 +4,7 @@ lost?
 The study simulates the relevant producer and topic settings under 25 faults, and compares the
 results with measurements of a real Kafka 4.1.1 cluster. In the JSON output, `within` says whether
 the measured median lies in the range of the simulated trials. If it does not, `why` gives the
-reason.
+reason if it is known.
 
     python experiments/kafka_cuts.py --seeds 16
     python experiments/kafka_cuts.py --only leader_30 links_60 --json
@@ -104,7 +104,9 @@ def _variant(real: RealMeasurement) -> Variant:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Build a sweep with every measured configuration under its fault."""
+    """Build a sweep of the measured Kafka configurations under the faults that the options
+    select.
+    """
     only = given.only or (QUICK if given.scale == "ci" else EVENTS)
     for name in only:
         if name not in EVENTS:

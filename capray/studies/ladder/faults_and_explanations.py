@@ -2,10 +2,10 @@
 
 The configurations and their claims are in `capray.guarantees.documented`.
 
-Most faults last from 7 s to 15 s of a 23 s workload. There are only two keys, and the link latency
-is high and variable compared with the spacing of the requests, so that operations contend. Updates
-of counters and sets use distinct numbers. Two in five updates of the PN counter and of the
-observed-remove set are decrements or removals.
+The workload runs for 23 s. Most faults begin after 7 s and last for up to 8 s. There are only two
+keys, and the link latency is high and variable compared with the spacing of the requests, so that
+operations contend. Updates of counters and sets use distinct numbers. Two in five updates of the PN
+counter and of the observed-remove set are decrements or removals.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Which consistency level does each configuration reach under each fault, and does it match the
 documentation?
 
-The study runs every policy, with the settings that change its guarantees, under every fault:
-network partitions of all topologies, crashes, pauses, slow nodes, clock skew, clock drift, and
+The study runs most policies, with the settings that change their guarantees, under many faults:
+network partitions of several topologies, crashes, pauses, slow nodes, clock skew, clock drift, and
 combinations of these. There are five nodes and two keys. Each node gets 10 operations per second,
 and links take 0.5 ms + Exp(2 ms), so that operations on a key contend. The configurations are
 defined in capray/guarantees/documented.py.

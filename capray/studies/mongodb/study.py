@@ -5,7 +5,7 @@ s, under four combinations of write concern and read concern.
 
 The study also repeats failover measurements of real replica sets. In the JSON output, `within` says
 whether the measured value lies in the range of the simulated trials. If it does not, `why` gives
-the reason.
+the reason if it is known.
 
     python experiments/mongodb.py --scale ci --engine local
     python experiments/mongodb.py --only ours --json
@@ -118,7 +118,9 @@ def _repeating(real: RealMeasurement) -> Variant:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Build a sweep with the four combinations of concerns and with each real measurement."""
+    """Build a sweep of the selected parts of the MongoDB study: the four combinations of write
+    concern and read concern, and the measurements of real replica sets.
+    """
     parts = (QUESTION, *SOURCES)
     only = given.only or ((QUESTION, "real-rock") if given.scale == "ci" else parts)
     for name in only:
@@ -144,9 +146,11 @@ def sweep_of(given: Namespace) -> Sweep:
 
 # ---- Metrics -------------------------------------------------------------------------------------
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """Compute a trial's row, with standard metrics or with the metrics of a real measurement.
+    """Compute the result row of a trial of the MongoDB study.
 
-    Times of a real measurement are in seconds, and None means that the event never happened.
+    A trial that compares write and read concerns gets a selection of the standard metrics. A trial
+    that repeats a real measurement gets the metrics in `MEASURES`, in which times are in seconds
+    and None means that the event never happened.
     """
     if not scenario.clients:
         row = build_default_row(scenario, record)

@@ -105,9 +105,11 @@ def options(parser: ArgumentParser) -> None:
 
 
 def sweep_of(given: Namespace) -> Sweep:
-    """Build a sweep that runs each configuration at every delay, healthy and partitioned.
+    """Build the sweep of the PACELC study for the selected configurations.
 
-    Raise InputError for an unknown configuration or an invalid delay.
+    Each configuration runs without a partition at every constant delay. It also runs on links of
+    about 10 ms, both with and without a network partition. Raise InputError for an unknown
+    configuration or an invalid delay.
     """
     names = select_names("policy", given.policy, [pattern.name for pattern in PATTERNS])
     delays = list(dict.fromkeys(given.delay or DELAYS[given.scale]))

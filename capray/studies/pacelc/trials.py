@@ -239,7 +239,11 @@ class Slope(NamedTuple):
 
 
 def pattern_rows(rows: Sequence[Row], pattern: MessagePattern, part: str = "") -> list[Row]:
-    """Select a configuration's rows for `healthy` or `cut`, or by default for the sweep of delays."""
+    """Select the trials of one configuration of the PACELC study.
+
+    `part` is `healthy` or `cut` for the trials on 10 ms links without or with a network partition.
+    By default, the trials at the constant delays are selected.
+    """
     if part:
         return [row for row in rows if row["label"] == pattern.under(part)]
     others = pattern.under(HEALTHY), pattern.under(CUT)

@@ -62,9 +62,9 @@ class Setup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     """One configuration of the PBS study: a latency fit, N, R, W and the times of the reads.
 
     `fit` is a link preset, `k-staleness` or `exp-M`. With `exp-M`, write messages take Exp(mean M
-    ms) and all other messages take Exp(mean 1 ms). Each key is read at its commit and once more
-    later. Half of the keys cycle through the delays in `t_us`, and the other half through those in
-    `curve_us`.
+    ms) and all other messages take Exp(mean 1 ms). Each key is read at its commit. If `t_us` or
+    `curve_us` lists delays, each key is read once more after one of them. If both list delays, half
+    of the keys cycle through each list.
     """
 
     fit: str

@@ -437,7 +437,7 @@ SAMPLES = {"ci": 3_000, "default": 60_000, "full": 2_000_000}
 # p99.9 of the disk fits to within 5% with 95% confidence.
 SAMPLES_ALONE = {**SAMPLES, "default": 400_000}
 VERSION_SAMPLES = {"ci": 1_500, "default": 10_000, "full": 50_000}
-BATCH = 25_000  # The maximum number of keys in one trial.
+BATCH = 25_000  # The maximum number of keys in one trial, unless --seeds is given.
 
 
 def add_read_times(plain: Setup, anchors: list[PublishedValue], asked: Sequence[int] = ()) -> Setup:
@@ -462,9 +462,11 @@ def add_read_times(plain: Setup, anchors: list[PublishedValue], asked: Sequence[
 def setups(
     alone: Setup | None, anchors: list[PublishedValue], asked: Sequence[int] = ()
 ) -> list[Setup]:
-    """Return the setup `alone`, or else all setups with published values.
+    """Return the PBS configurations to run: only `alone` if it is given, or else all that have
+    published values.
 
-    A k-staleness setup is added for each partial quorum (R + W <= N) among them.
+    A k-staleness configuration is added for each partial quorum (R + W <= N) among them. If it
+    would need more than `MOST_COORDINATORS` coordinators, it is skipped with a note on stderr.
     """
     table = [Setup(fit=fit, r=r, w=w) for fit, (r, w) in product(FITS, TABLE_4)]
     table += [Setup(fit=fit, n=n) for fit, n, *_ in CURVES]

@@ -8,7 +8,7 @@ the old primary. One more client, which has no timeouts, writes once per second.
 
 The study also repeats 14 measurements of real Patroni 3.0.2 hosts under faults of 60 s. Use `--real
 alone` to run only those. In the JSON output, `within` says whether the measured median lies in the
-range of the simulated trials. If it does not, `why` gives the reason.
+range of the simulated trials. If it does not, `why` gives the reason if it is known.
 
     python experiments/postgres_failover.py --scale ci --engine local
     python experiments/postgres_failover.py --cut 60s 5min --json

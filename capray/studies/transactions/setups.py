@@ -73,9 +73,10 @@ def _silent(
 ) -> Setup:
     """Build a setup in which a client that holds row locks is partitioned for `cut_s` seconds.
 
-    The client sends COMMIT one second after the partition begins. With `blocked_s`, the client is
-    idle until just before the partition, and a third client then blocks its second UPDATE for that
-    many seconds.
+    If `cut_s` is 0 there is no partition, and with `FOR_GOOD` the partition never heals. Unless
+    `client` sets another pause, the client sends COMMIT one second after the partition begins. With
+    `blocked_s`, the client is idle until just before the partition, and another client then blocks
+    its second UPDATE for that many seconds.
     """
 
     def pays(machine: int, at: str, rows: str) -> Plain:
