@@ -73,7 +73,7 @@ def gallery_pages() -> dict[str, str]:
 def _touch_page(tasks: Sequence[Exercise]) -> str:
     stories = [
         f'<optgroup label="{escape(chapter.title)}">'
-        + _options({one.file: one.title for one in chapter.incidents})
+        + _options({incident.file: incident.title for incident in chapter.incidents})
         + "</optgroup>"
         for chapter in chapters()
     ]
@@ -83,7 +83,7 @@ def _touch_page(tasks: Sequence[Exercise]) -> str:
     lesson = build_stage_from_file(None, [], [], {}).show()
     body = Template(_text("touch.html")).substitute(
         STORIES="".join(stories),
-        POLICIES=_options(dict(sorted(names.items(), key=lambda one: one[1].lower()))),
+        POLICIES=_options(dict(sorted(names.items(), key=lambda entry: entry[1].lower()))),
         MOST=MOST_NODES,
         FILMS=_json(msgspec.structs.replace(lesson, live=True)),
     )

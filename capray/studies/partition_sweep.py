@@ -291,8 +291,8 @@ def build_partition_sweep(scale: str, seeds: int | None = None) -> Sweep:
 
 STUDY = Study(
     question="What does each database give up during a network partition, and for how long?",
-    sweep=lambda given: build_partition_sweep(
-        given.scale, None if given.own_question else given.seeds
+    sweep=lambda arguments: build_partition_sweep(
+        arguments.scale, None if arguments.own_question else arguments.seeds
     ),
     seeds=SEEDS,
 )

@@ -127,9 +127,11 @@ def _first_hidden_failure(policy: str, job: _Job) -> str:
     for number, nodes in enumerate(exercise.sizes):
         share = len(range(number, job.searched, len(exercise.sizes)))
         how = {"schedules": share, "faults": exercise.faults, "seed": job.seed}
-        if share and (found := search_counterexample(policy, exercise.claims, nodes, **how)):
-            says = first_complaint(policy, found.story, exercise.claims, technical=True)
-            return f"A schedule search found a counterexample. {says or found.says}"
+        if share and (
+            counterexample := search_counterexample(policy, exercise.claims, nodes, **how)
+        ):
+            says = first_complaint(policy, counterexample.story, exercise.claims, technical=True)
+            return f"A schedule search found a counterexample. {says or counterexample.says}"
     return ""
 
 

@@ -109,7 +109,11 @@ def instrument_module(module: ast.Module) -> ast.Module:
             part.body += [] if _is_reported(part.body[0]) else [ast.copy_location(ast.Pass(), part)]
         for name in ("body", "orelse", "finalbody"):
             if isinstance(block := getattr(part, name, None), list):
-                setattr(part, name, [one for each in block for one in _reported(each)])
+                setattr(
+                    part,
+                    name,
+                    [statement for original in block for statement in _reported(original)],
+                )
     return ast.fix_missing_locations(module)
 
 

@@ -185,10 +185,10 @@ class Worker:
             for check in asked.checks
             if (says := first_complaint(policy, check, claims))
         ]
-        told, says = failed[0] if failed else ("", "")
+        failing_story, says = failed[0] if failed else ("", "")
         tried = len(asked.checks)
         return Outcome(
-            tried=tried, survived=tried - len(failed), claims=claims, told=told, says=says
+            tried=tried, survived=tried - len(failed), claims=claims, told=failing_story, says=says
         )
 
 

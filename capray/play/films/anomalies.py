@@ -97,8 +97,10 @@ def find_trial_anomalies(record: Record) -> TrialAnomalies:
     """
     timeline = FaultTimeline(record.faults, record.nodes)
     sides = [
-        _partition_side(timeline, intended_start_us(one), _client_side_node(record, one))
-        for one in record.history
+        _partition_side(
+            timeline, intended_start_us(operation), _client_side_node(record, operation)
+        )
+        for operation in record.history
     ]
     non_register_keys = {operation.key for operation in record.history if operation.f in UNWRITTEN}
     places = [
@@ -111,14 +113,14 @@ def find_trial_anomalies(record: Record) -> TrialAnomalies:
     is_all = len(places) == len(record.history)
     register_data = whole if is_all else TrialData(registers.history, timeline, record=registers)
     wrong = wrong_answers(record, whole)
-    stale, lost = ({i for i, one in wrong.items() if one.how == how} for how in (OLD, LOST))
-    unread = {id(one) for one in lost_updates(whole)} if record.visitors else set()
+    stale, lost = ({i for i, anomaly in wrong.items() if anomaly.how == how} for how in (OLD, LOST))
+    unread = {id(op) for op in lost_updates(whole)} if record.visitors else set()
     return TrialAnomalies(
         judged=_check_linearizability(registers, register_data, places),
         sides=sides,
         stale=frozenset(stale),
         lost=lost_writes(record, lost),
-        unread=frozenset(i for i, one in enumerate(record.history) if id(one) in unread),
+        unread=frozenset(i for i, op in enumerate(record.history) if id(op) in unread),
         versions=frozenset()
         if has_commuting_updates(register_data.keys)
         else _find_sibling_reads(record.history),

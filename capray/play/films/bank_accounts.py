@@ -91,20 +91,18 @@ def add_transactions_to_film(film: Film, story: Story, scenario: Scenario, recor
         return film
     each, whole = outcomes_by_attempt(record), outcomes_by_transaction(record)
     asked = [
-        _with_outcome(
-            shown, original_request(one), each[one.value["id"]], whole.get(one.value["id"])
-        )
-        if is_transaction_attempt(one)
+        _with_outcome(shown, original_request(op), each[op.value["id"]], whole.get(op.value["id"]))
+        if is_transaction_attempt(op)
         else shown
-        for shown, one in zip(film.asked, record.history)
+        for shown, op in zip(film.asked, record.history)
     ]
     if not rows_of(story):
         return replace(film, asked=asked)
     bank = _build_bank(film, story, scenario, record)
     looks = [
         [
-            replace(look, holds={**look.holds, ROWS: _format_balances(one)})
-            for look, one in zip(own, sheets)
+            replace(look, holds={**look.holds, ROWS: _format_balances(sheet)})
+            for look, sheet in zip(own, sheets)
         ]
         or own
         for own, sheets in zip(film.looks, bank.sheets)
@@ -113,7 +111,7 @@ def add_transactions_to_film(film: Film, story: Story, scenario: Scenario, recor
     judged = replace(film.judged, keepers=keepers)
     # Clients are drawn at the first primary until they send a request.
     first = bank.primaries[0][1]
-    people = [replace(one, stands=[(0, first), *one.stands[1:]]) for one in film.people]
+    people = [replace(person, stands=[(0, first), *person.stands[1:]]) for person in film.people]
     return replace(film, asked=asked, looks=looks, judged=judged, people=people, bank=bank)
 
 

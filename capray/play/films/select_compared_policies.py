@@ -101,7 +101,9 @@ def build_stage_from_dict(
     whole = {**raw, "variants": variants}
     names = [raw.get("policy", "zookeeper"), *variants]
     plain = [raw, *(apply_variant(whole, name) for name in variants)]
-    stores = _retitle_by_difference([_build_store(name, one) for name, one in zip(names, plain)])
+    stores = _retitle_by_difference(
+        [_build_store(name, story) for name, story in zip(names, plain)]
+    )
     return Stage(stores, _lines(raw.get("steps", "")), variants)
 
 
@@ -112,16 +114,18 @@ def _retitle_by_difference(stores: list[Store]) -> list[Store]:
     single setting that differs. If neither distinguishes them, the titles stay unchanged.
     """
     scenarios = [store.story.scenario() for store in stores]
-    if len(stores) < 2 or len({one.policy for one in scenarios}) > 1:
+    if len(stores) < 2 or len({scenario.policy for scenario in scenarios}) > 1:
         return stores
     names = [
-        database_name(one.policy, asdict(one.policy_settings), one.nodes, plain=True)
-        for one in scenarios
+        database_name(scenario.policy, asdict(scenario.policy_settings), scenario.nodes, plain=True)
+        for scenario in scenarios
     ]
     if len(set(names)) == len(stores):
         return [replace(store, title=name) for store, name in zip(stores, names)]
-    values = [_settings_of(one) for one in scenarios]
-    differ = [name for name in values[0] if len({str(one.get(name)) for one in values}) > 1]
+    values = [_settings_of(scenario) for scenario in scenarios]
+    differ = [
+        name for name in values[0] if len({str(settings.get(name)) for settings in values}) > 1
+    ]
     if len(differ) != 1:
         return stores
     (name,) = differ
@@ -136,7 +140,7 @@ def _retitle_by_difference(stores: list[Store]) -> list[Store]:
             difference = f"with {difference} {shown}"
         title = f"{policy_name(scenario.policy, scenario.nodes, plain=True)} {difference}"
         titled.append(replace(store, title=title))
-    return titled if len({one.title for one in titled}) == len(stores) else stores
+    return titled if len({store.title for store in titled}) == len(stores) else stores
 
 
 def _settings_of(scenario: Scenario) -> dict[str, Any]:

@@ -205,21 +205,21 @@ class Stage:
         if changed:  # The story's expectations do not apply to edited steps.
             scenes = [without_expectation(scene) for scene in scenes if scene.do != "expect"]
             variants = {
-                name: {key: value for key, value in one.items() if key != "expect"}
-                for name, one in variants.items()
+                name: {key: value for key, value in fields.items() if key != "expect"}
+                for name, fields in variants.items()
             }
         last = scenes[-1].at if scenes else 0
         lasts = {"duration": show_time(until)} if until > last + AFTER_US else {}
         stories = [with_steps(store.story, scenes, lasts) for store in self.stores]
         first, *others = stories
         variants = {
-            name: one
+            name: fields
             if variant_story.steps == first.steps
-            else {**one, "steps": [*map(format_step_line, variant_story.steps)]}
-            for (name, one), variant_story in zip(variants.items(), others)
+            else {**fields, "steps": [*map(format_step_line, variant_story.steps)]}
+            for (name, fields), variant_story in zip(variants.items(), others)
         }
         lines = [format_step_line(step) for step in first.steps]
-        scenes = [msgspec.structs.replace(one, line=line) for one, line in zip(scenes, lines)]
+        scenes = [msgspec.structs.replace(scene, line=line) for scene, line in zip(scenes, lines)]
         exported = msgspec.structs.replace(first, variants=variants)
         if changed:
             exported = msgspec.structs.replace(exported, expect=(), story=self._title(scenes))

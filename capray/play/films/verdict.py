@@ -108,8 +108,10 @@ def verdict_of(
     ]
     anomaly = [] if faults else _serialization_anomaly(record)
     if any(op.value["do"] == "check" for op in anomaly):
-        said = "a reader saw a state that no serial order of the transactions gives"
-        faults.append(ConsistencyViolation(max(op.complete or 0 for op in anomaly), "no", said))
+        description = "a reader saw a state that no serial order of the transactions gives"
+        faults.append(
+            ConsistencyViolation(max(op.complete or 0 for op in anomaly), "no", description)
+        )
     undecided = [doubt for doubt in doubts if doubt.until is None]
     unserved = _describe_failed_requests(record)
     if faults:

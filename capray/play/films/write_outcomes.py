@@ -127,7 +127,7 @@ def partition_active_at(record: Record, at_us: int) -> FaultWindow | None:
 
 def is_complete_partition(cut: FaultWindow) -> bool:
     """Return whether a network partition blocks every link between its sides in both directions."""
-    links = {(a, b) for one, other in permutations(cut.groups, 2) for a in one for b in other}
+    links = {(a, b) for side, other in permutations(cut.groups, 2) for a in side for b in other}
     return links <= set(cut.blocked)
 
 

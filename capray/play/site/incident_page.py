@@ -143,9 +143,9 @@ def _still(side: VariantGroup, moment: Moment, cast: ValueColours) -> str:
 
 
 def _panel(name: str, cell: MomentOutcome, machines: str) -> str:
-    told, small = escape(cell.told), escape(cell.small)
+    result, small = escape(cell.told), escape(cell.small)
     return PANEL.format(
-        kind=cell.kind, name=escape(name), machines=machines, told=told, small=small
+        kind=cell.kind, name=escape(name), machines=machines, told=result, small=small
     )
 
 

@@ -182,9 +182,9 @@ def _is_refused(fault: FaultWindow, scene: Scene) -> bool:
 def _operation_outcome(film: Film, op: FilmOperation, at: int, after: int) -> MomentOutcome:
     """Describe the result of one client operation, including whether it was stale or later lost."""
     if op.all_tries:
-        told, kind, more = op.all_tries
+        caption, kind, more = op.all_tries
         return MomentOutcome(
-            told,
+            caption,
             more,
             kind if kind in (OK, WRONG) else NONE,
             accounts_snapshot_time_us(film, op, after),
@@ -196,8 +196,8 @@ def _operation_outcome(film: Film, op: FilmOperation, at: int, after: int) -> Mo
         return MomentOutcome("no", op.then, OK, at)
     if op.type != "ok":
         is_silent = op.type != "fail" or (op.error or "").startswith("timeout")
-        said = "no answer" if is_silent else "refused"
-        return MomentOutcome(said, op.then.rpartition("; ")[2].partition(":")[0], NONE, at)
+        failure = "no answer" if is_silent else "refused"
+        return MomentOutcome(failure, op.then.rpartition("; ")[2].partition(":")[0], NONE, at)
     if op.f not in READS:
         if op.lost:
             return MomentOutcome("ok, but lost", "nobody can read it in the end", WRONG, at)
@@ -209,8 +209,8 @@ def _operation_outcome(film: Film, op: FilmOperation, at: int, after: int) -> Mo
     if not op.stale:
         return MomentOutcome(result, "", OK, at)
     newer = _missed_value(film, op, result)
-    told = "finds nothing" if result == "nothing" else f"{result}, out of date"
-    return MomentOutcome(told, f"{newer} was answered ok" if newer else "", WRONG, at)
+    caption = "finds nothing" if result == "nothing" else f"{result}, out of date"
+    return MomentOutcome(caption, f"{newer} was answered ok" if newer else "", WRONG, at)
 
 
 def _lock_outcome(film: Film, op: FilmOperation, at: int) -> MomentOutcome:
@@ -224,7 +224,7 @@ def _lock_outcome(film: Film, op: FilmOperation, at: int) -> MomentOutcome:
 
 def _format_result(result: Any) -> str:
     if isinstance(result, list):
-        return join_names([str(one) for one in result]) if result else "nothing"
+        return join_names([str(value) for value in result]) if result else "nothing"
     return "nothing" if result is None else str(result)
 
 

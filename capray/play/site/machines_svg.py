@@ -33,7 +33,7 @@ def make_literal_colours(dark: bool = False) -> Colours:
     def colour(name: str) -> str:
         person, _, edge = name.partition("-")
         if person in LOOK.people:
-            return LOOK.people[person][2 * dark + bool(edge)]
+            return LOOK.people[person][(2 if dark else 0) + (1 if edge else 0)]
         return (DARK if dark else LIGHT)[name]
 
     return colour

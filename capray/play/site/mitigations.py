@@ -118,7 +118,7 @@ class MitigationTable(NamedTuple):
     @property
     def best(self) -> Mitigation | None:
         """The recommended mitigation, or None if none is marked as the best."""
-        return next((one for one in self.tried if one.best), None)
+        return next((mitigation for mitigation in self.tried if mitigation.best), None)
 
 
 def parse_mitigation_spec(raw: Mapping[str, Any]) -> MitigationSpec | None:
@@ -211,8 +211,8 @@ def build_mitigation_table(incident: Path, raw: dict[str, Any]) -> MitigationTab
 
 def _story_cell(run: MitigationResult, was: MitigationResult) -> MitigationCell:
     is_said = run.came.endswith(("lost", "out of date")) or run.came in run.wrong
-    said = "ok, and kept" if (run.came, was.came) == ("ok", "ok, and lost") else run.came
-    return MitigationCell(said, "" if is_said else run.wrong, WRONG if run.wrong else "")
+    result = "ok, and kept" if (run.came, was.came) == ("ok", "ok, and lost") else run.came
+    return MitigationCell(result, "" if is_said else run.wrong, WRONG if run.wrong else "")
 
 
 def _partition_cell(outage: PartitionImpact) -> MitigationCell:

@@ -135,8 +135,8 @@ class Card:
         )
         self.text(x + 22, y + 38, format_duration(moment.at), 20, "faint")
         lines = wrap(f"{moment.broke} {moment.says}".strip(), int((wide - 44) / LETTER_PX))[:3]
-        for i, said in enumerate(lines):
-            self.text(x + 22, y + 68 + 27 * i, said, 22)
+        for i, line in enumerate(lines):
+            self.text(x + 22, y + 68 + 27 * i, line, 22)
         inside, across, down = machines
         begin, end = y + 54 + 27 * len(lines), y + high - 64
         scale = min((wide - 30) / across, (end - begin) / down, 1.9)

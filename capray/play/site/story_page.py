@@ -113,8 +113,8 @@ def render_story_table(side: VariantGroup) -> str:
     parts.append(f'<div class="event end">{films[0].verdict.question}</div>')
     for name, film in zip(side.columns, films):
         last = verdict_cell(film)
-        said = escape(last.told) + _small(last)
-        parts.append(f'<div class="end {last.kind}" data-name="{escape(name)}">{said}</div>')
+        verdict = escape(last.told) + _small(last)
+        parts.append(f'<div class="end {last.kind}" data-name="{escape(name)}">{verdict}</div>')
     many = " three" if len(films) > 2 else ""
     return f'<div class="story{many}" style="--columns:{len(films)}">{"".join(parts)}</div>'
 

@@ -68,8 +68,8 @@ def presentation_from_dict(raw: dict[str, Any], file: Path, variant: str = "") -
     names = dict(zip(("", *variants), incident.columns)) if incident else {}
     if len(names) != 1 + len(variants) or (incident and len(incident.columns) != len(names)):
         names = {}  # The incident's column names do not match this story's variants.
-    beside = [name for name, one in variants.items() if "steps" not in one]
-    alone = [name for name, one in variants.items() if "steps" in one]
+    beside = [name for name, fields in variants.items() if "steps" not in fields]
+    alone = [name for name, fields in variants.items() if "steps" in fields]
     if variant:
         beside, alone = [], []
     shown = [_record_to_end(build_stage_from_dict(raw, variant=name)) for name in (variant, *alone)]
@@ -82,7 +82,7 @@ def presentation_from_dict(raw: dict[str, Any], file: Path, variant: str = "") -
         line=incident.line if incident else str(raw.get("story") or file.stem),
         source=str(raw.get("source", "")),
         policy=str(raw.get("policy", "")),
-        sides=tuple(VariantGroup(own, one) for own, one in zip(columns, shown)),
+        sides=tuple(VariantGroup(own, player_data) for own, player_data in zip(columns, shown)),
         shows=incident.shows if incident else (),
         story=str(raw.get("story", "")),
         helps=build_mitigation_table(file, raw) if incident else None,

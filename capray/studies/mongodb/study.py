@@ -205,7 +205,7 @@ def _beside(real: RealMeasurement, measure: str, rows: list[Row]) -> Answer:
     """Check whether a real value lies in the simulated range, allowing for its precision."""
     values = [float(row[measure]) for row in rows if row[measure] is not None]
     published, source = real.measured[measure], SOURCES[real.source]
-    slack = {"election": 0, "lost": source.exact_s * source.rate * bool(published)}
+    slack = {"election": 0, "lost": source.exact_s * source.rate if published else 0.0}
     exact = slack.get(measure, source.exact_s)
     least, most = min(values, default=None), max(values, default=None)
     within = bool(values) and min(values) - exact <= published <= max(values) + exact

@@ -97,8 +97,8 @@ class ndarray:
         view, chosen = _indexed(self, at)
         places, shape = _chosen_places(view, chosen)
         kind = type(self.base[0]) if self.base else int
-        for place, one in zip(places, _spread(asarray(value), shape)):
-            self.base[place] = kind(one)
+        for place, element in zip(places, _spread(asarray(value), shape)):
+            self.base[place] = kind(element)
 
     def lines(self, axis: int) -> list[list[Any]]:
         """Return the elements along `axis` as one list for each position on the other axes."""
@@ -151,19 +151,19 @@ def asarray(given: Any, dtype: Kind | None = None) -> ndarray:
         values, shape = [given], list[int]()
         while values and isinstance(values[0], (list, tuple, range, ndarray)):
             shape.append(len(values[0]))
-            values = [one for part in values for one in part]
+            values = [element for part in values for element in part]
         given = ndarray(values, tuple(shape))
-    found: ndarray = given if dtype is None else given.astype(dtype)
-    return found
+    converted: ndarray = given if dtype is None else given.astype(dtype)
+    return converted
 
 
 def each(does: Callable[..., Any], *given: Any) -> Any:
     """Apply the function `does` element by element, with numpy's broadcasting of the arguments."""
-    arrays = [asarray(one) for one in given]
+    arrays = [asarray(argument) for argument in given]
     shape = _common_shape(arrays)
     if not shape:
         return does(*given)
-    columns = [_spread(one, shape) if one.shape else repeat(one.base[0]) for one in arrays]
+    columns = [_spread(array, shape) if array.shape else repeat(array.base[0]) for array in arrays]
     return ndarray(list(map(does, *columns)), shape)
 
 
@@ -201,8 +201,8 @@ def _sums(start: int, offsets: Sequence[Sequence[int]]) -> list[int]:
 
 def _common_shape(arrays: Sequence[ndarray]) -> Shape:
     lengths: list[int] = []
-    for back in range(1, 1 + max(one.ndim for one in arrays)):
-        longer = {one.shape[-back] for one in arrays if one.ndim >= back} - {1}
+    for back in range(1, 1 + max(array.ndim for array in arrays)):
+        longer = {array.shape[-back] for array in arrays if array.ndim >= back} - {1}
         lengths.insert(0, max(longer, default=1))
     return tuple(lengths)
 
@@ -261,10 +261,10 @@ def _chosen_places(view: ndarray, chosen: dict[int, ndarray]) -> tuple[list[int]
     return _sums(view.start, offsets), (*view.shape[:first], *shape, *view.shape[last:])
 
 
-def _divide(one: float, other: float) -> float:
-    if other:
-        return one / other
-    return math.copysign(math.inf, one) if one else math.nan
+def _divide(dividend: float, divisor: float) -> float:
+    if divisor:
+        return dividend / divisor
+    return math.copysign(math.inf, dividend) if dividend else math.nan
 
 
 def _add_operator(name: str, does: Callable[[Any, Any], Any]) -> None:

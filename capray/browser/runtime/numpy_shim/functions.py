@@ -26,10 +26,10 @@ class _Choice:
         self.does = does
 
     def __call__(self, one: Any, other: Any, out: ndarray | None = None) -> Any:
-        found = each(self.does, one, other)
+        chosen = each(self.does, one, other)
         if out is None:
-            return found
-        out[:] = found
+            return chosen
+        out[:] = chosen
         return out
 
     def accumulate(self, given: ndarray) -> ndarray:
@@ -78,7 +78,7 @@ def frombuffer(given: bytes, dtype: Kind) -> ndarray:
 
 def concatenate(parts: Sequence[Any]) -> ndarray:
     arrays = [asarray(part) for part in parts]
-    values = [one for part in arrays for one in part.values()]
+    values = [element for part in arrays for element in part.values()]
     return ndarray(values, (sum(map(len, arrays)), *arrays[0].shape[1:]))
 
 
@@ -87,7 +87,13 @@ def append(given: Any, more: Any) -> ndarray:
 
 
 def repeat(given: ndarray, counts: Any) -> ndarray:
-    return ndarray([one for some in each(lambda one, n: [one] * n, given, counts) for one in some])
+    return ndarray(
+        [
+            element
+            for some in each(lambda element, n: [element] * n, given, counts)
+            for element in some
+        ]
+    )
 
 
 def array_split(given: ndarray, count: int) -> list[ndarray]:
@@ -117,7 +123,7 @@ def unique(given: Any, return_inverse: bool = False) -> Any:
 
 def searchsorted(line: Any, values: Any, side: str = "left") -> Any:
     find, ordered = bisect_left if side == "left" else bisect_right, list(line)
-    return each(lambda one: find(ordered, one), values)
+    return each(lambda value: find(ordered, value), values)
 
 
 # ---- Counting ------------------------------------------------------------------------------------
@@ -168,12 +174,12 @@ def clip(given: Any, low: float, high: float) -> Any:
 
 
 def frompyfunc(does: Callable[..., Any], *_: int) -> Callable[..., Any]:
-    return lambda *given: each(does, *given)
+    return lambda *arguments: each(does, *arguments)
 
 
 abs, exp = frompyfunc(builtins.abs), frompyfunc(math.exp)
-log = frompyfunc(lambda one: math.log(one) if one > 0 else math.nan if one else -math.inf)
-rint = frompyfunc(lambda one: float(round(one)))
+log = frompyfunc(lambda x: math.log(x) if x > 0 else math.nan if x else -math.inf)
+rint = frompyfunc(lambda x: float(round(x)))
 
 
 def interp(given: Any, at: Any, values: Any, left: float, right: float) -> Any:
