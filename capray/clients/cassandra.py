@@ -6,9 +6,9 @@ cassandra/connection.py (ConnectionHeartbeat).
 
 - The driver learns all nodes and their data centres from the first node that responds, and treats
   that node's data centre as local. It uses remote nodes only if `used_hosts_per_remote_dc` allows.
-- A query plan starts with the key's replicas in ring order, so all clients of a key share one
-  coordinator while it is up. The other nodes follow in round-robin order, and disconnected nodes
-  are skipped.
+- A query plan starts with the key's replicas in the local data centre, in ring order, so all
+  clients of a key share one coordinator while it is up. The other nodes follow in round-robin
+  order, and disconnected nodes are skipped.
 - If a connection breaks, the request moves to the next node of its plan (on_request_error).
   UNAVAILABLE is retried only if the request has not been retried before (on_unavailable). Timeouts
   go to the application (on_read_timeout, on_write_timeout).
@@ -189,9 +189,7 @@ class CassandraDriver(RenewedLocks):
         return [*replicas, *others, *far]
 
     def _next(self, request: Request) -> None:
-        """Send a request to the next connected node of its plan, or fail it with
-        NoHostAvailable.
-        """
+        """Send a request to the next connected node of its plan, or end it with NoHostAvailable."""
         plan = self.plans[request.id]
         while plan:
             node = plan.pop(0)

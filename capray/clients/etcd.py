@@ -12,7 +12,8 @@ concurrency/mutex.go in client/v3.
 - If a connection breaks, reads and unsent writes are retried on another member. A write that was
   sent has an unknown outcome. The client reconnects after 1 s, with a backoff factor of 1.6 up to
   120 s (gRPC's connection-backoff.md).
-- An increment repeats a read and a compare-and-set until it succeeds (concurrency/stm.go).
+- An increment is a read and a compare-and-set, which are repeated if the comparison fails
+  (concurrency/stm.go).
 - A session is a lease that the client renews through one member, three times per TTL. If no renewal
   is confirmed for one TTL, the session ends (`Done()`) and its locks are lost.
 

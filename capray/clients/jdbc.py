@@ -111,7 +111,7 @@ class ConnectTimeouts:
 
 
 class Jdbc(Libpq):
-    """The connection of one Java application."""
+    """The pgjdbc connection of one Java application to a list of PostgreSQL servers."""
 
     name = "jdbc"
     claims = (

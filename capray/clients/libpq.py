@@ -54,7 +54,7 @@ class LibpqSettings(Settings, frozen=True):
 
 
 class Libpq(Library):
-    """The connection of one application."""
+    """The libpq connection of one application to a list of PostgreSQL servers."""
 
     name = "libpq"
     claims = (
@@ -89,7 +89,10 @@ class Libpq(Library):
             self._query(request)
 
     def patience_us(self, request: Request) -> int:
-        """Return how long `request` may wait before the connection is closed. 0 means no limit."""
+        """Return the microseconds that `request` may wait before its connection is closed.
+
+        A result of 0 means no limit.
+        """
         return 0 if self.settings.patient or request.f == "acquire" else request.timeout_us
 
     def _query(self, request: Request) -> None:
@@ -190,7 +193,7 @@ class Libpq(Library):
             self._ask_host(peer)
 
     def _judge(self, outcome: str, value: Any, error: str | None) -> None:
-        """Handle the response to the startup packet. If the host fits, send the waiting
+        """Handle the response to the startup packet. If the host is suitable, send the waiting
         requests.
         """
         if self.turn == NOBODY or error == self.broken:

@@ -163,8 +163,9 @@ class SentinelClient(RenewedLocks):
     def on_lost(self, server: int, requests: list[Request]) -> None:
         """Handle a reset or refused connection by moving on to the next server that Sentinel named.
 
-        Commands that were never sent go to that next server. All other commands fail, except that a
-        lock request is repeated.
+        Commands that were never sent go to that next server, if there is one. All other commands
+        end with an error, except that the application's request for a lock is repeated. The outcome
+        of a write that was sent is unknown.
         """
         for pool in self.pools.values():
             if pool.server == server:
@@ -184,8 +185,8 @@ class SentinelClient(RenewedLocks):
                 pool.others = []
 
     def _overdue(self, number: int) -> None:
-        """Time out a command, and close its connection if the server has sent nothing since
-        then.
+        """Time out a command, and close its connection if the server has been silent since the
+        command was sent.
         """
         server, at = self.sent.pop(number)
         if self.renewed[server] <= at:

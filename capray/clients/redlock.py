@@ -2,8 +2,8 @@
 Redis" (Redis documentation).
 
 The client requests a lock from all servers at once, and waits up to 50 ms for their responses. It
-holds the lock if a majority grants it, until the TTL expires. Otherwise it releases the lock on all
-servers and retries after a random pause.
+holds the lock if a majority grants it, and then renews the lock three times per TTL. If no majority
+grants the request, the client releases the lock on all servers and retries after a random pause.
 
 Simplifications:
 

@@ -45,7 +45,11 @@ class TransactionAttempt:
     def __init__(
         self, request: int, order: TransactionRequest, number: int, to: int, tries: int = 1
     ) -> None:
-        """`to` is the server that the request names, or -1. `tries` includes this attempt."""
+        """Create an attempt to run the transaction `order`.
+
+        `to` is the server that the request names, or -1. `tries` counts the attempts so far,
+        including this attempt.
+        """
         self.request, self.order, self.number, self.to, self.tries = (
             request,
             order,
@@ -180,8 +184,9 @@ class Application(Libpq):
             self._proceed([step[2] for step in outcome.steps])
 
     def _overdue(self, attempt: TransactionAttempt) -> None:
-        """Time out an attempt at its deadline, unless the attempt runs and the client is
-        patient.
+        """Time out a transaction attempt at its deadline.
+
+        With the setting `patient`, only an attempt that is still queued times out.
         """
         if attempt not in self.queue:
             return

@@ -89,8 +89,10 @@ class ApplicationSettings(LibpqSettings, frozen=True, kw_only=True):
     isolation: Isolation | None = None
 
     def opening(self, row: str) -> int:
-        """Return the initial value of `row`: a balance, 1 for a doctor on call, or 0 for
-        a counter.
+        """Return the initial value of `row`.
+
+        Unless `balances` names the row, the value is `balance` for an account, 1 for a doctor on
+        call, and 0 for a counter.
         """
         usual = {"transfers": self.balance, "on_call": 1, "counters": 0}[self.work]
         return self.balances.get(row, usual)

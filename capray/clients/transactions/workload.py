@@ -24,8 +24,10 @@ def generate_transactions(
     usual: Iterator[tuple[str, str, object, int]],
     stream: Stream,
 ) -> Iterator[Asked]:
-    """Turn the `usual` reads and writes of k0, k1, ... into transactions. `client` counts
-    from 0.
+    """Turn a client's generated reads and writes, `usual`, into transactions.
+
+    A read becomes a check of up to 10 rows, and a write becomes a transfer or an increment of the
+    client's counter. `client` is the client's index, counted from 0.
     """
     name: Callable[[int], str] = ("account{}" if how.work == "transfers" else "counter{}").format
     for f, key, _, gap in usual:

@@ -95,8 +95,9 @@ class Members:
     def may_add(self, node: int, learner: bool) -> str:
         """Return etcd's error for adding `node` now, or "" if it may be added (mayAddMember).
 
-        A quorum of the enlarged cluster must have started, and this member must have been connected
-        to all voters for 5 s.
+        With `strict_reconfig_check`, this member must have been connected to all voters for 5 s. A
+        quorum of the enlarged cluster must also have started, unless the new member is a learner or
+        the second voter.
         """
         voters = self.raft.voters
         if node in voters or node in self.raft.learners:
@@ -113,8 +114,9 @@ class Members:
         """Return etcd's error for removing `node` now, or "" if it may be removed
         (mayRemoveMember).
 
-        A quorum of the remaining voters must have started. A voter that is still connected may be
-        removed only if the other connected voters form a quorum.
+        With `strict_reconfig_check`, a voter may be removed only if a quorum of the remaining
+        voters has started. If that voter is still connected, it may be removed only if the other
+        connected voters form a quorum.
         """
         voters = self.raft.voters
         if node not in voters and node not in self.raft.learners:

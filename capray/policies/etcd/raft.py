@@ -385,8 +385,8 @@ class Raft(Elections):
             self.say(self.lead, message)
 
     def confirm(self, reader: int, round: int) -> None:
-        """Start confirming leadership for a read, or postpone the read until this term has a
-        commit.
+        """Start confirming leadership for a read, or postpone the read until the leader has
+        committed an entry in its term.
 
         A single voter, or a leader that uses lease reads, responds without sending heartbeats.
         """

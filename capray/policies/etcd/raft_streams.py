@@ -75,8 +75,9 @@ class Streams:
 
     # ---- sending and receiving -------------------------------------------------------------------
     def post(self, peer: int, message: Message) -> bool:
-        """Send a message to a peer by stream or pipeline. Return False if the peer is
-        unreachable.
+        """Send a message to a peer by stream or pipeline, and return False if neither is open.
+
+        A message to a node that is not a peer is dropped, and the result is True.
         """
         if peer not in self.peers:
             return True

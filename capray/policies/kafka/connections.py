@@ -212,8 +212,10 @@ class Connections:
         return any(link.state in (DIALLED, GREETED) for link in self.links.values())
 
     def ready(self, node: int) -> bool:
-        """Return whether a request can be sent to `node`, and connect first if backoff allows
-        it.
+        """Return whether a request can be sent to `node` now.
+
+        If the connection is closed, start to connect, or schedule a wake-up for the end of the
+        reconnect backoff.
         """
         link = self.link(node)
         if link.state == CLOSED:

@@ -6,8 +6,8 @@ The sources are KafkaConsumer, Fetcher and SubscriptionState.
   before its timeout, which may be none.
 - The real poll() returns nothing both if the consumer is up to date and if no broker can be
   reached. The history tells the two apart, so that availability means the same as for other
-  databases. An empty poll succeeds if the leader answers the consumer's fetch, and otherwise it is
-  recorded as a timeout.
+  databases. An empty poll succeeds if the leader answers the consumer's fetch, or if the leader may
+  still hold that fetch for longer than `poll_timeout`. Otherwise the poll is recorded as a timeout.
 - After a leader change, the consumer asks the new leader where the epoch of its last record ends
   (OffsetsForLeaderEpoch). If the log was truncated before the consumer's position, the consumer
   moves back without reporting an error.

@@ -133,8 +133,8 @@ class Controller:
         self._write(records, self._answers(src, asked, BrokerRegistered, epoch))
 
     def on_heartbeat(self, src: int, asked: BrokerHeartbeat) -> None:
-        """Renew a broker's session, and unfence the broker once it has caught up with the
-        metadata.
+        """Renew a broker's session, and unfence the broker once it has read the metadata log up to
+        its own registration.
         """
         if self.image is None:
             self.server.answer(src, asked, HeartbeatHeard, NOT_CONTROLLER, True)

@@ -87,8 +87,8 @@ class FetchMetadata(Question, frozen=True):
 
 
 class FetchedMetadata(Answer, frozen=True):
-    """A response with metadata log entries. If the logs diverge, `parts` is the epoch and
-    offset.
+    """A response with metadata log entries. If the logs diverge, `parts` holds the epoch and the
+    offset at which they diverge.
     """
 
     epoch: int

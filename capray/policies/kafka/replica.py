@@ -197,8 +197,10 @@ class Kafka(Replica):
             self.broker.wait_for_no_more()
 
     def announce(self, partition: Partition) -> None:
-        """Report this node's role, if the topic partition's preferred leader is the first
-        broker.
+        """Record this node's role (leader, follower or lagging) in a topic partition.
+
+        A node has only one role in the trial's record, so only topic partitions whose preferred
+        leader is the first broker count.
         """
         if partition.replicas[0] == self.first:
             in_sync = FOLLOWER if self.node in partition.isr else LAGGING

@@ -100,7 +100,10 @@ class Driver:
             operation.line.close()
 
     def _end(self, operation: Operation, outcome: str, value: Any, error: str | None) -> None:
-        """Report the outcome of a request. A failure is unknown if a try may have taken effect."""
+        """Report the outcome of a request to the application.
+
+        A failure is reported as an unknown outcome if any attempt may have taken effect.
+        """
         self.forget(operation.request.id)
         unsure = outcome == "fail" and operation.may_be_done
         self.tell(operation.request, "info" if unsure else outcome, value, error)
@@ -173,8 +176,8 @@ class Driver:
             self._end(operation, "ok", None, None)
 
     def _clear_pool(self, node: int, interrupts: bool) -> None:
-        """Close the idle connections to `node`. With `interrupts`, also fail the pending
-        requests.
+        """Close the idle connections to `node`. With `interrupts`, also close the busy connections,
+        whose requests are then retried or end with an error.
         """
         for line in list(self.pools.get(node, ())):
             then = line.then

@@ -173,7 +173,10 @@ class Election:
         self._count(dry_run)
 
     def _count(self, dry_run: bool) -> None:
-        """Proceed if a majority has voted for this member, and give up if all votes are in."""
+        """Advance this member's candidacy once a majority has voted for it.
+
+        The member withdraws if all votes are in and it has no majority.
+        """
         if self.votes is None:
             return
         if len(self.votes) >= self.needed:

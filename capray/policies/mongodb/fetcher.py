@@ -64,7 +64,9 @@ class Fetcher:
     def look_for_source(self) -> None:
         """Choose a sync source if this member has none: the nearest member that is ahead of it.
 
-        The primary is preferred unless another member is more than 5 ms nearer.
+        The primary is preferred unless another member is more than 5 ms nearer. A member that lags
+        by over 30 s is chosen only if there is no other. Without `chaining_allowed`, a secondary
+        chooses only the primary.
         """
         me = self.me
         if self.source is not None or me.state == ARBITER or me.is_writable:
@@ -121,7 +123,11 @@ class Fetcher:
 
     # ---- responses from the sync source ----------------------------------------------------------
     def _take(self, answer: Batch | Diverged | str) -> None:
-        """Handle a batch, a divergence or a failure of the oplog cursor, which is retried once."""
+        """Handle a batch, a divergence or a failure of the oplog cursor.
+
+        A failed cursor is restarted once, unless its source is down and another member is ahead of
+        this member.
+        """
         source, line = self.source, self.line
         assert source is not None and line is not None
         if isinstance(answer, Batch) and answer.after == self.me.oplog.last:

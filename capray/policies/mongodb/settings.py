@@ -180,8 +180,8 @@ class MongoSettings(ClientSettings, frozen=True):
         return tuple(node for node in range(nodes) if node not in self.arbiters)
 
     def voters(self, nodes: int) -> tuple[int, ...]:
-        """Return the voting members: all arbiters and the first data-bearing members, up to
-        seven.
+        """Return the voting members: all arbiters and the first data-bearing members, at most seven
+        in total.
         """
         return (*self.holders(nodes)[: MOST_VOTERS - len(self.arbiters)], *self.arbiters)
 

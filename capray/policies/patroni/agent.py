@@ -49,7 +49,10 @@ class Agent:
     def __init__(
         self, owner: Patroni, instance: Instance, etcd: tuple[int, ...], lease: int
     ) -> None:
-        """`etcd` lists the etcd nodes in order of preference. `lease` is a lease ID, or 0."""
+        """Create the agent that manages the PostgreSQL server `instance`.
+
+        `etcd` lists the etcd nodes in order of preference. `lease` is a lease ID, or 0.
+        """
         self.owner = owner
         self.settings: PatroniSettings = owner.settings
         self.threads = owner.threads
@@ -214,8 +217,10 @@ class Agent:
     def is_healthiest(self) -> Thread[bool]:
         """Return whether this member may take the leader key (is_healthiest_node).
 
-        A standby qualifies if it does not lag too far, and no member that responds within 2 s is a
-        primary or is ahead. In failsafe mode, the standby must also be on the failsafe list.
+        A primary always qualifies. A standby qualifies if it does not lag too far, and no member
+        that responds within 2 s is a primary or is ahead. In failsafe mode, the standby must also
+        be on the failsafe list. In synchronous mode, only the last primary and its synchronous
+        standby compete, and the last primary may be ahead.
         """
         me, members = self.owner.node, self.members
         if self.instance.state == PRIMARY:
@@ -234,8 +239,8 @@ class Agent:
         return True
 
     def lags(self, lsn: int) -> bool:
-        """Return whether `lsn` is more than maximum_lag_on_failover behind the primary
-        (is_lagging).
+        """Return whether `lsn` is more than maximum_lag_on_failover behind the last position that
+        the primary published in etcd (is_lagging).
         """
         lag: int = (self.client.value(STATUS) or 0) - lsn
         return lag * RECORD_BYTES > self.settings.maximum_lag_on_failover
@@ -274,7 +279,8 @@ class Agent:
     def rewind(self) -> Thread[bool]:
         """Rewind a server that has diverged from the leader, and return whether it was rewound.
 
-        This follows _handle_rewind_or_reinitialize.
+        Nothing happens unless `use_pg_rewind` is set and the leader responds as a primary. This
+        follows _handle_rewind_or_reinitialize.
         """
         if not (self.settings.use_pg_rewind and self.may_differ and self.leader >= 0):
             return False
@@ -363,7 +369,11 @@ class Agent:
         self.threads.start("action", self.start(-1 if self.has_lock else self.leader))
 
     def bootstrap(self) -> Thread[None]:
-        """Run a cycle without data: release the leader key if held, or else clone the leader."""
+        """Run an HA cycle for a server with an empty data directory.
+
+        The agent releases the leader key if it holds the key, and otherwise clones the leader if
+        there is one.
+        """
         if self.has_lock:
             yield from self.release_lock()
         elif self.leader >= 0:
@@ -396,8 +406,9 @@ class Agent:
             yield Wait("server")
 
     def without_store(self) -> Thread[None]:
-        """Demote a primary that cannot reach etcd, unless failsafe mode holds
-        (_handle_dcs_error).
+        """Demote a primary that cannot reach etcd (_handle_dcs_error).
+
+        In failsafe mode, the primary stays if all members on the failsafe list accept it.
         """
         if not self.instance.leads:
             return

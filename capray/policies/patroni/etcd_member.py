@@ -63,7 +63,8 @@ class Watch(Call, frozen=True):
 
 
 class Answered(Call, frozen=True):
-    """The response to `Submit` (whether the condition held) or to `Renew` (microseconds).
+    """The response to `Submit` (whether the condition held) or to `Renew` (the lease's TTL in
+    microseconds, or 0 if the lease is gone).
 
     `value` is None if the request failed.
     """
@@ -91,7 +92,7 @@ class EtcdMember(Etcd):
     MESSAGES = (*Etcd.MESSAGES, *messages_in(__name__))
 
     def __init__(self, owner: Patroni, members: tuple[int, ...], keys: Keys) -> None:
-        """`members` lists the nodes of all etcd members, and `keys` is their initial state."""
+        """Create the member with the initial state `keys`. `members` lists all etcd nodes."""
         super().__init__(owner.node, owner.nodes, EtcdSettings(), owner.stream)
         self.owner = owner
         self.first_members = members

@@ -82,7 +82,8 @@ class Instance(Server):
         self.look_whether_stopped()
 
     def look_whether_stopped(self) -> None:
-        """Complete a fast shutdown once the final checkpoint is flushed here and on all standbys.
+        """Complete a fast shutdown once the final checkpoint is flushed on this server and on all
+        connected standbys.
 
         Callers invoke this after every event that could satisfy the condition.
         """
@@ -169,8 +170,9 @@ class Instance(Server):
         """Run pg_rewind against a primary with this timeline, history and WAL.
 
         The records after the last common ancestor are dropped. Patroni remarks that pg_rewind
-        cannot always go back to an older timeline, but here it always succeeds. Without `records`, the
-        primary must be on a later timeline, because only its forks are compared."""
+        cannot always go back to an older timeline, but here it always succeeds. Without `records`,
+        the primary must be on a later timeline, because only its forks are compared.
+        """
         if records is None:
             keep = min(self.log.lsn, *(lsn for later, lsn in forks if later > self.log.timeline))
         else:

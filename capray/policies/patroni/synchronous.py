@@ -53,7 +53,8 @@ class SynchronousMode:
     def take_over(self, node: int) -> Thread[bool]:
         """Record `node` as the primary without a synchronous standby, before its promotion.
 
-        Return False if another member has changed the `sync` key in the meantime.
+        Return False if another member has changed the `sync` key in the meantime. Without
+        `synchronous_mode`, do nothing and return True.
         """
         if not self.on:
             return True

@@ -12,8 +12,9 @@ one state per timer tick:
   unreachable replica also occupies one of these slots.
 - UPDATE_CONFIG: It starts to monitor the new primary.
 
-An election without a winner ends after 10 s. After starting a failover or voting for another
-Sentinel, a Sentinel waits twice `failover_timeout` before it starts a new failover.
+An election without a winner ends after 10 s, or after `failover_timeout` if that is shorter. After
+starting a failover or voting for another Sentinel, a Sentinel waits twice `failover_timeout` before
+it starts a new failover.
 
 Source: the sections "FAILOVER" and "Failover state machine implementation" in sentinel.c of Redis
 7.0.
@@ -73,7 +74,7 @@ class Failover:
         self.promoted = NOBODY
 
     def start_if_needed(self, now: int) -> bool:
-        """Start a failover in a new epoch unless one is running or recent, and return if it
+        """Start a failover in a new epoch unless one is running or recent, and return whether it
         started.
 
         The caller has found the primary objectively down (sentinelStartFailoverIfNeeded).
@@ -145,8 +146,9 @@ class Failover:
     def best_replica(self, now: int) -> Watched | None:
         """Return the replica to promote, or None if no replica is eligible (sentinelSelectSlave).
 
-        Among the replicas that have responded recently, the lowest priority number wins, then the
-        highest replication offset, then the lowest run ID.
+        A replica is eligible if it has responded recently, its priority is not 0, and its
+        replication link has not been down for too long. Among these replicas, the lowest priority
+        number wins, then the highest replication offset, then the lowest run ID.
         """
         sentinel = self.sentinel
         master = sentinel.redis[sentinel.master]
@@ -211,7 +213,8 @@ class Failover:
     def _detect_end(self, now: int, replicas: list[Watched]) -> None:
         """End the reconfiguration once each replica is done or down, or `failover_timeout` is over.
 
-        This follows sentinelFailoverDetectEnd.
+        The reconfiguration does not end while the promoted replica is down
+        (sentinelFailoverDetectEnd).
         """
         if self.sentinel.redis[self.promoted].s_down:
             return

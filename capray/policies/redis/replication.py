@@ -93,8 +93,8 @@ class Server:
         return self.base + len(self.log)
 
     def link_down_us(self) -> int:
-        """Return how long this replica's link has been down (master_link_down_since_seconds in
-        INFO).
+        """Return for how many microseconds this replica's link has been down
+        (master_link_down_since_seconds in INFO).
 
         The result is -1 s if the link has not been up since the process started or was last a
         primary.

@@ -2,9 +2,10 @@
 
 The Sentinel's timer ticks every 52 to 100 ms, because it draws a new `hz` from 10 to 19 each time.
 
-- It pings each process every second. It sends INFO to each Redis every 10 s, and to a replica every
-  second while the primary or that replica's link is down. Every 2 s it sends a hello to each
-  Sentinel and to each Redis, which relays the hello to its subscribers.
+- It pings each process every second, or every `down_after` if that is shorter. It sends INFO to
+  each Redis every 10 s, and to a replica every second while the primary or that replica's link is
+  down. Every 2 s it sends a hello to each Sentinel and to each Redis, which relays the hello to its
+  subscribers.
 - A process that has not responded for `down_after` is subjectively down (SDOWN). The Sentinel then
   asks the others every second whether they see the primary down too. If `quorum` Sentinels agree,
   the primary is objectively down (ODOWN), and failover.py takes over.
@@ -233,8 +234,9 @@ class Sentinel:
             self.switch_master(self.failover.promoted)
 
     def _handle_master(self, now: int, acts: bool) -> None:
-        """Monitor the primary and, unless TILT mode clears `acts`, check ODOWN and run the
-        failover.
+        """Monitor the primary, check whether it is objectively down, and advance the failover.
+
+        `acts` is false in TILT mode, in which the Sentinel only monitors.
         """
         master = self.redis[self.master]
         if now >= master.due:
@@ -394,8 +396,9 @@ class Sentinel:
     def on_info(self, src: int, message: InfoReply) -> None:
         """Update the state of a Redis from its INFO response (sentinelRefreshInstanceInfo).
 
-        The response can confirm a promotion or a reconfiguration. A server that wrongly acts as a
-        primary, or follows the wrong primary, is told to follow the right primary.
+        The response can confirm a promotion or a reconfiguration. A server that has wrongly acted
+        as a primary for 8 s, or has followed the wrong primary for `failover_timeout`, is told to
+        follow the right primary if that primary is up.
         """
         now, instance = self.owner.now, self.redis[src]
         instance.info_at, instance.due = now, LONG_AGO_US
