@@ -35,8 +35,8 @@ class MongoClient(Library):
     )
     Settings = ClientSettings
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.lines = PeerConnections(self)
         self.driver = Driver(self, self.lines, self.settings, self.tell)
         self.driver.asks = self.asked.__setitem__

@@ -110,8 +110,8 @@ class SentinelClient(RenewedLocks):
     Settings = SentinelSettings
     broken = "connection closed by server"
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.patience = PATIENCE[self.settings.version]
         self.first = self.stream.below(len(self.servers))  # the Sentinel that is asked first
         self.pools = {name: Pool(name) for name in ("masters", "replicas")}

@@ -117,9 +117,9 @@ class PatroniSettings(ServerSettings, frozen=True):
         """Yield a note if Patroni adjusts the timeouts, as Patroni logs a warning."""
         adjusted = self.with_adjusted_timeouts()
         changes = [
-            f"{name.removesuffix('_us')} from {show_us(given)} to {show_us(used)}"
+            f"{name.removesuffix('_us')} from {show_us(configured)} to {show_us(used)}"
             for name in ("ttl_us", "loop_wait_us", "retry_timeout_us")
-            if (given := getattr(self, name)) != (used := getattr(adjusted, name))
+            if (configured := getattr(self, name)) != (used := getattr(adjusted, name))
         ]
         if changes:
             yield (

@@ -268,11 +268,11 @@ class Watched(msgspec.Struct, eq=False):
         return due
 
 
-def _sooner(due: int, one: int, other: int) -> int:
-    """Return the later of the times `one` and `other`, but at most `due`.
+def _sooner(due: int, first: int, second: int) -> int:
+    """Return the later of the times `first` and `second`, but at most `due`.
 
-    The caller guarantees that `one` is before `due`.
+    The caller guarantees that `first` is before `due`.
     """
-    if other >= due:
+    if second >= due:
         return due
-    return one if one > other else other
+    return first if first > second else second
