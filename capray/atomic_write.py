@@ -1,6 +1,6 @@
 """Write files atomically, so that a file is either replaced completely or left unchanged.
 
-All of capray writes files through this module. The text first goes into a temporary file in the
+capray writes whole files through this module. The text first goes into a temporary file in the
 same folder, which is then renamed. A full disk, a killed process or a power cut therefore leaves
 the old file, and a reader never sees a partly written file. Each writer has a temporary file of
 its own, so several processes can replace the same file at once.
@@ -22,7 +22,11 @@ TEMPORARY = ".capray-*.part"  # the glob pattern of temporary files and folders
 
 
 def replace_file(path: str | Path, text: str | bytes) -> None:
-    """Replace a file with text (as UTF-8) or bytes. Raise an OSError that names `path`."""
+    """Replace a file atomically with text (as UTF-8) or bytes.
+
+    A pipe, a device or an open descriptor is appended to instead. If writing fails, the OSError
+    names `path`.
+    """
     data = text.encode() if isinstance(text, str) else text
     try:
         if _is_a_stream(Path(path)):

@@ -1,6 +1,6 @@
 """Error messages and notes about the user's input, and the parsing and formatting of durations.
 
-Every input error is one line of the form "FIELD: VALUE is not accepted; it takes ...", which
+Most input errors are one line of the form "FIELD: VALUE is not accepted; it takes ...", which
 `invalid_value` builds. Input that is accepted but may be a mistake gets a note from `warn_input`.
 """
 

@@ -4,7 +4,7 @@ A program that was written for a release keeps working, although modules have mo
 have been renamed since. Start with `imports.py`, which makes the old names importable. It reads
 the tables in `moved_modules.py`, `moved_definitions.py`, `renamed/` and `removed_constants.py`.
 
-`manifests.py` and `variant_labels.py` read results that a release has stored. They are the only
-modules here that the rest of capray imports. All other modules hold functions and constants that
-only programs for released versions use.
+`manifests.py` and `variant_labels.py` read results that a release has stored. Apart from
+`imports.py`, they are the only modules here that the rest of capray imports. The `legacy_` modules
+and `patches.py` hold code that only programs for released versions use.
 """

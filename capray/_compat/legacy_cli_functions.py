@@ -23,14 +23,16 @@ CHECK_OPTIONS = (
 
 
 def main(files: list[str], *given: Any, **named: Any) -> None:
-    """`capray check`, which ends the program with its exit status."""
+    """Run `capray check` on `files`, and end the program with that command's exit code."""
     named.update(zip(CHECK_OPTIONS, given))
     raise SystemExit(check(files, **named))
 
 
 def draw_pngs(directory: Path) -> tuple[list[Path], str]:
-    """The figures of a results directory as PNG files in figures/; (the files, why there are
-    none)."""
+    """Save the figures of a results directory as PNG files in its folder `figures`.
+
+    Returns the files and "", or no files and the reason why they could not be saved.
+    """
     try:
         files = save_figures(directory, "png")
     except InputError as error:
@@ -39,7 +41,7 @@ def draw_pngs(directory: Path) -> tuple[list[Path], str]:
 
 
 def format_story_verdict(record: Record, measurement: Mapping[str, Any]) -> str:
-    """The last line of a story whose nodes have no names of their own."""
+    """Return the verdict line that ends a story's output, with the default node names."""
     names = Story(setup={"nodes": record.nodes}).node_names()
     return verdict_of(
         record, judging.find_trial_anomalies(without_lock_notifications(record)), names

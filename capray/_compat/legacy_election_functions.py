@@ -33,7 +33,7 @@ def run_elections(
     command: str = "",
     fresh: bool = False,
 ) -> tuple[str, list[Row]]:
-    """Run a sweep of elections as earlier versions did: each is a row.  Raises InputError."""
+    """Run a sweep of Raft elections, and return its digest and its rows. Raises InputError."""
     where = EngineConfig(engine=engine, address=address, in_flight=in_flight)
     wanted = replace(add_pilot_stage(sweep), study="raft_elections")
     digest, rows = run_sweep(wanted, directory, where, command=command, fresh=fresh)
@@ -41,24 +41,30 @@ def run_elections(
 
 
 def judged(name: str, rows: Sequence[Row], as_published: bool = True) -> list[dict[str, Any]]:
-    """The answers of a range, as `--json` prints them."""
+    """Return the study's results for one range of election timeouts, as `--json` prints them."""
     return [answer.as_json(COLUMNS) for answer in answers_for_range(name, rows, as_published)]
 
 
 def judged_split(share: float, rows: Sequence[Row]) -> dict[str, Any]:
-    """The answer of a split vote, as `--json` prints it."""
+    """Return the study's result for a split vote, as `--json` prints it."""
     return answer_for_split_vote(share, rows).as_json(COLUMNS)
 
 
 def unpublished(manifest: dict[str, Any]) -> set[str]:
-    """The ranges of a directory whose set-up is not figure 16's."""
+    """Return the labels of a manifest's timeout ranges that have no published result.
+
+    Their setup differs from that of figure 16 in the Raft paper.
+    """
     return {one.label for one in sweep_of(manifest).variants if one.note == UNPUBLISHED}
 
 
 def answers(
     labels: Sequence[str], rows: list[Row], unknown: Collection[str]
 ) -> list[dict[str, Any]]:
-    """What the experiment prints of these ranges; nothing is published of the `unknown`."""
+    """Return the study's results for the timeout ranges in `labels`, as JSON data.
+
+    `unknown` lists the ranges that have no published result to compare with.
+    """
     notes = {label: UNPUBLISHED if label in unknown else "" for label in labels}
     variants = tuple(Variant(label=label, policy="etcd", note=notes[label]) for label in labels)
     grids = (Grid(nodes=(5,), durations=("0s",)),)

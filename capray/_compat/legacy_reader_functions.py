@@ -9,11 +9,13 @@ from capray.scenario.latency.sample_files import column_of, read_samples_lines
 
 
 def process_names(path: str | Path) -> dict[int, str]:
-    """The names of a file's processes by the numbers that `read_history` gives them; of those that
-    have one."""
+    """Return the names of a history's named processes, by their numbers in `read_history`."""
     return read_file(path).names
 
 
 def read_column(path: str, column: str, field: str) -> tuple[str, list[float]]:
-    """One column of numbers, 0 or more, with its name. Raises InputError naming file and line."""
+    """Read a column of non-negative numbers from a file, and return its name and its values.
+
+    Raises InputError if the file or a cell is invalid.
+    """
     return column_of(read_samples_lines(path, field), path, column, field)

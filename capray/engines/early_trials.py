@@ -32,11 +32,11 @@ Pipe = tuple[Connection, Connection]  # The end for reading and the end for writ
 def run_while_ray_starts(
     jobs: list[Job], then: Then | None, start: Callable[[], object]
 ) -> Iterator[Ending]:
-    """Run `jobs` in order in child processes, and yield each job that finishes before Ray is up.
+    """Run `jobs` in order in child processes, and yield each result that is ready before Ray.
 
-    `start` starts Ray. It is called when the jobs of the first seed have finished, unless no job is
-    left. No job runs here without `then`, because whole records are too large to send to the
-    parent.
+    `start` starts Ray. It is called when the jobs of the first seed have finished or after
+    `MOST_S`, unless no job is left. No job runs here if there are no more jobs than CPUs, or
+    without `then`, because whole records are too large to send to the parent.
     """
     count = len(os.sched_getaffinity(0)) if sys.platform == "linux" else 0
     if then is None or len(jobs) <= count:

@@ -100,8 +100,9 @@ def apply_postprocess(scenario: Scenario, record: Record, then: Then | None) -> 
 def run_local(
     jobs: Iterable[Job], then: Then | None = None, tell: Tell | None = None
 ) -> Iterator[Ending]:
-    """Run `jobs` one after another in this process, and yield each job. This is the `local`
-    engine.
+    """Run `jobs` one after another in this process, and yield (key, outcome, 0) for each job.
+
+    This is the `local` engine.
     """
     before = gc.get_threshold()
     relax_gc()
@@ -113,7 +114,10 @@ def run_local(
 
 
 def reconcile_outcomes(on_actors: Outcome, in_task: Outcome) -> Outcome:
-    """Return the outcome of a trial that ran twice, or a TrialFailure if the two runs disagree."""
+    """Return the outcome of a trial that ran twice, or a TrialFailure if the two runs disagree.
+
+    If both runs failed, the task's failure is returned without comparing the errors.
+    """
     failed_twice = isinstance(on_actors, TrialFailure) and isinstance(in_task, TrialFailure)
     if failed_twice or _are_equal(on_actors, in_task):
         return in_task

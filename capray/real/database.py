@@ -147,20 +147,21 @@ class Database(ABC):
     async def role(self) -> str | None:
         """Return `leader` if this node's server considers itself the leader, or another word.
 
-        capray asks ten times per second. None means that the database has no roles.
+        capray asks up to ten times per second. None means that the database has no roles.
         """
         return None
 
     async def read_log(self, start: int) -> list[LogEntry] | None:
         """Return the writes that this node's replica has applied, from position `start` on.
 
-        capray asks after each call of `role`, and derives lost writes and convergence from the
-        answers. If the method returns None, the metrics that need a replica's contents are null.
+        On a node that stores data, capray asks after each successful call of `role`, and derives
+        lost writes and convergence from the answers. If the method returns None, the metrics that
+        need a replica's contents are null.
         """
         return None
 
     async def close(self) -> None:
-        """Close the client's connections and stop its threads, because its host has crashed."""
+        """Close the client's connections and stop its threads, after a host crash or the trial."""
         return
 
 

@@ -102,7 +102,7 @@ class NetworkActor:
 
     # ---- services for `RealFault` ----------------------------------------------------------------
     def now_us(self) -> int:
-        """Return the time since the start of the trial."""
+        """Return the microseconds since the start of the trial."""
         return round((time.monotonic() - self.origin_s) * 1e6)
 
     def schedule(self, due_us: int, priority: int, action: Callable[[], None]) -> None:

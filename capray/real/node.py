@@ -82,7 +82,7 @@ class Node:
         self.max_lag_us = 0
 
     def now_us(self) -> int:
-        """Return the time since the start of the trial."""
+        """Return the microseconds since the start of the trial."""
         return round((time.monotonic() - self.origin_s) * 1e6)
 
     # ---- starting the cluster --------------------------------------------------------------------
@@ -148,7 +148,10 @@ class Node:
 
     # ---- faults ----------------------------------------------------------------------------------
     async def crash(self, is_host_lost: bool) -> None:
-        """Kill the servers. A lost host also takes the client's connections and open requests."""
+        """Kill the servers, and end the client's pending requests with an error.
+
+        If the host is lost, also close the client's connections and replace the client.
+        """
         self.outage = "host down" if is_host_lost else self.outage or "connection refused"
         self.role = None
         self.servers.kill()

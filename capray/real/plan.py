@@ -164,6 +164,9 @@ def simulate_first_leader(scenario: Scenario, seed: int) -> int | None:
 
     The real cluster gets the same leader where possible. A fault then hits the same nodes, so the
     same clients are on each side of a partition, and a story can name its leader.
+
+    If no node leads at that time, the result is the first leader afterwards, or None if no leader
+    is ever elected. The result is 0 for a policy without a leader.
     """
     if not scenario.policy_class.has_leader:
         return 0

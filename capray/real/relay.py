@@ -49,7 +49,7 @@ class Impairment:
 
 
 class PacketPath:
-    """The decision when each packet arrives, and whether it arrives at all. It does no I/O."""
+    """The model that decides whether and when each packet arrives. It does no I/O."""
 
     def __init__(self, scenario: Scenario, seed: int) -> None:
         self.link = link = scenario.link_used

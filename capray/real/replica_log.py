@@ -2,8 +2,9 @@
 
 A simulated replica reports each write at the instant when it applies the write. A real replica can
 only be polled. `ReplicaLog` compares each reading with the previous one. New entries become `apply`
-versions, and entries that have disappeared become `discard` versions. Which writes a replica held
-is therefore exact, but the time of each version is late by up to one polling interval.
+versions, and entries that have disappeared become `discard` versions. A version has the time of
+the reading that first showed the change, so the time is late by up to the gap between two readings.
+A write that is applied and rolled back between two readings is not recorded.
 """
 
 from __future__ import annotations

@@ -166,8 +166,8 @@ class DiskFull(_OfNodes, frozen=True):
     """The disk is full, so the process exits at its next write. The process restarts when the fault
     ends. Example: `nodes = "leader"`.
 
-    etcd, ZooKeeper and PostgreSQL end where their log cannot be written; so does every process here
-    at its first write.
+    etcd, ZooKeeper and PostgreSQL exit if they cannot write their log, and capray applies that
+    behaviour to every policy.
     """
 
     def begin(self, world: World) -> None:
@@ -219,7 +219,9 @@ class WorseLinks(FaultKind, frozen=True):
 
 
 class MembershipChange(FaultKind, frozen=True):
-    """Members come and go (membership_changes.py)."""
+    """A node is added, removed, replaced or wiped, or is forced to continue as a new cluster (see
+    membership_changes.py).
+    """
 
     takes = ("nodes", "by")
     at_leader = True

@@ -76,8 +76,9 @@ class Scenario(
 ):
     """The description of a trial: a policy, a cluster, a workload and a fault schedule.
 
-    Clients send requests until `duration_us`. After a quiet period, every node reads every key, and
-    the trial ends one client timeout later. Call `resolved` to validate a scenario.
+    Clients send requests until `duration_us`. After a quiet period, every node reads every key of
+    the workload, and the trial ends one client timeout later. A scenario with only scheduled
+    requests has no such final reads. Call `resolved` to validate a scenario.
 
     Attributes:
         policy: The name of a built-in policy, or `module:Class` for your own.

@@ -1,8 +1,9 @@
 """Apply a scenario's `[transactions]` table to its clients, and validate the result.
 
-In a scenario with transactions, every client group that names no library, libpq or jdbc gets the
-variant of that library that runs transactions. The table provides the default settings of these
-groups. `Scenario` calls this module when it builds its clients and checks its input.
+In a scenario with transactions, every client group whose library is libpq or jdbc gets the variant
+of that library that runs transactions. A group without a library is treated like libpq. The table
+provides the default settings of these groups. `Scenario` calls this module when it builds its
+clients and checks its input.
 """
 
 from __future__ import annotations

@@ -50,9 +50,10 @@ def _asks_at(scenario: Scenario, *levels: str) -> bool:
 
 
 def _never_asks(scenario: Scenario, *operations: str) -> bool:
-    """Return whether none of `operations` is scheduled.
+    """Return whether it is certain that the scenario sends none of `operations`.
 
-    A scenario without any request is driven by hand, so its requests are not known yet.
+    The result is False for a scenario without load and without scheduled requests, because such a
+    scenario is driven interactively and its requests are not known yet.
     """
     is_interactive = not any(scenario.rates) and not scenario.requests
     return not is_interactive and all(request.f not in operations for request in scenario.requests)

@@ -3,13 +3,13 @@
 This module defines and validates the fields. `capray/simulation/nodes/client.py` generates the
 requests as follows:
 
-- Arrivals are a Poisson process, are evenly spaced, or wait for the previous response. The first
-  two are open-loop, so latency counts from the intended time (Schroeder, Wierman and
-  Harchol-Balter, NSDI 2006).
+- Arrivals are a Poisson process, are evenly spaced, or are `blocking`, which skips a request while
+  another is pending. The first two are open-loop, so latency counts from the intended time
+  (Schroeder, Wierman and Harchol-Balter, NSDI 2006).
 - Keys are uniform or Zipfian. Zipfian key i has the weight (i + 1) ** -exponent, and the default
   exponent of 0.99 is YCSB's.
-- Written values are unique within a trial. A node's write number k has the value 1 + node + nodes *
-  k, so a value identifies its writer.
+- Written values are unique within a trial. A host's write number k has the value
+  1 + host + hosts * k, so a value identifies its writer. Remote clients count as hosts.
 - `Replica.deletes` says what a delete means for a policy. It clears a key, removes a set element
   that the client has read, or writes a negative amount to a counter.
 """
@@ -40,7 +40,7 @@ TRANSACTS = {"pay": 2, "leave": 2, "count": 1, "check": 0}
 class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The requests that the clients generate. By default, each node has one client."""
 
-    rate: float = 20.0  # Operations per second per node. With 0, only the final reads remain.
+    rate: float = 20.0  # Operations per second per node. With 0, no load is generated.
     read_share: float = 0.5
     delete_share: float = 0.0  # The fraction of non-reads that are deletes.
     # The fraction of the remaining writes that are read-modify-write updates by remote clients. An

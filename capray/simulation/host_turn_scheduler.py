@@ -73,7 +73,11 @@ class TrialBatch:
             self._stop(trial)
 
     def _stop(self, trial: WindowedTrial) -> None:
-        """Collect the records of a trial that has ended, or restart it if a window was too long."""
+        """Ask the node actors for the records of a trial that has ended.
+
+        If a message arrived inside an extended window that had already run, restart the trial with
+        fixed windows instead.
+        """
         if trial.overrun:
             self.begin(trial.slot, trial.scenario, trial.seed, plain=True)
             return

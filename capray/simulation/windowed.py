@@ -247,7 +247,7 @@ class WindowedTrial:
         return orders
 
     def order(self, by_node: list[list[Order]]) -> bool:
-        """Pass the reported deeds to the network, and plan the next window.
+        """Pass the nodes' reported network calls to the network, and plan the next window.
 
         Each node's order is appended to its list in `by_node`. Returns False if the trial has no
         further window. This is one of the hottest functions of the `actors` engine.
@@ -325,7 +325,10 @@ class WindowedTrial:
         return limit
 
     def absorb(self, reports: list[tuple[int, int, list[Deed]]]) -> None:
-        """Take all (node, next wake-up time, deeds) of a window, and pass them to the network."""
+        """Store the nodes' reports on a window, and pass their network calls to the network.
+
+        Each report is (node, next wake-up time, network calls).
+        """
         for node, wake, deeds in reports:
             self.hear(node, wake, deeds)
         self._judge()
@@ -344,7 +347,7 @@ class WindowedTrial:
         return not awaited
 
     def _judge(self) -> None:
-        """Pass the window's deeds to the network, ordered by time, node and order of sending."""
+        """Pass the nodes' network calls to the network, sorted by time, node and sending order."""
         network, queue, deeds, self.deeds = self.network, self.queue, self.deeds, []
         if self.shuffled:
             deeds.sort(key=_when)

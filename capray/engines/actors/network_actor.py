@@ -1,8 +1,9 @@
 """The network actor, through which every message between node actors passes.
 
 The network actor applies latency, packet loss and partitions (`simulation/net/transport.py`), and
-lets the nodes advance one window of virtual time at a time (`simulation/windowed.py`). It never
-decodes a message's body. While some node actors run their turns, it processes another's answer.
+lets the nodes advance one window of virtual time at a time (`simulation/windowed.py`). Message
+bodies stay encoded, and are only read for their class name if a trace or a fault trigger needs it.
+While some node actors run their turns, the network actor processes another node actor's answer.
 
 The network actor starts and owns the node actors, which serve any number of trials of any cluster
 size. If a node actor dies, the network actor replaces it and reruns the trials in flight from their

@@ -3,7 +3,8 @@
 The actor holds that node's replica, disk and client for every trial in flight. In each turn it
 receives the messages that arrive in the next window of virtual time, runs the node through the
 window, and returns the messages that the node sent (`simulation/host_turn_scheduler.py`). The actor
-knows nothing about other nodes or links. A watchdog stops a policy that loops forever.
+knows nothing about other nodes or links. A watchdog stops a policy that loops forever. With the
+option `nodes_per_actor`, one actor runs several nodes.
 """
 
 from __future__ import annotations
@@ -65,8 +66,9 @@ class NodeActor(NodeHost):
 
 
 def serve_turn(actor: NodeActor, order: bytes) -> bytes:
-    """Run the orders of one turn on `actor`, and return the encoded messages that its nodes
-    sent.
+    """Run the orders of one turn on `actor`, and return the encoded answer.
+
+    The answer has the nodes' network calls, and the records of the nodes whose trial has ended.
     """
     actor.turns += 1
     return run_turn(actor.host, order)

@@ -320,9 +320,7 @@ AnyDistribution = (
 
 @lru_cache(maxsize=256)
 def inverse_cdf_table(distribution: AnyDistribution) -> InverseCdf:
-    """Return a distribution's sampling table, which is cached because a level takes
-    milliseconds.
-    """
+    """Return a distribution's sampling table, which is cached because it is slow to compute."""
     least = distribution.least()
     if isinstance(distribution, Constant):
         return InverseCdf(lambda _: [least] * (BINS + 1), least, True)

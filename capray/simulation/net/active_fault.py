@@ -48,8 +48,9 @@ class ArmedFault:
 class ActiveFault:
     """A fault in progress. `FaultKind.begin` receives this object and calls its actions.
 
-    All actions are undone when the fault ends. A parameter `where` names links in the syntax of a
-    partition, such as `0-1`, `1>2`, `0|rest`, `leader>3` or the name of a shape.
+    All actions except membership changes are undone when the fault ends. A parameter `where` names
+    links in the syntax of a partition, such as `0-1`, `1>2`, `0|rest`, `leader>3` or the name of a
+    shape.
 
     Attributes:
         fault: The entry of the schedule.

@@ -315,9 +315,10 @@ class Transport(Wire):
             self.deliver(judged, lane)
 
     def drop_if_unplugged(self, message: Delivery) -> bool:
-        """Drop an outside client's message if one of its ends is unplugged, and return whether so.
+        """Drop an outside client's message if its sender or receiver is unplugged.
 
-        The message is not retransmitted, because outside clients have no simulated TCP connection.
+        Returns whether the message was dropped. The message is not retransmitted, because outside
+        clients have no simulated TCP connection.
         """
         for index, nodes in self.unplugged.items():
             if message.src in nodes or message.dst in nodes:

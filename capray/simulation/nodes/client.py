@@ -1,8 +1,9 @@
 """The client on each node, which generates the workload and records the history.
 
-The client is open-loop: it sends each request at its scheduled time, even if earlier requests are
-pending, and latency counts from that time (Schroeder, Wierman and Harchol-Balter, NSDI 2006). As in
-Jepsen, a logical process has at most one pending operation and is retired after an unknown outcome.
+Unless the workload's arrivals are `blocking`, the client is open-loop: it sends each request at its
+scheduled time, even if earlier requests are pending, and latency counts from that time (Schroeder,
+Wierman and Harchol-Balter, NSDI 2006). As in Jepsen, a logical process has at most one pending
+operation and is retired after an unknown outcome.
 A read with an unknown outcome is recorded as `fail`, because it changed nothing.
 """
 
