@@ -22,9 +22,9 @@ CHECK_OPTIONS = (
 )
 
 
-def main(files: list[str], *given: Any, **named: Any) -> None:
+def main(files: list[str], *args: Any, **named: Any) -> None:
     """Run `capray check` on `files`, and end the program with that command's exit code."""
-    named.update(zip(CHECK_OPTIONS, given))
+    named.update(zip(CHECK_OPTIONS, args))
     raise SystemExit(check(files, **named))
 
 

@@ -55,7 +55,7 @@ def unpublished(manifest: dict[str, Any]) -> set[str]:
 
     Their setup differs from that of figure 16 in the Raft paper.
     """
-    return {one.label for one in sweep_of(manifest).variants if one.note == UNPUBLISHED}
+    return {variant.label for variant in sweep_of(manifest).variants if variant.note == UNPUBLISHED}
 
 
 def answers(

@@ -26,16 +26,16 @@ def parts_too(*places: str) -> Callable[[Callable[..., T]], Callable[..., T]]:
         by_parts = Signature([Parameter(name, Parameter.POSITIONAL_OR_KEYWORD) for name in places])
 
         @wraps(function)
-        def called(*given: Any, **named: Any) -> T:
-            if "where" in named or isinstance(next(iter(given[first:]), None), EngineConfig):
-                return function(*given, **named)
+        def called(*args: Any, **named: Any) -> T:
+            if "where" in named or isinstance(next(iter(args[first:]), None), EngineConfig):
+                return function(*args, **named)
             others = {name: named.pop(name) for name in [*arguments][:first] if name in named}
-            named = dict(by_parts.bind_partial(*given[first:], **named).arguments)
+            named = dict(by_parts.bind_partial(*args[first:], **named).arguments)
             parts = {
                 name: named.pop(name) for name in EngineConfig.__struct_fields__ if name in named
             }
             where = msgspec.structs.replace(usual, **parts)
-            return function(*given[:first], **others, where=where, **named)
+            return function(*args[:first], **others, where=where, **named)
 
         return called
 

@@ -109,7 +109,7 @@ def plain_heatmap(rows: Sequence[Row], deadline_us: int = 0) -> Plain | None:
             for own in of_line.values()
         ]
         if any(map(any, cells)):
-            z = [[one and one.mean for one in line] for line in cells]
+            z = [[cell and cell.mean for cell in line] for line in cells]
             scale = {"zmin": 0, "zmax": 1, "reversescale": column.startswith("stale")}
             texts = {"colorscale": "Cividis", "texttemplate": "%{z:.2f}"}
             place = {"type": "heatmap", "x": list(axis.values), "y": list(of_line), "z": z}
@@ -154,7 +154,7 @@ def duration_ticks(points: Sequence[Point], scale: SymlogScale, gap: float) -> P
     right = max((place for place, _ in places), default=1.0)
     places_and_words = {
         "tickvals": [at for at, _ in ticks],
-        "ticktext": [said for _, said in ticks],
+        "ticktext": [label for _, label in ticks],
     }
     return {**places_and_words, "range": [-0.45, right + 0.45]}
 
@@ -164,12 +164,12 @@ def chooser(
 ) -> go.Figure:
     """Add a menu of (name, visible traces, title) choices to a figure, and show choice `active`."""
     plain = [
-        MenuChoice(name, [i for i, one in enumerate(visible) if one], {"title.text": title})
+        MenuChoice(name, [i for i, shown in enumerate(visible) if shown], {"title.text": title})
         for name, visible, title in buttons
     ]
     drawn = add_choice_menu(figure.to_plotly_json(), plain, active)
-    for one, trace in zip(figure.data, drawn["data"]):
-        one.visible = trace["visible"]
+    for target, trace in zip(figure.data, drawn["data"]):
+        target.visible = trace["visible"]
     return figure.update_layout(drawn["layout"])
 
 

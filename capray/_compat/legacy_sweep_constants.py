@@ -7,4 +7,6 @@ from capray.scenario.policy_presets import ONE, QUORUM
 from capray.studies.partition_sweep import VARIANTS
 
 LEVEL = {"ONE": ONE, "QUORUM": QUORUM}
-SETTINGS = {one.label: one.settings for one in VARIANTS if one.policy == "cassandra"}
+SETTINGS = {
+    variant.label: variant.settings for variant in VARIANTS if variant.policy == "cassandra"
+}

@@ -72,7 +72,7 @@ def shares(rows: Sequence[Row]) -> Shares | None:
         )
         for shape in shapes
     ]
-    known = [one.mean for one in largest if one is not None]
+    known = [value.mean for value in largest if value is not None]
     return None if at is None or not known else Shares(at.x.mean, at.y.mean, min(known))
 
 
@@ -97,17 +97,19 @@ def plain_triangle(rows: Sequence[Row], deadline_us: int) -> dict[str, Any] | No
             continue
         seeds = by_seed(own, lambda row: 1.0)
         clouds = [shares([row for row in own if row["seed"] == seed]) for seed in sorted(seeds)]
-        cloud = [spot for one in clouds if one and (spot := one.spot())]
+        cloud = [spot for of_seed in clouds if of_seed and (spot := of_seed.spot())]
         data += [_cloud(cloud, name, look), _mark(stores[name], own, look, known)]
     if not data:
         return None
     note = f"; not placed (nothing measured, or all three 0): {', '.join(lost)}" if lost else ""
-    said = (
+    subtitle = (
         f"{nodes} machines, {len(cut)} runs with a cut longer than a client waits; faint: single runs; "
         f"hollow: not every run told one truth{note}<br>C: reads that were not out of date, "
         "A: answered at the worst-served machine, P: answered on the largest side"
     )
-    layout = page_layout(format_figure_title("The CAP triangle, placed by measurement", said), 640)
+    layout = page_layout(
+        format_figure_title("The CAP triangle, placed by measurement", subtitle), 640
+    )
     layout["margin"] |= {"t": 84, "r": 330, "b": 20}
     place = {"x": 1.02, "xref": "paper", "y": 1, "yref": "paper", "yanchor": "top"}
     layout["legend"] |= {"orientation": "v", **place}
@@ -125,17 +127,17 @@ def _corners() -> dict[str, Any]:
     middles = (0.25, HEIGHT / 2), (0.75, HEIGHT / 2), (0.5, 0.0)
     texts = [
         make_annotation(
-            x, CORNERS[name][1], f"<b>{name}</b> {said}", 13, INK, xanchor=across, **more
+            x, CORNERS[name][1], f"<b>{name}</b> {label}", 13, INK, xanchor=across, **more
         )
-        for name, said, x, across, more in (
+        for name, label, x, across, more in (
             ("C", "consistent", 0.5, "center", {"yanchor": "bottom", "yshift": 8}),
             ("A", "available", -0.1, "left", {"yanchor": "top"}),
             ("P", "survives the cut", 1.1, "right", {"yanchor": "top"}),
         )
     ]
     texts += [
-        make_annotation(x, y, said, 13, xanchor=across, yanchor=above)
-        for said, x, y, across, above in (
+        make_annotation(x, y, label, 13, xanchor=across, yanchor=above)
+        for label, x, y, across, above in (
             ("(1, 1, 1) is here +", centre[0] + 0.008, centre[1], "right", "middle"),
             ("CA: gives up P", 0.235, HEIGHT / 2, "right", "middle"),
             ("CP: gives up A", 0.765, HEIGHT / 2, "left", "middle"),

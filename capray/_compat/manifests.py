@@ -53,8 +53,10 @@ def _named_as(grids: Iterable[dict[str, Any]], labels: list[str]) -> list[dict[s
     out = []
     for grid in grids:
         over = grid.get("over") or {}
-        said = {label: [label.find(f", {name} ") for name in over] for label in labels}
-        fullest = max(said.values(), key=lambda places: sum(at >= 0 for at in places), default=[])
+        positions = {label: [label.find(f", {name} ") for name in over] for label in labels}
+        fullest = max(
+            positions.values(), key=lambda places: sum(at >= 0 for at in places), default=[]
+        )
         order = [name for _, name in sorted(zip(fullest, over), key=itemgetter(0))] or list(over)
         out.append({**grid, "over": {name: over[name] for name in order}})
     return out

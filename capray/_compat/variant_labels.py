@@ -25,11 +25,11 @@ LABELS = {
 
 def with_coordinates(sweep: Sweep) -> Sweep:
     """Return a study's sweep with `about` filled in from the labels, if no variant has it yet."""
-    if sweep.study not in LABELS or any(one.about for one in sweep.variants):
+    if sweep.study not in LABELS or any(variant.about for variant in sweep.variants):
         return sweep
     read = re.compile(LABELS[sweep.study]).fullmatch
     variants = (
-        replace(one, about=match.groupdict()) if (match := read(one.label)) else one
-        for one in sweep.variants
+        replace(variant, about=match.groupdict()) if (match := read(variant.label)) else variant
+        for variant in sweep.variants
     )
     return replace(sweep, variants=tuple(variants))

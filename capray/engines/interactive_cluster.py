@@ -82,7 +82,7 @@ class ActorInteractiveTrial:
 
     def __getattr__(self, name: str) -> Callable[..., Any]:
         method = getattr(self.network, name)
-        return lambda *given: self.ray.get(method.remote(*given))
+        return lambda *args: self.ray.get(method.remote(*args))
 
     def close(self) -> None:
         """Stop the network actor and its node actors."""

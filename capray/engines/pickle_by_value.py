@@ -65,9 +65,9 @@ def pack(one: Any) -> bytes:
 @lru_cache(maxsize=64)
 def unpack(data: bytes) -> Any:
     """Restore the class or function that `pack` turned into `data`."""
-    one = pickle.loads(data)
-    _packed[one] = data  # If this process forwards the object, it reuses the same bytes.
-    return one
+    definition = pickle.loads(data)
+    _packed[definition] = data  # If this process forwards the object, it reuses the same bytes.
+    return definition
 
 
 class PortableFunction:
@@ -76,8 +76,8 @@ class PortableFunction:
     def __init__(self, function: Any) -> None:
         self.function = function
 
-    def __call__(self, *given: Any) -> Any:
-        return self.function(*given)
+    def __call__(self, *args: Any) -> Any:
+        return self.function(*args)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return unpack, (pack(self.function),)
@@ -142,13 +142,13 @@ def _pickler() -> Any:
     from ray import cloudpickle
 
     class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
-        def reducer_override(self, one: Any) -> Any:
-            if isinstance(one, STRUCT) and is_user_module(sys.modules.get(one.__module__)):
-                return _parts(one)
-            if isinstance(one, msgspec.Meta):
-                given = {name: getattr(one, name) for name in dir(one) if name[0] != "_"}
-                return partial(msgspec.Meta, **given), ()
-            return super().reducer_override(one)
+        def reducer_override(self, obj: Any) -> Any:
+            if isinstance(obj, STRUCT) and is_user_module(sys.modules.get(obj.__module__)):
+                return _parts(obj)
+            if isinstance(obj, msgspec.Meta):
+                constraints = {name: getattr(obj, name) for name in dir(obj) if name[0] != "_"}
+                return partial(msgspec.Meta, **constraints), ()
+            return super().reducer_override(obj)
 
     return Pickler
 

@@ -346,8 +346,8 @@ class Scenario(
     def visitors(self) -> tuple[ClientHost, ...]:
         """The remote clients, each of which runs on its own host."""
         groups = resolve_client_groups(self)
-        given = self.given_settings if groups else {}
-        return build_client_hosts(groups, self.first_members, self.policy, given)
+        explicit_settings = self.given_settings if groups else {}
+        return build_client_hosts(groups, self.first_members, self.policy, explicit_settings)
 
     @cached_property
     def hosts(self) -> int:

@@ -360,9 +360,9 @@ def describe_unused_settings(scenario: Scenario) -> Iterator[str]:
 def _describe_not_inherited(scenario: Scenario) -> Iterator[str]:
     """Yield a note for each client setting of the policy that the named clients do not get."""
     if any(scenario.rates[scenario.nodes :]):
-        given = {name.removesuffix("_us") for name in scenario.settings}
+        set_names = {name.removesuffix("_us") for name in scenario.settings}
         for name in NODE_CLIENT_SETTINGS.get(scenario.policy, ()):
-            if name in given:
+            if name in set_names:
                 yield (
                     f"{name} has no effect on the named clients, because their library has its own "
                     "settings (see `capray policies`)"

@@ -80,8 +80,8 @@ def identify_summary_output(text: str) -> str:
     return next((what for sign, what in _SUMMARIES if re.search(sign, text[:20_000])), "")
 
 
-def _falls(one: tuple[int, list[str]], other: tuple[int, list[str]]) -> bool:
-    return float(other[1][0]) < float(one[1][0])
+def _falls(previous: tuple[int, list[str]], current: tuple[int, list[str]]) -> bool:
+    return float(current[1][0]) < float(previous[1][0])
 
 
 def _numbered_matches(pattern: re.Pattern[str], text: str) -> Iterator[tuple[int, list[str]]]:

@@ -116,8 +116,8 @@ class Uniform(Distribution, frozen=True, tag="uniform"):
     def problems(self) -> list[str]:
         if 0 <= self.low_us < self.high_us <= CEILING_US:
             return []
-        given = f"low_us, high_us {self.low_us!r}, {self.high_us!r}"
-        return [f"{given} are not accepted; they take 0 <= low_us < high_us <= {CEILING_US}"]
+        bounds = f"low_us, high_us {self.low_us!r}, {self.high_us!r}"
+        return [f"{bounds} are not accepted; they take 0 <= low_us < high_us <= {CEILING_US}"]
 
 
 class Exponential(Distribution, frozen=True, tag="exponential"):
@@ -201,9 +201,9 @@ class Empirical(Distribution, frozen=True, tag="empirical"):
         mp = _mp()
         if t < self.points[0][1]:
             return mp.mpf(1)
-        for one, other in pairwise(self.points):
-            if t < other[1]:
-                (p0, t0), (p1, t1) = map(mp.mpf, one), map(mp.mpf, other)
+        for lower, upper in pairwise(self.points):
+            if t < upper[1]:
+                (p0, t0), (p1, t1) = map(mp.mpf, lower), map(mp.mpf, upper)
                 return 1 - (p0 + (p1 - p0) * (mp.mpf(t) - t0) / (t1 - t0))
         return mp.mpf(0)
 
@@ -498,16 +498,19 @@ def read_samples(given: Samples, field: str) -> Samples | Empirical:
     return _counted(np.sort(np.rint(np.array(values) * scale).astype(np.int64)))
 
 
-def _in_place_of_samples(lines: SampleTable, given: Samples, field: str) -> Empirical:
+def _in_place_of_samples(lines: SampleTable, samples: Samples, field: str) -> Empirical:
     """Read a file of percentiles that was declared as samples, and warn. Raises InputError."""
     names, time = lines.names, find_quantile_columns(lines.names)[1]
-    if given.column and given.column not in names:
-        raise invalid_value(f"{field}.column", given.column, "one of " + ", ".join(names))
-    unit_us(given.unit, given.column or names[time], field)  # Samples must have an explicit unit.
+    if samples.column and samples.column not in names:
+        raise invalid_value(f"{field}.column", samples.column, "one of " + ", ".join(names))
+    # Samples must have an explicit unit.
+    unit_us(samples.unit, samples.column or names[time], field)
     warn_input(
-        f"{field}: {given.file} has percentiles, not samples, so the shape empirical is used"
+        f"{field}: {samples.file} has percentiles, not samples, so the shape empirical is used"
     )
-    return _quantiles_of(lines, given.file, field, given.unit, given.round_trip, given.column)
+    return _quantiles_of(
+        lines, samples.file, field, samples.unit, samples.round_trip, samples.column
+    )
 
 
 def _counted(ordered: np.ndarray) -> Samples:

@@ -83,14 +83,14 @@ def read_regions(given: str | Mapping[str, Any], field: str) -> dict[str, Any]:
     return _as_link(names, times, scale, f"{field}: {path}")
 
 
-def _is_round_trip(given: Any, column: str, path: str, field: str) -> bool:
-    if isinstance(given, bool):
-        return given
+def _is_round_trip(option: Any, column: str, path: str, field: str) -> bool:
+    if isinstance(option, bool):
+        return option
     if _ONE_WAY.search(column) or _ROUND_TRIP.search(column):
         return _ONE_WAY.search(column) is None
     raise invalid_value(
         f"{field}.round_trip",
-        given,
+        option,
         f"true or false, because {path} does not say whether it has round-trip times",
     )
 

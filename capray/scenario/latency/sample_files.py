@@ -135,19 +135,19 @@ def _cells(text: str) -> tuple[Cells, list[str]]:
     if lines and lines[0][1].startswith("sep="):
         del lines[0]
     has_remarks = "#" in text or "```" in text
-    data = [one for one in lines if not _REMARK.match(one[1])] if has_remarks else lines
+    data = [entry for entry in lines if not _REMARK.match(entry[1])] if has_remarks else lines
     if not data:
         return [], []
-    separator = next((one for one in ";\t," for _, line in data[-2:] if one in line), ",")
+    separator = next((sign for sign in ";\t," for _, line in data[-2:] if sign in line), ",")
     if separator == "," and _BLANKS_BETWEEN.search(text):
         separator = " "
     split = _split if '"' in text or separator == " " else _split_plain
     rows = [(number, split(line, separator)) for number, line in data]
-    rows = [one for one in rows if any(one[1])]
+    rows = [row for row in rows if any(row[1])]
     width = max((len(cells) for _, cells in rows), default=0)
     empty = {at for at in range(width) if not any(any(cells[at : at + 1]) for _, cells in rows)}
     if empty:
-        rows = [(n, [one for at, one in enumerate(row) if at not in empty]) for n, row in rows]
+        rows = [(n, [cell for at, cell in enumerate(row) if at not in empty]) for n, row in rows]
     above = [line for _, line in lines[: lines.index(data[0])]]
     names = _split(above[-1].lstrip(" #"), separator) if above else []
     is_sentence = any(len(name.split()) > 2 for name in names)
