@@ -2,7 +2,7 @@
 
 Every engine must give identical results, and `mixed` checks this whenever it runs. If the two
 results of a trial differ in anything but wall-clock times, the trial fails with a message that
-shows the digests of both records.
+identifies both results.
 
 A sweep chooses the first seed of every point for the actors, and compares the results itself
 (`sweep/run.py`). Other callers, such as `capray choose`, use `run_mixed`, which compares a random
