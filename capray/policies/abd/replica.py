@@ -208,7 +208,7 @@ class Abd(Replica):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class AbdInMemory(Abd):
-    """The ABD register without a disk and without recorded versions, for `capray bench`."""
+    """An ABD register for `capray bench`, which neither persists nor records a newer value."""
 
     name = "abd-in-memory"
 

@@ -306,7 +306,11 @@ class Membership:
         self._if_complete()
 
     def _tell_coordinators(self) -> None:
-        """Tell the coordinator of each removal that this node has fetched its token ranges."""
+        """Tell the coordinator of each node removal that this node has fetched its token ranges.
+
+        If this node is itself the coordinator and no other node is still fetching, it gossips that
+        the removed node has left.
+        """
         host = self.host
         for node in sorted(self.host.topology.leaving):
             coordinator = host.gossiper.moves[node][2]

@@ -1,9 +1,9 @@
 """The messages between Cassandra nodes, named after net.Verb in version 5.0.
 
-Message sizes are nominal, and assume a row with one short text cell. Each request carries
-`created`, the sender's clock at its creation. With `internode_timeout`, a receiver drops a request
-that has expired by the receiver's clock (Message.Header.expiresAtNanos). A request that TCP
-delivers seconds late after a partition therefore has no effect.
+Message sizes are nominal, and assume a row with one short text cell. Requests for reads, writes,
+hints and Paxos carry `created`, the sender's clock at creation. With `internode_timeout`, a
+receiver drops a request that has expired by the receiver's clock (Message.Header.expiresAtNanos). A
+request that TCP delivers seconds late after a partition therefore has no effect.
 """
 
 from __future__ import annotations

@@ -6,7 +6,8 @@ service.paxos.PaxosState. A transaction prepares, finishes any proposal that an 
 left behind, reads the row, proposes and commits.
 
 - The prepare phase waits for a quorum. The propose phase waits for a quorum or for all responses.
-  Every phase ends at the write timeout, counted from the client's request.
+  Every phase except the read of the row ends at the write timeout, counted from the client's
+  request.
 - A serial read proposes an empty update, so that a later read cannot see an older state
   (CASSANDRA-12126, since 4.0).
 - The row is read like any QUORUM or LOCAL_QUORUM read, in the dynamic snitch's order. A transaction
@@ -14,7 +15,7 @@ left behind, reads the row, proposes and commits.
 - A plain write at SERIAL stands for a conditional update whose condition holds, so it also reads
   the row first.
 - With LOCAL_SERIAL, only the replicas in the coordinator's data centre participate.
-- A commit goes to all replicas, and the client's response waits for the statement's ordinary
+- A commit goes to all live replicas, and the client's response waits for the statement's ordinary
   consistency level. A serial read commits an unfinished proposal at QUORUM or LOCAL_QUORUM.
 - A ballot is (time in microseconds, unique number). Like a TimeUUID, it is unique and ordered by
   the coordinator's clock.
@@ -106,8 +107,9 @@ class Paxos:
         self.registers[record[1]] = Register(*map(tuple, record[2:]))
 
     def on_prepare(self, src: int, m: Prepare) -> None:
-        """Promise a ballot unless a newer one is promised or committed, and report the Paxos
-        state.
+        """Promise a ballot if it is newer than all promised and committed ballots.
+
+        In either case, the response carries this acceptor's Paxos state for the key.
         """
         if self.host.expired(m.created, self.timeout_us):
             return
@@ -303,11 +305,12 @@ class Paxos:
             self.host.send(node, Propose(t.id, t.key, t.ballot, cell, self.host.now))
 
     def on_accepted(self, src: int, m: Accepted) -> None:
-        """Count a vote on a proposal, and commit once a quorum has accepted.
+        """Count a vote on a proposal, and continue the transaction once a quorum has accepted.
 
-        If all replicas refuse, the transaction restarts. If only some accept, the outcome is
-        unknown (CasWriteUnknownResultException), because another transaction may finish the
-        proposal and a retry could apply it twice (proposePaxos, backoffIfPartial).
+        An accepted write is then committed. If all replicas refuse, the transaction restarts. If
+        only some accept, the outcome is unknown (CasWriteUnknownResultException), because another
+        transaction may finish the proposal and a retry could apply it twice (proposePaxos,
+        backoffIfPartial).
         """
         t = self.open.get(m.id)
         if t is None or t.phase != PROPOSE:

@@ -248,8 +248,8 @@ class Cassandra(Server):
         """Return how many replicas must apply a lightweight transaction before the client's
         response.
 
-        `own` is the request's consistency level, if it has one. At ANY, no replica is awaited
-        (StorageProxy.commitPaxos).
+        `request_level` is the request's consistency level, if it has one. At ANY, no replica is
+        awaited (StorageProxy.commitPaxos).
         """
         settings = self.settings
         levels = request_level, settings.write_consistency, settings.commit_consistency

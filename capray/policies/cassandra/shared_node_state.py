@@ -274,7 +274,10 @@ class Server(Replica):
         self.persist(("commitlog",), sync=True)
 
     def _write(self, key: str, cell: Cell) -> None:
-        """Store a cell in the memtable if it wins by timestamp, and report it to the record."""
+        """Store a cell in the memtable if it wins by timestamp.
+
+        The trial's record is also told about a cell that loses, but not about a duplicate.
+        """
         old = self.cells.get(key, ABSENT)
         newer = cell[0] > old[0]
         if not newer and is_same_write(cell, old):

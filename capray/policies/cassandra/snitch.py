@@ -52,7 +52,11 @@ RESCALE_AT = 64  # half-lives
 
 @lru_cache(maxsize=1024)
 def _growth(second: int) -> tuple[int, int]:
-    """Return the whole half-lives up to `second`, and the growth of 2**40 in the remaining time."""
+    """Return the weight of a latency sample from `second` of the clock, as (n, factor).
+
+    The weight is factor * 2**n. `n` is the number of whole half-lives up to `second`, and `factor`
+    lies between 2**40 and 2**41.
+    """
     whole, step = divmod(second * 1_000_000 * STEPS // HALF_LIFE_US, STEPS)
     return whole, GROWTH[step]
 

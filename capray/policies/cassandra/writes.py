@@ -64,7 +64,7 @@ class Writes:
         return self.last_timestamp
 
     def begin(self, request: Request, needs: Needs, at_any: bool) -> None:
-        """Send a write or delete to all replicas, or reject it as UNAVAILABLE if too few are
+        """Send a write or delete to the live replicas, or reject it as UNAVAILABLE if too few are
         alive.
         """
         host, now, started = self.host, self.host.now, self.host.elapsed
@@ -101,8 +101,9 @@ class Writes:
     def _send(self, write: PendingWrite, replicas: tuple[int, ...]) -> None:
         """Send a write to the live replicas, and store hints for the others (sendToHintedReplicas).
 
-        The coordinator's own replica comes last. With a batch commit log, that replica also gets a
-        message, so that it acknowledges only after its sync.
+        A hint is stored only within the hint window. The coordinator's own replica comes last. With
+        a batch commit log, that replica also gets a message, so that it acknowledges only after its
+        sync.
         """
         host = self.host
         message = Mutation(write.id, write.key, write.cell, host.now)
@@ -160,8 +161,8 @@ class Writes:
     def _timed_out(self, number: int) -> None:
         """Report a WriteTimeout, after which the write may still take effect.
 
-        At the level ANY, the coordinator instead stores hints for all other replicas and reports
-        success (hintMutations).
+        At the level ANY, the coordinator instead stores hints for the other replicas, and reports
+        success if it could store at least one hint (hintMutations).
         """
         write = self.pending[number]
         if write.answered:

@@ -77,7 +77,7 @@ def cell_sort_key(cell: Cell) -> tuple[int, ...]:
 def digest(cell: Cell) -> int:
     """Return the checksum of a cell that a replica sends in a digest response.
 
-    Different cells have different digests, unless they share a timestamp and their CRC-32 collides.
+    The digest consists of the lowest 31 bits of the timestamp and the CRC-32 of the value.
     """
     timestamp, value, _ = cell
     if timestamp < 0:

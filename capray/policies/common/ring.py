@@ -131,7 +131,7 @@ def pick_replicas_across_racks(
 ) -> tuple[int, ...]:
     """Pick `factor` replicas in each data centre from the nodes in `order`, spread over the racks.
 
-    A rack is used more than once only as often as the data centre has fewer racks than `factor`.
+    A rack gets a second replica only if its data centre has fewer racks than `factor`.
     """
     chosen: list[int] = []
     used: dict[int, set[int]] = {dc: set() for dc in range(datacenters)}

@@ -227,7 +227,11 @@ class Pool:
             self.alarm.watch(pending)
 
     def _time_host(self, pending: PendingQuery) -> None:
-        """Start a one-off request's timeout for a host, keeping half its time for later hosts."""
+        """Set how long a one-off request waits for a connection to its current host.
+
+        The wait is the connect timeout, but at most half of the time left, so that other hosts can
+        still be tried.
+        """
         pending.at = now = self.owner.elapsed
         pending.due = now + min(self.connect_timeout_us, (pending.until - now) // 2)
 

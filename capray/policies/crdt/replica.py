@@ -172,8 +172,9 @@ class Crdt(Replica):
 
     # ---- Reporting versions to the trial's record ------------------------------------------------
     def _announce(self, key: str, old: Any, new: Any, added: Trace) -> None:
-        """Report a change of a key's state to the record. `added` lists a counter's new
-        increments.
+        """Report a change of a key's state to the trial's record.
+
+        `added` lists a counter's new increments.
         """
         if self.lattice.counts:
             self._announce_merged(
@@ -191,7 +192,7 @@ class Crdt(Replica):
                     self.applied(key, version[1], vector_clock.version_sort_key(version), replaced)
 
     def _announce_merged(self, key: str, added: list[tuple[int, int, Any]]) -> None:
-        """Report new increments or set elements to the record, ordered by timestamp and node."""
+        """Report new increments or set elements to the trial's record, by timestamp and node."""
         added.sort(key=lambda item: item[:2])
         for stamp, node, value in added:
             self.merged(key, value, (stamp, node))
@@ -210,9 +211,7 @@ class Crdt(Replica):
 
     # ---- anti-entropy ----------------------------------------------------------------------------
     def _remember(self, key: str, delta: Any, trace: Trace) -> None:
-        """Append a delta to the buffer for gossip, and drop the oldest delta if the buffer is
-        full.
-        """
+        """Buffer a delta for gossip if replication is by delta. A full buffer drops its oldest."""
         if self.settings.replication == "delta" and self.peers:
             self.deltas.append((key, delta, trace))
             self.sequence += 1

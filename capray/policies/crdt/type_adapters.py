@@ -16,8 +16,8 @@ from capray.replica import ACK, WRITE, Message, messages_in
 class Update(Message, frozen=True):
     """A gossip message with the states or deltas of some keys.
 
-    The message contains all of the sender's deltas with a number below `upto`. If `upto` is 0, the
-    sender wants no acknowledgement.
+    The message covers the sender's deltas with a number below `upto` that the receiver has not
+    acknowledged yet. If `upto` is 0, the sender wants no acknowledgement.
     """
 
     kind = WRITE

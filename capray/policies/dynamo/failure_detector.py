@@ -54,7 +54,8 @@ class Membership:
     def probe(self, peer: int) -> None:
         """Send `peer` a gossip message now, and suspect the peer if it does not respond in time.
 
-        A node also probes a peer after forwarding a slow request to it, to detect a failure early.
+        Nothing is sent if the peer is already suspected or being probed. A node also probes a peer
+        after forwarding a write to it, to detect a failure early.
         """
         if self.suspected[peer] or self.probing[peer]:
             return

@@ -60,8 +60,9 @@ class Server(Replica):
             self.when_synced(self._add, self.data, key, version)
 
     def _add(self, held: dict[str, tuple[Version, ...]], key: str, version: Version) -> None:
-        """Add a version to a key's siblings unless it is superseded, and report it to the
-        record.
+        """Add a version to a key's siblings unless a sibling already descends from it.
+
+        The trial's record is also told about a superseded version, but not about a duplicate.
         """
         siblings = held.get(key, ())
         kept, replaced = vector_clock.add(siblings, version)

@@ -50,7 +50,10 @@ class Dump(Message, frozen=True):
 
 
 class Binlog(Message, frozen=True):
-    """The source's binary log up to `position`. Without events, the message is a heartbeat."""
+    """The next transactions of the source's binary log, which end at `position` in that log.
+
+    Without events, the message is a heartbeat.
+    """
 
     kind = WRITE
     stream: int
@@ -71,7 +74,10 @@ class Received(Message, frozen=True):
 
 
 class Rebuild(Message, frozen=True):
-    """An order to a replica to discard the transactions that are not in `executed`."""
+    """An order to a replica to discard its log from the first transaction not in `executed` on.
+
+    `executed` is the source's GTID set. The replica then requests the transactions that it lacks.
+    """
 
     stream: int
     executed: GtidSet

@@ -1,8 +1,9 @@
 """A replica's receiver thread, which copies the source's binary log into the relay log.
 
 The replica drops a connection that was silent for replica_net_timeout, or that the source's host
-has closed. It reconnects at once. Each attempt may last for replica_net_timeout, and is followed by
-a pause of SOURCE_CONNECT_RETRY. After SOURCE_RETRY_COUNT failed attempts, the thread stops.
+has closed. It reconnects at once. Each attempt may last for replica_net_timeout, and a failed
+attempt is followed by a pause of SOURCE_CONNECT_RETRY. After SOURCE_RETRY_COUNT failed attempts,
+the thread stops.
 
 A semisynchronous replica acknowledges transactions once they are written to the relay log, before
 they are synced or applied.
@@ -85,7 +86,7 @@ class Receiver:
             self.owner.later(self.settings.source_connect_retry_us, self._connect)
 
     def on_binlog(self, src: int, message: Binlog) -> None:
-        """Add the source's transactions to the relay log, and acknowledge them."""
+        """Add the source's transactions to the relay log. A semisync replica acknowledges them."""
         if (src, message.stream) != (self.source, self.stream):
             return
         self.heard_at = self.owner.elapsed

@@ -55,7 +55,9 @@ from capray.replica import Doing, Message, Replica, Request, Stream
 
 
 class MySql(Replica):
-    """A node that runs a client driver and, unless replication is `none`, a server."""
+    """A node that runs a client driver and a server. Without replication, only node 0 has a
+    server.
+    """
 
     name = "mysql"
     claims = (

@@ -101,7 +101,10 @@ class ReplicatingServer(Server):
         self.advance()
 
     def _on_poll(self, src: int, poll: Poll) -> None:
-        """Report to the operator, and change the source if the operator has chosen a new source."""
+        """Report the GTID set to the operator, and switch to a newly chosen source.
+
+        With `errant_transactions = "keep"`, the old source ignores the choice and stays writable.
+        """
         node = self.owner.node
         self.owner.send_named(src, OPERATOR, Status(dict(self.executed)))
         is_left_alone = self.source == node and self.settings.errant_transactions == "keep"

@@ -57,13 +57,17 @@ class GroupChannel:
 
     # ---- proposing -------------------------------------------------------------------------------
     def propose_event(self, event: Event) -> None:
-        """Have a transaction of this primary delivered to all members."""
+        """Propose a transaction of this primary, so that Paxos delivers it to all members."""
         self._propose(
             event.number, Entry(self.owner.node, event.number, False, event.key, event.value)
         )
 
     def propose_control(self, kind: str, node: int, number: int) -> None:
-        """Have a control message delivered. It replaces an undelivered message of the same kind."""
+        """Propose a control message about `node`, such as its expulsion, to the group.
+
+        This member stops repeating an earlier undelivered proposal of the same kind about that
+        node.
+        """
         self._propose((kind, node), Entry(self.owner.node, number, True, kind, node))
 
     def _propose(self, name: object, entry: Entry) -> None:
@@ -95,7 +99,11 @@ class GroupChannel:
                 self.send(peer, Alive(self.view.number, self.member.flushed))
 
     def _lead_if_first(self) -> None:
-        """Lead Paxos on the primary, or on the first reachable member if the primary is suspected."""
+        """Become the Paxos leader if this member reaches a majority and is the right member to
+        lead.
+
+        That member is the primary, or the lowest reachable member if the primary is suspected.
+        """
         if self.view is None or not self.detector.has_majority():
             return
         paxos, reachable = self.paxos, self.detector.reachable()
@@ -107,7 +115,10 @@ class GroupChannel:
 
     # ---- delivering ------------------------------------------------------------------------------
     def _drain(self) -> None:
-        """Send what Paxos has to say, and deliver what Paxos has decided."""
+        """Send the outgoing Paxos messages, and deliver the newly decided entries in order.
+
+        This member's undelivered proposals are first repeated after a new ballot or a tick.
+        """
         paxos, view = self.paxos, self.view
         if view is None:
             return

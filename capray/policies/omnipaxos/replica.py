@@ -230,7 +230,10 @@ class OmniPaxos(Sessions):
             self.when_synced(self.go_on)
 
     def announce(self) -> None:
-        """Report a change of role to the record. A server leads once a majority has promised it."""
+        """Report a change of role to the trial's record.
+
+        A server counts as the leader once a majority has promised to follow its ballot.
+        """
         leads = self.paxos.role == LEADER and self.paxos.phase == ACCEPT
         role = LEADER if leads else FOLLOWER
         if role != self.announced:

@@ -186,7 +186,11 @@ class Sessions:
                     self.commit(write)
 
     def commit(self, write: Write) -> None:
-        """Make a write visible, acknowledge it, and pass its row lock on, in that order."""
+        """Make a write visible, acknowledge it, and pass its row lock on, in that order.
+
+        The commit of a transaction with several statements is only queued until its backend wakes
+        up.
+        """
         if write.key == NO_ROW:
             self._wake(write)
             return

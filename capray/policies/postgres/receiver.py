@@ -51,7 +51,9 @@ class Receiver:
             self.dial()
 
     def stop(self) -> None:
-        """Close the connection and cancel all timers."""
+        """Close the standby's replication connection, and cancel its reconnect and status
+        timers.
+        """
         self._hang_up()
         for due in (self.check_silence, self.dial):
             self.owner.never(due)

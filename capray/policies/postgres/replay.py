@@ -35,7 +35,10 @@ AT_ONCE_US = REPLAY_US[:-5]  # without the samples that waited for a CPU
 
 
 def sample_wakeup_delay_us(stream: Stream, busy: bool) -> int:
-    """Sample the time from waking a process until the process has done its work."""
+    """Sample the microseconds from waking a server process until it has done its work.
+
+    With `busy`, the result occasionally includes milliseconds of waiting for a CPU.
+    """
     times = REPLAY_US if busy else AT_ONCE_US
     return times[stream.below(len(times))]
 

@@ -137,7 +137,7 @@ class Manager:
         return (yield Wait(("pong", self.asked), PING_US)) or None
 
     def answered(self, message: Pong) -> None:
-        """Wake the thread that waits for this response."""
+        """Pass a server's `Pong` to the repmgrd thread that waits for it."""
         self.threads.tell(("pong", message.id), message)
 
     def refused(self, peer: int) -> None:

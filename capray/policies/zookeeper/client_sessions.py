@@ -3,7 +3,7 @@
 The sources are "ZooKeeper Sessions" and "Consistency Guarantees" in the Programmer's Guide,
 NIOServerCnxn, LearnerSessionTracker and CommitProcessor of version 3.8, and kazoo 2.8.
 
-Transactions create and close sessions:
+Sessions are created and closed by transactions, and follow these rules:
 
 - A session is FIFO, so a read waits for earlier writes of the same session.
 - The leader closes a session whose client was silent for the session timeout. The client's server
@@ -253,8 +253,10 @@ class Clients:
                 self._greet(request, session, 0)
 
     def applied(self, txn: Proposal, grants: list[Grant]) -> None:
-        """Notify the clients that wait for an applied transaction about a session, lock or
-        error.
+        """Notify this server's clients of an applied transaction that is not a plain write.
+
+        Such a transaction creates or closes a session, acquires or releases a lock, or carries an
+        error. `grants` lists the locks that the transaction has granted.
         """
         if txn.op == CLOSE_SESSION:
             self._expired(txn.session)
@@ -313,8 +315,10 @@ class Clients:
             }
 
     def _drop(self, session: Session, why: str) -> None:
-        """Disconnect a session and discard its queued requests, failing them with `why` if it is
-        set.
+        """Disconnect a session and discard its queued requests.
+
+        If `why` is not empty, each request gets that error. A read then fails, and any other
+        request has an unknown outcome.
         """
         session.state = DOWN
         self.opening = {

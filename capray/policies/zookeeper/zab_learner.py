@@ -118,8 +118,9 @@ class Learner:
         self.register()
 
     def stop(self, closed: bool) -> None:
-        """End the follower role, and close the connection unless it has `closed`
-        (Learner.shutdown).
+        """End the follower role, and close the connection to the leader (Learner.shutdown).
+
+        `closed` says that the connection has already ended.
         """
         self.stage = GONE
         self.socket.disarm()
@@ -150,8 +151,9 @@ class Learner:
             self.peer.later(self.peer.settings.leader_connect_retry_us, self.register)
 
     def on_refused_dial(self) -> bool:
-        """Schedule a retry after the leader's host refused a connection. Return whether one
-        follows.
+        """Schedule a retry after the leader's host refused a connection, and return True.
+
+        Return False instead if the follower had already registered or has used all five attempts.
         """
         if self.stage != REGISTERING or self.tries >= CONNECT_TRIES:
             return False

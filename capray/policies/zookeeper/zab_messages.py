@@ -70,6 +70,7 @@ class Proposal(Message, frozen=True):
     - CREATE_SESSION creates a session whose id is the zxid and whose timeout is `value`.
     - CLOSE_SESSION closes `session`.
     - ACQUIRE and RELEASE add `session` to the queue of the lock `key`, or remove it.
+    - RECONFIG makes the servers in the bit mask `value` the new ensemble.
     - ERROR changes nothing, and `value` is the error for the client.
     """
 
@@ -237,7 +238,10 @@ class Answer(Message, frozen=True):
 
 
 class Configure(Message, frozen=True):
-    """An operator's order to restart the server after `wait_us` with a new list of voters."""
+    """An operator's order to restart the server after `wait_us` with a new list of voters.
+
+    `ensemble` is the bit mask of the voters. The value 0 instead asks for the receiver's voters.
+    """
 
     ensemble: int
     wait_us: int

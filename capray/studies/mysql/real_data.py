@@ -136,7 +136,11 @@ class RealRun(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
         return [faults[part] for part in kind.split("_")]
 
     def _lock_holder(self) -> dict[str, Any]:
-        """Return a scenario whose first client locks a row at 1 s and commits 1 s into the fault."""
+        """Return a scenario in which one client locks a row at 1 s and another client waits for it.
+
+        If the fault has a duration, the lock holder tries to commit 1 s into the fault. Otherwise
+        the holder pauses for an hour.
+        """
         is_gone = self.fault == "holder_gone"
         holder = {"pause": f"{FAULT_AT_S}s" if self.fault_s else "1h", "patient": not is_gone}
         cut = {"shape": "unplug", "nodes": [1], "at": f"{FAULT_AT_S}s", "for": f"{self.fault_s}s"}

@@ -162,7 +162,10 @@ def collect_answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
 
 
 def format_range(answer: Answer) -> str:
-    """Return the range of the trials, or one number if both ends look the same."""
+    """Return a metric's range over the trials as text, such as `3 to 7`.
+
+    The text is one number if both ends round to it, and `did not happen` if no trial has a value.
+    """
     if answer["least"] is None:
         return "did not happen"
     digits = 1 if answer.measure.endswith("_s") else 0

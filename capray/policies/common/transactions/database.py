@@ -228,7 +228,11 @@ class Database(SessionServer):
             self._wait(session)
 
     def _may_read(self, session: Session, own: Transaction, statement: Statement) -> bool:
-        """Return whether a statement may scan its rows. Only serializable can forbid that."""
+        """Return whether a statement may read its rows without a serialization failure.
+
+        At the serializable level, this also records the reads. At other levels, the result is
+        always true.
+        """
         return not session.is_serializable or all(
             self.conflicts.may_read(own, row) for row in statement.rows
         )

@@ -109,8 +109,10 @@ class Socket:
         self.kernel.sockets.pop(self.name, None)
 
     def is_overdue(self) -> bool:
-        """Return whether the network has stopped retransmitting, shortly before this end
-        times out.
+        """Return whether sent data has been unacknowledged for almost all of TCP's retry period.
+
+        The simulated network stops retransmitting at that point, shortly before this socket times
+        out.
         """
         return 0 <= self.unconfirmed_since <= self.owner.elapsed - GIVE_UP_US + RTO_US
 
