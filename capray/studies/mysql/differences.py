@@ -70,5 +70,7 @@ DIFFERENCES = (
 
 def explain_difference(run: str, metric: str) -> str:
     """Return why the real median of `metric` in the run named `run` differs from the trials."""
-    reasons = (one.reason for one in DIFFERENCES if one.run in run and metric in one.metrics)
+    reasons = (
+        known.reason for known in DIFFERENCES if known.run in run and metric in known.metrics
+    )
     return next(reasons, "Not explained.")

@@ -174,7 +174,9 @@ def format_range(answer: Answer) -> str:
 
 def tabulate_modes(answers: Sequence[Answer]) -> Table:
     """Return the table of what each mode loses and how long it is down."""
-    by_mode = group_by((one for one in answers if one.published is None), lambda one: one.place)
+    by_mode = group_by(
+        (answer for answer in answers if answer.published is None), lambda answer: answer.place
+    )
     rows: list[Sequence[str]] = [(mode, *map(format_range, own)) for mode, own in by_mode.items()]
     return ("Mode", *MODE_COLUMNS.values()), rows
 
@@ -183,9 +185,15 @@ def tabulate_comparison(answers: Sequence[Answer]) -> Table:
     """Return the table of real medians and simulated ranges, with the reason for each difference."""
     headings = ("Fault and configuration", "Metric", "Real median", "Simulated range", "Difference")
     return headings, [
-        (one.place, METRICS[one.measure], f"{one.published:g}", format_range(one), one["why"] or "")
-        for one in answers
-        if one.published is not None
+        (
+            answer.place,
+            METRICS[answer.measure],
+            f"{answer.published:g}",
+            format_range(answer),
+            answer["why"] or "",
+        )
+        for answer in answers
+        if answer.published is not None
     ]
 
 
@@ -199,14 +207,14 @@ def build_page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page
             "replication does.</b> The primary of three servers was partitioned for 30 s. Without "
             "Group Replication, an operator promoted a replica after 15 s."
         )
-    if agree := [one.within for one in answers if one.within is not None]:
+    if agree := [answer.within for answer in answers if answer.within is not None]:
         sentences.append(
             f"{sum(agree)} of {len(agree)} medians of real servers lie in the range of the trials."
         )
     parts = []
     for part, title in PARTS.items():
         names = {run.name for run in REAL if part_of(run) == part}
-        if own := [one for one in answers if one.place in names]:
+        if own := [answer for answer in answers if answer.place in names]:
             parts.append(Part(title, render_html_table(*tabulate_comparison(own))))
     drawn = render_html_table(headings, modes) if modes else ""
     return Page(

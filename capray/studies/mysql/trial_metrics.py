@@ -57,16 +57,24 @@ def measure_replication(record: Record) -> Row:
     kept = {version.value for version in versions if version.node == final}
     seen = {op.result for op in history if op.f == "read" and (op.complete or 0) < healed_us}
     lost = [value for at, value in acknowledged if at < healed_us and value not in kept]
-    at_source = {one.value for one in versions if one.node == 0 and one.at <= ERRANT_AT_US}
-    up_us = max((one.until or 0 for one in record.faults if one.kind == "crash-process"), default=0)
+    at_source = {
+        version.value for version in versions if version.node == 0 and version.at <= ERRANT_AT_US
+    }
+    up_us = max(
+        (crash.until or 0 for crash in record.faults if crash.kind == "crash-process"), default=0
+    )
     roles = [(at, node, role) for at, node, role in record.roles or () if at > FAULT_AT_US]
     recovering = {node for _, node, role in roles if role == "recovering"}
     return {
         "write_gap_s": max(b - a for a, b in pairwise(times) if b > FAULT_AT_US) / SECOND,
         "async_s": _first_s(
-            one.at for one in versions if one.node == 0 and one.value in late and one.at > up_us
+            version.at
+            for version in versions
+            if version.node == 0 and version.value in late and version.at > up_us
         ),
-        "fresh_s": _first_s(one.at for one in versions if one.node == 2 and one.value in late),
+        "fresh_s": _first_s(
+            version.at for version in versions if version.node == 2 and version.value in late
+        ),
         "stalest_s": stalest_read_s(history),
         "lost": len(lost),
         "read_then_lost": len(seen - kept - {None}),
@@ -83,13 +91,15 @@ def measure_transactions(scenario: Scenario, record: Record) -> Row:
     """Return the metrics of a trial with one server and clients that run transactions."""
     attempts = transaction_attempts(record.history)
     if scenario.requests:
-        others = [one for one in attempts if one.session == 1 and has_written(one)]
-        freed = (max(FAULT_AT_US, one.invoke + one.value["waited_us"]) for one in others)
+        others = [attempt for attempt in attempts if attempt.session == 1 and has_written(attempt)]
+        freed = (
+            max(FAULT_AT_US, attempt.invoke + attempt.value["waited_us"]) for attempt in others
+        )
         return {"freed_s": _first_s(freed)}
-    deadlocks = sum((one.error or "").startswith("1213") for one in attempts)
+    deadlocks = sum((attempt.error or "").startswith("1213") for attempt in attempts)
     row: Row = {"deadlocks_per_1000": 1000 * deadlocks / len(attempts)}
     if scenario.transactions.get("work") == "on_call":
-        committed = sum(one.type == "ok" for one in attempts)
+        committed = sum(attempt.type == "ok" for attempt in attempts)
         nobody = measure_on_call(record, attempts)["nobody"]
         return {**row, "done_pct": 100 * committed / len(attempts), "nobody_pct": nobody}
     bank = measure_bank(record, attempts)
