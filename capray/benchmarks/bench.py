@@ -1,9 +1,9 @@
 """Run the benchmarks of `capray bench` and print each result beside its baseline.
 
-capray and a baseline run alternately on the same machine, so that their ratio is meaningful even if
-the machine is busy. There are two workloads. The first is the in-memory quorum register of
-capray.policies.abd on 5 nodes, without faults and at a high request rate. The second is the
-workload of the built-in partition sweep (sweep_cpu_time.py).
+capray and its SimPy baselines run alternately on the same machine, so that their ratio is
+meaningful even if the machine is busy. Most benchmarks use one of two workloads. The first is the
+in-memory quorum register of capray.policies.abd, without faults and at a high request rate. The
+second is the workload of the built-in partition sweep (sweep_cpu_time.py).
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Generate histories for the tests and benchmarks of the checkers.
 
-`random_history` makes small histories for any built-in model, and `register_history` makes large
-linearizable register histories. All randomness comes from capray.replica.random_streams, so a seed
-gives the same history on every machine.
+`random_history` makes small histories for every built-in model except `log`, and `register_history`
+makes large linearizable register histories. All randomness comes from
+capray.replica.random_streams, so a seed gives the same history on every machine.
 """
 
 from __future__ import annotations
@@ -148,7 +148,7 @@ def _is_refused(stream: Stream, model: Model, state: Any, op: Operation) -> bool
 
 
 def _disturb(stream: Stream, ops: list[Operation], values: int) -> None:
-    """Corrupt the history by swapping two results or by changing one result."""
+    """Try to corrupt a history by swapping two results or by replacing one result at random."""
     candidates = [
         op
         for op in ops

@@ -106,7 +106,8 @@ class Partition:
             }
 
     def _read(self, i: int, counts: bool) -> None:
-        """Store the records that poll `i` returned, and note offsets that do not increase.
+        """Store the records that poll `i` returned, and note its first offset that does not
+        increase.
 
         If `counts` is true, the records also define the content of the log.
         """
@@ -208,7 +209,9 @@ class Partition:
 
     # ---- unexpected records ----------------------------------------------------------------------
     def _too_early(self) -> Iterator[LogAnomaly]:
-        """Yield an anomaly for each record that a poll returned before any append of it began."""
+        """Yield an anomaly for each appended record that a poll returned before the append
+        began.
+        """
         began: dict[Hashable, int] = {}
         for i in self.appends:
             began[self.names[i]] = min(self.ops[i].invoke, began.get(self.names[i], NEVER_US))
@@ -219,7 +222,9 @@ class Partition:
     def _too_many(self, left: Counter[Hashable]) -> Iterator[LogAnomaly]:
         """Yield an anomaly for each record in the log that no append accounts for.
 
-        `left` counts the records that remain after the acknowledged appends have been matched.
+        `left` counts the records that remain after the acknowledged appends have been matched. A
+        record that nobody sent is skipped if no poll returned it, or if it may have been in the log
+        before the history began.
         """
         sent = {name: i for i, name in self.names.items()}
         for i in self.appends:
@@ -239,7 +244,9 @@ class Partition:
                     yield LogAnomaly(UNSENT, poll, offset)
 
     def _moved(self, kept: Iterable[int]) -> Iterator[LogAnomaly]:
-        """Yield an anomaly for each append whose acknowledged offset belongs to another record."""
+        """Yield an anomaly for each append in `kept` whose acknowledged offset holds another
+        record.
+        """
         by_offset = dict(self.records)
         for i in kept:
             offset = offset_of(self.ops[i])

@@ -97,8 +97,9 @@ def _enforce_program_order(whole: Verdict, in_turn: Verdict) -> bool:
 
 
 def _summary(answer: Ladder) -> Verdict:
-    """Return the linearizability verdict of a ladder, after setting its `states` to the total of
-    all levels.
+    """Return the linearizability verdict from a check of all consistency levels.
+
+    The verdict's `states` is set to the total number of states that all levels explored.
     """
     first = answer.levels[0]
     first.states = sum(level.states for level in answer.levels)
@@ -109,8 +110,9 @@ def infer_initial(ops: Sequence[Operation], model: Model, real_time: bool = True
     """Infer the value that each key held before the history began.
 
     For registers, if exactly one value is observed before any write of that value began, it is the
-    initial value. Otherwise the model's default is used. Levels that ignore real time pass
-    `real_time=False`, and then only a value that is never written qualifies.
+    initial value, unless it looks like the result of a bug (`_comes_from_elsewhere`). Otherwise the
+    model's default is used. Levels that ignore real time pass `real_time=False`, and then only a
+    value that is never written to its key qualifies.
     """
     seen = _unwritten(ops, real_time) if model.name in REGISTERS else []
     if len({canonical(op.result if op.f == "read" else op.value[0]) for op in seen}) != 1:

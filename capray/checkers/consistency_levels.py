@@ -27,8 +27,8 @@ _CHAIN = ("linearizable", "sequential", "causal", "causal-consistency")
 class Ladder(msgspec.Struct):
     """The verdicts of one history on all consistency levels.
 
-    `levels` lists the verdicts, the strongest level first. `strongest` names the strongest level
-    that was shown to hold, or is "none".
+    `levels` lists the verdicts, the strongest level first. `strongest` is the text that
+    `strongest_valid_level` returns, such as "sequential", "at least causal" or "none".
     """
 
     strongest: str
@@ -109,7 +109,8 @@ def strongest_valid_level(levels: Sequence[Verdict]) -> str:
     """Return the name of the strongest consistency level that holds.
 
     If no level from linearizable to causal consistency holds, list the other guarantees that do.
-    The name is prefixed with "at least" if a stronger level is undecided.
+    The name is prefixed with "at least" if a stronger level is undecided. If nothing was shown to
+    hold, return "none" or "unknown".
     """
     unsure = ""
     for name in _CHAIN:

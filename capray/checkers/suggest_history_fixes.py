@@ -46,10 +46,12 @@ _NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?")
 def suggest_history_fixes(
     ops: Ops, model: Model, initial: Any, key: str | None, judge: Judge, real_time: bool = True
 ) -> list[str]:
-    """Return a line for each correction that makes the invalid history `ops` valid.
+    """Return a line for each correction that was found to make the invalid history `ops` valid.
 
     `key` is the key with the violation. `real_time` says whether the consistency level depends on
-    timestamps, in which case clock skew is tried too.
+    timestamps, in which case clock skew is tried too. A last line names the weaker Jepsen or
+    Maelstrom check that the history passes, if any. Nothing is tried for a history of more than
+    `_MOST_OPERATIONS` operations.
     """
     if len(ops) > _MOST_OPERATIONS:
         return []
@@ -81,9 +83,9 @@ def suggest_history_fixes(
 def suggest_transaction_fixes(
     ops: Ops, initial: Any, evidence: Evidence, judge: Judge
 ) -> list[str]:
-    """Return a line for each change that makes an invalid history of transactions valid.
+    """Return at most one correction that makes an invalid history of transactions valid.
 
-    The changes explain a read of a value that no transaction wrote: a number was logged as a
+    The correction explains a read of a value that no transaction wrote: a number was logged as a
     string, or the value is the initial value.
     """
     if len(ops) > _MOST_OPERATIONS or evidence.anomaly != "garbage read":
@@ -239,7 +241,7 @@ def _with_unknown_outcome(ops: Ops, failed: Operation | None) -> Ops:
 
 
 def _suggest_clock_skew(ops: Ops, helps: Helps) -> Iterator[str]:
-    """Yield the smallest clock skew in `_CLOCKS_MS` that makes the history valid.
+    """Yield a suggestion with the smallest clock skew in `_CLOCKS_MS` that makes the history valid.
 
     A skew of more than a quarter of the history's duration is not tried.
     """
@@ -277,8 +279,9 @@ def widen_intervals(ops: Ops, by_us: int) -> Ops:
 
 
 def _suggest_initial_value(ops: Ops, initial: Any, helps: Helps) -> Iterator[str]:
-    """Yield a suggestion for each value that was read before it was written and makes the history
-    valid as the initial value.
+    """Yield a suggestion for each other initial value that makes a register's history valid.
+
+    The candidates are the first `_MOST_INITIAL` values that were read before they were written.
     """
     begun = {canonical(op.value): op.invoke for op in reversed(ops) if op.f == "write"}
     begun[canonical(initial)] = LONG_AGO_US

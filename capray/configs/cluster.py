@@ -21,10 +21,10 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
         policy: The name of the policy that models the product.
         nodes: The number of nodes.
         settings: The policy's settings, as a scenario takes them.
-        used: For each setting that a key provided, the file and the key.
+        used: The file and the key that provided each setting, or "override" if the user gave it.
         not_modelled: The keys that affect behaviour under faults but have no effect in the model.
         unreadable: The needed keys whose values are placeholders or are invalid.
-        ignored: The names of the other keys.
+        ignored: The names of the other keys, except names that might reveal a secret.
         notes: The assumptions that capray made, as sentences.
 
     >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
@@ -90,7 +90,9 @@ class Draft:
         return [section for section in self.sections for _ in range(section.nodes)]
 
     def value(self, *keys: str, section: Section | None = None) -> str:
-        """Return the last value of any of `keys`, in one section or in all, or else ""."""
+        """Return the last non-empty value of any of `keys`, in one section or in all, or else
+        "".
+        """
         self.consulted.update(keys)
         return last_value(section.entries if section else self.entries, *keys)
 
@@ -103,16 +105,21 @@ class Draft:
         return setting in self.settings or setting in self.overridden
 
     def assume(self, note: str, **settings: Any) -> None:
-        """Apply the settings that nobody gave, and add the note if there was such a setting."""
+        """Apply default values for the settings that neither the files nor the user gave.
+
+        The note is added if at least one default was applied.
+        """
         missing = {name: value for name, value in settings.items() if not self.is_set(name)}
         if missing:
             self.settings |= missing
             self.notes.append(note)
 
     def set_nodes(self, count: int) -> bool:
-        """Set the number of nodes to the files' `count` (0 if unknown), unless the user gave one.
+        """Set the number of nodes to the `count` in the files, unless the user gave a number.
 
-        Returns whether the number equals `count`, so that the files' per-node roles still apply.
+        A `count` of 0 means that the files give no number, so the default is `ASSUMED_NODES`.
+        Return whether the resulting number equals `count`, in which case the files' per-node roles
+        apply.
         """
         if not self.nodes and not count:
             self.notes.append(

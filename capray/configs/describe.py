@@ -25,7 +25,9 @@ def title(config: ClusterConfig) -> str:
 
 
 def headline(table: FaultTable) -> str:
-    """Return one sentence about the worst row."""
+    """Return one sentence that names the most harmful fault and its effect, or says that none
+    harms.
+    """
     worst = table.worst
     if not any(worst.outcome):
         return "None of these faults loses a write, interrupts writes or causes a stale read."
@@ -46,7 +48,10 @@ def _harm(row: FaultRow) -> str:
 
 
 def fix_sentence(table: FaultTable) -> str:
-    """Return what the fix achieved when all faults were rerun with it, or that none was found."""
+    """Describe what the recommended change of settings achieved when the faults were rerun with it.
+
+    If no change helped, the text says so. It is empty if the faults caused no harm.
+    """
     if table.fix is None:
         if not any(table.worst.outcome):
             return ""
@@ -124,7 +129,9 @@ def footnotes(table: FaultTable) -> list[str]:
 
 
 def used_settings(config: ClusterConfig) -> list[tuple[str, str]]:
-    """Return each setting as `name = value`, with the file and key that it came from."""
+    """Return each setting as `name = value` with its origin: a file and key, "override" or
+    "derived".
+    """
     return [
         (f"{name} = {format_value(value)}", config.used.get(name, "derived"))
         for name, value in config.settings.items()

@@ -1,8 +1,9 @@
 """Simulate the usual faults on a cluster, and find a change of settings that mends the worst one.
 
-Each fault runs with several seeds, and its row shows the worst of those trials. A fix is first
-tried on the worst row only. The best candidate then runs through every fault, so that a fix which
-causes a new problem is not recommended.
+Each fault runs with one to three seeds, depending on the size of the cluster, and its row shows the
+worst value of each column over those trials. A fix is first tried on the worst row only. Up to two
+of the best candidates then run through every fault, so that a fix which causes a worse problem is
+not recommended.
 """
 
 from __future__ import annotations
@@ -36,8 +37,9 @@ class Outcome(NamedTuple):
     """The harm that one trial shows. Tuples compare by severity, with lost writes first.
 
     Attributes:
-        lost_us: The seconds of acknowledged writes that were lost (RPO), in microseconds.
-        outage_us: The longest write outage (RTO), or 0 if it is below `LEAST_OUTAGE_US`.
+        lost_us: The period whose acknowledged writes were lost (RPO), in microseconds.
+        outage_us: The longest write outage (RTO) in microseconds, or 0 if it is below
+            `LEAST_OUTAGE_US`.
         stale_share: The fraction of successful reads that were stale.
     """
 
@@ -64,7 +66,9 @@ class FaultRow(NamedTuple):
 
     @property
     def lasts_whole_fault(self) -> bool:
-        """Whether writes resume only when the fault ends."""
+        """Whether, in at least one trial, writes were still failing towards the end of the
+        fault.
+        """
         stalled = any(not trial["writes_resume"] for trial in self.trials.values())
         return stalled and self.outcome.outage_us > 0
 
@@ -113,7 +117,7 @@ def worst_row(rows: Sequence[FaultRow]) -> FaultRow:
 
 
 def outcome_of(metrics: Mapping[str, Any]) -> Outcome:
-    """Return the three columns of the table from the metrics of a trial."""
+    """Extract the data loss, the write outage and the stale reads from the metrics of a trial."""
     outage_us = max(metrics.get("gap_write_us") or 0, metrics.get("lasting_gap_us") or 0)
     lost_us = max(metrics.get("lost_write_time_us") or 0, 1) if metrics.get("lost_writes") else 0
     stale = metrics.get("stale_share_ordered") or 0.0
@@ -121,7 +125,12 @@ def outcome_of(metrics: Mapping[str, Any]) -> Outcome:
 
 
 def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
-    """Return a trial's metrics, and which sides accepted writes towards the end of the fault."""
+    """Return a trial's metrics, with three more flags about acknowledged writes.
+
+    `writes_before` says whether a write succeeded before the fault. `writes_resume` says whether
+    the largest side acknowledged a write in the last quarter of the fault, and `both_sides_write`
+    whether several sides did. If two nodes are partitioned from each other, both must resume.
+    """
     metrics, window = measure(record), record.faults[0]
     end_us = window.until or record.end
     late_us = end_us - (end_us - window.at) // 4
@@ -226,7 +235,11 @@ def _candidate_fixes(runner: _Runner, current: Scenario) -> list[dict[str, str]]
 
 
 def _find_fix(runner: _Runner, scenario: Scenario, rows: list[FaultRow]) -> Fix | None:
-    """Return the change of settings that most reduces the worst problem across all faults."""
+    """Return a change of settings that clearly reduces the harm of the worst fault, or None.
+
+    The candidates are ranked by their effect on the worst row. The best two are rerun through all
+    faults in turn, and the first one that still helps is returned.
+    """
     worst = worst_row(rows)
     column = next((index for index, value in enumerate(worst.outcome) if value), None)
     candidates = _candidate_fixes(runner, scenario)
@@ -258,5 +271,5 @@ def _find_fix(runner: _Runner, scenario: Scenario, rows: list[FaultRow]) -> Fix 
 
 
 def _rank(outcome: Outcome, column: int) -> float:
-    """Return the value in a column, with durations rounded up to steps of 5 s."""
+    """Return the sort key for a column: the fraction of stale reads, or a duration in 5 s steps."""
     return outcome.stale_share if column == 2 else -(-outcome[column] // (5 * SECOND_US))

@@ -72,7 +72,9 @@ def _table(rows: Sequence[FaultRow], worst: FaultRow | None) -> str:
 
 
 def _cells(row: FaultRow, is_worst: bool) -> str:
-    """Return the cells of a row, each with a bar whose length shows the value."""
+    """Return the HTML cells of a row. A value above zero gets a bar whose length shows the
+    value.
+    """
     lost_us, outage_us, stale_share = row.outcome
     length_us = max(row.fault.fault["for_us"], 90_000_000)
     html = ""

@@ -33,7 +33,7 @@ class Product:
         roles: The settings that list the nodes of a role, each with the name of such a node.
         leader: What the product calls the node that accepts writes, or "" if there is none.
         follower: What the product calls a node that holds another copy of the data.
-        detection: The fields of the settings whose product is the time to detect a failure.
+        detection: The settings whose values, multiplied, give the time to detect a failure.
         levels: Client settings that the table compares side by side unless the user gives them.
         fixes: The changes of settings to try against the worst fault, the smallest change first.
         also_varied: The settings that `capray choose --config` varies besides the policy's usual
@@ -251,7 +251,8 @@ def product_by_keys(entries: Sequence[Entry]) -> str:
 def product_of_file(name: str, entries: Sequence[Entry]) -> str:
     """Return the product of a file, or "" if neither its keys nor its name reveal the product.
 
-    Keys of a server decide first, then the file's name, and then the number of keys in the table.
+    A key that only one product's server has decides first, and the file's name second. Otherwise
+    the product that knows the most keys of the file is chosen.
     """
     if product := product_by_keys(entries) or product_by_name(name):
         return product

@@ -46,7 +46,7 @@ def read_config(
 
     Args:
         *files: The files of one cluster, such as `patroni.yml` or `docker-compose.yml`. If two
-            files set the same key, the later file wins.
+            files set the same key, the later file wins, but `postgresql.auto.conf` is always read last.
         policy: The product to read if the files describe several. By default it is detected.
         nodes: The number of nodes. By default it is counted in the files, or assumed to be 3.
         settings: Settings that override the files, under capray's names or the product's names.
@@ -128,7 +128,11 @@ def require_readable(config: ClusterConfig) -> None:
 
 
 def _select_product(sections: list[Section], requested: str | None, paths: Sequence[Path]) -> str:
-    """Return the requested product, or else the product with the most servers in the files."""
+    """Return the requested product, or else the product with the most servers in the files.
+
+    A product that another one in the files manages, such as the etcd beside Patroni, is not
+    detected. Raise InputError if the requested product is unknown or none is recognized.
+    """
     if requested is not None:
         if not isinstance(requested, str) or requested not in PRODUCTS:
             raise invalid_value("policy", requested, f"one of {', '.join(PRODUCTS)} with --config")
@@ -165,7 +169,11 @@ def _start_draft(
 
 
 def _convert_entries(policy: str, draft: Draft) -> None:
-    """Sort every entry into used, not modelled, unreadable or ignored."""
+    """Convert the draft's entries to settings, and record the keys that could not be used.
+
+    Such a key is not modelled, unreadable or ignored. A key that depends on a switch is skipped
+    unless that switch is on.
+    """
     product, index = PRODUCTS[policy], keys_by_name(policy)
     occurrences: dict[str, list[Entry]] = {}  # The entries of each key, by the key's main name.
     for section in draft.sections:
@@ -221,7 +229,11 @@ def _apply_key(policy: str, keys: list[ConfigKey], entries: list[Entry], draft: 
 
 
 def _classify_other_key(policy: str, entry: Entry, section: Section, draft: Draft) -> None:
-    """Record a key without a setting as not modelled or as ignored."""
+    """Record a key without a setting as not modelled or as ignored.
+
+    The key is not recorded if its value is empty or is what the model already does, or if its name
+    might reveal a secret.
+    """
     if not entry.value:
         return
     names = {*entry.names, entry.parent + entry.names[0]}

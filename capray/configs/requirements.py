@@ -17,7 +17,7 @@ def note_unmeasured(trials: Sequence[Mapping[str, Any]], constraints: Sequence[C
 
 
 def violates(metrics: Mapping[str, Any], constraint: Constraint) -> bool:
-    """Return whether a trial violates a constraint. A metric that is null does not apply."""
+    """Return whether a trial violates a constraint. A metric that is null never violates it."""
     value = metrics.get(constraint.measure)
     number = {"valid": 1, "invalid": 0}.get(value) if isinstance(value, str) else value
     return number is not None and not constraint.granted({constraint.measure: number})

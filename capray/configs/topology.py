@@ -1,8 +1,8 @@
 """Derive each product's nodes, roles and defaults from its files.
 
-Each `complete_*` function runs after the keys of the table have been converted. It sets the number
-of nodes, adds the settings that follow from several keys or from a container image, and states
-every assumption in a note.
+Each `complete_*` function runs after the reader has converted the keys that map directly to
+settings. It sets the number of nodes, adds the settings that follow from several keys or from a
+container image, and states its assumptions in notes.
 """
 
 from __future__ import annotations
@@ -45,7 +45,10 @@ def _image_version(draft: Draft) -> tuple[int, int] | None:
 
 
 def complete_postgres(draft: Draft) -> None:
-    """Make every node but the first a standby, and apply the defaults of Bitnami's images."""
+    """Count the PostgreSQL servers, and apply the defaults of Bitnami's images.
+
+    Every node but the first becomes a standby, unless the setting `standby` is given.
+    """
     servers = draft.servers
     count = len(servers) + any("readreplicas" in server.role for server in servers)
     names = re.findall(r"\d+", str(draft.settings.get("synchronous_standby_names", "")))
@@ -73,7 +76,7 @@ def complete_postgres(draft: Draft) -> None:
 
 
 def complete_mysql(draft: Draft) -> None:
-    """Recognize Group Replication by the group's name, and count the members by their seeds."""
+    """Count the MySQL servers by containers or group seeds, and recognize Group Replication."""
     name, seeds = (
         draft.value(f"group_replication_group_{key}", f"loose_group_replication_group_{key}")
         for key in ("name", "seeds")
@@ -118,9 +121,10 @@ def complete_patroni(draft: Draft) -> None:
 
 
 def _largest_patroni_cluster(draft: Draft) -> int:
-    """Return the number of containers in the largest cluster, such as one group of Citus.
+    """Return the number of containers in the largest Patroni cluster, such as one group of Citus.
 
-    Containers form one cluster if they share a scope, but each replicated service is its own.
+    Containers form one cluster if they share a scope and a Citus group. If every service has
+    several replicas, each service is a cluster of its own instead.
     """
     services = [section for section in draft.sections if section.nodes]
     is_replicated = all(section.nodes > 1 for section in services)
@@ -209,7 +213,7 @@ def _kafka_roles(draft: Draft, section: Section) -> str:
 
 
 def kafka_ignores(entry: Entry, section: Section, setting: str) -> str:
-    """Return why a producer's key has no effect in a broker's configuration, or "" if it has."""
+    """Return why a producer's key is ignored in a broker's configuration, or "" for other keys."""
     if setting not in ("acks", "linger", "request_timeout", "retry_backoff", "metadata_max_age"):
         return ""
     broker_keys = {"processroles", "brokerid", "nodeid", "logdirs"}
@@ -284,7 +288,10 @@ def complete_zookeeper(draft: Draft) -> None:
 
 
 def complete_cassandra(draft: Draft) -> None:
-    """Count the nodes, and state the replication factor, which only a keyspace defines."""
+    """Count the Cassandra nodes, and limit the replication factor to that number.
+
+    If no keyspace defines a replication factor, a note states the factor that is assumed.
+    """
     seeds = _count_listed(draft.value("seeds"))
     factor = draft.settings.get("replication_factor", 0)
     at_least = max(seeds, factor)
@@ -336,7 +343,7 @@ def complete_mongodb(draft: Draft) -> None:
 
 
 def _mongodb_containers(draft: Draft) -> list[dict[str, str]]:
-    """Return the members of the last replica set that containers start, as `rs.conf()` has them."""
+    """Return the members of the largest replica set that containers start, as in `rs.conf()`."""
     sets: dict[str, list[dict[str, str]]] = {}
     for server in draft.servers:
         role = f"{server.role} {draft.value('replica_set_mode', section=server)}"

@@ -44,7 +44,11 @@ def start_from_config(question: TuningQuestion, overridden: Collection[str]) -> 
 def with_current_candidate(
     question: TuningQuestion, candidates: list[Candidate]
 ) -> list[Candidate]:
-    """Return the candidates with the unchanged configuration first."""
+    """Return the candidates with the cluster's current configuration first, adding it if necessary.
+
+    It is not added if the candidates vary something that the files do not give, such as the links,
+    or if the first candidate has another number of nodes.
+    """
     current = _current_scenario(question)
     same = [one for one in candidates if _is_same_cluster(one.scenario, current)]
     if same:

@@ -20,14 +20,18 @@ AFTER_DETECTION_US = 30 * SECOND_US
 
 
 class UsualFault(NamedTuple):
-    """One row of the table: what happens in words, and the fault as a scenario holds it."""
+    """A fault with its description, such as "the leader crashes", and its fields in a scenario."""
 
     name: str
     fault: dict[str, Any]
 
 
 def fault_length_us(scenario: Scenario) -> int:
-    """Return how long the faults last: 90 s, or longer if the cluster needs longer to fail over."""
+    """Return how long crashes and partitions last, in microseconds.
+
+    They last 30 s longer than the cluster needs to detect a failure if that sum is between 90 s and
+    600 s. Otherwise they last 90 s.
+    """
     fields = PRODUCTS[scenario.policy].detection
     detection_us: int = prod(getattr(scenario.policy_settings, name) for name in fields)
     needed_us = detection_us + AFTER_DETECTION_US
@@ -91,7 +95,11 @@ def _minority_partitions(
 def _grow_minority(
     first: int, groups: Sequence[Sequence[int]], nodes: int, avoid: int
 ) -> list[int]:
-    """Return `first` and as many other nodes as leave a majority of the cluster and each group."""
+    """Return the node `first` and further nodes to isolate with it, which never include `avoid`.
+
+    A node is added only if the isolated nodes remain a minority of the cluster and of each group to
+    which that node belongs.
+    """
     chosen = [first]
     for node in dict.fromkeys([*groups[0], *range(nodes)]):
         affected = [group for group in (*groups, range(nodes)) if node in group]
@@ -106,7 +114,11 @@ def _isolate(nodes: Sequence[int]) -> str:
 
 
 def _first_leader(scenario: Scenario) -> int:
-    """Return the node that leads at the start. With distinct roles, the seed does not affect it."""
+    """Simulate one second with seed 0, and return the first node that leads, or 0 if none does.
+
+    The result is used for clusters whose nodes have distinct roles, in which the seed does not
+    affect the first leader.
+    """
     brief = msgspec.structs.replace(scenario, duration_us=SECOND_US, quiet_us=0)
     roles = simulate(brief, seed=0).roles or []
     return next((node for _, node, role in roles if role == "leader"), 0)

@@ -1,8 +1,9 @@
 """Convert a product's keys and values to capray's settings.
 
 The table in `capray.policies.common.render_config_files` gives the name and unit of each key, and
-the policy's `Settings` class gives the type. A converted value is always a number, a boolean, a
-duration or one of the setting's own choices, so no other text of a file can pass through.
+the policy's `Settings` class gives the type. A converted value is a number, a boolean, a duration,
+one of the setting's own choices or a list of standbys by number, so no other text of a file can
+pass through.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ class UnmodelledValue(ValueError):
 
 @cache
 def keys_by_name(policy: str) -> dict[str, list[ConfigKey]]:
-    """Map each normalized name of a key, including its older names, to its entries in the table."""
+    """Map each normalized name of a product's key, including older names, to its `ConfigKey`s."""
     index: dict[str, list[ConfigKey]] = {}
     for key in config_keys(policy):
         main_name = normalize(key.name or key.line.template)

@@ -293,7 +293,8 @@ _STORES: dict[str, tuple[str, dict[str, Any]]] = {  # The policy and settings of
     "redis, min-replicas 2": ("redis", {**SENTINEL, **_IN_TOUCH}),
     "redis, appendfsync always": ("redis", {**SENTINEL, "appendonly": "always"}),
     "postgres": ("postgres", {}),
-    # where followers are cut off, these are nodes 1 and 2: the standby, 3, hears its primary, 0
+    # A partition of the followers isolates nodes 1 and 2, so the standby (node 3) still reaches its
+    # primary (node 0).
     "postgres, reads at the standby": ("postgres", {"standby": 3, "standby_reads": True}),
     "crdt, last-write-wins register": ("crdt", {}),
     "crdt, multi-value register": ("crdt", {"type": "mv-register"}),

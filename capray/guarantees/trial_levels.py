@@ -160,8 +160,8 @@ def check_no_stale_reads(history: Sequence[Operation]) -> Verdict:
 def check_eventual(history: Sequence[Operation], kind: str = "register") -> Verdict:
     """Check that the final reads of each key agree at all nodes that responded.
 
-    A counter or a set must also contain the acknowledged updates. The verdict is unknown if there
-    is no violation and some key has fewer than two successful final reads.
+    A counter or a set must also contain the acknowledged updates. Without a violation, the verdict
+    is unknown if no final read succeeded, or if only one succeeded for some key.
     """
     last: dict[str | None, list[int]] = {}
     for i, op in enumerate(history):

@@ -299,7 +299,7 @@ def _find_history_file(folder: Path) -> Path:
 
 
 def _decode_native(text: str) -> list[Operation] | None:
-    """Decode JSON Lines in capray's own format, or return None if the text has another format."""
+    """Decode JSON Lines in capray's own format, or return None if the text needs the importers."""
     with suppress(msgspec.MsgspecError):
         return _DECODER.decode_lines(text)
     try:

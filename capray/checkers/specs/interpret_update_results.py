@@ -170,7 +170,10 @@ def updates_with_ignored_results(ops: Sequence[Operation], model: Model) -> list
 
 
 def _is_ignored(op: Operation, model: str) -> bool:
-    """Return whether the result of an update says more than the model takes from it."""
+    """Return whether an update's result holds information that the model does not check.
+
+    An example is the Boolean with which a set's `add` reports whether the element was new.
+    """
     result = op.result
     if result is None or result == "" or type(result) in _CHECKED.get((model, op.f), ()):
         return False

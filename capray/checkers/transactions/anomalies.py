@@ -185,8 +185,8 @@ class DependencyFacts:
         """Record that the write chains `others` of a key follow the chain `known`, in an unknown
         order.
 
-        If `is_told` is false, that order is certain only at snapshot isolation and above, so no ww
-        edges are added.
+        If `is_told` is false, the chains are certain to follow `known` only at snapshot isolation
+        and above, so no ww edges are added.
         """
         is_small = len(known.readers) * len(others) <= _MOST_PAIRS
         self.is_all_linked &= is_small and is_told or not others
@@ -217,7 +217,11 @@ def classify_cycle(circle: Sequence[Edge], ops: Sequence[Operation] = ()) -> str
 
 
 def _overwrites_unseen(circle: Sequence[Edge], ops: Sequence[Operation]) -> bool:
-    """Return whether the transaction that missed a write also wrote the key of that write."""
+    """Return whether a dependency cycle with one rw edge looks like a lost update.
+
+    That is the case if all edges concern one key, or if the transaction that missed a write also
+    wrote the key of that write.
+    """
     reader, _, _, key = next(edge for edge in circle if edge[2] == RW)
     steps = steps_of(ops[reader]) if ops else ()
     return all(edge[3] == key for edge in circle) or any(

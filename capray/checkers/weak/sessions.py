@@ -92,8 +92,10 @@ def sessions_verdicts(ops: Sequence[Operation], initial: Any = None) -> list[Ver
 
 
 def _verdict(ops: Sequence[Operation], guarantee: str, broken: list[int] | None) -> Verdict:
-    """Build the verdict on one session guarantee from the positions that violate it (`broken`), or
-    None if it is undecidable.
+    """Build the verdict on one session guarantee.
+
+    `broken` lists the positions of the violating operations. It is None if the guarantee cannot be
+    decided, and the verdict is then unknown.
     """
     name = guarantee.replace("_", "-")
     if broken is None:
@@ -273,8 +275,8 @@ def _wrote_within(line: _Line, after: int, upto: int) -> bool:
 
 
 def _writes_in_order(sessions: _Sessions, i: int) -> None:
-    """Record a violation if the version order puts write `i` before a write that its session made
-    or read earlier.
+    """Record a violation if the version order puts write `i` before a write to the same key that
+    its session made or read earlier.
     """
     if not sessions.ordered or sessions.bound[i] == NEVER_US:
         return

@@ -115,9 +115,10 @@ class CommutingHistory:
         }
 
     def _counts(self, i: int, elements: set[object]) -> bool:
-        """Return whether operation `i` is an event.
+        """Return whether the solver must consider operation `i`.
 
-        Failed operations, reads without a response and unseen adds with an unknown outcome are not.
+        It ignores failed operations, reads without a response, and adds with an unknown outcome
+        that no read saw.
         """
         op = self.ops[i]
         if op.f == "read":

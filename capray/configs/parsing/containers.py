@@ -143,7 +143,9 @@ def _parse_count(tree: Tree, loader: Loader) -> int:
 def _container_sections(
     name: str, container: dict[str, Tree], nodes: int, loader: Loader
 ) -> list[Section]:
-    """Return a section for the server that a container runs, and one for its client settings."""
+    """Return a section for the server that a container runs, if any, and one for client
+    settings.
+    """
     image = "".join(scalars(container.get("image", "")))
     words = scalars([container.get(key, "") for key in ("entrypoint", "command", "args")])
     command = " ".join(words).replace("\\\n", " ").replace("$$", "$")

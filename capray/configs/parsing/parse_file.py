@@ -76,9 +76,10 @@ def _product_of_code(entries: list[Entry]) -> str:
 
 
 def _match_whole_lines(text: str) -> list[Entry]:
-    """Return entries for the table's lines that are not key-value pairs, such as CQL commands.
+    """Return entries for known configuration lines that are not key-value pairs, such as CQL.
 
-    Such an entry has the line's template as its key, and the policy as its parent.
+    The known lines are those of `FILES`. Such an entry has the line's template as its key, and the
+    policy as its parent.
     """
     entries = []
     for policy in FILES:

@@ -141,7 +141,7 @@ def _map(line: bytes) -> dict[str, Any]:
 
 
 def _like_the_first(lines: _Lines, candidates: Places) -> tuple[Flags, dict[str, Column]]:
-    """Find the lines among `some` that have the first line's layout, and parse their columns.
+    """Find the lines among `candidates` that have the first line's layout, and parse their columns.
 
     Return a mask of these lines and the columns, which are empty if the lines need the full parser.
     """

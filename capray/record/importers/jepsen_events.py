@@ -121,8 +121,10 @@ def is_nemesis(process: Any) -> bool:
 
 
 def _events(table: ColumnTable, file: str, clock: str) -> Events:
-    """Parse a table's events and put them in order of time. Raise InputError for a malformed
-    event.
+    """Parse a table's events. Raise InputError for a malformed event.
+
+    The events are sorted by time, unless the timestamps of some process decrease. In that case they
+    keep the order of the file.
     """
     kinds = _kinds(table, file)
     processes, times = table.numbers("process"), _times(table, file, clock)
@@ -236,7 +238,7 @@ def _previous_events(processes: Numbers) -> Numbers:
 def _instants(times: Numbers, begins: npt.NDArray[np.bool_], exact_times: Sequence[Any]) -> Numbers:
     """Convert event times to microseconds that never decrease and that keep the events' order.
 
-    Without timestamps, the events are numbered. `given` holds the exact times (`:at`) that capray's
+    Without timestamps, the events are numbered. `exact_times` holds the times (`:at`) that capray's
     own EDN files specify for some events.
     """
     if (times == -1).all():

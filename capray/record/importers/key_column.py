@@ -26,7 +26,7 @@ _MOST_STRAY = 0.1  # the tolerated fraction of reads that return another key's v
 def find_second_key_row(
     word: str, cells: Sequence[Any], table: ColumnTable, fields: Mapping[str, str]
 ) -> int:
-    """Return the first row that has a second key in this column, or -1 if it is not a key column.
+    """Return -1 unless a column looks like the key, and else the row of its second distinct value.
 
     `word` is the column's normalized name, and `fields` maps capray's fields to the file's columns.
     """
@@ -55,8 +55,10 @@ _NAMES = frozenset((int, str, type(None)))
 def _sources(
     cells: Sequence[Any], functions: Sequence[Any], table: ColumnTable, fields: Mapping[str, str]
 ) -> tuple[int, int]:
-    """Count the reads of a value written under the same candidate key, and only under other
-    keys.
+    """Count the reads that support and that contradict a column as the key.
+
+    A read supports the column if its result was written with the same cell in that column. It
+    contradicts the column if its result was written only with other cells.
     """
     values, results = (table.cells(fields.get(name, "")) for name in ("value", "result"))
     written, reads = defaultdict(set), []

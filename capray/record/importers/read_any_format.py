@@ -84,9 +84,7 @@ _OTHERS = (
 
 
 def read_table(text: str, path: str | Path) -> ColumnTable:
-    """Parse the text of a history file in any supported format, or raise InputError with the
-    line.
-    """
+    """Parse a history in EDN, JSON, CSV or Jepsen's text log into a table, or raise InputError."""
     if _BEGINS_AS_EDN.match(text):
         return read_lines(text) or ColumnTable.of(_edn(text, path))
     if '"' not in text and text.lstrip().startswith(("{", "[")):
@@ -323,7 +321,10 @@ def _as_array(numbers: list[Any]) -> Column:
 
 
 def _cell(text: str) -> Any:
-    """Parse a CSV cell as JSON if possible, and otherwise keep the text. An empty cell is None."""
+    """Parse a CSV cell as JSON if possible, and otherwise keep the text.
+
+    An empty cell and words such as `null`, `nil` and `NA` become None.
+    """
     if text.lower() in _WORDS:
         return _WORDS[text.lower()]
     try:

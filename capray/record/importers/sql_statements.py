@@ -155,7 +155,10 @@ def _row_outcome(op: Operation) -> Outcome:
 
 
 def _outcome(txn: _Transaction, logged: Collection[str]) -> Outcome:
-    """Return whether `txn` committed. `logged` are the control statements that the file has."""
+    """Return the outcome of a transaction: ok (committed), fail (rolled back) or info (unknown).
+
+    `logged` holds the control statements, such as BEGIN and COMMIT, that occur in the file.
+    """
     outcomes = set(map(_row_outcome, txn.rows))
     if txn.end is not None:
         # PostgreSQL answers ROLLBACK to the COMMIT of a transaction in which a statement failed.
@@ -200,7 +203,9 @@ def _warn_of_doubts(
     transactions: Sequence[_Transaction],
     file: str,
 ) -> None:
-    """Print a note where another reading of the rows could change the verdict."""
+    """Print a note if clients share a transaction id, or if a successful statement other than a
+    read has an error message as its result.
+    """
     owners: dict[Any, int] = {}
     for txn in transactions:
         process = txn.rows[0].process
