@@ -98,7 +98,9 @@ class FaultTable(NamedTuple):
 
     def violations(self, constraints: Sequence[Constraint]) -> list[str]:
         """Describe each constraint that some trial violates, with the faults of those trials."""
-        note_unmeasured([one for row in self.rows for one in row.trials.values()], constraints)
+        note_unmeasured(
+            [metrics for row in self.rows for metrics in row.trials.values()], constraints
+        )
         described = []
         for constraint in constraints:
             names = [
@@ -209,7 +211,9 @@ def build_fault_table(raw: Raw, first_seed: int, engine: Engine, progress: Progr
     if any(name in raw["settings"] for settings in levels.values() for name in settings):
         levels = {}
     seeds = range(first_seed, first_seed + seed_count(scenario.nodes))
-    empty = [FaultRow(one, level, {}) for one in usual_faults(scenario) for level in levels or [""]]
+    empty = [
+        FaultRow(fault, level, {}) for fault in usual_faults(scenario) for level in levels or [""]
+    ]
     rows = runner.run("Simulating the faults", [(row, {}, seeds) for row in empty])
     return FaultTable(scenario, rows, _find_fix(runner, scenario, rows))
 

@@ -230,7 +230,9 @@ PRODUCTS: dict[str, Product] = {
 
 def product_by_name(name: str) -> str:
     """Return the product that the name of a file, an image or a program refers to, or ""."""
-    matches = (policy for policy, one in PRODUCTS.items() if re.search(one.names, name.lower()))
+    matches = (
+        policy for policy, product in PRODUCTS.items() if re.search(product.names, name.lower())
+    )
     return next(matches, "")
 
 

@@ -113,7 +113,7 @@ def read_cluster(
         ignored=sorted(
             {key for key in draft.ignored if consulted.isdisjoint(Entry(key, "").names)}
         ),
-        notes=list(dict.fromkeys([*draft.notes, *(n for one in loaders for n in one.notes)])),
+        notes=list(dict.fromkeys([*draft.notes, *(n for loader in loaders for n in loader.notes)])),
     )
 
 
@@ -137,7 +137,9 @@ def _select_product(sections: list[Section], requested: str | None, paths: Seque
         if not isinstance(requested, str) or requested not in PRODUCTS:
             raise invalid_value("policy", requested, f"one of {', '.join(PRODUCTS)} with --config")
         return requested
-    present = [policy for policy in PRODUCTS if any(one.product == policy for one in sections)]
+    present = [
+        policy for policy in PRODUCTS if any(section.product == policy for section in sections)
+    ]
     managed = {other for policy in present for other in PRODUCTS[policy].manages}
     candidates = [policy for policy in present if policy not in managed]
     if not candidates:
@@ -145,7 +147,9 @@ def _select_product(sections: list[Section], requested: str | None, paths: Seque
             f"config: no known product was recognized in {', '.join(map(str, paths)) or 'no file'}"
             f". Name the product with --policy, which takes one of {', '.join(PRODUCTS)}"
         )
-    return max(candidates, key=lambda p: sum(one.nodes for one in sections if one.product == p))
+    return max(
+        candidates, key=lambda p: sum(section.nodes for section in sections if section.product == p)
+    )
 
 
 def _start_draft(

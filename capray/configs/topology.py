@@ -162,7 +162,7 @@ def complete_kafka(draft: Draft) -> None:
     """Place the brokers on the first nodes, and dedicated controllers after them."""
     roles = [_kafka_roles(draft, server) for server in draft.servers]
     if not roles:  # Several server.properties files describe one node each.
-        by_id = {draft.value("node.id", "broker.id", section=one): one for one in draft.sections}
+        by_id = {draft.value("node.id", "broker.id", section=file): file for file in draft.sections}
         roles = [_kafka_roles(draft, section) for number, section in by_id.items() if number]
         roles = roles if len(roles) > 1 else []
     voters = draft.value("controller.quorum.voters", "controller.quorum.bootstrap.servers")
@@ -282,7 +282,7 @@ def complete_zookeeper(draft: Draft) -> None:
     if voters < len(listed):
         draft.not_modelled.append("observers")
     draft.set_nodes(voters or _count_servers(draft, draft.value("servers")))
-    if any(re.match(r"(?:[\w.]+/library/)?zookeeper(?::|$)", one.image) for one in draft.servers):
+    if any(re.match(r"(?:[\w.]+/library/)?zookeeper(?::|$)", node.image) for node in draft.servers):
         note = "The official image has the defaults initLimit=5 and syncLimit=2."
         draft.assume(note, init_limit=5, sync_limit=2)
 
@@ -321,11 +321,14 @@ def complete_mongodb(draft: Draft) -> None:
         )
     seeds = _count_listed(draft.value("seeds"))
     if draft.set_nodes(len(members) or (seeds if seeds > 1 else 0)) and members:
-        arbiters = [n for n, one in enumerate(members) if parse_boolean(one.get("arbiterOnly", ""))]
+        arbiters = [
+            n for n, member in enumerate(members) if parse_boolean(member.get("arbiterOnly", ""))
+        ]
         if arbiters:
             draft.settings["arbiters"] = arbiters
         texts = [
-            "0" if n in arbiters else one.get("priority", "1") for n, one in enumerate(members)
+            "0" if n in arbiters else member.get("priority", "1")
+            for n, member in enumerate(members)
         ]
         if not all(re.fullmatch(r"[0-9]{1,4}(?:\.[0-9]+)?", text) for text in texts):
             if not draft.is_set("priorities"):

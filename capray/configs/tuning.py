@@ -50,9 +50,9 @@ def with_current_candidate(
     or if the first candidate has another number of nodes.
     """
     current = _current_scenario(question)
-    same = [one for one in candidates if _is_same_cluster(one.scenario, current)]
+    same = [candidate for candidate in candidates if _is_same_cluster(candidate.scenario, current)]
     if same:
-        return [same[0], *(one for one in candidates if one is not same[0])]
+        return [same[0], *(candidate for candidate in candidates if candidate is not same[0])]
     first = candidates[0]
     values = {"nodes": str(current.nodes), **_values_of(current)}
     if not first.moved.keys() <= values.keys() or first.scenario.nodes != current.nodes:
@@ -73,7 +73,7 @@ def relative_to_current(
     `whole` is the answer with all configurations, and `tried` lists them by their numbers.
     """
     current = _current_scenario(question)
-    numbers = [n for n, one in enumerate(tried) if _is_same_cluster(one.scenario, current)][:1]
+    numbers = [n for n, row in enumerate(tried) if _is_same_cluster(row.scenario, current)][:1]
     shown = {*(line.number for line in answer.lines), *numbers}
     if len(shown) > len(answer.lines):
         lines = tuple(line for line in whole.lines if line.number in shown)
@@ -85,8 +85,12 @@ def relative_to_current(
         for line in answer.lines
     )
     present = render_config_files(current.policy, _values_of(current))
-    snippets = [one._replace(files=_changed_lines(one.files, present)) for one in answer.to_copy]
-    return answer._replace(lines=marked, to_copy=tuple(one for one in snippets if one.files))
+    snippets = [
+        snippet._replace(files=_changed_lines(snippet.files, present)) for snippet in answer.to_copy
+    ]
+    return answer._replace(
+        lines=marked, to_copy=tuple(snippet for snippet in snippets if snippet.files)
+    )
 
 
 def _changed_lines(
@@ -107,8 +111,8 @@ def _current_scenario(question: TuningQuestion) -> Scenario:
         return from_dict(question.raw)
 
 
-def _is_same_cluster(one: Scenario, other: Scenario) -> bool:
-    return (one.nodes, one.policy_settings) == (other.nodes, other.policy_settings)
+def _is_same_cluster(scenario: Scenario, other: Scenario) -> bool:
+    return (scenario.nodes, scenario.policy_settings) == (other.nodes, other.policy_settings)
 
 
 def _values_of(scenario: Scenario) -> dict[str, str]:

@@ -165,7 +165,7 @@ UNIQUE_IDS = Model(
     ("generate",),
     None,
     _ids_step,
-    lambda given: frozenset(map(canonical, given or ())),
+    lambda issued_ids: frozenset(map(canonical, issued_ids or ())),
     _ids_prepare,
     judge=check_unique_ids,
 )

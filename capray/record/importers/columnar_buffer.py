@@ -38,7 +38,7 @@ class ColumnTable(NamedTuple):
         columns: dict[str, Column] = {}
         for name in dict.fromkeys(chain.from_iterable([part.columns for part in parts])):
             arrays = [
-                one for part in parts if isinstance(one := part.columns.get(name), np.ndarray)
+                column for part in parts if isinstance(column := part.columns.get(name), np.ndarray)
             ]
             if len(arrays) == len(parts):
                 columns[name] = np.concatenate(arrays)

@@ -270,7 +270,7 @@ class _Values(dict[bytes, Any]):
     def __missing__(self, cell: bytes) -> Any:
         values = _json(cell, 1)
         try:
-            (value,) = values or [one for _, one in forms(f"[{cell.decode()}]")]
+            (value,) = values or [form for _, form in forms(f"[{cell.decode()}]")]
         except (EdnError, ValueError):
             raise NeedsFullParser from None
         if value.__class__ is not list:

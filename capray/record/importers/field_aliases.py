@@ -62,5 +62,7 @@ ERRORS = frozenset(("error", *USUAL["error"], "exception", "failure", "failed", 
 ANSWERS = frozenset(("result", *USUAL["result"]))
 CLOCKS = frozenset(("start", "end", "begin", "finish", "time", *USUAL["time"]))
 TIMES = frozenset(
-    one for field in ("invoke", "complete", "duration", "time") for one in (field, *USUAL[field])
+    alias
+    for field in ("invoke", "complete", "duration", "time")
+    for alias in (field, *USUAL[field])
 )

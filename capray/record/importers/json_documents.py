@@ -79,4 +79,4 @@ def _of_pandas(whole: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 def _is_list_of(value: Any, inner: type) -> bool:
-    return isinstance(value, list) and bool(value) and all(type(one) is inner for one in value)
+    return isinstance(value, list) and bool(value) and all(type(item) is inner for item in value)
