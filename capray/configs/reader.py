@@ -46,7 +46,8 @@ def read_config(
 
     Args:
         *files: The files of one cluster, such as `patroni.yml` or `docker-compose.yml`. If two
-            files set the same key, the later file wins, but `postgresql.auto.conf` is always read last.
+            files set the same key, the later file wins, but `postgresql.auto.conf` is always read
+            last.
         policy: The product to read if the files describe several. By default it is detected.
         nodes: The number of nodes. By default it is counted in the files, or assumed to be 3.
         settings: Settings that override the files, under capray's names or the product's names.
