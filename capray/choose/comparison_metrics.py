@@ -5,7 +5,7 @@ the phrases that describe a good or a bad value.
 
 If the only fault is one network partition, availability is measured separately on its two sides
 while it lasts. Other faults are judged over the whole trial, because their damage often comes
-later. For example, a paused leader loses writes when it resumes. Latency is measured before the
+later. For example, a paused leader can lose writes when it resumes. Latency is measured before the
 first fault.
 """
 
@@ -298,7 +298,12 @@ def wrong_answer_share(row: Row) -> float:
 
 
 def correct_answer_share(row: Row) -> float:
-    """Return the fraction of a trial's requests that succeeded and were neither stale nor lost."""
+    """Return the fraction of a trial's requests that succeeded and were neither stale nor lost.
+
+    With a single partition, only requests during the partition count. Otherwise, if clusters are
+    compared, the availability is that of the worst node. If the faults have frequencies, the result
+    is the weighted fraction from `add_yearly_cost` instead, which ignores lost writes.
+    """
     if WEIGHED in row:
         return float(row[WEIGHED])
     criterion = AT_WORST if MACHINES.column in row else ANSWERED

@@ -22,8 +22,9 @@ MOST = 2  # At most this many changed metrics are mentioned.
 
 
 def jitter_us(settings: Sequence[Candidate]) -> int:
-    """Return the mean jitter to test, or 0 unless all links have constant inter-region
-    latencies.
+    """Return the mean network jitter to test, in microseconds.
+
+    The result is 0 unless every candidate has regions with constant latencies between them.
     """
     links = [candidate.scenario.link_used for candidate in settings]
     if not all(

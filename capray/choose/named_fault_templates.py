@@ -146,7 +146,8 @@ def default_fault_profiles(
 def apply_fault_profiles(raw: Raw, fears: Sequence[FaultProfile]) -> Raw:
     """Return a copy of the scenario data in which the named faults occur in sequence.
 
-    They replace the scenario's own faults. `slow-disk` changes the disk instead of adding a fault.
+    They replace the scenario's own faults. `slow-disk` changes the disk instead of adding a fault,
+    so the scenario keeps its own faults if `slow-disk` is the only named fault.
     """
     scenario = {
         name: value for name, value in raw.items() if name not in ("duration", "duration_us")

@@ -89,7 +89,10 @@ class RecommendationText:
         return count.gains(count.value(self.found.row(one)) or 0.0)
 
     def _subject(self, one: int) -> str:
-        """Return a sentence's subject: the database without its failover tool, or "the cluster"."""
+        """Return the name by which the advice refers to a candidate, such as "Redis".
+
+        The name is "the cluster" if several databases are compared or the name has several words.
+        """
         name = _database_name(self.settings[one]).partition(",")[0].removesuffix(" Sentinel")
         return "the cluster" if self.stores or " " in name else name
 

@@ -88,7 +88,7 @@ class Candidate(NamedTuple):
 
 
 def split_by_cluster(asked: TuningQuestion) -> list[tuple[dict[str, str], TuningQuestion]]:
-    """Split a question into one question for each cluster file, size, link and disk.
+    """Split a tuning question into one for each combination of cluster file, size, link and disk.
 
     Each question is paired with the values that distinguish its cluster from the others.
     """
@@ -138,7 +138,7 @@ def fill_question_defaults(asked: TuningQuestion) -> TuningQuestion:
 
 
 def _at_rate(asked: TuningQuestion, rate: float) -> TuningQuestion:
-    """Lower the question's request rate to about `rate`, unless the user has set a rate."""
+    """Lower the request rate to about `rate` per second, unless the user has set a rate."""
     load = asked.raw.get("workload", {})
     if "rate" in load or rate >= MOST_A_SECOND:
         return asked

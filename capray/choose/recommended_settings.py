@@ -217,7 +217,9 @@ class _Table:
         return join_names([*dict.fromkeys(filter(None, costs))]) if any(costs) else ""
 
     def _unavoidable_loss(self, count: Criterion) -> str:
-        """Say how much availability even the best setting loses, because the faults cause that."""
+        """Return a remark on the fraction of requests that fail even in the most available
+        configuration. The result is "" for other criteria than availability, or if few fail.
+        """
         if count not in (ANSWERED, AT_WORST):
             return ""
         loss = 1 - max(count.value(self.found.row(one)) or 0.0 for one in self.found.left)
@@ -228,8 +230,9 @@ class _Table:
         )
 
     def _called(self, one: int) -> str:
-        """Name a candidate without a heading, as in "down_after=5s" or "QUORUM" (for both
-        levels).
+        """Return a name for a candidate that needs no column heading, such as "down_after=5s".
+
+        A consistency level that is the same for writes and reads is named once, as in "QUORUM".
         """
         words, heads = self.names[one].split(" / "), self.named.split(" / ")
         if words[0].isupper():

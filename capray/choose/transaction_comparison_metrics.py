@@ -33,8 +33,9 @@ def default_transaction_settings(
 ) -> dict[str, tuple[str, ...]]:
     """Adapt a policy's `usual` settings to a scenario that may run transactions.
 
-    Without transactions, the settings are unchanged. With transactions, those in `USUAL` are
-    varied, and among the policy's own only synchronous replication is.
+    Without transactions, the settings are unchanged. With transactions, those in `USUAL` (or
+    `USUAL_FOR_MYSQL`) are varied, and among the policy's own only synchronous replication is. The
+    locking style is varied only for bank transfers whose style the scenario leaves open.
     """
     transactions = raw.get("transactions")
     if not isinstance(transactions, dict):

@@ -1,8 +1,8 @@
 """The expected downtime per year of a configuration, if the user gives each fault's frequency.
 
 Each fault contributes its duration, times its occurrences per year, times the fraction of requests
-that failed during it. `capray run` reports these fractions too, for example as
-`availability_during_1` for the first of several faults.
+that failed during it. That fraction is 1 minus the availability that `capray run` reports for the
+fault, for example as `availability_during_1` for the first of several faults.
 """
 
 from __future__ import annotations

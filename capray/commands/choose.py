@@ -293,7 +293,7 @@ class _RaceProgress:
         self.bar, self.began, self.suffix = Progress(), time.monotonic(), suffix
 
     def print_round(self, trials: CandidateTrials, standing: Standing) -> None:
-        """Print the three best configurations after a round of trials."""
+        """Print the best remaining configurations, at most three, after a round of trials."""
         from capray.choose.question import name_candidates
 
         self.bar.close()

@@ -34,7 +34,7 @@ MOST_SHOWN = 100  # the most differences that are printed
 
 
 def reproduce_directory(directory: Path, engine: str, address: str | None, as_json: bool) -> int:
-    """Rerun a results directory, and print any differences.
+    """Rerun the trials of a results directory, and print any differences.
 
     Returns the exit code, which is 0 if the digest and all rows are equal and 1 otherwise.
     """
@@ -159,8 +159,9 @@ def _one_again(manifest: dict[str, Any], engine: str, address: str | None) -> Ro
 
 
 def row_differences(there: Iterable[Row], now: Iterable[Row]) -> Iterator[dict[str, Any]]:
-    """Yield every value that differs between stored and recomputed rows, which are sorted by
-    key.
+    """Yield the values that differ between stored and recomputed rows, except wall-clock times.
+
+    Both sequences must be sorted by key. A row that only one of them has is a single difference.
     """
     both = merge(
         ((str(row["key"]), 0, row) for row in there),

@@ -65,8 +65,8 @@ def search_and_print(
 ) -> None:
     """Search for violations in variations of a scenario, and print each one when it is found.
 
-    Earlier counterexamples in the output directory are rechecked first. Raises TrialsFailed if the
-    search finds a violation.
+    Unless the output is JSON, earlier counterexamples in the output directory are rechecked first.
+    Raises TrialsFailed if the search finds a violation.
     """
     policy = raw.get("policy", Scenario().policy)
     with ignore_unused_setting_notes():

@@ -34,7 +34,8 @@ class Progress:
     """Shows a sweep's finished and failed trials, remaining time and message rate on standard
     error.
 
-    A terminal gets a progress bar. Other streams get a plain line at most every `PLAIN_EVERY_S`.
+    A terminal gets a progress bar. Other streams get a plain line at most every `PLAIN_EVERY_S`,
+    and another when the last trial has finished.
     """
 
     def __init__(self, page: LivePage | None = None) -> None:

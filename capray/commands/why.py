@@ -132,7 +132,10 @@ def _draw(scenario: Scenario, record: Record, cause: Why, file: Path) -> None:
 
 
 def find_decisive_moments(stage: Stage) -> list[DecisiveMoment]:
-    """Return the decisive moment of each story on an interactive stage that ends in a failure."""
+    """Return the moment that caused the failure for each database that `capray play` shows.
+
+    A database is skipped if its trial has no failure or if no single moment was decisive.
+    """
     from capray.play.films.side_by_side_state import DecisiveMoment, parse_scenes, with_steps
     from capray.why import why as why_of
 

@@ -66,7 +66,7 @@ def _has_started(fault: Fault, lookahead_us: int, record: Record, timed: set[int
 
 
 def extract_fault_details(scenario: Scenario, record: Record) -> FaultDetails:
-    """Describe the size of a trial's only fault if it is clock skew or a degraded link.
+    """Describe the magnitude of a trial's only fault if it is clock skew or a degraded link.
 
     The details are empty for other kinds of faults and for trials with several faults.
     """
@@ -91,7 +91,7 @@ def extract_fault_details(scenario: Scenario, record: Record) -> FaultDetails:
 
 
 def fault_notes(scenario: Scenario, record: Record) -> list[str]:
-    """Return all notes about a trial's faults, one message per fault."""
+    """Return a message for each fault of a trial that has a note or that never started."""
     noted = [
         f"{window.kind} {window.shape}".rstrip() + f": {note}"
         for window in record.faults

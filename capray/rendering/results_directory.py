@@ -101,7 +101,8 @@ def _traced(manifest: dict[str, Any], row: Row) -> Record:
 def draw_study(found: StudyResults, directory: Path) -> Path:
     """Render the HTML report of a study, and return its path.
 
-    The report includes a timeline of each configuration if there are at most `FEW` configurations.
+    The report includes a timeline of each configuration if the study's page asks for trials and
+    there are at most `FEW` configurations.
     """
     from capray.report.pages.trial_section import trial_section
 
@@ -113,7 +114,9 @@ def draw_study(found: StudyResults, directory: Path) -> Path:
 def save_figures(
     directory: str | Path, *formats: str, width: float = 0, font: str = ""
 ) -> list[Path]:
-    """Write every figure of a results directory into its `figures/` folder, with its data as CSV.
+    """Write the figures of a results directory into its `figures/` folder.
+
+    The data of the standard figures, or the answers of a study, are written beside them as CSV.
 
     Args:
         directory: A results directory.

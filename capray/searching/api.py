@@ -148,7 +148,10 @@ def _minimize_and_save(
     folder: Path | None,
     ends: float | None,
 ) -> Counterexample:
-    """Save a counterexample, minimize it until the monotonic time `ends`, and save it again."""
+    """Minimize a counterexample, stopping at the monotonic time `ends` if that is given.
+
+    If there is a `folder`, the counterexample is saved there both before and after minimizing.
+    """
     rested = schedule._replace(raw={**schedule.raw, "quiet_us": outcome.quiet_us})
     what = rested, outcome.broken, outcome.complaint, number
     if folder is not None:
@@ -273,9 +276,7 @@ def withstands(
 def _trials(
     state: Search, judge: ClaimChecker, engine: Engine, most: int, ends: float | None
 ) -> Iterator[tuple[int, Schedule, Outcome]]:
-    """Run batches of schedules, and yield each schedule's number, itself and its outcome in
-    order.
-    """
+    """Run batches of schedules, and yield (number, schedule, outcome) tuples in order."""
     while True:
         batch = state.batch()
         jobs = [

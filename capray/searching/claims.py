@@ -295,7 +295,8 @@ def _one_leader_a_term(replicas: Sequence[Any]) -> str:
 def _answers(ended: FinishedTrial) -> str:
     """Check that every node responds after all faults have ended, and before the first fault.
 
-    Before the first fault, a node is checked only after its first successful response.
+    Before the first fault, a node is checked only after its first successful response, and only
+    with the default links and disk. The check at the end is skipped if some fault never ends.
     """
     if not any(fault.until is None for fault in ended.record.faults) and (
         said := _find_unresponsive_node(ended)
@@ -357,10 +358,10 @@ def _find_unresponsive_node(ended: FinishedTrial) -> str:
 
 
 def _undisturbed(scenario: Scenario, record: Record) -> Iterator[Operation]:
-    """Yield the requests whose deadline precedes the first fault, on nodes that had already
-    started.
+    """Yield the requests whose deadline precedes the first fault of a trial.
 
-    Clock jumps do not count as faults here. Compare-and-set and lock requests are skipped.
+    A node's requests count only after it has answered an earlier request successfully within 100
+    ms. Clock jumps do not count as faults here. Compare-and-set and lock requests are skipped.
     """
     first = min((one.at for one in record.faults if one.kind != "skew"), default=scenario.load_us)
     served: set[int | None] = set()

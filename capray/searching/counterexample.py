@@ -183,8 +183,9 @@ def _rest_us(raw: Raw) -> int:
 
 
 def _rested(schedule: Schedule) -> Schedule:
-    """Extend the quiet period before the final reads to `REST_US`, which suffices for any
-    policy.
+    """Extend the quiet period before a schedule's final reads to `REST_US`.
+
+    Every built-in policy is quiescent after that time.
     """
     raw = schedule.raw
     more_us = max(0, REST_US - _rest_us(raw))
@@ -257,7 +258,11 @@ def _reseeded_tails(schedule: Schedule, claim: str) -> Iterator[Schedule]:
 
 
 def _with_last_read(schedule: Schedule, predicate: ShrinkPredicate) -> Schedule:
-    """Append a final read to a schedule, so that its story shows the value on each replica."""
+    """Append a final read to a schedule, so that its story shows the value on each replica.
+
+    The schedule is unchanged if the claim needs no quiescence, if there already is a late request,
+    or if the violation names no key or would disappear.
+    """
     raw = schedule.raw
     last_us = _last_activity_us(raw) + SETTLED_US
     if not predicate.at_the_end or any(request["at_us"] >= last_us for request in raw["requests"]):

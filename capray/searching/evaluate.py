@@ -99,7 +99,11 @@ class ClaimChecker:
         return self.whole(scenario, record.seed)
 
     def whole(self, scenario: Scenario, seed: int) -> Outcome:
-        """Run a schedule until it is quiescent, and check all claims that apply to it."""
+        """Run a schedule until it is quiescent, and check the claims that apply to it.
+
+        Claims that already have a counterexample are skipped, and checking stops at the first
+        confirmed violation.
+        """
         claims = {name: claim_named(name) for name in self.claims(scenario)}
         invariants = {
             name: invariant for name, (_, invariant) in claims.items() if invariant is not None
@@ -240,7 +244,10 @@ def _agree(trial: Trial) -> bool:
 
 
 def _all_answer(trial: Trial) -> bool:
-    """Make every node issue its final reads, and return whether each node had a successful read."""
+    """Make the nodes issue their final reads, and return whether each had a successful read.
+
+    Nodes that are not required to respond (`excluded_nodes`) are skipped.
+    """
     gone = excluded_nodes(trial)
     nodes = [node for node in trial.nodes[: trial.scenario.nodes] if node.id not in gone]
     asked = trial.now + 1
@@ -293,8 +300,9 @@ def _coverage_of_record(record: Record) -> set[str]:
 def _moments(record: Record) -> tuple[tuple[FaultOpportunity, ...], str]:
     """Return the times at which a fault might do harm, and an abstract state for early reads.
 
-    An early read returns a write that is not yet acknowledged. The times are those of the earliest
-    such reads, of some acknowledged writes, and of the last leader changes.
+    An early read returns a write that is not yet acknowledged. The times are those of the reads
+    that were furthest ahead of the acknowledgement, of some acknowledged writes, and of the last
+    leader changes.
     """
     acked = {(op.key, canonical(op.value)): op.complete for op in record.history if op.f == "write"}
     early, writes = [], []

@@ -1,7 +1,8 @@
 """A finished trial in the form that the claims of `capray search` inspect.
 
-The record is adjusted in two ways. Late reads of a story are marked as final reads, and a write
-that some read returned is treated as acknowledged.
+The record is adjusted in two ways. Late reads of a story are marked as final reads. In
+`FinishedTrial.seen`, a write that some read returned is also treated as acknowledged, unless the
+replicas merge values or report no versions.
 """
 
 from __future__ import annotations
@@ -46,9 +47,12 @@ class FinishedTrial:
 
 
 def mark_final_reads(record: Record) -> Record:
-    """Mark as final the reads that come at least `SETTLED_US` after the last write or fault.
+    """Return a record in which the reads after a long quiet period are marked as final reads.
 
-    A record that already has final reads, which a workload adds, is returned unchanged.
+    A read is final if it starts at least `SETTLED_US` after the start of the last request that is
+    not a read, and after the end of the last fault (or its start, if it never ends). A poll of a
+    log counts only if it starts at offset 0. A record that already has final reads, which a
+    workload adds, is returned unchanged.
     """
     history = record.history
     if any(op.final for op in history):

@@ -304,7 +304,7 @@ def _fault_kind(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
 
 
 def _clamp_to_load(fault: Raw, raw: Raw) -> Raw:
-    """Move and shorten a fault so that it ends before the workload does."""
+    """Move and shorten a fault so that it ends no later than the workload does."""
     end = raw["duration_us"]
     at = min(max(0, fault["at_us"]), end - 500 * MS)
     return {**fault, "at_us": at, "for_us": min(fault["for_us"], end - at)}
@@ -323,7 +323,10 @@ def _pick_start_ms(dice: Stream, raw: Raw, others: Sequence[Raw]) -> int:
 
 
 def _pick_duration_ms(dice: Stream, plan: SearchSpace) -> int:
-    """Sample a fault's duration in milliseconds, half of the time near one of the timeouts."""
+    """Sample a fault's duration in milliseconds.
+
+    Half of the durations are between 0.5 and 3 times one of the policy's timeouts.
+    """
     way = dice.below(4)
     if way == 0:
         return 1 << dice.below(10)
@@ -348,7 +351,9 @@ def _pick_nodes(dice: Stream, plan: SearchSpace, nodes: int) -> list[int | str]:
 
 
 def _cut(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
-    """Sample a network partition: around the leader, of random groups, of one link, or by name."""
+    """Sample a network partition that cuts off the leader, splits the nodes at random, breaks one
+    link, or has a named topology such as `ring`. A cluster of one node is paused instead.
+    """
     if nodes < 2:
         return {"kind": "pause", "nodes": [0]}
     way = dice.below(8)

@@ -37,7 +37,6 @@ SHORT: dict[str, dict[str, Any]] = {
     # Without pg_rewind an old primary never rejoins, and nothing is guaranteed after a failover.
     "patroni": {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s", "use_pg_rewind": True},
 }
-# When the leader is isolated, and the longest wait for a failover.
 _MYSQL_REPLICAS = {
     "replica_net_timeout": "4s",
     "source_connect_retry": "1s",
@@ -48,6 +47,7 @@ SHORT_FOR_MYSQL: dict[str, dict[str, Any]] = {  # by the value of `replication`
     "semisync": {**_MYSQL_REPLICAS, "rpl_semi_sync_source_timeout": "2s"},
     "group": {"group_replication_member_expel_timeout": "0s"},
 }
+# When the leader is isolated, and the longest wait for a failover.
 CUT_US, LONGEST_US = 6 * SECOND, 90 * SECOND
 
 
@@ -66,9 +66,10 @@ def short_timeout_settings(policy: str, given: Mapping[str, Any]) -> dict[str, A
 
 
 def takeover_us(calm: Scenario) -> int:
-    """Measure the failover time, rounded up to a second, or return 0 if there is no failover.
+    """Measure the failover time in microseconds, rounded up to a whole second.
 
-    The scenario `calm` must isolate the leader at `CUT_US`.
+    The scenario `calm` must isolate the leader at `CUT_US`. The result is 0 if there is no failover
+    within `LONGEST_US`.
     """
     with suppress(Exception, SystemExit):  # The search itself will report the policy's error.
         trial = Trial(calm, 0)

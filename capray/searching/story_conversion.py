@@ -230,7 +230,7 @@ def _request_of(op: Operation, nodes: int) -> Raw:
 
 
 def drop_request_chunks(schedule: Schedule) -> Iterator[Schedule]:
-    """Yield schedules without half of the requests, then without a quarter, down to one request."""
+    """Yield schedules that each omit a chunk of the requests: halves, quarters, and so on."""
     requests = schedule.raw.get("requests", ())
     size = len(requests) // 2
     while size:

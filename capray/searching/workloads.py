@@ -1,8 +1,8 @@
 """The special workloads of `capray search`: single writes, locks and transactions.
 
-The default workload overwrites each key within a second, which hides a write that a replica has
-missed. The write-once workload instead writes each key only once, mostly near the start or the end
-of a fault.
+The default workload overwrites each key frequently, which hides a write that a replica has missed.
+The write-once workload instead writes each key only once, mostly near the start or the end of a
+fault.
 """
 
 from __future__ import annotations

@@ -11,7 +11,8 @@ the whole fault schedule with other seeds.
 
 A fork reproduces the failure if it has at least half as many affected requests as the trial.
 Individual requests cannot be compared, because the clients of a fork send different requests. If
-there are several faults, each is also removed in turn to see whether the failure needs it.
+there are between two and `MOST_FAULTS` faults, each is also removed in turn to see whether the
+failure needs it.
 
 The result is deterministic, because the effort is limited by a count of messages and not by time.
 """
@@ -193,7 +194,7 @@ class DecisiveMomentSearch:
         return None
 
     def _refine(self, at: int) -> BranchPoint:
-        """Return the result for a time after running twice the usual number of forks from it."""
+        """Run forks from the time `at` until it has twice the usual number, and return the result."""
         if at >= self.branches.until:
             return self.end
         previous = self.points.get(at, BranchPoint(at, 0, 0))

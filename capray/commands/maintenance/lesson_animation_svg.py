@@ -63,9 +63,10 @@ def draw_lesson(
 
 # ---- which pictures ------------------------------------------------------------------------------
 def build_lesson_frames(shown: Mapping[str, Any]) -> list[LessonFrame]:
-    """Build the frames from the start of the partition until it heals, framed by the outcome.
+    """Build the lesson's animation frames from the start of the partition until it heals.
 
-    Each request gets one frame while it is pending and another with its response.
+    Each request gets one frame while it is pending and another with its response. An additional
+    first and last frame show the outcome.
     """
     films = [store["film"] for store in shown["stores"]]
     kinds = [scene["do"] for scene in shown["scenes"]]
@@ -111,7 +112,7 @@ def _question(scene: Mapping[str, Any], asks: Sequence[Mapping[str, Any] | None]
 
 
 def _caption(scene: Mapping[str, Any]) -> str:
-    """Return a step's remark or description, up to its first punctuation mark."""
+    """Return a step's remark or description, up to its first `,`, `.`, `;` or `:`."""
     return re.split(r"[,.;:]", scene["remark"] or scene["words"])[0] + "."
 
 
@@ -260,7 +261,11 @@ class LessonAnimation:
         cut: float | None,
         seconds: float,
     ) -> list[str]:
-        """Animate the messages that a request triggers, which arrive or stop at the partition."""
+        """Return animated SVG dots for the messages that a node sends right after a request.
+
+        Only the first message to each destination within `SOON_US` gets a dot. The dot moves to
+        that destination, or stops at the partition's line if the message is blocked.
+        """
         src, at = ask["node"], ask["at"]
         sent = [one for one in film["messages"] if one[2] == src and at <= one[0] < at + SOON_US]
         out = []

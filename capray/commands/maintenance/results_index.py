@@ -121,7 +121,7 @@ def render_index(folder: Path) -> str:
 
 
 def _script(result: StoredResult) -> str:
-    """Return the file name of the script that wrote the result, or nothing for a command."""
+    """Return the file name of the script that wrote a result, or "" if no script wrote it."""
     words = shlex.split(result.manifest.get("command") or "")
     return next((Path(word).name for word in words[:2] if word.endswith(".py")), "")
 

@@ -3,8 +3,9 @@
     python -m capray.commands.maintenance.run_mitigations [NAME ...] [--check]
 
 An incident's `[helps]` table lists the mitigations. Each is first applied to the incident's own
-story. Its cluster is then tested under load, with several seeds, against an isolated leader and a
-crashed leader. The results go into `NAME.helps.json`, which the terminal and the gallery display.
+story. If the table lists `outages`, the mitigated cluster is then tested under load, with several
+seeds, against an isolated leader and a crashed leader. The results go into `NAME.helps.json`, which
+the terminal and the gallery display.
 """
 
 from __future__ import annotations
@@ -160,9 +161,10 @@ def _death(setup: str, at_us: int, for_us: int, workload: dict[str, Any]) -> lis
 
 @cache
 def _new_leader(setup: str, at_us: int) -> int | None:
-    """Return the mean failover time after the leader crashes, or None if any trial has no failover.
+    """Return the mean failover time in microseconds after the leader crashes.
 
-    The workload has one key, so that a database with a leader for each key has a single leader.
+    The result is None if any trial has no failover. The workload has one key, so that a database
+    with a leader for each key has a single leader.
     """
     for for_us in (SOON_US, WAITED_US):
         records = _death(setup, at_us, for_us, {"keys": 1, "rate": 7})

@@ -2,7 +2,7 @@
 
 `parser` offers the options of `capray sweep`, `run` runs a script's sweep with those options, and
 `main` turns errors into exit codes. A script that is run with non-default experiment options writes
-to a separate results directory.
+to a separate results directory, unless `--out` names the directory.
 """
 
 from __future__ import annotations

@@ -1,9 +1,10 @@
 """The process that keeps re-rendering a sweep's HTML report while the sweep runs.
 
-The first version of the report does not wait for the engine to start. This process simulates the
-featured trial of each configuration itself, which gives the same row as the sweep will. The report
-is rendered again as soon as every point has a trial. Later updates are spaced so that rendering
-takes about `SHARE` of one CPU core, within the limits `OFTEN_S` and `SELDOM_S`.
+The first version of the report does not wait for the engine to start. If the sweep has at most
+`MOST_AHEAD` configurations, this process itself simulates the featured trial of each, which is the
+trial that the report shows as a timeline. That gives the same row as the sweep will. The report is
+rendered again as soon as every point has a trial. Later updates are spaced so that rendering takes
+about `SHARE` of one CPU core, within the limits `OFTEN_S` and `SELDOM_S`.
 
 The sweep (live_page.py) sends its progress as JSON lines on standard input. When all trials have
 finished, this process renders the final report, reusing the trials that it has already replayed. If
@@ -68,11 +69,10 @@ class LivePageRenderer:
         self.missing = {_place(point) for point in points(self.sweep)}  # points without a trial
 
     def run_ahead(self, meanwhile: Callable[[], None] = lambda: None) -> None:
-        """Simulate the featured trial of each configuration, unless the sweep has already stored
-        it.
+        """Simulate each configuration's trial for the report's timeline, if it is not yet stored.
 
-        Trials that fail or exceed `ALONE_S` are skipped. `meanwhile` is called once if this takes
-        longer than `FIRST_S`.
+        Nothing runs if there are more than `MOST_AHEAD` configurations. Trials that fail or exceed
+        `ALONE_S` are skipped. `meanwhile` is called once if this takes longer than `FIRST_S`.
         """
         sweep, due = self.sweep, time.monotonic() + FIRST_S
         opened = default_size_and_duration(self.manifest, ())
@@ -126,9 +126,7 @@ class LivePageRenderer:
         self.cost_s = time.process_time() - began
 
     def draw_ahead(self) -> None:
-        """Render the featured trials and the lesson in advance, so that the final report is
-        faster.
-        """
+        """Render the trial timelines and the lesson in advance, to speed up the final report."""
         trial_section(replay_featured_trials(self.manifest, self.rows.values(), self.records))
         keep_lesson(self.page.parent)
 

@@ -1,7 +1,7 @@
 """The construction of a story's timeline from the record of its trial.
 
-The timeline has a line for each scripted request, fault, leader change and rollback, and it
-includes the results of the story's expectations. `capray.report.prose.story_formatting` prints it.
+The timeline has lines for scripted requests, faults, leader changes and rollbacks, and it includes
+the results of the story's expectations. `capray.report.prose.story_formatting` prints it.
 """
 
 from __future__ import annotations
@@ -220,6 +220,7 @@ def _leaders(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
     """Yield a line whenever a node becomes the leader, steps down, or has its server stopped.
 
     A leadership that ends with a crash gets no line here, because the fault has a line of its own.
+    After `MOST_LEADERS` leaderships, further leader changes are only counted.
     """
     title = "primary" if record.policy in PRIMARY_POLICIES else "leader"
     reigns = sorted(leadership_spans(record))

@@ -51,8 +51,9 @@ class NamedTrial(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def told_from(self) -> tuple[dict[str, Any], Path, str] | None:
-        """The data, file and (empty) variant from which a story is rendered, or None if no
-        story.
+        """The story's data, file and variant for its figure, or None if no story file was given.
+
+        The variant is "", because it has already been applied to the data.
         """
         return (
             ({**self.raw, "seed": self.seed}, self.file, "") if self.story and self.file else None
@@ -71,8 +72,8 @@ def trial_from_options(
 ) -> NamedTrial:
     """Build a trial from a scenario or story file, and apply the command-line options to it.
 
-    `fields` are top-level scenario fields, of which None values are ignored. A note is printed for
-    each option that has no effect. Raises InputError for invalid input.
+    `fields` are top-level scenario fields, of which None values are ignored. A note is printed if a
+    `--set` or `--rate` option has no effect. Raises InputError for invalid input.
     """
     require_parent_option("--partition SHAPE", cut.shape, at=cut.at, for_=cut.lasts, on=cut.on)
     raw = _read_scenario(file, variant)
@@ -151,7 +152,11 @@ def drop_unset_options(**fields: object) -> dict[str, Any]:
 
 
 def require_parent_option(option: str, given: object, **idle: str | None) -> None:
-    """Raise InputError if an option in `idle` is set although the `option` that it needs is not."""
+    """Raise InputError if an option that depends on another option is used without it.
+
+    `option` names the required option, `given` is its value, and `idle` holds the dependent
+    options.
+    """
     for name, value in idle.items():
         if value is not None and given is None:
             raise invalid_value(name.strip("_"), value, f"effect only together with {option}")

@@ -1,9 +1,8 @@
 """The summary that `capray run` prints for one trial under load.
 
 It consists of a headline, the setup, a table of request outcomes by phase and side, and the metrics
-that an operator looks for first. It fits on one screen of LINES lines and WIDTH columns. The counts
-come from capray.report.prose.trial_headline import describe_trial_outcome
-from capray.report.request_tallies, and the sentences from `trial_text`.
+that an operator looks for first. It is laid out for one screen of LINES lines and WIDTH columns.
+The counts come from capray.report.request_tallies, and the sentences from `trial_text`.
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ def format_trial_table(
     page: str = NO_PAGE,
     scenario: Scenario | None = None,
 ) -> list[Text]:
-    """Return the lines of the summary. A narrow terminal gets the same content in more lines.
+    """Return the lines of a trial's summary. A narrow terminal gets more lines and fewer dots.
 
     `name` is the configuration's display name, `notes` are caveats about the trial's faults, and
     `page` is the last line. Without `scenario`, the settings and the workload are left out."""
@@ -92,9 +91,12 @@ def _in_ascii(line: Text) -> Text:
 
 
 def _choose_rows(rows: Sequence[OutcomeRow], trial: TrialSummary, room: int) -> list[OutcomeRow]:
-    """Choose the rows to show. The first row, the time before the faults, is shown only if it had
-    problems too, or if the table shows latencies that grew. The sides are left out if there are
-    more than `room` rows."""
+    """Choose the rows of a trial's table of request outcomes, omitting rows without requests.
+
+    The row for the time before the faults is shown only if it had problems too, or if the table
+    shows latencies that grew. If there are more than two sides and the table would fill `room`
+    rows, the rows for the sides are left out.
+    """
     before, *others = rows
     shown = [row for row in others if row.asked]
     if len(shown) >= room and len(trial.rows.sides) > 2:
@@ -115,7 +117,7 @@ def _slower(rows: Sequence[OutcomeRow], before: OutcomeRow) -> bool:
 
 
 def _format_table(rows: Sequence[OutcomeRow], ascii: bool, count: int) -> list[Text]:
-    """Format the availability, `count` dots for writes and for reads, and the last columns."""
+    """Format each row's availability, `count` dots per request kind, and anomalies or latencies."""
     wide = max(len(row.label) for row in rows)
     head = Text(f"{'':{wide}}  Availability", TERMINAL["faint"])
     lines = [Text(f"{row.label:{wide}}{percent(row.share):>14}") for row in rows]
@@ -176,7 +178,7 @@ def _dots(row: OutcomeRow, kind: str, ascii: bool, count: int) -> Text:
 
 
 def _legend(rows: Sequence[OutcomeRow], ascii: bool) -> str:
-    """Explain the marks that occur in the table. No legend is needed if every request succeeded."""
+    """Return the legend for the table's dots, or "" if no request failed or had an anomaly."""
     anomalies = ["stale"] if any(row.stale for row in rows) else []
     anomalies += ["later lost"] if any(row.lost or row.unread for row in rows) else []
     meanings = {"answered": "succeeded"}

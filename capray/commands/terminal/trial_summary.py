@@ -1,7 +1,8 @@
 """Print a trial for `capray run`: a summary on one screen, or every metric with `--all`.
 
 `single_trial_table` formats the summary. With `--all`, the label of each metric comes from its
-definition (capray.measures.definition), and a last table lists every result column by name.
+definition (capray.measures.definition), and a last table lists by name every result column that has
+a value.
 """
 
 from __future__ import annotations
@@ -70,7 +71,8 @@ def print_trial_summary(
     """Print a one-screen summary of a trial, or with `every` all its faults and metrics.
 
     `answer` has the keys `policy`, `nodes`, `seed`, `engine`, `digest` and `measurement`. `out` is
-    the directory that holds the trial's HTML report.
+    the directory that holds the trial's HTML report. A trial with more than `MOST_TOLD` requests is
+    always printed as with `every`.
     """
     from rich.console import Console
 

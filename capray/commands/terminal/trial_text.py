@@ -58,8 +58,11 @@ def list_setup(record: Record, scenario: Scenario | None) -> list[Pair]:
 
 
 def _list_settings(scenario: Scenario) -> list[str]:
-    """Return the settings that differ from their defaults, as `--set` takes them. They follow the
-    first timeout that operators usually tune, because that timeout explains most outages."""
+    """Return the settings that a scenario sets, in the form that `--set` takes.
+
+    The list begins with the first timeout that operators usually tune, even if that timeout has its
+    default value, because it explains most outages.
+    """
     settings = scenario.policy_settings
     usual = [f"{names.split()[-1]}_us" for names in settings.usual]
     timeouts = [name for name in usual if getattr(settings, name, 0)]
@@ -182,7 +185,7 @@ def rejected_share(measurement: Measurement, suffix: str = "") -> float | None:
 
 
 def _list_failures(measurement: Measurement) -> Iterator[Pair]:
-    """Tell rejected requests, which had no effect, from timeouts, whose outcome is unknown."""
+    """Yield a line with the numbers of rejected and timed-out requests, if any request failed."""
     requests = measurement.get("operations")
     if requests and measurement["availability"] < 1:
         rejected = round((rejected_share(measurement) or 0) * requests)
