@@ -75,8 +75,9 @@ def estimate_cap_point(rows: Sequence[Row], before: bool = False) -> CapPoint | 
 def counterexamples(rows: Sequence[Row], deadline_us: int) -> list[str]:
     """Return the configurations whose results appear to contradict the CAP theorem.
 
-    Such a configuration was fully available and linearizable, without stale reads, in all trials
-    with a partition. This can happen if the partition blocked no message that mattered.
+    Such a configuration was fully available and linearizable, without stale reads, in the trials of
+    one cluster size whose partition outlasted the clients' timeout. This can happen if the
+    partition blocked no message that mattered.
     """
     rows_by_configuration: dict[tuple[str, int], list[Row]] = {}
     for row in partitioned_rows(rows, deadline_us):
@@ -98,7 +99,8 @@ def estimate_cap_pair(
 ) -> tuple[CapPoint | None, CapPoint | None]:
     """Return the healthy and the partitioned position of one configuration in the CAP plane.
 
-    If every trial had a partition, the healthy position is measured before the partition.
+    Only partitions longer than the clients' timeout (`deadline_us`) count for the partitioned
+    position. If every trial had a partition, the healthy position is measured before the partition.
     """
     during = estimate_cap_point(partitioned_rows(own, deadline_us))
     return estimate_cap_point(healthy_rows(own)) or (

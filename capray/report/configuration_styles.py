@@ -1,7 +1,8 @@
-"""Give each configuration the same colour, marker and dash in every figure.
+"""Choose the colour, marker and dash of each configuration, so that the figures agree.
 
-A line's style follows from its policy and its label, so etcd is blue in the report, in a
-comparison and in the README, no matter which other configurations a sweep contains. The
+The common configurations have a preferred style that follows from their policy and label, so etcd
+is blue in the report, in a comparison and in the README. Any other configuration gets the colour
+and the marker that are used least, which depends on the other configurations of the sweep. The
 configurations of one product share a colour where the palette is too small to separate them.
 """
 
@@ -59,9 +60,10 @@ PREFERRED_STYLES: dict[str, dict[str, LineStyle]] = {
 
 
 def assign_configuration_styles(policies: Mapping[str, str]) -> dict[str, LineStyle]:
-    """Return a distinct style for each label in `policies`, which maps labels to policy names.
+    """Return a line style for each label in `policies`, which maps labels to policy names.
 
-    If two labels prefer the same style, the later label gets a colour that is still unused.
+    If a label has no preferred style, or another label has already taken that style, the label gets
+    the colour and the marker that are used least.
     """
     styles: dict[str, LineStyle] = {}
     for label in sorted(policies, key=lambda label: label not in CORE_LABELS):
@@ -85,5 +87,8 @@ def _unused_style(used: list[LineStyle]) -> LineStyle:
 
 
 def select_initial_labels(labels: Iterable[str]) -> list[str]:
-    """Return the labels that a figure opens with: the core configurations, then the first ones."""
+    """Return the labels of up to `MOST_SHOWN` lines that are visible when a figure opens.
+
+    The labels in `CORE_LABELS` come first, and the others follow in their original order.
+    """
     return sorted(labels, key=lambda label: label not in CORE_LABELS)[:MOST_SHOWN]

@@ -42,7 +42,9 @@ class CurveAxis(NamedTuple):
 
     @property
     def full_title(self) -> str:
-        """The title with the fixed values, for example `Nodes, 60 s partition`."""
+        """The axis title with the first of the fixed values, for example `Nodes, 60 s
+        partition`.
+        """
         return ", ".join([self.title + (" on a log scale" if self.is_log else ""), *self.fixed[:1]])
 
 

@@ -66,12 +66,16 @@ class SideSummary(NamedTuple):
 
 
 class DatabaseSummary(NamedTuple):
-    """One configuration during the partition. The numbers are means over its trials.
+    """One configuration during the partition. Its fractions, durations and lost writes are averaged
+    over its trials.
 
-    `sides` begins with the smallest side, and has a single entry if there was no partition. `old`
-    is the fraction of reads that were stale, and `lost` is the fraction of acknowledged writes that
-    were lost. `truth` says whether every trial was linearizable, and is None if that is unknown.
-    `why` explains the behaviour, and `broke` describes the faults other than the partition."""
+    `sides` begins with the smallest side, and has a single entry if there was no partition or only
+    a partial partition. `old` is the fraction of successful reads that were stale, and `lost` is
+    the fraction of acknowledged writes that were lost. `truth` is True if every trial with a
+    verdict was linearizable, False if any trial was not linearizable or had stale reads or lost
+    writes, and None if that is unknown. `why` explains the behaviour, and `broke` describes the
+    faults other than the partition.
+    """
 
     label: str
     name: str

@@ -188,6 +188,8 @@ def compare_rows(
 ) -> list[Line]:
     """Compare two result tables, and return one dictionary for each common point and metric.
 
+    A metric is skipped at a point unless both tables have a value for it there.
+
     The keys are `label`, `nodes`, `duration`, `measure`, `first`, `second`, `difference`, `low`,
     `high`, `trials`, `paired`, `told_apart` and `worse`. The difference is second minus first.
     `worse` says whether the second table is worse, and is None if there is no difference or the

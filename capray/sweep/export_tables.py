@@ -54,7 +54,10 @@ def _write_both_tables(rows: Sequence[Row], folder: Path) -> None:
 
 
 def schema_of(rows: Sequence[Row]) -> dict[str, Any]:
-    """Return the columns in order of first appearance, each with a type that fits all its values."""
+    """Return the columns in order of first appearance, each with a type that fits its values.
+
+    Lists and dictionaries are ignored, so a column that has no other values is omitted.
+    """
     import polars
 
     kinds: dict[str, set[type]] = {}

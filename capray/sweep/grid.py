@@ -376,8 +376,10 @@ def backward_compatible_spec(sweep: Sweep) -> dict[str, Any]:
 
 
 def dashboard_title(sweep: Sweep) -> str:
-    """Return the name of a sweep's actors in the Ray dashboard, which lists up to four policies and
-    is otherwise the sweep's name.
+    """Return the name of a sweep's actors in the Ray dashboard.
+
+    The name lists the sweep's policies, as in `etcd+redis`. With more than four policies, it is the
+    sweep's name.
     """
     policies = sorted({variant.policy.rpartition(":")[2] for variant in sweep.variants})
     return "+".join(policies) if len(policies) <= 4 else sweep.name

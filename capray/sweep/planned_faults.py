@@ -19,8 +19,10 @@ from capray.sweep.grid import Point, Sweep, raw_scenario
 
 
 class OfferedLoad(NamedTuple):
-    """The numbers that a caption gives of a workload. Groups of clients can have different request
-    rates and fractions of reads, so both are sets."""
+    """The workload parameters that a figure's caption states.
+
+    Groups of clients can have different request rates and fractions of reads, so both are sets.
+    """
 
     rates: set[float]
     read_shares: set[float]

@@ -26,8 +26,8 @@ from capray.sweep.study_registry import module_of
 from capray.sweep.user_measures import load_user_measure
 from capray.sweep.user_sources import MAIN_FILE, sources_from, sources_of_main
 
-# These folders only display results, so a change in them cannot change a row. Every other file of
-# the package is part of capray's digest, which therefore covers a new folder by default.
+# These folders only display results, so a change in them cannot change a row. Every other Python
+# file of the package is part of capray's digest, which therefore covers a new folder by default.
 DISPLAY_ONLY = ("benchmarks", "browser", "choose", "commands", "play", "rendering", "report", "why")
 PLAIN = (tokenize.COMMENT, tokenize.NL, tokenize.ENCODING, tokenize.ENDMARKER)
 Row = Mapping[str, Any]
@@ -112,10 +112,11 @@ def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[st
 
 
 def cheapest_trial_per_configuration(rows: Iterable[Row]) -> list[Row]:
-    """Return the cheapest trial of each configuration, preferring a trial with a partition.
+    """Return the row of one cheap trial for each configuration.
 
-    One trial per policy would not be enough, because two configurations of one policy can run
-    different code, for example different client libraries.
+    The trial has the smallest cluster, and the shortest partition if any trial of that size has a
+    partition. One trial per policy would not be enough, because two configurations of one policy
+    can run different code, for example different client libraries.
     """
     chosen: dict[tuple[str, str], Row] = {}
     for row in rows:

@@ -1,12 +1,13 @@
 """Record where the trials of a sweep ran, and describe that to the user in one sentence.
 
-A sweep appends one line to `ran_on.jsonl` whenever a trial finishes. The file is needed because a
-sweep can be killed and resumed, even on another engine. When the sweep is complete, its manifest
-gets the totals, none of which is part of the digest:
+Whenever a trial finishes without an error, the sweep appends one line to `ran_on.jsonl` for each
+result row of that trial. A trial has several rows if several points share its scenario. The file is
+needed because a sweep can be killed and resumed, even on another engine. When the sweep is
+complete, its manifest gets the totals, none of which is part of the digest:
 
     "ran_on": {"actors": 78, "tasks": 156, "local": 0}    each row of the table counts once
     "machines": 1          the most machines that one invocation of the sweep used
-    "cross_checked": 78    trials that ran on node actors and once more elsewhere, and agreed
+    "cross_checked": 78    rows whose trial ran both on node actors and elsewhere, and agreed
 
 A trial that ran on node actors counts under `actors`, even if it also ran elsewhere.
 """
@@ -76,7 +77,7 @@ class RanOnLog:
         self._append([_Entry(key, site.kind, count, awaits_actors, cross_checked) for key in keys])
 
     def awaits_actors(self, key: str) -> bool:
-        """Return whether the row `key` is a preview of a trial that has yet to run on actors."""
+        """Return whether the row `key` is preliminary because its trial has yet to run on actors."""
         return key in self.entries and self.entries[key].awaits_actors
 
     def totals(self, keys: Collection[str]) -> dict[str, Any]:

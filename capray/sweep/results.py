@@ -14,13 +14,16 @@ A resumed sweep reuses stored trials only if the specification and the custom co
 and capray still computes the same results. Otherwise the difference is reported and the directory
 is left untouched. Failed trials are retried.
 
+If several points of a sweep have the same scenario, their trial runs once, but the files list it
+once for each of these points.
+
 Each row is appended as soon as its trial ends, so it survives a killed process. The file is synced
 to disk on an append at most every `SYNC_EVERY_S`. An incomplete last line is dropped on resumption,
 and a full disk leaves no partial row. `LazyRows` reads rows on demand, so that a large sweep need
 not fit in memory.
 
 The digest covers the rows' coordinates, record digests and metrics in key order. It excludes
-wall-clock times and the engine.
+wall-clock times, the engine and the metrics that were added after the first version.
 """
 
 from __future__ import annotations
@@ -447,7 +450,12 @@ class Results:
     def _refuse_moved(
         self, manifest: dict[str, Any], index: dict[str, int], again: Again | None
     ) -> None:
-        """Raise InputError if rows written by a different capray version do not reproduce."""
+        """Raise InputError if the stored rows come from different capray code and a rerun of one
+        trial per configuration gives other results.
+
+        Without the function `again`, nothing is rerun, and rows of another version number are
+        rejected.
+        """
         stored = self.manifest()
         if not index or all(
             stored.get(name) == manifest.get(name) for name in ("version", "capray")

@@ -356,7 +356,11 @@ class _Run:
                 self.take(stage, number, *first)
 
     def needs_run(self, keys: list[str], is_mixed: bool) -> bool:
-        """Return whether a row is missing, or is a preview that the actors have yet to confirm."""
+        """Return whether a trial must run because one of its rows (`keys`) is missing.
+
+        On the engine `mixed`, a trial must also run if its stored row is a preliminary result that
+        a run on node actors has yet to confirm.
+        """
         return any(
             key not in self.index or (is_mixed and self.log.awaits_actors(key)) for key in keys
         )

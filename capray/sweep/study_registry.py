@@ -2,8 +2,8 @@
 
 A study is a plug-in of a sweep, as a policy is a plug-in of a scenario. `STUDIES` maps the name of
 each built-in study to its module, and `module:STUDY` names a study of the user's own. A module is
-imported only when a sweep names it, and this table is the only place below `studies/` that refers
-to that package.
+imported only when a sweep names it, so the code that runs sweeps does not depend on the package
+`capray.studies`.
 """
 
 from __future__ import annotations

@@ -110,7 +110,9 @@ def _where(function: Function, error: Exception) -> str:
 
 @cache
 def is_user_measure(column: str) -> bool:
-    """Return whether a result column comes from a custom metric rather than from capray itself."""
+    """Return whether a result column is neither a standard metric nor one of capray's coordinate or
+    bookkeeping columns, as is the case for a custom metric.
+    """
     return (
         column not in (*PLACES, *REAL_COLUMNS)
         and not column.startswith(("wall_", GRID))

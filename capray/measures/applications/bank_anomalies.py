@@ -57,7 +57,11 @@ class BankAnomaly(NamedTuple):
 
 
 def find_bank_anomalies(record: Record) -> list[BankAnomaly]:
-    """Return all damage that a trial's transactions caused or observed, most severe first."""
+    """Return the damage that a trial's transactions caused or observed, most severe first.
+
+    Long forks and stale reads are included only if they appear in a counterexample of the isolation
+    checker.
+    """
     tries = transaction_attempts(record.history)
     return [*find_ledger_anomalies(record, tries), *_of_readers(tries)] if tries else []
 

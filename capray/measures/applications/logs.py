@@ -94,7 +94,11 @@ def _lasting_gap(log: Partition, lost: set[int], since: int) -> int | None:
 
 def late_polls(seen: TrialData) -> dict[int, int]:
     """Return the consumer lag of each poll that missed an acknowledged record, in microseconds, by
-    the poll's position in the history. Failed polls are included."""
+    the poll's position in the history.
+
+    Failed polls are included. Final reads and polls of a consumer whose position is still unknown
+    are skipped.
+    """
     lost, late = set(lost_records(seen)), dict[int, int]()
     polls: dict[str | None, list[int]] = {}
     for i, op in enumerate(seen.history):

@@ -47,7 +47,8 @@ class WrongAnswer(NamedTuple):
 def wrong_answers(record: Record, seen: TrialData | None = None) -> dict[int, WrongAnswer]:
     """Return a trial's stale reads and lost writes, by their positions in the history.
 
-    Pass `seen` to reuse a `TrialData` that was already built for the record.
+    For a workload of transactions, only the lost transactions are returned. Pass `seen` to reuse a
+    `TrialData` that was already built for the record.
     """
     if seen is None:
         seen = TrialData(record.history, FaultTimeline(record.faults, record.nodes), record=record)

@@ -196,7 +196,8 @@ def filter_stale_reads(
 def sibling_reads(ops: Sequence[Operation], found: ValueClusters) -> list[tuple[int, int]]:
     """Return the reads that returned siblings, each with the cluster of the last completed sibling.
 
-    `filter_stale_reads` can then find the reads that missed a write later than all their siblings.
+    A read is skipped if one of its siblings was never written. `filter_stale_reads` can then find
+    the reads that missed a write later than all their siblings.
     """
     reads = []
     for i in found.thin:
@@ -231,8 +232,8 @@ def _completed(ops: Sequence[Operation], initial: Any) -> list[tuple[int, int]] 
     """Return the position of each successful read with the completion time of the write it saw.
 
     The time is FOREVER for a write of unknown outcome and -FOREVER for the initial value. An empty
-    read is attributed to the last completed delete that began before the read ended. Returns None
-    if values do not identify their writes.
+    read is attributed to the last completed delete that began before the read ended. Reads of
+    values that were never written are omitted. Returns None if values do not identify their writes.
     """
     deletes: dict[str | None, list[Operation]] = {}
     for op in ops:

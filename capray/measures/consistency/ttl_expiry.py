@@ -78,7 +78,7 @@ def _in_order(writes: list[Operation]) -> TtlWrites:
 def _wrong_by(read: Operation, writes: TtlWrites) -> int:
     """Return how many microseconds too early or too late a key expired, according to one read.
 
-    A result of 0 or less means that the read was correct.
+    A result of 0 or less means that the read proves no early or late expiry.
     """
     if read.result is not None:
         return read.invoke - writes.ends.get(canonical(read.result), read.invoke)

@@ -31,7 +31,8 @@ class HistoryColumns(list[Operation]):
         due, invoke, complete, deadline: Times in microseconds, or `NEVER_US` if there is none.
         ok: Whether the operation got a valid response before its deadline.
         said_ok: Whether the operation has the type `ok`, even if the response was late.
-        unanswered, final, is_read: Whether the operation timed out, is a final read, or is a read.
+        unanswered: Whether the operation timed out or its outcome is unknown.
+        final, is_read: Whether the operation is a final read, and whether it is a read or a poll.
         node: The node that received the operation, or -1 if the node is unknown.
         of: Masks that select the reads (`"read"`), writes (`"write"`) or both (`""`), without the
             final reads.

@@ -52,7 +52,9 @@ def intended_start_us(op: Operation) -> int:
 
 
 def kind_of(op: Operation) -> str:
-    """Return `read` for a read-only operation, and `write` for any other operation."""
+    """Return `read` for a read, get or poll, and `write` for any other operation, including every
+    transaction.
+    """
     return "read" if op.f in READS else "write"
 
 

@@ -162,7 +162,10 @@ def boot_columns(history: Sequence[Operation], booting: dict[str, int]) -> Row:
 def tally_operations(
     history: Sequence[Operation], calendar: FaultTimeline
 ) -> dict[TallyKey, Tally]:
-    """Count the operations and their outcomes by time segment, node, kind and node state."""
+    """Count the operations and their outcomes by time segment, node, kind and node state.
+
+    Final reads are not counted.
+    """
     ops = with_columns(history)
     places, place = ops.places(calendar)
     # Encode each TallyKey as one integer: 4 times the index of its segment and node, plus 2 for a

@@ -138,8 +138,9 @@ def availability_bound_columns(
 def _cases(ops: HistoryColumns, cuts: Sequence[Cut], faults: Sequence[FaultWindow]) -> Counter[Any]:
     """Count the operations that were scheduled during a fault, grouped by node, key and kind.
 
-    The grouping also has one flag per partition, which is true if the partition lasted from the
-    operation's invocation until after its deadline.
+    Final reads and operations without a node or a key are skipped. The grouping also has one flag
+    per partition, which is true if the partition lasted from the operation's invocation until after
+    its deadline.
     """
     during = np.zeros(len(ops), bool)
     for begins, ends in map(span_of, faults):

@@ -20,9 +20,10 @@ DEFINITIONS = definitions_from_docstring(
 
 
 def measure(seen: TrialData) -> Row:
-    """Return `first_write_us`, and `first_write_censored`, which is true if no write succeeded.
+    """Return the time to the first successful write after the faults ended, as `first_write_us`.
 
-    Both are None if the faults never ended or no write was sent afterwards.
+    `first_write_censored` is true if all writes sent after the faults failed. Both columns are None
+    if there was no fault, a fault never ended or no write was sent afterwards.
     """
     ops, heal = seen.history, seen.calendar.heals
     asked = ops.of["write"] & (ops.invoke >= (NEVER_US if heal is None else heal))

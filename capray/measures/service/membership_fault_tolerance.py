@@ -151,7 +151,7 @@ def _away(record: Record, node: int) -> Iterator[Span]:
 
 
 def _added(record: Record) -> Iterator[tuple[int, int]]:
-    """Yield the time and the node of each request to add a member."""
+    """Yield the time and the new node of each `add` or `replace` fault that has no `note`."""
     for fault in record.faults:
         if fault.kind in ("add", "replace") and not fault.note:
             yield fault.at, fault.nodes[-1]

@@ -1,6 +1,6 @@
 """Build the figures of a sweep for export, each with a CSV table of the numbers that it shows.
 
-These are the same figures as in the HTML report. `files.py` writes them to disk.
+Most of these figures also appear in the HTML report. `files.py` writes them to disk.
 """
 
 from __future__ import annotations

@@ -197,7 +197,7 @@ def _truncate(text: str, most: float) -> str:
 def explain_record_violation(record: Record) -> tuple[NarratedRequest, str] | None:
     """Return an explanation of why a trial is not linearizable, and the checker's evidence as text.
 
-    Return None if the history is linearizable or cannot be decided.
+    Return None if the history is linearizable, cannot be decided or is not a history of registers.
     """
     evidence = _evidence(record)
     if evidence is None:
@@ -223,7 +223,7 @@ def _evidence(record: Record) -> Evidence | None:
 def plot_record_violation(record: Record, title: str) -> tuple[Any, str] | None:
     """Return a plotly figure and a text that show why a trial is not linearizable.
 
-    Return None if the history is linearizable or cannot be decided.
+    Return None if the history is linearizable, cannot be decided or is not a history of registers.
     """
     evidence = _evidence(record)
     if evidence is None:

@@ -122,7 +122,10 @@ def _option(value: str, text: str, chosen: bool, missing: bool = False) -> str:
 
 
 def build_sweep_overview(rows: Sequence[Row], manifest: Mapping[str, Any]) -> SweepOverview:
-    """Summarize a sweep's normalized rows for each cluster size and partition duration."""
+    """Summarize a sweep's normalized rows by cluster size and partition duration.
+
+    If the sweep has more than `MOST_CUTS` such combinations, some durations are skipped.
+    """
     shown = default_size_and_duration(manifest, rows)
     sizes, deadline_us, alone = (
         durations_by_size(rows),

@@ -54,7 +54,11 @@ BOUNDS = {
 
 
 def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureColumn]:
-    """Return the metrics of `SUMMARY` that have values in these rows, then any custom metrics."""
+    """Return the metrics of `SUMMARY` that have values in these rows, then any custom metrics.
+
+    A lower bound, such as the stale reads that the history alone proves, is omitted if the exact
+    metric has values.
+    """
     columns = dict.fromkeys(name for row in rows for name in row)
     custom = [
         MeasureColumn(

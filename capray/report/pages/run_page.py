@@ -1,7 +1,8 @@
 """Write the HTML report of a single trial for `capray run`.
 
-The report has the terminal's headline, the timeline of a story if there is one, a figure of every
-request, a table of all metrics, and the command that reproduces the trial.
+The report has the terminal's headline, the timeline of a story if there is one, a figure of the
+requests over time, a table of the metrics that have values, and the command that reproduces the
+trial.
 """
 
 from __future__ import annotations

@@ -55,7 +55,10 @@ def render_summary_table(rows: Sequence[Row], cut: PartitionSummary) -> str:
 def _table(
     rows: Sequence[Row], cut: PartitionSummary, columns: Sequence[MeasureColumn], truth: bool
 ) -> str:
-    """Return an HTML table of `columns` by configuration. `truth` adds the linearizable trials."""
+    """Return an HTML table of `columns` by configuration.
+
+    With `truth`, a further column says how many trials were linearizable.
+    """
     head = "".join(f"<th class=n>{_heading(column)}</th>" for column in columns)
     lines = []
     for store in cut.stores:

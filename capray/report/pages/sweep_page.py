@@ -183,7 +183,9 @@ def _count_trials_by_digest(rows: Sequence[Row]) -> dict[str, int]:
 
 
 def _timeout_section(tidied: Sequence[Row], manifest: Mapping[str, Any]) -> dict[str, str]:
-    """Return the section on failover times if the sweep varies a timeout."""
+    """Return the section on failover times by its name, or an empty dictionary unless the sweep
+    varies timing settings and has a partition longer than the clients' timeout.
+    """
     if not is_timeout_sweep(manifest):
         return {}
     times = plot_outage_vs_timeout(tidied, deadline_of(manifest))
@@ -208,7 +210,9 @@ def _curves(tidied: Sequence[Row], manifest: Mapping[str, Any]) -> str:
 
 
 def _limits_section(tidied: Sequence[Row], overview: SweepOverview) -> str:
-    """Return the section on availability limits, or "" if every node has a replica of every key."""
+    """Return the section on availability limits, or "" if the rows of the default cluster size
+    contain no such limit.
+    """
     nodes, _ = overview.shown
     lengths = [length for size, length in overview.cuts if size == nodes]
     rows_of_size = [row for row in tidied if row["nodes"] == nodes]
@@ -344,8 +348,9 @@ def _with_display_names(
 
 
 def variants_of(manifest: Mapping[str, Any]) -> list[str]:
-    """Return a sweep's configuration labels in the order of its specification, or [] for no
-    sweep.
+    """Return a sweep's configuration labels in the order of its specification.
+
+    The list is empty if the manifest does not describe a sweep.
     """
     spec = manifest.get("spec") or {}
     if any(isinstance(one, dict) and one.get("over") for one in spec.get("grids") or ()):

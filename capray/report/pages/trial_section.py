@@ -1,8 +1,9 @@
 """Build the report's section that shows single trials request by request.
 
-Each trial has its request strips, a timeline by node, a diagram of its messages, and the evidence
-if it was not linearizable. The trial with the most varied outcomes is shown first. To stay within
-`TRIAL_BYTES`, the section first drops the tooltips and then whole trials, which a note lists.
+Each trial has its request strips and a timeline by node. It also has a diagram of its messages if
+they were traced, and the evidence if its registers were not linearizable. The trial with the most
+varied outcomes is shown first. To stay within `TRIAL_BYTES`, the section first drops the tooltips
+and then whole trials, which a note lists.
 """
 
 from __future__ import annotations
@@ -185,7 +186,9 @@ def draw_request_strips(trial: DisplayedTrial) -> dict[str, str]:
 
 @lru_cache(maxsize=KEPT)
 def plot_trial_details(trial: DisplayedTrial, hover: bool) -> dict[str, SerializedFigure]:
-    """Return a trial's timeline and message diagram, each in a wide and a narrow version."""
+    """Return a trial's timeline and, if its messages were traced, its message diagram, each in a
+    wide and a narrow version.
+    """
     record, title = trial.record, trial.title
     drawn: dict[str, Any] = {
         "timeline": build_timeline_dict(record, title, hover, _cached_summary(trial).wrong)

@@ -118,8 +118,8 @@ def packed_columns(rows: Sequence[Row]) -> tuple[dict[str, Any], int]:
     """Encode rows as JSON columns within `TABLE_BYTES`, and count the columns that did not fit.
 
     The important columns come first. A text column is stored as indices into a list of its distinct
-    values. A column that equals an earlier column refers to that column, and a column without any
-    value is omitted.
+    values. A column that equals an earlier column refers to that column. `key`, `wall_rounds` and
+    the columns without any value are omitted.
     """
     names = list(dict.fromkeys(name for row in rows for name in row))
     first = dict.fromkeys((*COORDINATES, "policy", "duration_us", "replay", "trials", *FIRST))

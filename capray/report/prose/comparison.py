@@ -166,7 +166,10 @@ def _time(name: str, value: str) -> str:
 
 
 def _summarize_both(rows: Both, place: Place, names: tuple[str, str]) -> PartitionSummary | None:
-    """Summarize one grid point of both results as two rows of a dot figure, or return None."""
+    """Summarize one grid point of both results as two rows of a dot figure.
+
+    Return None if a result lacks that point or the columns that the figure needs.
+    """
     stores = []
     for own, name in zip(rows, names):
         at = [row for row in own if (row["nodes"], row["duration"]) == place[1:]]
@@ -208,7 +211,9 @@ def _count(number: int, noun: str) -> str:
 
 # ---- the sentence --------------------------------------------------------------------------------
 def _sentence(apart: Sequence[Line], names: tuple[str, str], subject: str) -> str:
-    """Name the improvements and then the regressions. `subject` is the configuration, if any."""
+    """Summarize up to four significant changes in a sentence, with the improvements before the
+    regressions. `subject` is the configuration's name, or "" to leave the name out.
+    """
     changed = {line["measure"]: line for line in apart}
     sides = [changed[name] for name in _SIDES if name in changed]
     if sides:  # Only the side that changed most is named.

@@ -20,10 +20,12 @@ _DURATION = re.compile(r"([\d.]+)(us|ms|s|min|h)")
 
 
 def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> tuple[str, str]:
-    """Return the result in one sentence, and the evidence with one line for each configuration.
+    """Return a sweep's result in one sentence, and a few lines of evidence that cite example
+    configurations.
 
     `sizes` holds the same partition at each cluster size. If the sweep has only one configuration,
-    the evidence is its result at the other sizes."""
+    the evidence is its result at the other sizes.
+    """
     bold, proof = _headline(cut)
     if len(cut.stores) == 1:
         proof = "\n".join(
@@ -46,7 +48,9 @@ def describe_conditions(cut: PartitionSummary) -> str:
 
 
 def describe_setup(cut: PartitionSummary) -> str:
-    """Return the caption: the cluster, the sides of the partition, and the workload."""
+    """Return the dot figure's caption, which states the cluster, the sides of the partition and the
+    workload.
+    """
     # The workload of an imported history is not known.
     has_workload = any(store.workload for store in cut.stores)
     kind = "real node" if cut.is_real else "simulated node" if has_workload else "node"
@@ -124,7 +128,11 @@ def _cite_evidence(stores: Sequence[DatabaseSummary]) -> str:
 def _headline_where_some_did_both(
     during: str, did_both: Sequence[DatabaseSummary], stores: Sequence[DatabaseSummary]
 ) -> tuple[str, str]:
-    """The CAP theorem allows this only if every client could reach the replicas that it needed."""
+    """Return the headline and its evidence for a sweep in which some configurations stayed both
+    available and linearizable.
+
+    The CAP theorem allows this only if every client could reach the replicas that it needed.
+    """
     count = len(did_both)
     many = f"{count} of {len(stores)} configurations"
     many = "Every configuration" if count == len(stores) else many

@@ -32,7 +32,7 @@ def describe_outage(record: Record, kind: str, gap_us: int) -> str:
 
 
 def _named(record: Record, side: frozenset[int]) -> str:
-    """Name the nodes that `gap` looks at."""
+    """Describe the nodes on which an outage is measured, for example as `the majority side`."""
     sizes = [len(group) for group in min(record.faults, key=lambda fault: fault.at).groups]
     if sizes.count(len(side)) == 1:
         return "the majority side" if 2 * len(side) > record.nodes else "the largest side"

@@ -97,7 +97,11 @@ def format_partition(fault: FaultWindow, names: Sequence[str]) -> str:
 
 
 def is_partial(fault: FaultWindow) -> bool:
-    """Return whether some nodes on different sides of a partition can still communicate."""
+    """Return whether a partition leaves some link between its sides unblocked.
+
+    This is also true if the fault lists its sides but no blocked links, as in some imported
+    histories.
+    """
     blocked = set(fault.blocked)
     apart = ((a, b) for one, other in permutations(fault.groups, 2) for a in one for b in other)
     return any(link not in blocked for link in apart)

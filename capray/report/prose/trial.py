@@ -1,7 +1,7 @@
 """Summarize what the clients of one trial observed, as counts and as one sentence.
 
-`summarize_trial` classifies every request of a record, and counts the outcomes by phase and by side
-of the partition. The terminal, the request strips and the report all use this summary.
+`summarize_trial` classifies the workload requests of a record, and counts the outcomes by phase and
+by side of the partition. The terminal, the request strips and the report all use this summary.
 
 `describe_trial` names the faults and then the most important effect on clients. Anomalies come
 first. Otherwise the sentence reports the availability of the surviving nodes, that requests
@@ -115,9 +115,7 @@ class TrialSummary(NamedTuple):
 
     @property
     def during(self) -> tuple[float, float]:
-        """The start and the end of the main fault in seconds, or twice `end` if there is no
-        fault.
-        """
+        """The start and the end of the main fault in seconds, or (`end`, `end`) without a fault."""
         return (self.end, self.end) if self.fault is None else self.lasted(self.fault)
 
     def lasted(self, fault: FaultWindow) -> tuple[float, float]:
@@ -128,7 +126,8 @@ class TrialSummary(NamedTuple):
 def summarize_trial(record: Record, asked: FaultDetails = UNASKED) -> TrialSummary:
     """Classify and count the requests of a trial.
 
-    The final reads and the requests that waited for the cluster to boot are left out.
+    Final reads, the lock operations of remote clients and the requests that were scheduled while
+    the cluster was booting are left out.
     """
     calendar = FaultTimeline(record.faults, record.nodes)
     seen = TrialData(record.history, calendar, record=record)
@@ -150,9 +149,11 @@ def summarize_trial(record: Record, asked: FaultDetails = UNASKED) -> TrialSumma
 def _requests(
     record: Record, seen: TrialData, wrong: Mapping[int, WrongAnswer]
 ) -> list[RequestOutcome]:
-    """Return the outcome of each request of the workload.
+    """Return the outcomes of a trial's requests, except final reads, the lock operations of remote
+    clients and the requests that were scheduled while the cluster was booting.
 
-    A request that reached no node is attributed to the last node that its client used.
+    A request that reached no node is attributed to the last node that its client used, or else to
+    node 0.
     """
     booted = {id(op) for op in _booted(seen)}
     unread = {id(op) for op in lost_updates(seen)} if record.visitors else set()

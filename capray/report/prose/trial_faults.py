@@ -132,8 +132,10 @@ def _describe_duration(record: Record, fault: FaultWindow) -> str:
 
 
 def _describe_several(record: Record) -> str:
-    """Count several faults and give their time span. If each hit another node alike, name the
-    kind.
+    """Describe several faults by their number and their time span.
+
+    If all faults are of one kind and each affected a different single node, the clause names that
+    kind instead.
     """
     faults = record.faults
     first = min(fault.at for fault in faults)

@@ -93,7 +93,10 @@ def _axis_title(text: str) -> dict[str, Any]:
 
 
 def _traces(panel: Panel, lines: Sequence[CurveLine], suffix: str) -> list[dict[str, Any]]:
-    """Return one trace for each line. A click on a point finds its trials by `customdata`."""
+    """Return a plotly trace for each line that has points in `panel`.
+
+    The page uses a point's `customdata` to list its trials when the point is clicked.
+    """
     traces, metric = [], panel.metric
     for number, line in enumerate(lines):
         if not (points := panel.points.get(line.label)):

@@ -1,7 +1,7 @@
 """Plot the failover time and the longest outage for a sweep over timeout settings.
 
-The report shows this figure if the configurations differ only in their timeouts. The metrics
-`failover` and `gap` are defined in docs/measures.md.
+The report shows this figure if `is_timeout_sweep` finds that the configurations vary a timing
+setting of one policy. The metrics `failover` and `gap` are defined in docs/measures.md.
 """
 
 from __future__ import annotations
@@ -50,9 +50,12 @@ ROW, LEFT, TOP, BELOW = 74, 210, 60, 110  # pixels: the height of a row, then th
 
 
 def is_timeout_sweep(manifest: Mapping[str, Any]) -> bool:
-    """Return whether the configurations of a sweep differ only in timing settings.
+    """Return whether a sweep's configurations differ in some policy settings, all of which concern
+    timing.
 
-    The configurations must share one policy and one partition topology.
+    The configurations must share one policy and one partition topology. A setting concerns timing
+    if its name suggests so or all its values are durations. Other fields of the configurations,
+    such as the workload in `base`, are not compared.
     """
     variants = (manifest.get("spec") or {}).get("variants") or ()
     if (

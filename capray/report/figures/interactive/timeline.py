@@ -192,8 +192,9 @@ def _ticks(
     order: Sequence[int],
     hover: bool,
 ) -> dict[str, Any]:
-    """Return one plotly trace that draws each operation as a vertical tick at its invocation
-    time.
+    """Return one plotly trace that draws operations as vertical ticks at their invocation times.
+
+    An operation that reached no node is not drawn.
     """
     lane = {node: i for i, node in enumerate(order)}
     x: list[float | None] = []
@@ -255,7 +256,11 @@ def fault_name(fault: FaultWindow) -> str:
 
 
 def _shades(record: Record, order: Sequence[int]) -> list[dict[str, Any]]:
-    """Return a shaded band for each fault, and a thick line between the sides of each partition."""
+    """Return a shaded band for each fault, and thick lines between the lanes during each partition.
+
+    The lines always separate the sides of the trial's first partition, which determines the order
+    of the lanes.
+    """
     side, out = side_names_by_node(record), []
     for fault in record.faults:
         left, right = fault.at / S, (record.end if fault.until is None else fault.until) / S

@@ -96,8 +96,9 @@ def draw_bound_panels(
 ) -> list[str]:
     """Return SVG panels that compare the measured availability with the limit of any protocol.
 
-    The limit follows from the replica placement and the partition. Only configurations with fewer
-    replicas than nodes get a panel. All `rows` must have the same cluster size.
+    The limit follows from the replica placement and the partition. A configuration gets a panel
+    only if its rows contain that limit (the `allowed_availability` columns). All `rows` must have
+    the same cluster size.
     """
     panels = []
     for label, name in names_by_label(rows).items():

@@ -1,4 +1,4 @@
-"""The dot figure, which shows the outcome of a hundred requests for each configuration.
+"""The dot figure, which shows each configuration's request outcomes as up to a hundred dots.
 
 Requests to the minority are left of the dashed line, and requests to the majority are right of it.
 Writes are in the upper rows and reads in the lower rows. A ring is a request that was rejected or
@@ -114,8 +114,8 @@ def draw_headline_dots(
 def draw_narrow(cut: PartitionSummary, colours: Mapping[str, str]) -> tuple[str, str]:
     """Split the dot figure for phones into a short figure and a figure with the remaining rows.
 
-    The short figure has up to two configurations of each group, from different policies if
-    possible. The second figure is "" if no configuration remains.
+    If there are more than four configurations, the short figure has up to two of each group, from
+    different policies if possible. The second figure is "" if no configuration remains.
     """
     first = list(cut.stores)
     if len(first) > FEW:

@@ -1,4 +1,4 @@
-"""Draw every request of one trial as a vertical line on a time axis.
+"""Draw the workload requests of one trial as vertical lines on a time axis.
 
 Each side of the partition has one strip for writes and one for reads. A line's colour shows the
 request's outcome, and labels above a strip name the periods of unavailability or staleness.
