@@ -42,8 +42,8 @@ UNSENT = "timeout expired"  # no host accepted the connection, so the request ha
 # For each operation that returns values, a function that extracts the values from its result. The
 # result of a poll pairs each value with an offset.
 READS: dict[str, Callable[[Any], Any]] = {
-    "read": lambda found: found,
-    "poll": lambda found: [value for _, value in found],
+    "read": lambda result: result,
+    "poll": lambda result: [value for _, value in result],
 }
 OF_SESSIONS = ("read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads")
 SENTENCES = (

@@ -152,12 +152,12 @@ def merge_names_across_sizes(names: Sequence[str]) -> str:
     'writing to all machines'
     """
     parts = [re.split(r"(\d+)", name) for name in names]
-    if len(names) == 1 or len({len(one) for one in parts}) > 1:
+    if len(names) == 1 or len({len(pieces) for pieces in parts}) > 1:
         return names[-1]
-    one = "".join(same[0] if len(set(same)) == 1 else "{}" for same in zip(*parts))
+    merged = "".join(same[0] if len(set(same)) == 1 else "{}" for same in zip(*parts))
     for numbered, plain in FOR_ALL_SIZES.items():
-        one = one.replace(numbered, plain)
-    return one
+        merged = merged.replace(numbered, plain)
+    return merged
 
 
 def sizes(rows: Iterable[Row]) -> list[int]:

@@ -118,7 +118,7 @@ class DatabaseSummary(NamedTuple):
     def wrongs(self) -> list[tuple[float, str, str]]:
         """The anomalies as fractions, the worst first, such as `(0.4, "of reads", "stale")`."""
         both = (self.lost, "of acknowledged writes", "lost"), (self.stale, "of reads", "stale")
-        return [one for one in both if one[0]]
+        return [anomaly for anomaly in both if anomaly[0]]
 
 
 class PartitionSummary(NamedTuple):
@@ -323,7 +323,7 @@ def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
         for side in members
         if _mean(rows, f"availability_during_{side}") is not None
     ]
-    return sorted(named, key=lambda one: (one[1], one[0])) or [("", nodes)]
+    return sorted(named, key=lambda side: (side[1], side[0])) or [("", nodes)]
 
 
 def _minority_size(rows: Sequence[Row], nodes: int) -> int:

@@ -67,15 +67,16 @@ def planned_fault_windows(sweep: Sweep, point: Point) -> list[FaultWindow]:
         faults = from_dict(raw).faults
     except InputError:  # a custom policy or fault cannot be imported here
         return [
-            FaultWindow(kind=one.get("kind", "a cut"), at=0, until=None) for one in raw["faults"]
+            FaultWindow(kind=fault.get("kind", "a cut"), at=0, until=None)
+            for fault in raw["faults"]
         ]
     return [
         FaultWindow(
-            kind=one.kind,
-            at=one.at_us,
-            until=one.at_us + one.for_us if one.for_us else None,
-            shape=one.shape,
-            nodes=one.numbers or (LEADER,) * one.seeks_leader,
+            kind=fault.kind,
+            at=fault.at_us,
+            until=fault.at_us + fault.for_us if fault.for_us else None,
+            shape=fault.shape,
+            nodes=fault.numbers or ((LEADER,) if fault.seeks_leader else ()),
         )
-        for one in faults
+        for fault in faults
     ]

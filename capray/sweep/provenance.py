@@ -90,12 +90,9 @@ def code_digest(text: str) -> str:
     except (tokenize.TokenError, SyntaxError):
         normalized = text
     else:
+        layout = {tokenize.NEWLINE: "\n", tokenize.INDENT: "\n\t", tokenize.DEDENT: "\n\b"}
         normalized = "".join(
-            "\n" + "\t" * (token.type == tokenize.INDENT) + "\b" * (token.type == tokenize.DEDENT)
-            if token.type in (tokenize.NEWLINE, tokenize.INDENT, tokenize.DEDENT)
-            else token.string
-            for token in tokens
-            if token.type not in PLAIN
+            layout.get(token.type, token.string) for token in tokens if token.type not in PLAIN
         )
     return hashlib.blake2b(normalized.encode(), digest_size=8).hexdigest()
 

@@ -196,11 +196,11 @@ def run_sweep(
             run_ = _Run(results, manifest, sweep, index, progress)
             run_.stages(stage, opened)
             if run_.failed:
-                said = (
+                summary = (
                     f"{run_.failed} of {run_.total} trials failed, the first with {run_.reason!r}"
                 )
                 listed = f"{results.failures_path} has a command that replays each failure"
-                raise TrialsFailed(f"{said} ({listed}); the other {len(index)} trials are kept")
+                raise TrialsFailed(f"{summary} ({listed}); the other {len(index)} trials are kept")
             until_ended.close()
             digest = "" if run_.added else results.digest_as_it_is(manifest, len(index))
             if not digest:
@@ -248,7 +248,7 @@ def rerun_row(sweep: Sweep, row: Row) -> Row:
 
     If the trial fails, the `record` column holds the reason.
     """
-    point = next(one for one in points(sweep) if key_of(one, row["seed"]) == row["key"])
+    point = next(point for point in points(sweep) if key_of(point, row["seed"]) == row["key"])
     scenario = scenario_of(sweep, point, row["seed"])
     [(_, outcome, _)] = run_local([(0, scenario, row["seed"])], make_row_builder(sweep))
     place = coordinates(sweep, point, scenario, row["seed"])

@@ -116,12 +116,12 @@ def ledger_columns(record: Record, tries: Sequence[Operation]) -> Row:
     """
     anomalies = bank_anomalies.find_ledger_anomalies(record, tries)
     sizes, done = (
-        {one.what: one.size for one in anomalies},
-        {"", *(one.value["do"] for one in tries)},
+        {anomaly.what: anomaly.size for anomaly in anomalies},
+        {"", *(attempt.value["do"] for attempt in tries)},
     )
     return {
         **{name: sizes.get(harm, 0) if by in done else None for name, (harm, by) in HARMS.items()},
-        "harmful": len({one.value["id"] for harm in anomalies for one in harm.tries}),
+        "harmful": len({attempt.value["id"] for harm in anomalies for attempt in harm.tries}),
     }
 
 

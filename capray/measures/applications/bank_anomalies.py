@@ -116,15 +116,15 @@ def _repeated(pays: Sequence[Operation]) -> list[Operation]:
 def _overwriting(record: Record, pays: Sequence[Operation]) -> list[Operation]:
     """Return the transfers that changed a balance by something other than their own amount."""
     changed = {
-        (one.order[2], one.key): one.value - one.superseded[0]
-        for one in record.versions or ()
-        if one.kind == "apply" and len(one.order) == 3
+        (version.order[2], version.key): version.value - version.superseded[0]
+        for version in record.versions or ()
+        if version.kind == "apply" and len(version.order) == 3
     }
     return [
-        one
-        for one in pays
-        if [changed[one.value["id"], row] for row in one.value["rows"]]
-        != [-one.value["amount"], one.value["amount"]]
+        attempt
+        for attempt in pays
+        if [changed[attempt.value["id"], row] for row in attempt.value["rows"]]
+        != [-attempt.value["amount"], attempt.value["amount"]]
     ]
 
 
@@ -154,9 +154,14 @@ def _of_readers(tries: Sequence[Operation]) -> Iterator[BankAnomaly]:
     """Yield the long forks and stale reads that read-only transactions observed, as far as those
     transactions appear in the checker's shortest counterexamples.
     """
-    if any(one.value["do"] == "check" for one in tries):
-        shown = [one.evidence for one in isolation(tries, guess=False).levels if one.evidence]
+    if any(attempt.value["do"] == "check" for attempt in tries):
+        shown = [level.evidence for level in isolation(tries, guess=False).levels if level.evidence]
         for what in (FORK, STALE):
-            involved = [tries[i] for one in shown if one.anomaly == what for i in one.operations]
-            if checks := [one for one in involved if one.value["do"] == "check"]:
+            involved = [
+                tries[i]
+                for evidence in shown
+                if evidence.anomaly == what
+                for i in evidence.operations
+            ]
+            if checks := [attempt for attempt in involved if attempt.value["do"] == "check"]:
                 yield BankAnomaly(what, 1, checks)

@@ -57,7 +57,7 @@ KEYS = {
     "allowed": "The lines show the highest availability that any protocol could reach (pale) and "
     "the measured availability of reads (thin) and writes (dashed), by partition duration.",
 }
-COLUMNS = {name: one.columns for name, one in CAPTIONS.items()}
+COLUMNS = {name: caption.columns for name, caption in CAPTIONS.items()}
 
 
 def build_print_figures(
@@ -82,7 +82,7 @@ def build_print_figures(
         svgs = {"headline": draw_headline_dots(cut, width >= NARROW_PX, titled=False)}
     drawn: dict[str, Any] = plot_sweep_figures(normalized, deadline_us, names, width)
     lengths = durations_by_size(normalized)[nodes]
-    cuts = [summarize_partition(normalized, nodes, one, deadline_us) for one in lengths]
+    cuts = [summarize_partition(normalized, nodes, duration, deadline_us) for duration in lengths]
     rows_of_size = [row for row in normalized if row["nodes"] == nodes]
     for name, panels in (
         ("answered", draw_duration_panels(cuts, LIGHT) if len(cuts) > 1 else []),
@@ -95,7 +95,9 @@ def build_print_figures(
     for name in drawn:
         every = [column for _, column, _ in SUMMARY]
         columns = every if name in ("lengths", "sizes") else COLUMNS.get(name, DOTS)
-        numbers[name] = as_csv(normalized, [one for one in columns if one != "linearizable"])
+        numbers[name] = as_csv(
+            normalized, [column for column in columns if column != "linearizable"]
+        )
     curves = build_curves(normalized, manifest)
     if curves.panels:
         numbers["curves"] = curves_as_csv(curves)

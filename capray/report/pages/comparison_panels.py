@@ -121,11 +121,17 @@ def _figure(
     lines = {line: _both_lines(line, names) for line in configurations}
     for metric in metrics:
         panel = build_panel(axis, metric)
-        measured = [line for line in lines if any(it.label in panel.points for it in lines[line])]
+        measured = [
+            line
+            for line in lines
+            if any(overlaid.label in panel.points for overlaid in lines[line])
+        ]
         is_anomaly = metric.title in ("Stale reads", "Lost writes") and len(metrics) > 1
         drawn = [line for line in measured if not is_anomaly or _has_values(panel, lines[line])]
         has_omissions |= drawn != measured
-        ticks = shared_value_ticks([panel], [one for line in drawn for one in lines[line]])
+        ticks = shared_value_ticks(
+            [panel], [overlaid for line in drawn for overlaid in lines[line]]
+        )
         svgs = ""
         for line in drawn:
             figure = Drawing(WIDTH, dict(PAGE))

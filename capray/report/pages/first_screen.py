@@ -82,14 +82,19 @@ class SweepOverview(NamedTuple):
             return ""
         nodes, length = self.shown
         sizes = dict.fromkeys(size for size, _ in self.cuts)
-        own = [one for size, one in self.cuts if size == nodes]
-        every = [own, *([one for at, one in self.cuts if at == size] for size in sizes)]
+        own = [duration for size, duration in self.cuts if size == nodes]
+        every = [own, *([duration for at, duration in self.cuts if at == size] for size in sizes)]
         return MENUS.format(
             lengths="".join(
-                _option(one, format_partition_duration(one), one == length, one not in own)
-                for one in merge_durations(every)
+                _option(
+                    duration,
+                    format_partition_duration(duration),
+                    duration == length,
+                    duration not in own,
+                )
+                for duration in merge_durations(every)
             ),
-            sizes="".join(_option(str(one), f"{one} nodes", one == nodes) for one in sizes),
+            sizes="".join(_option(str(size), f"{size} nodes", size == nodes) for size in sizes),
             uncut="" if any(cut.length for cut in self.cuts.values()) else " hidden",
             hidden=" hidden" if len(sizes) < 2 else "",
         )

@@ -25,8 +25,8 @@ class MeasureColumn(NamedTuple):
 
 
 SUMMARY = tuple(
-    MeasureColumn(*one)
-    for one in (
+    MeasureColumn(*fields)
+    for fields in (
         ("availability", "availability_during", "share"),
         ("availability, minority side", "availability_during_minority", "share"),
         ("availability, majority side", "availability_during_majority", "share"),

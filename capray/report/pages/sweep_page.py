@@ -270,12 +270,14 @@ def _kicker(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     setups = len(labels(normalize_rows(rows)))
     databases = len({row.get("policy", row.get("label")) for row in rows})
     counted = ((setups, "configuration"), (databases, "database"), (len(rows), "trial"))
-    one, other, runs = (f"{count:,} {what}{'s' if count != 1 else ''}" for count, what in counted)
+    configurations_text, databases_text, trials_text = (
+        f"{count:,} {what}{'s' if count != 1 else ''}" for count, what in counted
+    )
     note = f". Note: {manifest['read as']}" if manifest.get("read as") else ""
     source = {"sweep": ", simulated", "recorded": ", recorded"}.get(manifest.get("kind", ""), "")
     if manifest.get("engine") == "real":
         source = " on real servers"
-    return html.escape(f"{one} of {other}, {runs}{source}{note}")
+    return html.escape(f"{configurations_text} of {databases_text}, {trials_text}{source}{note}")
 
 
 def summarize_default_partition(
@@ -353,6 +355,10 @@ def variants_of(manifest: Mapping[str, Any]) -> list[str]:
     The list is empty if the manifest does not describe a sweep.
     """
     spec = manifest.get("spec") or {}
-    if any(isinstance(one, dict) and one.get("over") for one in spec.get("grids") or ()):
+    if any(isinstance(grid, dict) and grid.get("over") for grid in spec.get("grids") or ()):
         return list(variant_display_names(dict(manifest), 0))  # one label for each swept value
-    return [str(one.get("label")) for one in spec.get("variants") or () if isinstance(one, dict)]
+    return [
+        str(variant.get("label"))
+        for variant in spec.get("variants") or ()
+        if isinstance(variant, dict)
+    ]

@@ -48,9 +48,13 @@ ESSENTIAL = (
 )
 FIRST = (  # the columns that have priority if not all columns fit
     *ESSENTIAL,
-    *(name for one in CAPTIONS.values() for name in one.columns),
-    *(name for one in DEFINITIONS for name in (one.measure, one.measure + "_us")),
-    *(one.column for one in SUMMARY),
+    *(name for caption in CAPTIONS.values() for name in caption.columns),
+    *(
+        name
+        for definition in DEFINITIONS
+        for name in (definition.measure, definition.measure + "_us")
+    ),
+    *(metric.column for metric in SUMMARY),
 )
 
 

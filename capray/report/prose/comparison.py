@@ -144,13 +144,13 @@ def name_compared_results(
     specs = [manifest.get("spec") or {} for manifest in manifests]
     own: list[Sequence[Any]] = [spec.get("variants") or [spec.get("scenario")] for spec in specs]
     if all(len(variants) == 1 and variants[0] for variants in own):
-        first, second = (LOOK.names.get(it[0].get("policy", ""), "") for it in own)
+        first, second = (LOOK.names.get(variants[0].get("policy", ""), "") for variants in own)
         if first and second and first != second and "{" not in first + second:
             return first, second
-        one, other = ({**variants[0].get("settings", {})} for variants in own)
-        apart = [name for name in {**one, **other} if one.get(name) != other.get(name)]
+        ours, theirs = ({**variants[0].get("settings", {})} for variants in own)
+        apart = [name for name in {**ours, **theirs} if ours.get(name) != theirs.get(name)]
         values = [
-            {str(settings.get(name, "default")) for name in apart} for settings in (one, other)
+            {str(settings.get(name, "default")) for name in apart} for settings in (ours, theirs)
         ]
         if all(len(some) == 1 for some in values):
             first, second = (some.pop() for some in values)
@@ -255,7 +255,7 @@ def _describe_change(line: Line) -> str:
 # ---- the table -----------------------------------------------------------------------------------
 def _is_part(line: Line, apart: Sequence[Line]) -> bool:
     """Return whether `line` is overall availability and a per-side change makes it redundant."""
-    sided = any(one["measure"] in _SIDES for one in apart)
+    sided = any(changed["measure"] in _SIDES for changed in apart)
     return sided and line["measure"] in ("availability", "availability_during")
 
 
@@ -272,7 +272,12 @@ def _change(line: Line) -> Change:
 def _name(measure: str) -> str:
     if measure in TOLD:
         return TOLD[measure]
-    lines = (said for one in DEFINITIONS for said, name in one.lines.items() if name == measure)
+    lines = (
+        label
+        for definition in DEFINITIONS
+        for label, name in definition.lines.items()
+        if name == measure
+    )
     return next(lines, measure)
 
 

@@ -89,11 +89,11 @@ def _answer(op: Operation, value: object, fault: LogAnomaly) -> str:
         outcome = "ok" if op.type == "ok" else describe_response(op)
         where = f", at offset {offset_of(op)}" if offset_of(op) != UNKNOWN else ""
         return outcome + where + (", but lost" if fault.how == LOST else "")
-    offsets = [offset for offset, one in op.result if canonical(one) == canonical(value)]
+    offsets = [offset for offset, record in op.result if canonical(record) == canonical(value)]
     if offsets:
         return f"{describe_value(value)} at offset {' and '.join(map(str, offsets))}"
-    later = [(offset, one) for offset, one in op.result if offset >= fault.offset]
+    later = [(offset, record) for offset, record in op.result if offset >= fault.offset]
     if not later:
         return f"no record at offset {fault.offset} or later"
-    offset, other = min(later, key=lambda one: one[0])
+    offset, other = min(later, key=lambda pair: pair[0])
     return f"{describe_value(other)} at offset {offset}"

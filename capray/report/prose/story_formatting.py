@@ -69,20 +69,24 @@ class NarratedStory(msgspec.Struct, frozen=True, kw_only=True):
         judged = [
             (f"{format_story_time(line.at_us)} {line.said}", line.judged) for line in self.lines
         ]
-        judged += [("", one) for one in self.expect]
-        return [(words, one) for words, one in judged if one is not None and not one.holds]
+        judged += [("", expectation) for expectation in self.expect]
+        return [
+            (words, expectation)
+            for words, expectation in judged
+            if expectation is not None and not expectation.holds
+        ]
 
     def complaint(self) -> str:
         """Describe the first failed expectation and its actual result, and count the others."""
-        (words, one), *others = self.failed()
-        line = f"{words}, expect {one.expect}".lstrip(", ")
-        if words.endswith(f"expect {one.expect}"):  # The step consists only of the expectation.
-            line = words
-        results = (step.result for step in self.lines if step.judged is one)
-        found = next(results, "") or one.found
+        (words, expectation), *others = self.failed()
+        line = f"{words}, expect {expectation.expect}".lstrip(", ")
+        if words.endswith(f"expect {expectation.expect}"):
+            line = words  # The step consists only of the expectation.
+        results = (step.result for step in self.lines if step.judged is expectation)
+        actual = next(results, "") or expectation.found
         noun = "expectation" if len(others) == 1 else "expectations"
         more = f". {len(others)} other {noun} failed too." if others else ""
-        return f"not as expected: {line} (result: {found}){more}"
+        return f"not as expected: {line} (result: {actual}){more}"
 
 
 def format_partition(fault: FaultWindow, names: Sequence[str]) -> str:
@@ -91,8 +95,8 @@ def format_partition(fault: FaultWindow, names: Sequence[str]) -> str:
         return " | ".join(",".join(names[node] for node in group) for group in fault.groups)
     blocked = set(fault.blocked)
     both = [f"{names[a]}-{names[b]}" for a, b in fault.blocked if a < b and (b, a) in blocked]
-    one = [f"{names[a]}>{names[b]}" for a, b in fault.blocked if (b, a) not in blocked]
-    links, left = [*both, *one], len(both) + len(one) - MOST_LINKS
+    one_way = [f"{names[a]}>{names[b]}" for a, b in fault.blocked if (b, a) not in blocked]
+    links, left = [*both, *one_way], len(both) + len(one_way) - MOST_LINKS
     return ", ".join(links[:MOST_LINKS]) + (f" and {left} more links" if left > 0 else "")
 
 
@@ -103,7 +107,7 @@ def is_partial(fault: FaultWindow) -> bool:
     histories.
     """
     blocked = set(fault.blocked)
-    apart = ((a, b) for one, other in permutations(fault.groups, 2) for a in one for b in other)
+    apart = ((a, b) for group, other in permutations(fault.groups, 2) for a in group for b in other)
     return any(link not in blocked for link in apart)
 
 
@@ -132,9 +136,9 @@ def print_story(title: str, told: NarratedStory, heading: str, width: int = 80) 
     widths = [max(map(len, column)) for column in zip(*map(_columns, told.lines))]
     room = width - sum(widths[:3]) - 2 * len(widths)
     for line in told.lines:
-        at, said, answer, held = _columns(line)
+        at, action, answer, held = _columns(line)
         fits = len(held) <= room
-        cells = [said.ljust(widths[1]), answer.ljust(widths[2]), held if fits else ""]
+        cells = [action.ljust(widths[1]), answer.ljust(widths[2]), held if fits else ""]
         failed = line.judged is not None and not line.judged.holds
         style = "bold red" if failed else "yellow" if line.wrong else ACROSS.get(line.kind)
         row = ["", at.rjust(widths[0]), *([line.said] if line.kind in ACROSS else cells)]

@@ -140,9 +140,13 @@ def summarize_trial(record: Record, asked: FaultDetails = UNASKED) -> TrialSumma
     end = max([requests[-1].at if requests else 0.0, (fault.at if fault else 0) / S]) + 0.5
     rows = _rows(record, calendar, requests, asked.nodes)
     truth = False if wrong else is_trial_consistent(seen)
-    others = tuple(one for one in record.faults[:MOST_SHOWN] if one is not fault)
+    others = tuple(other for other in record.faults[:MOST_SHOWN] if other is not fault)
     broke = describe_trial_faults(record, asked)
-    harm = next((one.said for one in find_bank_anomalies(record)), "") if truth is False else ""
+    harm = (
+        next((anomaly.said for anomaly in find_bank_anomalies(record)), "")
+        if truth is False
+        else ""
+    )
     return TrialSummary(requests, groups, fault, end, wrong, broke, rows, truth, others, harm)
 
 
@@ -222,7 +226,7 @@ def find_outcome_phases(
     or two clear periods, the result is the most frequent bad outcome `during` the fault with its
     fraction, or nothing if that fraction is negligible.
     """
-    marks = [one.mark for one in own]
+    marks = [request.mark for request in own]
     near = [marks[max(0, i - AROUND) : i + AROUND + 1] for i in range(len(marks))]
     # Take the most common outcome around each request, so that one outlier does not end a period.
     smooth = [max(sorted(set(seen)), key=seen.count) for seen in near]
@@ -232,13 +236,13 @@ def find_outcome_phases(
         for i, after in pairwise(starts)
         if smooth[i] != "answered" and after - i > BRIEF
     ]
-    phases = [one for one in phases if one.lasted > (during[1] - during[0]) / 50]
-    longest = {one.mark: one.lasted for one in sorted(phases, key=lambda one: one.lasted)}
+    phases = [phase for phase in phases if phase.lasted > (during[1] - during[0]) / 50]
+    longest = {phase.mark: phase.lasted for phase in sorted(phases, key=lambda phase: phase.lasted)}
     # Drop periods that are much shorter than the longest period with the same outcome.
-    phases = [one for one in phases if one.lasted > longest[one.mark] / 10]
+    phases = [phase for phase in phases if phase.lasted > longest[phase.mark] / 10]
     if 1 <= len(phases) <= 2:
         return phases
-    then = [one.mark for one in own if during[0] <= one.at < during[1]]
+    then = [request.mark for request in own if during[0] <= request.at < during[1]]
     worst = max(BAD, key=then.count)
     if len(then) <= BRIEF or then.count(worst) < FEW * len(then):
         return []

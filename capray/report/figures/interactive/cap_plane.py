@@ -57,7 +57,7 @@ from capray.theme import LINES
 MARK = 21  # the diameter of a large marker, in pixels
 TITLE = "Consistency and availability during a network partition"
 IMPOSSIBLE = "linearizable and available: impossible in a partition"
-COLOURS = tuple(INK if one == LINES["black"] else one for one in style.COLOURS)
+COLOURS = tuple(INK if colour == LINES["black"] else colour for colour in style.COLOURS)
 
 
 class Frame(NamedTuple):

@@ -145,7 +145,11 @@ class DotsDrawing(Drawing):
         self.deep = 2 if self.wide and len(cut.stores) <= MANY else 1
         shapes = {tuple(side.machines for side in store.sides) for store in cut.stores}
         self.half = next(
-            (one for one in HALVES if all(_parts_evenly(one, self.deep, it) for it in shapes)),
+            (
+                count
+                for count in HALVES
+                if all(_parts_evenly(count, self.deep, shape) for shape in shapes)
+            ),
             HALVES[0],
         )
         half = HALVES[0]
@@ -153,7 +157,7 @@ class DotsDrawing(Drawing):
         parts = max(map(len, shapes))
         columns = half // 2 + parts - 1  # A side may need an extra, partly filled column.
         self.pitch = min(form.pitch, (room - 2 * GAP * (parts - 1)) / columns)
-        if parts == 2 and all(_parts_evenly(self.half, self.deep, one) for one in shapes):
+        if parts == 2 and all(_parts_evenly(self.half, self.deep, shape) for shape in shapes):
             self.pitch = form.pitch
         longest = max(len(store.name) for store in cut.stores)
         # the font size of the names
@@ -210,14 +214,14 @@ class DotsDrawing(Drawing):
         The narrow layout omits the baseline row unless it shows failures or stale reads.
         """
         worst = OutcomeShares(
-            min(one.before.answered for one in self.cut.stores),
-            max(one.before.wrong for one in self.cut.stores),
+            min(store.before.answered for store in self.cut.stores),
+            max(store.before.wrong for store in self.cut.stores),
         )
-        most_stale = max(self.cut.stores, key=lambda one: one.before.wrong)
+        most_stale = max(self.cut.stores, key=lambda store: store.before.wrong)
         is_healthy = worst.answered > 0.99 and worst.wrong < SEEN
-        one = len(self.cut.stores) == 1
+        is_single = len(self.cut.stores) == 1
         heading = "Before the partition"
-        if not one:
+        if not is_single:
             heading += " (all configurations)" if is_healthy else " (the worst case)"
         self.y += 20
         blocks = self.common or self.blocks((self.cut.nodes,))

@@ -139,19 +139,21 @@ class StripsDrawing(Drawing):
     def strip(self, own: Sequence[RequestOutcome], name: str) -> None:
         """Draw one strip of requests, and label its periods of failures or anomalies."""
         high, after = 24 if self.wide else 20, 0.0
-        for one in find_outcome_phases(own, self.trial.during):
-            x = max(self.at(one.since), after)
-            room = (self.at(one.until) - x) / LETTER + (0 if self.wide else 4)
-            short = SAID[one.mark]
-            tried = (one.said(short), short)
+        for phase in find_outcome_phases(own, self.trial.during):
+            x = max(self.at(phase.since), after)
+            room = (self.at(phase.until) - x) / LETTER + (0 if self.wide else 4)
+            short = SAID[phase.mark]
+            tried = (phase.said(short), short)
             label = next((label for label in tried if len(label) < room), "")
-            colour = "ink" if one.mark == "missing" else "said"
+            colour = "ink" if phase.mark == "missing" else "said"
             self.text(x, label, 12.5, colour, 700, down=12)
             after = x + LETTER * len(label) + 8
         self.y += 17
         for mark, (colour, width) in LOOKS.items():
             # Lines at the same position are drawn only once.
-            places = dict.fromkeys(f"{self.at(one.at):.1f}" for one in own if _look_of(one) == mark)
+            places = dict.fromkeys(
+                f"{self.at(request.at):.1f}" for request in own if _look_of(request) == mark
+            )
             length = high // 3 if mark == "rejected" else high
             way = "".join(f"M{x} {self.y + high - length:.0f}v{length}" for x in places)
             self.path(way, colour, width if self.wide else min(width, 1.2))
