@@ -77,7 +77,7 @@ class RanOnLog:
         self._append([_Entry(key, site.kind, count, awaits_actors, cross_checked) for key in keys])
 
     def awaits_actors(self, key: str) -> bool:
-        """Return whether the row `key` is preliminary because its trial has yet to run on actors."""
+        """Return whether the row `key` is preliminary until its trial has run on node actors."""
         return key in self.entries and self.entries[key].awaits_actors
 
     def totals(self, keys: Collection[str]) -> dict[str, Any]:

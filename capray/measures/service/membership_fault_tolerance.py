@@ -151,7 +151,10 @@ def _away(record: Record, node: int) -> Iterator[Span]:
 
 
 def _added(record: Record) -> Iterator[tuple[int, int]]:
-    """Yield the time and the new node of each `add` or `replace` fault that has no `note`."""
+    """Yield the time and the new node of each request to add or replace a member.
+
+    A fault with a `note` is skipped, because the note says why the request had no effect.
+    """
     for fault in record.faults:
         if fault.kind in ("add", "replace") and not fault.note:
             yield fault.at, fault.nodes[-1]
