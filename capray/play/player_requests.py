@@ -63,7 +63,7 @@ def _films(stage: Stage, wanted: FilmRequest) -> tuple[str, bytes]:
 
 
 def _story(stage: Stage, wanted: FilmRequest) -> tuple[str, bytes]:
-    return "application/json", msgspec.json.encode(stage.save(wanted.steps))
+    return "application/json", msgspec.json.encode(stage.save(wanted.steps, wanted.until))
 
 
 def _page(stage: Stage, wanted: FilmRequest) -> tuple[str, bytes]:

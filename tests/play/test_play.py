@@ -22,6 +22,7 @@ from capray.play.films.film import CUTTING, FilmRecorder
 from capray.play.films.select_compared_policies import build_stage_from_file
 from capray.play.films.side_by_side_state import Stage
 from capray.play.player_page import render_player_page
+from capray.play.player_requests import handle_page_request
 from capray.play.prose.explain_response import (
     explain_failure,
     explain_missing_quorum,
@@ -473,3 +474,10 @@ def test_a_film_looks_again_whenever_the_network_changes_who_reaches_whom() -> N
     camera = FilmRecorder(story_from_dict(raw))
     camera.advance(8 * S)
     assert camera.turns > 4  # it comes and goes
+
+
+def test_a_story_saved_from_the_player_lasts_as_long_as_its_film() -> None:
+    stage = build_stage_from_file(None, [], [], {})
+    question = json.dumps({"steps": STEPS[:1], "until": 50 * S}).encode()
+    saved = json.loads(handle_page_request(stage, "/story", question).body)
+    assert saved["toml"] == stage.save(STEPS[:1], 50 * S).toml != stage.save(STEPS[:1]).toml

@@ -187,7 +187,7 @@ class EtcdMember(Etcd):
     # ---- leases ----------------------------------------------------------------------------------
     def _propose_revoke(self, lease: int) -> None:
         entry = Entry(0, self.node, 0, "", msgspec.to_builtins(Revoke(lease)))
-        self.propose(self.now + EXPIRY_US, entry)
+        self.propose(self.elapsed + EXPIRY_US, entry)
 
     # ---- the keys --------------------------------------------------------------------------------
     def apply(self, index: int, entry: Entry) -> None:
