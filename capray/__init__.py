@@ -98,8 +98,8 @@ def __getattr__(name: str) -> Any:
     from importlib import import_module
 
     place, _, its_name = _FACE[name].partition(":")
-    globals()[name] = found = getattr(import_module(f"capray.{place}"), its_name or name)
-    return found
+    globals()[name] = value = getattr(import_module(f"capray.{place}"), its_name or name)
+    return value
 
 
 def __dir__() -> list[str]:

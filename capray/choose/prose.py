@@ -38,7 +38,7 @@ class RecommendationText:
 
     def __init__(self, found: Findings) -> None:
         self.found, self.settings = found, found.trials.settings
-        self.stores = len({one.policy for one in self.settings}) > 1
+        self.stores = len({candidate.policy for candidate in self.settings}) > 1
         self.advised = found.best[:1]
         self.said = self._granted() if found.wishes else self._dilemma() or self._best()
 
@@ -85,24 +85,28 @@ class RecommendationText:
             if self.settings[other].policy == policy
         ]
 
-    def _describe_gain(self, one: int, count: Criterion) -> str:
-        return count.gains(count.value(self.found.row(one)) or 0.0)
+    def _describe_gain(self, candidate: int, count: Criterion) -> str:
+        return count.gains(count.value(self.found.row(candidate)) or 0.0)
 
-    def _subject(self, one: int) -> str:
+    def _subject(self, candidate: int) -> str:
         """Return the name by which the advice refers to a candidate, such as "Redis".
 
         The name is "the cluster" if several databases are compared or the name has several words.
         """
-        name = _database_name(self.settings[one]).partition(",")[0].removesuffix(" Sentinel")
+        name = _database_name(self.settings[candidate]).partition(",")[0].removesuffix(" Sentinel")
         return "the cluster" if self.stores or " " in name else name
 
     def _best(self) -> str:
         """Recommend the best candidate, and an alternative if another wins on some criterion."""
-        found = self.found
-        first = found.best[0]
-        if lacks := found.lacks(first, found.best):
-            second = next(one for one in found.best if lacks[0] not in found.lacks(one, found.best))
-            has = found.lacks(second, [first])[0]
+        findings = self.found
+        first = findings.best[0]
+        if lacks := findings.lacks(first, findings.best):
+            second = next(
+                candidate
+                for candidate in findings.best
+                if lacks[0] not in findings.lacks(candidate, findings.best)
+            )
+            has = findings.lacks(second, [first])[0]
             return self._describe_alternatives(
                 first,
                 self._describe_gain(first, has),
@@ -111,8 +115,8 @@ class RecommendationText:
             )
         better = [
             count
-            for count in sorted(found.counts, key=lambda it: it not in (LOST, NO_WRITE))
-            if any(found.apart(first, other, count) > 0 for other in found.others)
+            for count in sorted(findings.counts, key=lambda it: it not in (LOST, NO_WRITE))
+            if any(findings.apart(first, other, count) > 0 for other in findings.others)
         ]
         if not better:
             advice = _capitalize(self._advice(first))
@@ -124,7 +128,7 @@ class RecommendationText:
     def _describe_alternatives(self, first: int, does: str, second: int, other_does: str) -> str:
         """Present two candidates as alternatives, each with its benefit, and set `advised`."""
         self.advised = [first, second]
-        both = [self.settings[one] for one in self.advised]
+        both = [self.settings[candidate] for candidate in self.advised]
         apart = differing_setting_names(both) if both[0].policy == both[1].policy else []
         other = self._advice(second, [name for name in apart if name in both[1].moved])
         ours = self._advice(first)
@@ -146,11 +150,11 @@ class RecommendationText:
         Returns "" if the fault is not a single partition, or if either kind of candidate is
         missing.
         """
-        found = self.found
-        if CUT_OFF not in found.counts:
+        findings = self.found
+        if CUT_OFF not in findings.counts:
             return ""
-        everybody = next(filter(found.answers_all, found.best), None)
-        truth = next(filter(found.tells_truth, found.best), None)
+        everybody = next(filter(findings.answers_all, findings.best), None)
+        truth = next(filter(findings.tells_truth, findings.best), None)
         if everybody is None or truth is None:
             return ""
         if everybody != truth:
@@ -163,14 +167,14 @@ class RecommendationText:
 
     def _granted(self) -> str:
         """Recommend a candidate that meets the requirements, or name those that cannot be met."""
-        found = self.found
-        first, conflicting = found.best[0], found.excluded()
+        findings = self.found
+        first, conflicting = findings.best[0], findings.excluded()
         if not conflicting:
-            wished = join_names([wish.text for wish in found.wishes])
-            if all(map(found.grants, range(len(self.settings)))):
+            wished = join_names([wish.text for wish in findings.wishes])
+            if all(map(findings.grants, range(len(self.settings)))):
                 return f"Every configuration meets {wished}. {_capitalize(self._advice(first))}."
-            return f"To meet {wished}, {self._advice(first, found.deciding(first))}."
-        means = found.means[first]
+            return f"To meet {wished}, {self._advice(first, findings.deciding(first))}."
+        means = findings.means[first]
         nearest = join_names([f"{wish.measure} is {wish.shown(means)}" for wish in conflicting])
         texts = join_names([wish.text for wish in conflicting])
         near = f"To come closest, {self._advice(first)}. With that, {nearest}."
@@ -188,49 +192,58 @@ class RecommendationText:
     def _describe_equivalent_values(self) -> str:
         """List the values that performed as well as the recommended value, or return ""."""
         first = self.settings[self.advised[0]]
-        same = [self.settings[one] for one in self._equivalent(self.advised[0])]
+        same = [self.settings[candidate] for candidate in self._equivalent(self.advised[0])]
         if not same:
             return ""
         names = differing_setting_names([first, *same])
-        values = [" / ".join(one.moved.get(name, "-") for name in names) for one in (first, *same)]
+        values = [
+            " / ".join(candidate.moved.get(name, "-") for name in names)
+            for candidate in (first, *same)
+        ]
         more = [f"{len(values) - MOST_SAME} more"] if len(values) > MOST_SAME + 1 else []
         some = join_names([*values[:MOST_SAME], *more] if more else values)
         fears = len(self.found.trials.asked.fears)
         faults = "this fault" if fears == 1 else "these faults"
-        said = f"For {' / '.join(names)}, the values {some} performed equally under {faults}."
-        safer = any(is_safer(first, one) for one in same)
-        return f"{said} The value {values[0]} is safer under other faults." if safer else said
+        sentence = f"For {' / '.join(names)}, the values {some} performed equally under {faults}."
+        safer = any(is_safer(first, candidate) for candidate in same)
+        return (
+            f"{sentence} The value {values[0]} is safer under other faults." if safer else sentence
+        )
 
     def _describe_worse_middle_value(self) -> str:
         """Mention a worse value that lies between those of the two best candidates, or return
         "".
         """
-        found = self.found
-        if len(found.best) < 2:
+        findings = self.found
+        if len(findings.best) < 2:
             return ""
-        first, second = found.best[:2]
-        one, other = (self.settings[it].moved for it in (first, second))
+        first, second = findings.best[:2]
+        first_values, second_values = (self.settings[it].moved for it in (first, second))
         apart = differing_setting_names([self.settings[first], self.settings[second]])
         if len(apart) != 1 or None in (
-            sizes := [_parse_magnitude(it.get(apart[0])) for it in (one, other)]
+            sizes := [_parse_magnitude(it.get(apart[0])) for it in (first_values, second_values)]
         ):
             return ""
-        rest = {name: value for name, value in one.items() if name != apart[0]}
+        rest = {name: value for name, value in first_values.items() if name != apart[0]}
         low, high = sorted(size or 0.0 for size in sizes)
-        for middle in reversed(found.others):
+        for middle in reversed(findings.others):
             moved = self.settings[middle].moved
             if (
                 rest.items() <= moved.items()
                 and low < (_parse_magnitude(moved.get(apart[0])) or low) < high
             ):
-                for count in found.counts:
-                    if found.apart(first, middle, count) > 0 < found.apart(second, middle, count):
-                        row = found.row(middle)
+                for count in findings.counts:
+                    if (
+                        findings.apart(first, middle, count)
+                        > 0
+                        < findings.apart(second, middle, count)
+                    ):
+                        row = findings.row(middle)
                         gone = count.gives_up(count.value(row) or 0.0, row)
                         value = f"{apart[0]}={moved[apart[0]]}"
                         return f"A value in between is worse than both: {value} leads to {gone}."
                 for end in (first, second):
-                    if found.instead_of(middle) == end and apart == ["nodes"]:
+                    if findings.instead_of(middle) == end and apart == ["nodes"]:
                         fewer = self.settings[end].moved["nodes"]
                         return f"{moved['nodes']} nodes are no better than {fewer}."
         return ""
@@ -241,16 +254,22 @@ class RecommendationText:
         Both strings are empty if there is no such trade-off, or if the requirements concern
         something else.
         """
-        found = self.found
-        asked = is_cap_tradeoff(found.excluded()) if found.wishes else True
-        both = (found.answers_all(one) and found.tells_truth(one) for one in found.best)
-        if CUT_OFF in found.counts and asked and not any(both):
+        findings = self.found
+        asked = is_cap_tradeoff(findings.excluded()) if findings.wishes else True
+        both = (
+            findings.answers_all(candidate) and findings.tells_truth(candidate)
+            for candidate in findings.best
+        )
+        if CUT_OFF in findings.counts and asked and not any(both):
             return CUT_WISH, CUT_WHY
-        waits = [one for one in (NO_WRITE, LEADERS, LOST) if one in found.counts]
-        waits = [count for count in waits if found.tells(count, found.best)]
-        if found.wishes or len(waits) < 2 or found.trials.several:
+        waits = [count for count in (NO_WRITE, LEADERS, LOST) if count in findings.counts]
+        waits = [count for count in waits if findings.tells(count, findings.best)]
+        if findings.wishes or len(waits) < 2 or findings.trials.several:
             return "", ""
-        beaten = (any(it in waits for it in found.lacks(one, found.left)) for one in found.best)
+        beaten = (
+            any(it in waits for it in findings.lacks(candidate, findings.left))
+            for candidate in findings.best
+        )
         return (WAIT_WISH, WAIT_WHY) if all(beaten) else ("", "")
 
 
@@ -269,7 +288,7 @@ def _capitalize(text: str) -> str:
 
 def _join_with_or(numbers: set[int]) -> str:
     """Join numbers in ascending order, as in "3, 4 or 5"."""
-    return join_names([str(one) for one in sorted(numbers)]).replace(" and ", " or ")
+    return join_names([str(number) for number in sorted(numbers)]).replace(" and ", " or ")
 
 
 def _parse_magnitude(value: str | None) -> float | None:

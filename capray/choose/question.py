@@ -121,19 +121,25 @@ def fill_question_defaults(asked: TuningQuestion) -> TuningQuestion:
     Raises InputError for a regional fault in a cluster without regions.
     """
     validate_frequencies(asked.fears)
-    singles = [one for _, one in split_by_cluster(asked)]
-    calm = [_baseline_scenario(one._replace(fears=()), one.stores[0]) for one in singles]
-    fears, regions = asked.fears, all(one.regions for one in calm)
-    if not fears and not any(one.raw.get("faults") for one in singles):
-        sizes = {one.nodes for one in calm}
+    singles = [cluster for _, cluster in split_by_cluster(asked)]
+    calm = [
+        _baseline_scenario(cluster._replace(fears=()), cluster.stores[0]) for cluster in singles
+    ]
+    fears, regions = asked.fears, all(cluster.regions for cluster in calm)
+    if not fears and not any(cluster.raw.get("faults") for cluster in singles):
+        sizes = {cluster.nodes for cluster in calm}
         fears = tuple(default_fault_profiles(regions, bool(asked.beside), sizes))
     if not regions and (fear := next((it for it in fears if it.name.startswith("region")), None)):
         raise invalid_value(
             "fear", fear.name, "a cluster with regions, from --link wan-3dc or from a scenario file"
         )
-    plain = [_baseline_scenario(one._replace(fears=fears), one.stores[0]) for one in singles]
-    rate = REQUESTS * 1e6 / max(one.nodes * one.load_us for one in plain)
-    first, *beside = (_at_rate(one._replace(fears=fears), rate) for one in (asked, *asked.beside))
+    plain = [
+        _baseline_scenario(cluster._replace(fears=fears), cluster.stores[0]) for cluster in singles
+    ]
+    rate = REQUESTS * 1e6 / max(cluster.nodes * cluster.load_us for cluster in plain)
+    first, *beside = (
+        _at_rate(cluster._replace(fears=fears), rate) for cluster in (asked, *asked.beside)
+    )
     return first._replace(beside=tuple(beside))
 
 
@@ -187,10 +193,14 @@ def enumerate_candidates(asked: TuningQuestion) -> list[Candidate]:
 def _note_ineffective_settings(asked: TuningQuestion, candidates: Sequence[Candidate]) -> None:
     """Print a note for each varied or typed setting that does not reach the trials."""
     typed = [pair.partition("=")[0] for flag, pair in pairwise(asked.typed) if flag == "--set"]
-    names = dict.fromkeys([*typed, *(name for one in candidates for name in one.moved)])
-    notes = [note for one in candidates for note in describe_hidden_settings(one.scenario, names)]
+    names = dict.fromkeys([*typed, *(name for candidate in candidates for name in candidate.moved)])
+    notes = [
+        note
+        for candidate in candidates
+        for note in describe_hidden_settings(candidate.scenario, names)
+    ]
     for name in names:
-        reasons = [reason_unused(one.scenario, name) for one in candidates]
+        reasons = [reason_unused(candidate.scenario, name) for candidate in candidates]
         if all(reasons):
             notes.append(f"{name} has no effect here, because {reasons[0]}")
     for note in dict.fromkeys(notes):
@@ -339,7 +349,9 @@ def _all_values(policy: str, name: str) -> tuple[str, ...]:
             "move", name, f"{name}=VALUE,VALUE,..., because {policy} has no default values to try"
         )
     choices.sort(key=lambda choice: choice != fields[name].default)
-    return tuple(str(one).lower() if isinstance(one, bool) else str(one) for one in choices)
+    return tuple(
+        str(choice).lower() if isinstance(choice, bool) else str(choice) for choice in choices
+    )
 
 
 def _choices(kind: Any) -> list[Any]:
@@ -376,8 +388,10 @@ def name_candidates(
 
 def differing_setting_names(settings: Sequence[Candidate]) -> list[str]:
     """Return the names of the varied settings whose values differ among these candidates."""
-    names = dict.fromkeys(name for one in settings for name in one.moved)
-    return [name for name in names if len({one.moved.get(name) for one in settings}) > 1]
+    names = dict.fromkeys(name for candidate in settings for name in candidate.moved)
+    return [
+        name for name in names if len({candidate.moved.get(name) for candidate in settings}) > 1
+    ]
 
 
 def parse_settings_to_vary(texts: Sequence[str]) -> dict[str, tuple[str, ...]]:

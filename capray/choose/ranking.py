@@ -28,8 +28,8 @@ class Findings:
         self.trials, self.wishes, self.counts = trials, trials.asked.wishes, trials.counts
         columns = [count.column for count in self.counts] + [wish.measure for wish in self.wishes]
         self.means = [
-            {column: trials.summary(one, column).mean for column in columns}
-            for one in range(len(trials.settings))
+            {column: trials.summary(candidate, column).mean for column in columns}
+            for candidate in range(len(trials.settings))
         ]
         self.known: dict[tuple[int, int, str], int] = {}
         self.than = dict(standing.beaten_by)
@@ -49,7 +49,7 @@ class Findings:
             self.known[one, other, count.column] = sign if sure else 0
         return self.known[one, other, count.column]
 
-    def _are_apart(self, one: int, other: int, count: Criterion) -> bool:
+    def _are_apart(self, candidate: int, other: int, count: Criterion) -> bool:
         """Return whether two candidates differ significantly on a criterion.
 
         They do if the 95% confidence interval of their paired differences excludes 0 or cannot be
@@ -58,13 +58,13 @@ class Findings:
         """
         ours, theirs = (
             {seed: count.value(row) for seed, row in self.trials.rows[it].items()}
-            for it in (one, other)
+            for it in (candidate, other)
         )
         never = [not any(values.values()) for values in (ours, theirs)]
         return never[0] != never[1] or paired_difference(ours, theirs).apart is not False
 
-    def _as_good(self, one: int, other: int) -> bool:
-        return all(self.apart(one, other, count) >= 0 for count in self.counts)
+    def _as_good(self, candidate: int, other: int) -> bool:
+        return all(self.apart(candidate, other, count) >= 0 for count in self.counts)
 
     def _best(self, left: Sequence[int]) -> list[int]:
         """Return the Pareto front of the remaining candidates, and record the rest in `than`.
@@ -72,23 +72,26 @@ class Findings:
         Among equally good candidates, the one with the lowest index is kept. If any candidates meet
         the requirements, the front contains only such candidates.
         """
-        short = {one: sum(wish.short_by(self.means[one]) for wish in self.wishes) for one in left}
+        short = {
+            candidate: sum(wish.short_by(self.means[candidate]) for wish in self.wishes)
+            for candidate in left
+        }
         ordered = sorted(left, key=short.__getitem__)
-        granted = [one for one in ordered if not short[one]] or ordered
+        granted = [candidate for candidate in ordered if not short[candidate]] or ordered
         best: list[int] = []
-        for one in ordered:
+        for candidate in ordered:
             better = [
                 other
                 for other in granted
-                if other != one
+                if other != candidate
                 and other not in self.than  # Otherwise ties could eliminate every candidate.
-                and self._as_good(other, one)
-                and (other < one or not self._as_good(one, other))
+                and self._as_good(other, candidate)
+                and (other < candidate or not self._as_good(candidate, other))
             ]
-            if better or one not in granted:
-                self.than[one] = (better or granted)[0]
+            if better or candidate not in granted:
+                self.than[candidate] = (better or granted)[0]
             else:
-                best.append(one)
+                best.append(candidate)
         return best
 
     def lacks(self, one: int, among: Sequence[int]) -> list[Criterion]:
@@ -105,7 +108,7 @@ class Findings:
         A single candidate is compared with all other candidates.
         """
         others = lines if len(lines) > 1 else range(len(self.means))
-        return any(self.apart(one, other, count) for one in lines for other in others)
+        return any(self.apart(candidate, other, count) for candidate in lines for other in others)
 
     def same_as(self, one: int) -> list[int]:
         """Return the candidates that were not recommended although they did as well as `one`."""
@@ -152,7 +155,9 @@ class Findings:
 
         Eliminated candidates can be ignored, because the race also compares the required metrics.
         """
-        return find_conflicting_constraints(self.wishes, [self.means[one] for one in self.left])
+        return find_conflicting_constraints(
+            self.wishes, [self.means[candidate] for candidate in self.left]
+        )
 
     def deciding(self, one: int) -> tuple[str, ...]:
         """Return the fewest settings of a candidate whose values guarantee the requirements.

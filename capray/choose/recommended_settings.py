@@ -151,8 +151,8 @@ def _shared(shown: Sequence[Candidate], tried: Sequence[Candidate]) -> str:
 def _to_copy(advised: Sequence[Candidate]) -> tuple[ConfigSnippet, ...]:
     """Render the configuration file lines of the first candidate, and the changes for a second."""
     first, *others = (
-        render_config_files(one.policy, dict(pair.split("=", 1) for pair in one.typed))
-        for one in advised
+        render_config_files(candidate.policy, dict(pair.split("=", 1) for pair in candidate.typed))
+        for candidate in advised
     )
     snippets = [
         ConfigSnippet("Configuration for the first option:" if others else "Configuration:", first)
@@ -168,48 +168,52 @@ def _to_copy(advised: Sequence[Candidate]) -> tuple[ConfigSnippet, ...]:
                 {file: new_lines[file] for file in new_lines if new_lines[file]},
             )
         )
-    return tuple(one for one in snippets if one.files)
+    return tuple(snippet for snippet in snippets if snippet.files)
 
 
 class _Table:
     """A builder of table rows, whose columns are the criteria on which the candidates differ."""
 
-    def __init__(self, found: Findings, numbers: Sequence[int]) -> None:
-        self.found, self.trials = found, found.trials
-        settings = [self.trials.settings[one] for one in numbers]
+    def __init__(self, findings: Findings, numbers: Sequence[int]) -> None:
+        self.found, self.trials = findings, findings.trials
+        settings = [self.trials.settings[number] for number in numbers]
         self.named, names = name_candidates(settings, self.trials.settings)
         self.names = dict(zip(numbers, names))
-        self.counts = [one for one in found.counts if one.head[1] and found.tells(one, numbers)]
-        self.counts = self.counts or [one for one in found.counts if one in ALWAYS]
+        self.counts = [
+            count for count in findings.counts if count.head[1] and findings.tells(count, numbers)
+        ]
+        self.counts = self.counts or [count for count in findings.counts if count in ALWAYS]
 
-    def line(self, one: int) -> SettingRow:
+    def line(self, candidate: int) -> SettingRow:
         """Build the table row of a candidate."""
-        found, than = self.found, self.found.instead_of(one)
+        findings, than = self.found, self.found.instead_of(candidate)
         return SettingRow(
-            number=one,
-            name=self.names[one],
-            called=self._called(one),
-            cells=tuple(_cell(count, count.value(found.row(one))) for count in self.counts),
-            ranges=tuple(self._range(one, count) for count in self.counts),
-            gives_up=self._gives_up(one),
-            command=format_run_command(
-                self.trials.asked, self.trials.settings[one], found.seed_of(one)
+            number=candidate,
+            name=self.names[candidate],
+            called=self._called(candidate),
+            cells=tuple(
+                _cell(count, count.value(findings.row(candidate))) for count in self.counts
             ),
-            runs=len(self.trials.rows[one]),
-            than="" if than == one else self.names[than],
+            ranges=tuple(self._range(candidate, count) for count in self.counts),
+            gives_up=self._gives_up(candidate),
+            command=format_run_command(
+                self.trials.asked, self.trials.settings[candidate], findings.seed_of(candidate)
+            ),
+            runs=len(self.trials.rows[candidate]),
+            than="" if than == candidate else self.names[than],
         )
 
-    def _range(self, one: int, count: Criterion) -> str:
-        summary = self.trials.summary(one, count.column)
+    def _range(self, candidate: int, count: Criterion) -> str:
+        summary = self.trials.summary(candidate, count.column)
         if summary.low is None or summary.high is None:
             return ""
         most = 1.0 if count.show is percent else summary.high
         low, high = count.show(max(0.0, summary.low)), count.show(min(summary.high, most))
         return low if low == high else f"{low} to {high}"
 
-    def _gives_up(self, one: int) -> str:
+    def _gives_up(self, candidate: int) -> str:
         """Describe a candidate's values on the criteria where a remaining candidate is better."""
-        row, lacks = self.found.row(one), self.found.lacks(one, self.found.left)
+        row, lacks = self.found.row(candidate), self.found.lacks(candidate, self.found.left)
         costs = [
             count.gives_up(count.value(row) or 0.0, row) + self._unavoidable_loss(count)
             for count in lacks
@@ -222,23 +226,25 @@ class _Table:
         """
         if count not in (ANSWERED, AT_WORST):
             return ""
-        loss = 1 - max(count.value(self.found.row(one)) or 0.0 for one in self.found.left)
+        loss = 1 - max(
+            count.value(self.found.row(candidate)) or 0.0 for candidate in self.found.left
+        )
         return (
             f" ({percent(loss)} fail even in the most available configuration)"
             if loss > SAME
             else ""
         )
 
-    def _called(self, one: int) -> str:
+    def _called(self, candidate: int) -> str:
         """Return a name for a candidate that needs no column heading, such as "down_after=5s".
 
         A consistency level that is the same for writes and reads is named once, as in "QUORUM".
         """
-        words, heads = self.names[one].split(" / "), self.named.split(" / ")
+        words, heads = self.names[candidate].split(" / "), self.named.split(" / ")
         if words[0].isupper():
-            return words[0] if len({*words}) == 1 else self.names[one]
+            return words[0] if len({*words}) == 1 else self.names[candidate]
         if len(words) != len(heads) or heads in (["database"], ["cluster"]):
-            return self.names[one]
+            return self.names[candidate]
         own, *others = ["=".join(pair) for pair in zip(heads, words)]
         return f"{own} with {join_names(others)}" if others else own
 

@@ -80,7 +80,8 @@ class CandidateTrials:
 
     def __init__(self, asked: TuningQuestion, settings: Sequence[Candidate]) -> None:
         self.asked, self.settings = asked, safest_first(settings)
-        self.several = len({id(one.asked) for one in settings}) > 1  # Compares several clusters.
+        # Whether several clusters are compared.
+        self.several = len({id(candidate.asked) for candidate in settings}) > 1
         self.rows: dict[int, dict[int, Row]] = {number: {} for number in range(len(settings))}
         self.messages = 0
 
@@ -158,15 +159,22 @@ class CandidateTrials:
         The seed must rank the fewest pairs of candidates differently from their means. Ties go to
         the seed whose values are closest to the means.
         """
-        others = [one for one, own in self.rows.items() if len(own) > 1 and one not in shown]
+        others = [
+            candidate
+            for candidate, own in self.rows.items()
+            if len(own) > 1 and candidate not in shown
+        ]
         every = [*shown, *others]
-        seeds = sorted(set.intersection(*(set(self.rows[one]) for one in every)))
+        seeds = sorted(set.intersection(*(set(self.rows[candidate]) for candidate in every)))
         away = {seed: [0, 0.0] for seed in seeds}
         for count in self.counts:
-            values = [{seed: count.value(self.rows[one][seed]) for seed in seeds} for one in every]
-            means = [self.summary(one, count.column).mean for one in every]
+            values = [
+                {seed: count.value(self.rows[candidate][seed]) for seed in seeds}
+                for candidate in every
+            ]
+            means = [self.summary(candidate, count.column).mean for candidate in every]
             for seed in seeds:
-                own = [one[seed] for one in values]
+                own = [by_seed[seed] for by_seed in values]
                 away[seed][0] += sum(
                     count.apart(own[i], own[j]) != count.apart(means[i], means[j])
                     for i, j in combinations(range(len(shown)), 2)

@@ -176,7 +176,9 @@ def check(
             columns=parse_columns(columns),
             proof=proof,
         )
-        groups = [list(files)] if together else [[one] for file in files for one in _expand(file)]
+        groups = (
+            [list(files)] if together else [[source] for file in files for source in _expand(file)]
+        )
         counts = _check_each(groups, request, json, figure, (out, err))
     except InputError as error:
         print(error, file=err)
@@ -203,7 +205,7 @@ def _check_each(
         try:
             history = _read(group, request)
             checked, ops = check_loaded_history(name, history, request)
-            told = None if json and figure is None else _told(checked, ops, history, request)
+            violation = None if json and figure is None else _told(checked, ops, history, request)
             proof = format_proof(checked, ops, history.names) if request.proof else ""
         except Exception as error:  # noqa: BLE001  # (a custom model may raise anything)
             counts["refused"] += 1
@@ -213,15 +215,15 @@ def _check_each(
         if json:
             print(as_json(checked, out), file=out)
         else:
-            print_answer(checked, told, proof, len(groups) == 1, out, wants_figure)
+            print_answer(checked, violation, proof, len(groups) == 1, out, wants_figure)
         out.flush()
         if checked.anomalies is None:
             logs.take(name, ops, checked.evidence)
-        if figure is not None and told is not None:
+        if figure is not None and violation is not None:
             from capray.report.figures.violation import write_violation_figure
 
             write_violation_figure(
-                told, " ".join(Path(one).name for one in group), len(ops), Path(figure)
+                violation, " ".join(Path(file).name for file in group), len(ops), Path(figure)
             )
             kind = "Picture" if Path(figure).suffix.lower() in _PICTURES else "Page"
             print(f"{kind}: {figure}", file=beside)
@@ -269,12 +271,12 @@ def _told(
     checked: CheckReport, ops: Sequence[Operation], history: HistoryFile, request: CheckOptions
 ) -> NarratedRequest | None:
     """Describe the violation in a history for the user, or return None if there is no evidence."""
-    found = checked.evidence
-    if found is None or not (found.operations or found.offending):
+    evidence = checked.evidence
+    if evidence is None or not (evidence.operations or evidence.offending):
         return None
     if checked.anomalies is not None:
         return narrate_isolation_violation(
-            ops, found, checked.strongest or "", history.names, history.timed
+            ops, evidence, checked.strongest or "", history.names, history.timed
         )
     model = model_named(checked.model) if request.model is None else model_named(request.model)
     if model.name == "log":
@@ -288,7 +290,7 @@ def _told(
     words = checked.model if by_time else ""
     start, is_known = checked.initial, checked.sources["initial"] != "inferred"
     return narrate_violation(
-        ops, found, words, start, is_valid, history.names, history.timed, is_known
+        ops, evidence, words, start, is_valid, history.names, history.timed, is_known
     )
 
 
@@ -297,8 +299,8 @@ def _refusal(file: str | Path, error: Exception) -> str:
         return str(error)
     if isinstance(error, MemoryError):
         return f"{file}: cannot be checked: there is not enough memory; {IN_PARTS}"
-    told = " ".join(str(error).split())
-    return f"{file}: cannot be checked: {type(error).__name__}: {told}"
+    message = " ".join(str(error).split())
+    return f"{file}: cannot be checked: {type(error).__name__}: {message}"
 
 
 def check_file(
@@ -389,7 +391,7 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
     guess = not is_given and history.initial is msgspec.UNSET
     sessions = request.consistency == LADDER or level not in LEVELS
     try:
-        found, elapsed = _timed(lambda: isolation(ops, initial, request.budget, guess, sessions))
+        analysis, elapsed = _timed(lambda: isolation(ops, initial, request.budget, guess, sessions))
     except BadStep as bad:
         raise InputError(f"{file}:{history.line(bad.at)}: {bad.problem}") from None
 
@@ -397,19 +399,19 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
         answer = isolation(some, start, _EXCUSE_BUDGET, guess, level not in LEVELS)
         return answer.verdict(level).status == "valid"
 
-    verdict, notes = found.verdict(level), describe_error_results(ops)
+    verdict, notes = analysis.verdict(level), describe_error_results(ops)
     evidence = verdict.evidence
     if not any(op.type == "ok" for op in ops):
         notes.append(
             f"None of the {len(ops)} transactions committed, so there was nothing to check."
         )
-    if found.initial:
-        held = ", ".join(f"{key} = {value!r}" for key, value in list(found.initial.items())[:3])
+    if analysis.initial:
+        held = ", ".join(f"{key} = {value!r}" for key, value in list(analysis.initial.items())[:3])
         notes.append(
             "These values were read but never written, so they are taken as initial values: "
             f"{held}. Use --initial to override them."
         )
-    levels = {one.consistency: one.status for one in found.levels}
+    levels = {level_verdict.consistency: level_verdict.status for level_verdict in analysis.levels}
     return CheckReport(
         file=file,
         verdict=verdict.status,
@@ -426,11 +428,11 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
         check_ms=round(elapsed / 1e6, 4),
         algorithm=verdict.algorithm,
         note="\n".join(filter(None, (verdict.note, *notes))),
-        strongest=found.strongest,
+        strongest=analysis.strongest,
         levels=dict(levels) if request.consistency == LADDER else None,
         evidence=evidence,
         valid_if=suggest_transaction_fixes(ops, initial, evidence, is_valid) if evidence else [],
-        anomalies=found.anomalies,
+        anomalies=analysis.anomalies,
     )
 
 
@@ -449,9 +451,9 @@ class SplitHistoryDetector:
         wrote = {(op.key, canonical(op.value)) for op in ops if op.value is not None}
         self.wrote.append((file, wrote))
         for i in evidence.offending if evidence is not None else ():
-            found = ops[i].key, canonical(ops[i].result)
-            if ops[i].result is not None and found not in wrote:
-                self.missed.append((file, found))
+            read_value = ops[i].key, canonical(ops[i].result)
+            if ops[i].result is not None and read_value not in wrote:
+                self.missed.append((file, read_value))
                 return
 
     def of_one_run(self) -> list[str]:
@@ -463,8 +465,8 @@ class SplitHistoryDetector:
                 f"{file}: a value that was read here was written in {other}. If the files are "
                 "logs of one run, add --together to check them as one history."
             )
-            for file, found in self.missed
-            for other in [next((name for name, wrote in self.wrote if found in wrote), None)]
+            for file, read_value in self.missed
+            for other in [next((name for name, wrote in self.wrote if read_value in wrote), None)]
             if other is not None
         ]
 

@@ -130,7 +130,8 @@ def run_and_print_choice(
         from capray.configs.tuning import relative_to_current
 
         answer, whole = (
-            relative_to_current(one, whole, question, trials.settings) for one in (answer, whole)
+            relative_to_current(recommendation, whole, question, trials.settings)
+            for recommendation in (answer, whole)
         )
     page = None if out is None else _write_page(answer, whole, trials, out)
     if as_json:
@@ -152,8 +153,8 @@ def question_of(
 
     Options override the values in the cluster files. Raises InputError for invalid input.
     """
-    files = list(dict.fromkeys(one for one in asked if one.endswith(".toml")))
-    stores = [one for one in asked if one not in files]
+    files = list(dict.fromkeys(argument for argument in asked if argument.endswith(".toml")))
+    stores = [argument for argument in asked if argument not in files]
     if config_files and max(len(files), len(stores)) > 1:
         raise invalid_value("config", " ".join(asked), "at most one policy and one scenario file")
     first, *beside = (
@@ -165,7 +166,9 @@ def question_of(
             if getattr(other, name) != getattr(first, name):
                 raise invalid_value("choose", other.file, f"the same {meaning} as in {first.file}")
     if len({Path(file).stem for file in files}) == len(files):
-        first, *beside = (one._replace(file=Path(one.file).stem) for one in (first, *beside))
+        first, *beside = (
+            question._replace(file=Path(question.file).stem) for question in (first, *beside)
+        )
     return first._replace(beside=tuple(beside))
 
 
@@ -297,7 +300,9 @@ class _RaceProgress:
         from capray.choose.question import name_candidates
 
         self.bar.close()
-        _, names = name_candidates([trials.settings[one] for one in standing.left], trials.settings)
+        _, names = name_candidates(
+            [trials.settings[candidate] for candidate in standing.left], trials.settings
+        )
         trial_count = "1 trial" if standing.runs == 1 else f"{standing.runs} trials"
         leaders = "; ".join([*names[:3], "..."] if len(names) > 3 else names)
         elapsed_s = time.monotonic() - self.began
@@ -363,8 +368,8 @@ def _table(answer: Recommendation) -> list[Text]:
     named = wrap_line(answer.named, wide)
 
     def row(name: str, cells: Sequence[str], style: str = "") -> Text:
-        said = "".join(f"{cell:>{width}}" for cell, width in zip(cells, widths))
-        return Text(f"{name:{wide}}{said}".rstrip(), style)
+        padded = "".join(f"{cell:>{width}}" for cell, width in zip(cells, widths))
+        return Text(f"{name:{wide}}{padded}".rstrip(), style)
 
     out = [row(text, (), faint) for text in named[:-2]]
     for at, text in enumerate(["", *named][-2:]):
@@ -416,10 +421,17 @@ def _print_json(answer: Recommendation, trials: CandidateTrials) -> None:
             "run": line.command,
             "runs": line.runs,
         }
-        print(json.dumps({**fields, **{name: one._asdict() for name, one in summaries.items()}}))
+        print(
+            json.dumps(
+                {**fields, **{name: summary._asdict() for name, summary in summaries.items()}}
+            )
+        )
     whole = {"said": f"{answer.about}. {answer.said}", "remark": answer.remark}
     more = {"wish": answer.wish, "why": answer.why, "certain": answer.certain}
-    lines = {"configuration": [one.files for one in answer.to_copy], "jitter": answer.jitter}
+    lines = {
+        "configuration": [snippet.files for snippet in answer.to_copy],
+        "jitter": answer.jitter,
+    }
     print(json.dumps(whole | more | lines))
 
 

@@ -145,9 +145,9 @@ def _read(folder: Path) -> list[Exercise]:
             "folder", str(folder), "exercises whose names differ by more than a number"
         )
     exercises = []
-    for one in folders:
-        show_progress_line(f"Checking the answers of {one}")
-        exercises.append(read_exercise(one, made))
+    for exercise_folder in folders:
+        show_progress_line(f"Checking the answers of {exercise_folder}")
+        exercises.append(read_exercise(exercise_folder, made))
     return exercises
 
 
@@ -195,7 +195,7 @@ def _write(out: Path, files: Mapping[str, str | bytes], option: str = "out") -> 
 
 def _grade(
     exercises: Sequence[Exercise],
-    given: Sequence[str],
+    sources: Sequence[str],
     seed: int | None,
     schedules: int,
     as_json: bool,
@@ -207,7 +207,7 @@ def _grade(
     from capray.browser.course.submissions import collect_answers
     from capray.text_files import format_csv
 
-    answers = collect_answers(exercises, given, skip=csv)
+    answers = collect_answers(exercises, sources, skip=csv)
     seed = randbelow(10**9) if seed is None else seed
     if not as_json:
         hidden = _count(schedules, "hidden schedule")

@@ -75,7 +75,11 @@ def export_trial(
             )
         place = {name: row[name] for name in ("label", "nodes", "duration", "seed")}
         runs = runs_of(manifest)
-        run = next(one for one in runs if all(getattr(one, at) == place[at] for at in place))
+        run = next(
+            candidate
+            for candidate in runs
+            if all(getattr(candidate, at) == place[at] for at in place)
+        )
         record = record_of(run, directory / FOLDER / run.history)
     elif is_real(manifest):
         if log is not None:
@@ -95,10 +99,10 @@ def export_trial(
 def _row(rows: Sequence[Row], key: str | None) -> Row:
     if len(rows) == 1 and key is None:
         return rows[0]
-    found = next((row for row in rows if row["key"] == key), None)
-    if found is None:
+    match = next((row for row in rows if row["key"] == key), None)
+    if match is None:
         some = ", ".join(repr(str(row["key"])) for row in rows[:MOST_KEYS])
         if len(rows) > MOST_KEYS:
             some += ", ..."
         raise invalid_value("trial", key or "", f"the key of one of the {len(rows)} trials: {some}")
-    return found
+    return match

@@ -85,8 +85,8 @@ def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Pat
         # The first error cancels all incidents that have not started yet.
         cards = dict(zip(incidents(), _counted(pool.map(write_incident, jobs), len(jobs))))
     write_lesson(out, touch)
-    told = front_demo.load_demo_story()
-    replace_file(out / front_demo.PICTURE, render_share_card(told))
+    demo_story = front_demo.load_demo_story()
+    replace_file(out / front_demo.PICTURE, render_share_card(demo_story))
     measured = write_sweep_report(out, results)
     if url:
         write_previews(out, list(cards))
@@ -95,7 +95,7 @@ def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Pat
         page,
         index_page(
             cards,
-            front_demo.render_front_demo(told, touch),
+            front_demo.render_front_demo(demo_story, touch),
             measured,
             describe_sample_partition(),
             touch,
@@ -123,12 +123,12 @@ def write_incident(job: Job) -> str:
     from capray.play.site.share_card import render_share_card
     from capray.play.site.story_presentation import load_presentation
 
-    told, out = load_presentation(file_of(job.name)), Path(job.out)
-    replace_file(out / f"{job.name}.svg", render_share_card(told))
-    replace_file(out / player_file(job.name), player_page(told, job.touch))
-    page = incident_page(told, job.url, f"{job.name}.png", job.touch)
+    presentation, out = load_presentation(file_of(job.name)), Path(job.out)
+    replace_file(out / f"{job.name}.svg", render_share_card(presentation))
+    replace_file(out / player_file(job.name), player_page(presentation, job.touch))
+    page = incident_page(presentation, job.url, f"{job.name}.png", job.touch)
     replace_file(out / f"{job.name}.html", page)
-    return incident_card(told)
+    return incident_card(presentation)
 
 
 def describe_sample_partition() -> str:
@@ -190,11 +190,12 @@ def write_sweep_report(out: Path, results: Path | None) -> HeadlineFigure:
     with _sweep(results) as directory:
         page = draw(directory)
         replace_file(out / "report.html", page.read_bytes())
-        found = Results(directory)
-        cut = summarize_default_partition(found.ordered(), found.manifest())
+        stored = Results(directory)
+        cut = summarize_default_partition(stored.ordered(), stored.manifest())
     replace_file(out / "headline.svg", draw_headline_dots(cut))
     wide, narrow = (
-        draw_headline_dots(cut, one, PAGE, titled=False, clicks=False) for one in (True, False)
+        draw_headline_dots(cut, is_wide, PAGE, titled=False, clicks=False)
+        for is_wide in (True, False)
     )
     return HeadlineFigure(headline(cut)[0], wide, narrow)
 
@@ -202,13 +203,13 @@ def write_sweep_report(out: Path, results: Path | None) -> HeadlineFigure:
 @contextmanager
 def _sweep(results: Path | None) -> Iterator[Path]:
     """Provide a temporary copy of a sweep's results, running a small sweep if no results exist."""
-    found = results or next(
-        (Path(one) for one in RESULTS if Path(one, "manifest.json").exists()), None
+    source = results or next(
+        (Path(path) for path in RESULTS if Path(path, "manifest.json").exists()), None
     )
     with tempfile.TemporaryDirectory() as folder:
         copy = Path(folder) / "sweep"
-        if found is not None:
-            copytree(found, copy)
+        if source is not None:
+            copytree(source, copy)
         else:
             from capray.engines.engine import EngineConfig
             from capray.studies.partition_sweep import build_partition_sweep

@@ -64,8 +64,8 @@ def play(
     from capray.play.site.incidents import incidents, story_file
 
     require_writable(page=page)
-    given = {"nodes": nodes, "seed": seed, "link": link}
-    setup = {name: value for name, value in given.items() if value is not None}
+    overrides = {"nodes": nodes, "seed": seed, "link": link}
+    setup = {name: value for name, value in overrides.items() if value is not None}
     named = story.stem if story is not None and story.stem in incidents() else ""
     story = story_file(story)
     stage = build_stage_from_file(story, policy, set_, setup, variant)

@@ -52,7 +52,7 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
     if not manifest.get("digest"):
         accepts = "a complete results directory; this sweep has not finished, so resume it first"
         raise invalid_value("directory", str(directory), accepts)
-    _same_sources(manifest, directory)
+    _warn_if_custom_code_changed(manifest, directory)
     there = results.ordered()
     with rerun(manifest, directory, engine or manifest["engine"], address) as rows:
         differences = list(row_differences(there, rows))
@@ -81,7 +81,7 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
     return 0 if equal else 1
 
 
-def _same_sources(manifest: Manifest, directory: Path) -> None:
+def _warn_if_custom_code_changed(manifest: Manifest, directory: Path) -> None:
     """Warn if the current custom code differs from the copy stored with the results.
 
     Raises InputError if the custom code cannot be imported.
@@ -90,7 +90,7 @@ def _same_sources(manifest: Manifest, directory: Path) -> None:
     if not kept:
         return
     spec = manifest["spec"]
-    policies = [one["policy"] for one in spec.get("variants", [spec.get("scenario", {})])]
+    policies = [variant["policy"] for variant in spec.get("variants", [spec.get("scenario", {})])]
     theirs = f"set PYTHONPATH={shlex.quote(str(directory / SOURCES))} to use the stored code"
     try:
         here = build_provenance(policies, spec).get(SOURCES, {})
@@ -166,14 +166,14 @@ def row_differences(there: Iterable[Row], now: Iterable[Row]) -> Iterator[dict[s
     both = merge(
         ((str(row["key"]), 0, row) for row in there),
         ((str(row["key"]), 1, row) for row in now),
-        key=lambda one: one[:2],
+        key=lambda entry: entry[:2],
     )
-    rows = groupby(both, key=lambda one: one[0])
+    rows = groupby(both, key=lambda entry: entry[0])
     for key, group in rows:
-        found = {side: row for _, side, row in group}
-        old, new = found.get(0), found.get(1)
+        by_side = {side: row for _, side, row in group}
+        old, new = by_side.get(0), by_side.get(1)
         if old is None or new is None:
-            words = ("present" if one else "absent" for one in (old, new))
+            words = ("present" if entry else "absent" for entry in (old, new))
             yield {"key": key, "column": "(row)", **dict(zip(("there", "now"), words))}
             continue
         new = downgrade_row(old.keys(), new)

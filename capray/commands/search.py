@@ -77,7 +77,7 @@ def search_and_print(
     out = out or Path("results") / f"search-{policy.replace(':', '.')}"
     line = SearchProgress(policy)
 
-    def found(find: Counterexample) -> None:
+    def print_counterexample(find: Counterexample) -> None:
         if as_json:
             print(json.dumps(msgspec.to_builtins(find)), flush=True)
             return
@@ -94,9 +94,11 @@ def search_and_print(
 
     for name in claims:  # Reject an unknown claim before any trial runs.
         claim_named(name)
-    for file, said in () if as_json else recheck_counterexamples(out):
-        print(f"The earlier counterexample {file} {said}", flush=True)
-    finds = search(policy, claims, budget, where=where, out=out, tell=line, found=found, **asked)
+    for file, status in () if as_json else recheck_counterexamples(out):
+        print(f"The earlier counterexample {file} {status}", flush=True)
+    finds = search(
+        policy, claims, budget, where=where, out=out, tell=line, found=print_counterexample, **asked
+    )
     tried = "1 schedule" if line.tried == 1 else f"{line.tried} schedules"
     if finds:
         broken = "1 property was" if len(finds) == 1 else f"{len(finds)} properties were"

@@ -264,6 +264,6 @@ def point_of(group: list[Row]) -> dict[str, Any]:
     point: dict[str, Any] = {name: first[name] for name in PLACE}
     for name in first:
         if name not in COORDINATES and not name.startswith("wall_"):
-            found = summary([row.get(name) for row in group])
-            point[name] = {part: found[part] for part in ("mean", "low", "high", "trials")}
+            statistics = summary([row.get(name) for row in group])
+            point[name] = {part: statistics[part] for part in ("mean", "low", "high", "trials")}
     return point

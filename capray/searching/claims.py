@@ -211,7 +211,7 @@ def _converges(ended: FinishedTrial) -> str:
 
 def _live_values(held: KeyVersions, node: int) -> list[Any]:
     """Return a replica's newest values of a key, without tombstones."""
-    return [one for one in held.newest(node) if not isinstance(one, Tombstone)]
+    return [value for value in held.newest(node) if not isinstance(value, Tombstone)]
 
 
 def _join_values(values: Sequence[Any]) -> str:
@@ -299,16 +299,16 @@ def _answers(ended: FinishedTrial) -> str:
     with the default links and disk. The check at the end is skipped if some fault never ends.
     """
     if not any(fault.until is None for fault in ended.record.faults) and (
-        said := _find_unresponsive_node(ended)
+        description := _find_unresponsive_node(ended)
     ):
-        return said
+        return description
     scenario = ended.trial.scenario
     if (scenario.link_used, scenario.storage) != (link_preset("lan"), disk_preset("ssd")):
         return ""  # Slow links or disks may exceed the policy's own timeouts.
     for op in _undisturbed(scenario, ended.record):
         if is_unanswered(op) and op.error in (None, "timeout"):
-            said = f"{op.f} {op.key} at {show_us(op.invoke)}"
-            return f"node {op.node} does not respond although no fault has occurred: {said}"
+            description = f"{op.f} {op.key} at {show_us(op.invoke)}"
+            return f"node {op.node} does not respond although no fault has occurred: {description}"
     return ""
 
 
@@ -363,7 +363,9 @@ def _undisturbed(scenario: Scenario, record: Record) -> Iterator[Operation]:
     A node's requests count only after it has answered an earlier request successfully within 100
     ms. Clock jumps do not count as faults here. Compare-and-set and lock requests are skipped.
     """
-    first = min((one.at for one in record.faults if one.kind != "skew"), default=scenario.load_us)
+    first = min(
+        (fault.at for fault in record.faults if fault.kind != "skew"), default=scenario.load_us
+    )
     served: set[int | None] = set()
     for op in record.history:
         if op.invoke + scenario.workload.deadline_us >= first:

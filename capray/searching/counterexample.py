@@ -172,8 +172,10 @@ class ShrinkPredicate:
 
 def _last_activity_us(raw: Raw) -> int:
     """Return the time of a scenario's last fault ending or explicit request other than a read."""
-    asked = [one for one in raw.get("requests", ()) if one["f"] not in ("read", "poll")]
-    return max((one["at_us"] + one.get("for_us", 0) for one in (*raw["faults"], *asked)), default=0)
+    asked = [event for event in raw.get("requests", ()) if event["f"] not in ("read", "poll")]
+    return max(
+        (event["at_us"] + event.get("for_us", 0) for event in (*raw["faults"], *asked)), default=0
+    )
 
 
 def _rest_us(raw: Raw) -> int:
@@ -351,9 +353,9 @@ def _as_file_name(claim: str) -> str:
     return re.sub(r"[^\w.=]+", "-", claim)
 
 
-def _scenario_toml(find: Counterexample, said: str, claim: str) -> str:
+def _scenario_toml(find: Counterexample, title: str, claim: str) -> str:
     """Format a counterexample as a TOML scenario without story steps."""
-    own = {"story": said, "seed": find.seed, **({"claim": claim} if claim else {})}
+    own = {"story": title, "seed": find.seed, **({"claim": claim} if claim else {})}
     return format_toml({**own, **humanize_durations(find.scenario)})
 
 

@@ -217,7 +217,7 @@ def run_until_quiescent(
     trial, noticed = Trial(scenario, seed), dict[str, str]()
     with watch_for_stall(lambda: trial.now):
         before = ""
-        for fault in sorted(scenario.faults, key=lambda one: one.at_us):
+        for fault in sorted(scenario.faults, key=lambda planned: planned.at_us):
             if fault.at_us > trial.now:
                 _advance(trial, fault.at_us - 1, invariants, noticed)
             whom, met = _describe_fault_target(trial, fault)

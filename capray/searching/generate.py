@@ -365,9 +365,9 @@ def _cut(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
         group = sorted(left.pop(dice.below(len(left))) for _ in range(few))
         return {"shape": "|".join(",".join(map(str, side)) for side in (group, left))}
     if way == 6 or nodes < 3:
-        one = dice.below(nodes)
-        other = (one + dice.between(1, nodes - 1)) % nodes
-        return {"shape": f"{one}{pick_random(dice, '->')}{other}"}
+        source = dice.below(nodes)
+        target = (source + dice.between(1, nodes - 1)) % nodes
+        return {"shape": f"{source}{pick_random(dice, '->')}{target}"}
     return {"shape": pick_random(dice, ("ring", "bridge", "one-way", "flapping"))}
 
 

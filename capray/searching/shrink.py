@@ -73,10 +73,12 @@ def _usual_surroundings(schedule: Schedule) -> Iterator[Schedule]:
             name: us for name, us in raw.get("settings", {}).items() if DRIVERS.get(name) != us
         }
         yield _with(schedule, workload=_without(load, "deadline_us"), settings=settings)
-    given = raw.get("settings", {})
-    short = default_short_timeouts(raw["policy"], given)
-    if short and short.items() <= given.items():
-        yield _with(schedule, settings={name: given[name] for name in given if name not in short})
+    current = raw.get("settings", {})
+    short = default_short_timeouts(raw["policy"], current)
+    if short and short.items() <= current.items():
+        yield _with(
+            schedule, settings={name: current[name] for name in current if name not in short}
+        )
     for name in USUAL:
         if name in raw:
             yield schedule._replace(raw=_without(raw, name))
@@ -143,7 +145,7 @@ def _simpler(fault: Raw) -> Iterator[Raw]:
             yield {**fault, "nth": 1}
     if len(nodes := fault.get("nodes", ())) > 1:
         for node in nodes:
-            yield {**fault, "nodes": [one for one in nodes if one != node]}
+            yield {**fault, "nodes": [other for other in nodes if other != node]}
     if fault.get("kind") == "crash-host":
         yield {**fault, "kind": "crash-process"}
     for name in ("at_us", "for_us"):

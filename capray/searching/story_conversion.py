@@ -49,7 +49,7 @@ def _signed(us: int) -> str:
 def _inner(value: Any) -> Any:
     if isinstance(value, Mapping):
         return humanize_durations(value)
-    return [_inner(one) for one in value] if isinstance(value, (list, tuple)) else value
+    return [_inner(item) for item in value] if isinstance(value, (list, tuple)) else value
 
 
 def story_of(schedule: Schedule, said: str, expect: Sequence[str], claim: str = "") -> Story:
@@ -215,7 +215,7 @@ def make_requests_explicit(
     if not requests:
         return None
     patience = {name: us for name, us in raw["workload"].items() if name == "deadline_us"}
-    end = max(raw["duration_us"], *(one["at_us"] + AFTER_US for one in requests))
+    end = max(raw["duration_us"], *(request["at_us"] + AFTER_US for request in requests))
     load = {"rate": 0, "keys": 1, **patience}
     quiet = {"quiet_us": 0} if any(op.final for op in asked) and end > raw["duration_us"] else {}
     return schedule._replace(

@@ -187,14 +187,14 @@ class DecisiveMomentSearch:
             else:
                 low, interval = point, (middle, sides[-1][1])
             sides.append(interval)
-        for one, other in sides[:0:-WIDER]:
-            before, after = self._refine(moments[one]), self._refine(moments[other])
+        for first, last in sides[:0:-WIDER]:
+            before, after = self._refine(moments[first]), self._refine(moments[last])
             if before.is_below(after):
                 return before, after
         return None
 
     def _refine(self, at: int) -> BranchPoint:
-        """Run forks from the time `at` until it has twice the usual number, and return the result."""
+        """Bring the forks from the time `at` to twice the usual number, and return their result."""
         if at >= self.branches.until:
             return self.end
         previous = self.points.get(at, BranchPoint(at, 0, 0))
@@ -343,5 +343,5 @@ def _events(
     trial.advance(turn[0].at)
     return sorted(
         narrate_events_until(trial, turn[1].at, record, names),
-        key=lambda one: (-one.weight, one.at),
+        key=lambda event: (-event.weight, event.at),
     )

@@ -50,8 +50,8 @@ def draw_why(
 def why_section(trial: TrialSummary, why: Why) -> str:
     """Render the explanation and the failure probability as a section of a trial's HTML report."""
     drawn = render_responsive(lambda wide: _line_alone(trial, why, wide))
-    said = "<br>".join(escape(sentence) for sentence in explain_bad_outcome(why))
-    return SECTION.format(said=said, drawn=drawn)
+    explanation = "<br>".join(escape(sentence) for sentence in explain_bad_outcome(why))
+    return SECTION.format(said=explanation, drawn=drawn)
 
 
 def _line_alone(trial: TrialSummary, why: Why, wide: bool) -> str:
@@ -85,8 +85,8 @@ class ProbabilityDrawing(StripsDrawing):
         for share in (0, 0.5, 1):
             y = bottom - high * share
             self.path(f"M{self.left:g} {y:.1f}H{self.width:g}", "rule", 1)
-            said = f"{share:.0%}"
-            self.text(self.left - 9, said, 12, "faint", anchor="end", down=y + 4 - self.y)
+            tick_label = f"{share:.0%}"
+            self.text(self.left - 9, tick_label, 12, "faint", anchor="end", down=y + 4 - self.y)
         places = [(self._x(point), bottom - high * point.share, point) for point in why.points]
         for x, _, point in self._spaced_points(places):
             low, up = (bottom - high * share for share in point.range)
@@ -107,9 +107,9 @@ class ProbabilityDrawing(StripsDrawing):
     ) -> list[tuple[float, float, BranchPoint]]:
         """Select points whose confidence bars do not overlap, preferring those with more forks."""
         chosen: list[tuple[float, float, BranchPoint]] = []
-        for one in sorted(places, key=lambda place: -place[2].runs):
-            if one[2].runs and all(abs(one[0] - other[0]) >= NEAR for other in chosen):
-                chosen.append(one)
+        for candidate in sorted(places, key=lambda place: -place[2].runs):
+            if candidate[2].runs and all(abs(candidate[0] - other[0]) >= NEAR for other in chosen):
+                chosen.append(candidate)
         return chosen
 
     def _mark_decisive_event(self, why: Why, top: float, bottom: float) -> None:
@@ -117,11 +117,11 @@ class ProbabilityDrawing(StripsDrawing):
         assert why.turn is not None
         x = self._x(why.turn[1])
         self.path(f"M{x:.1f} {top - 4:.1f}V{bottom + 4:.1f}", "ink", 1.4)
-        said = f"decisive event at {format_moment(round(why.turn[1].at, -3))}"
+        label = f"decisive event at {format_moment(round(why.turn[1].at, -3))}"
         right = x > self.width - 190
         self.text(
             x + (-7 if right else 7),
-            said,
+            label,
             12.5,
             weight=700,
             anchor="end" if right else "start",

@@ -73,7 +73,7 @@ def build_lesson_frames(shown: Mapping[str, Any]) -> list[LessonFrame]:
     first, healed = kinds.index("cut"), kinds.index("heal") if "heal" in kinds else len(kinds)
     scenes = shown["scenes"][first:healed]
     ends = [scene["at"] for scene in shown["scenes"][first + 1 : healed + 1]]
-    told: list[dict[int, Told]] = [{} for _ in films]
+    labels: list[dict[int, Told]] = [{} for _ in films]
     writes: list[dict[int, Told]] = [{} for _ in films]
     frames: list[LessonFrame] = []
     settled = int(shown["until"])
@@ -82,18 +82,20 @@ def build_lesson_frames(shown: Mapping[str, Any]) -> list[LessonFrame]:
         asks = [_request_of(film, scene) for film in films]
         if any(asks):
             question = _question(scene, asks)
-            for words, ask in zip(told, asks):
+            for words, ask in zip(labels, asks):
                 if ask:
                     words[ask["node"]] = (question, "…", "faint")
-            before = [dict(words) for words in told]
+            before = [dict(words) for words in labels]
             frames.append(LessonFrame(ASKED_S, _caption(scene), scene["at"] - 1, before, asks))
-            for words, kept, film, ask in zip(told, writes, films, asks):
+            for words, kept, film, ask in zip(labels, writes, films, asks):
                 if ask:
                     words[ask["node"]] = _reply(film, ask, question)
                     if ask["f"] == "write":
                         kept[ask["node"]] = words[ask["node"]]
         lasts = TOLD_S if any(asks) else CUT_S
-        frames.append(LessonFrame(lasts, _caption(scene), settled, [dict(words) for words in told]))
+        frames.append(
+            LessonFrame(lasts, _caption(scene), settled, [dict(words) for words in labels])
+        )
     outcomes = [_outcome(film) for film in films]
     last = LessonFrame(LAST_S, CLOSING, settled, writes, ends=outcomes)
     return [last._replace(seconds=FIRST_S, words=str(shown["title"])), *frames, last]
@@ -154,7 +156,7 @@ def _outcome(film: Film) -> tuple[str, str]:
 
 def _holds(film: Film, node: int, key: str, at: int) -> list[str]:
     """Return a node's values for a key at the time `at`. There are several if it keeps siblings."""
-    look = [one for one in film["looks"][node] if one[0] <= at][-1]
+    look = [snapshot for snapshot in film["looks"][node] if snapshot[0] <= at][-1]
     value = look[4].get(key, [])
     return sorted(map(str, value if isinstance(value, list) else [value]))
 
@@ -201,7 +203,7 @@ class LessonAnimation:
         store = self.stores[number]
         film, out = store["film"], Drawing(self.panel, self.colours)
         xs, cut = _places(film, self.panel)
-        if not any(one["groups"] and one["at"] <= picture.at for one in film["faults"]):
+        if not any(fault["groups"] and fault["at"] <= picture.at for fault in film["faults"]):
             cut = None
         out.text(0, store["title"], 17 if self.wide else 15.5, weight=700, down=20)
         if cut is None:
@@ -224,8 +226,8 @@ class LessonAnimation:
         if stopped and not picture.ends:
             out.text(0, "● a message that the cut stops", 14, "cut", down=185)
         if picture.ends:
-            said, colour = picture.ends[number]
-            out.text(0, said, 16 if self.wide else 15, colour, 700, down=185)
+            outcome, colour = picture.ends[number]
+            out.text(0, outcome, 16 if self.wide else 15, colour, 700, down=185)
         return "".join(out.parts)
 
     def _machine(self, out: Drawing, film: Film, node: int, x: float, at: int) -> None:
@@ -238,12 +240,12 @@ class LessonAnimation:
         out.parts.append(
             f'<circle cx="{x:.0f}" cy="{LINE}" r="{R}" fill="{fill}" stroke="{edge}" stroke-width="3"/>'
         )
-        for down, said, size, colour in (
+        for down, label, size, colour in (
             (-14, film["names"][node], 15, ink),
             (9, value, 20, ink),
         ):
             look = f'font-size="{size}" font-weight="700" fill="{colour}" text-anchor="middle"'
-            out.parts.append(f'<text x="{x:.0f}" y="{LINE + down}" {look}>{escape(said)}</text>')
+            out.parts.append(f'<text x="{x:.0f}" y="{LINE + down}" {look}>{escape(label)}</text>')
 
     def _is_stopped(self, film: Film, ask: Mapping[str, Any]) -> bool:
         """Return whether the partition blocks a message that a node sends for this request."""
@@ -267,9 +269,13 @@ class LessonAnimation:
         that destination, or stops at the partition's line if the message is blocked.
         """
         src, at = ask["node"], ask["at"]
-        sent = [one for one in film["messages"] if one[2] == src and at <= one[0] < at + SOON_US]
+        sent = [
+            message
+            for message in film["messages"]
+            if message[2] == src and at <= message[0] < at + SOON_US
+        ]
         out = []
-        for dst, (_, arrived, *_) in {one[3]: one for one in reversed(sent)}.items():
+        for dst, (_, arrived, *_) in {message[3]: message for message in reversed(sent)}.items():
             stopped = cut is not None and (arrived is None or arrived > at + LATE_US)
             to = xs[dst]
             if stopped and cut is not None:
@@ -301,7 +307,7 @@ class LessonAnimation:
 
 def _places(film: Film, width: int) -> tuple[list[float], float | None]:
     """Return the x coordinates of the nodes, and of the first partition's line if there is one."""
-    cut = next((one for one in film["faults"] if one["groups"]), None)
+    cut = next((fault for fault in film["faults"] if fault["groups"]), None)
     groups = cut["groups"] if cut else [range(len(film["names"]))]
     step = (width - LEFT - RIGHT) / (len(film["names"]) - 1 + 0.55 * (len(groups) - 1))
     xs, x, line = [0.0] * len(film["names"]), float(LEFT), None

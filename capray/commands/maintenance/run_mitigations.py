@@ -66,19 +66,19 @@ def run_all_mitigations(name: str) -> list[MitigationResult]:
     steps = story_from_dict(raw).steps
     at_us = max(SETTLED_US, steps[0].at_us if steps else 0)
     lengths = [duration_us(length, "outages") for length in helps.outages]
-    return [_run(one, at_us, lengths) for one in list_mitigations(raw, helps)]
+    return [_run(mitigation, at_us, lengths) for mitigation in list_mitigations(raw, helps)]
 
 
 def _run(tried: Mitigation, at_us: int, lengths: Sequence[int]) -> MitigationResult:
     story = story_from_dict(tried.raw)
     record = simulate_in_process(story.scenario(), story.seed)
     seen = MeasuredRecord(record, measure(record), story.node_names())
-    told = narrate_story(story, record, seen.measurement)
+    narrated = narrate_story(story, record, seen.measurement)
     setup, leads = json.dumps(_setup(story, tried.raw), sort_keys=True), record.roles is not None
     return MitigationResult(
         name=tried.name,
-        came=describe_watched_outcome(tried.watch, told, seen),
-        wrong=told.wrong or ("both were told yes" if NOBODY_ASKED in told.verdict else ""),
+        came=describe_watched_outcome(tried.watch, narrated, seen),
+        wrong=narrated.wrong or ("both were told yes" if NOBODY_ASKED in narrated.verdict else ""),
         outages=[_cut(setup, at_us, length) for length in lengths],
         leads=leads,
         again_us=_new_leader(setup, at_us) if lengths and leads else None,

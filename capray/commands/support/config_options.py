@@ -47,7 +47,7 @@ def sweep_from_config(files: Sequence[Path], raw: dict[str, Any]) -> dict[str, A
     """
     grids, variants = raw.get("grids", [{"durations": DURATIONS}]), raw.get("variants", [{}])
     if not all(
-        isinstance(part, list) and all(isinstance(one, dict) for one in part)
+        isinstance(part, list) and all(isinstance(entry, dict) for entry in part)
         for part in (grids, variants)
     ):
         return raw  # The sweep's own validation reports this.
@@ -66,7 +66,7 @@ def sweep_from_config(files: Sequence[Path], raw: dict[str, Any]) -> dict[str, A
         own | variant | {"settings": config.scenario(**variant)["settings"]} if is_own else variant
         for variant, is_own in zip(variants, applies)
     ]
-    return raw | {"variants": merged, "grids": [{"nodes": [config.nodes]} | one for one in grids]}
+    return raw | {"variants": merged, "grids": [{"nodes": [config.nodes]} | grid for grid in grids]}
 
 
 def require_any_size(config: ClusterConfig, field: str, value: object) -> None:

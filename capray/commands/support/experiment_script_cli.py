@@ -49,13 +49,13 @@ class Parser(argparse.ArgumentParser):
         raise InputError(message)
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
-        given, rest = super().parse_known_args(args, namespace)
-        given.own_question = all(
-            getattr(given, one.dest, one.default) == one.default
-            for one in self._actions
-            if one.dest not in MEANS
+        parsed, rest = super().parse_known_args(args, namespace)
+        parsed.own_question = all(
+            getattr(parsed, action.dest, action.default) == action.default
+            for action in self._actions
+            if action.dest not in MEANS
         )
-        return given, rest
+        return parsed, rest
 
 
 class Help(argparse.ArgumentDefaultsHelpFormatter, argparse.RawDescriptionHelpFormatter):
@@ -76,18 +76,18 @@ def parser(text: str, engine: str = "mixed") -> argparse.ArgumentParser:
     """
     added = Parser(description=text, formatter_class=Help)
     declared = get_type_hints(sweep_command, include_extras=True)
-    for name, one in signature(sweep_command).parameters.items():
+    for name, parameter in signature(sweep_command).parameters.items():
         if name in OF_A_FILE:
             continue
         kind, option = get_args(declared[name])
         taken: dict[str, Any] = {"action": "store_true"}
         if kind is not bool:
-            kinds = [one for one in get_args(kind) or (kind,) if one is not type(None)]
-            default = engine if name == "engine" else one.default
+            kinds = [member for member in get_args(kind) or (kind,) if member is not type(None)]
+            default = engine if name == "engine" else parameter.default
             taken = {"type": kinds[0], "default": default, "metavar": option.metavar}
             taken["choices"] = CHOICES.get(name)
-        said = str(option.default)  # Typer stores an Option's first argument in `default`
-        typed = said if said.startswith("--") else f"--{name.replace('_', '-')}"
+        flag = str(option.default)  # Typer stores an Option's first argument in `default`
+        typed = flag if flag.startswith("--") else f"--{name.replace('_', '-')}"
         added.add_argument(typed, help=option.help.replace("%", "%%"), **taken)
     return added
 

@@ -120,8 +120,8 @@ class LivePageRenderer:
         trials = replay_featured_trials(self.manifest, rows, self.records)
         began = time.process_time()
         where = {**where, "done": len(rows), "missing": len(self.missing)}
-        said = status_words(where, running, self.manifest)
-        status = Status(said, self.pause() if running else 0.0)
+        status_line = status_words(where, running, self.manifest)
+        status = Status(status_line, self.pause() if running else 0.0)
         write_early_report(rows, self.manifest, trials, self.page, status)
         self.cost_s = time.process_time() - began
 
@@ -142,13 +142,15 @@ def _place(point: Point) -> tuple[str, int, str]:
 def status_words(where: dict[str, Any], running: bool, manifest: dict[str, Any]) -> str:
     """Return the status line of the live report as HTML."""
     done, total, failed = (f"{where[name]:,}" for name in ("done", "total", "failed"))
-    said = f"<b>{done} of {total} trials</b>" + (f", {failed} failed" if where["failed"] else "")
+    counts = f"<b>{done} of {total} trials</b>" + (f", {failed} failed" if where["failed"] else "")
     if running and where.get("missing"):
-        return f"{said}: the sweep is running, and this page updates as trials finish."
+        return f"{counts}: the sweep is running, and this page updates as trials finish."
     if running:
-        return f"{said}: the sweep is running. Every point has a trial, and more seeds will follow."
+        return (
+            f"{counts}: the sweep is running. Every point has a trial, and more seeds will follow."
+        )
     command = html.escape(str(manifest.get("command", "")))
-    return f"{said}: the sweep was stopped. To resume it, run <code>{command}</code>"
+    return f"{counts}: the sweep was stopped. To resume it, run <code>{command}</code>"
 
 
 def render_until_done(directory: Path, show: bool) -> None:
@@ -207,10 +209,10 @@ class SweepStatusReader:
         data = os.read(0, 1 << 16)
         *lines, self.rest = (self.rest + data).split(b"\n")
         for line in lines:
-            found = json.loads(line)
-            self.complete |= "complete" in found
-            self.over |= "over" in found
-            self.where = {name: found.get(name, value) for name, value in self.where.items()}
+            message = json.loads(line)
+            self.complete |= "complete" in message
+            self.over |= "over" in message
+            self.where = {name: message.get(name, value) for name, value in self.where.items()}
         return bool(data)
 
     def wait(self) -> None:

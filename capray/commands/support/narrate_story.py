@@ -197,23 +197,23 @@ def _fault(fault: FaultWindow, names: Sequence[str]) -> Iterator[StoryLine]:
         where = f"{fault.shape}: {where}"
     if fault.kind in CHANGES and fault.until == fault.at:
         rejection = f", refused: {fault.note}" if fault.note else ""
-        said = f"{fault.kind} {where.replace(',', ' by ')}{rejection}"
-        yield StoryLine(at_us=fault.at, kind="fault", said=said)
+        text = f"{fault.kind} {where.replace(',', ' by ')}{rejection}"
+        yield StoryLine(at_us=fault.at, kind="fault", said=text)
         return
-    said = BEGUN.get(fault.kind, f"{fault.kind} {{}}").format(where)
-    yield StoryLine(at_us=fault.at, kind="fault", said=said)
+    text = BEGUN.get(fault.kind, f"{fault.kind} {{}}").format(where)
+    yield StoryLine(at_us=fault.at, kind="fault", said=text)
     if fault.until is not None:
         ending = ENDED.get(fault.kind, f"{fault.kind} ends on {{}}").format(where)
-        said = "the partition heals" if fault.groups else ending
-        yield StoryLine(at_us=fault.until, kind="fault", said=said)
+        text = "the partition heals" if fault.groups else ending
+        yield StoryLine(at_us=fault.until, kind="fault", said=text)
 
 
 def _exits(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
     """Yield a line for each process that exited by itself, with the reason."""
     for event in record.members:
         if event.what == "exits":
-            said = f"{names[event.node]} exits: {event.why}"
-            yield StoryLine(at_us=event.at, kind="fault", said=said)
+            text = f"{names[event.node]} exits: {event.why}"
+            yield StoryLine(at_us=event.at, kind="fault", said=text)
 
 
 def _leaders(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
@@ -228,8 +228,8 @@ def _leaders(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
     for _, ends, node in reigns[:MOST_LEADERS]:
         if role := next_roles.get((ends, node)):
             name = names[node]
-            said = f"the server on {name} stops" if role == "down" else f"{name} steps down"
-            yield StoryLine(at_us=ends, kind="leader", said=said)
+            text = f"the server on {name} stops" if role == "down" else f"{name} steps down"
+            yield StoryLine(at_us=ends, kind="leader", said=text)
     for begins, _, node in reigns[:MOST_LEADERS]:
         yield StoryLine(at_us=begins, kind="leader", said=f"{names[node]} leads (becomes {title})")
     if more := reigns[MOST_LEADERS:]:
@@ -255,8 +255,8 @@ def _rollbacks(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
         yield StoryLine(at_us=at, kind="fault", said=f"{names[node]} rolls back {writes}")
 
 
-def _unscripted_operations(story: Story, record: Record, told: set[int]) -> list[Operation]:
-    """Return the operations that belong to no step. `told` has the `id` of each that does.
+def _unscripted_operations(story: Story, record: Record, scripted: set[int]) -> list[Operation]:
+    """Return the operations that belong to no step. `scripted` has the `id` of the others.
 
     Final reads, notifications of lost locks, and the lock or transaction retries of a scripted
     client are excluded too.
@@ -266,7 +266,7 @@ def _unscripted_operations(story: Story, record: Record, told: set[int]) -> list
     return [
         op
         for op in record.history
-        if id(op) not in told
+        if id(op) not in scripted
         and not op.final
         and not (op.f == "lost" or (op.f in (*LOCKS, "txn") and op.session in named))
     ]
@@ -284,8 +284,8 @@ def _clients(others: Sequence[Operation], record: Record) -> Iterator[StoryLine]
             counts += [f"{sum(ok)} of {len(ok)} {kind}s"] if ok else []
         if counts:
             succeeded = " and ".join(counts)
-            said = f"other clients until {format_story_time(end)}: {succeeded} succeeded"
-            yield StoryLine(at_us=start, kind="clients", said=said)
+            text = f"other clients until {format_story_time(end)}: {succeeded} succeeded"
+            yield StoryLine(at_us=start, kind="clients", said=text)
 
 
 def _with_held(

@@ -96,7 +96,7 @@ def trial_from_options(
     if cut.fears:
         if cut.shape is not None:
             raise invalid_value("fear", " ".join(cut.fears), "no --partition at the same time")
-        raw = apply_fault_profiles(raw, [parse_fault_profile(one) for one in cut.fears])
+        raw = apply_fault_profiles(raw, [parse_fault_profile(fear) for fear in cut.fears])
     story = story_from_dict(raw) if is_story(raw) else None
     with warnings.catch_warnings():
         if config is not None:  # Files set many keys that a given trial does not exercise.

@@ -67,7 +67,7 @@ def print_answer(
         console.print(line)
     if is_one or told is not None:
         more = (
-            " Add --figure FILE.html for a diagram." * (not is_drawn),
+            "" if is_drawn else " Add --figure FILE.html for a diagram.",
             " Add --proof for the formal evidence.",
         )
         see = "".join(more) if told is not None and not proof else ""
@@ -76,28 +76,28 @@ def print_answer(
             console.print(Text(see.strip(), TERMINAL["faint"]))
 
 
-def _lines(checked: Any, told: NarratedRequest | None, proof: str, ascii: bool) -> list[Text]:
-    lines = [Text(line, TERMINAL["answer"]) for line in _answer(checked, told)]
+def _lines(checked: Any, violation: NarratedRequest | None, proof: str, ascii: bool) -> list[Text]:
+    lines = [Text(line, TERMINAL["answer"]) for line in _answer(checked, violation)]
     notes = map(describe_note, checked.note.splitlines())
-    lines += [Text(note) for note in notes if told is None or not note.startswith("key ")]
+    lines += [Text(note) for note in notes if violation is None or not note.startswith("key ")]
     if checked.strongest is not None and checked.levels is not None:
         wide = max(22, *map(len, checked.levels))
         lines.append(Text(f"Strongest level that holds: {_strongest(checked)}"))
         lines += [Text(f"    {level:<{wide}} {status}") for level, status in checked.levels.items()]
         if checked.levels.get("sequential", "valid") != "valid" and "causal" not in checked.levels:
             lines.append(Text(_ONLY_REGISTERS))
-    if told is not None:
-        lines += [Text(), *_table(told, ascii), Text()]
-    if told is not None and told.circle:
+    if violation is not None:
+        lines += [Text(), *_table(violation, ascii), Text()]
+    if violation is not None and violation.circle:
         lines.append(
             Text(
                 "Dependency cycle: each transaction must precede the next, and the last must "
                 "precede the first."
             )
         )
-    if told is not None and sum((checked.anomalies or {}).values()) > 1:
-        found = ", ".join(f"{name} {count:,}" for name, count in checked.anomalies.items())
-        lines.append(Text(f"Anomalies found (lower bounds): {found}."))
+    if violation is not None and sum((checked.anomalies or {}).values()) > 1:
+        counts = ", ".join(f"{name} {count:,}" for name, count in checked.anomalies.items())
+        lines.append(Text(f"Anomalies found (lower bounds): {counts}."))
     lines += [Text(f"The history would be valid if {excuse}.") for excuse in checked.valid_if]
     if proof:
         lines += map(Text, proof.splitlines())
@@ -111,7 +111,7 @@ def _strongest(checked: Any) -> str:
     return str(checked.strongest).replace(SNAPSHOT.name, name)
 
 
-def _answer(checked: Any, told: NarratedRequest | None) -> list[str]:
+def _answer(checked: Any, violation: NarratedRequest | None) -> list[str]:
     """Return the verdict and its explanation. Scripts rely on the prefix, such as `h.jsonl:
     valid`.
     """
@@ -133,26 +133,27 @@ def _answer(checked: Any, told: NarratedRequest | None) -> list[str]:
             f"{checked.file}: unknown ({level}). {_GAVE_UP}",
             f"To search for longer, add --budget {longer}.",
         ]
-    problem = told.problem if told is not None else ""
-    if told is None and checked.evidence is not None:
+    problem = violation.problem if violation is not None else ""
+    if violation is None and checked.evidence is not None:
         problem = describe_weak_violation(checked.evidence.problem)
     return [
         f"{checked.file}: invalid (not {level}). {problem}",
-        *filter(None, [told and told.one_copy]),
+        *filter(None, [violation and violation.one_copy]),
     ]
 
 
-def _table(told: NarratedRequest, ascii: bool) -> list[Text]:
+def _table(violation: NarratedRequest, ascii: bool) -> list[Text]:
     """Format one line per request of a violation, and mark the offending request."""
-    clocks = max(len(one.when) for one in told.requests)
-    wide = max(len(one.asked) for one in told.requests)
+    clocks = max(len(request.when) for request in violation.requests)
+    wide = max(len(request.asked) for request in violation.requests)
     mark = ">" if ascii else GUILTY
     lines = []
-    for number, one in enumerate(told.requests):
+    for number, request in enumerate(violation.requests):
         line = Text(
-            f"{mark if number == told.guilty else ' '} {one.when:>{clocks}}  {one.asked:{wide}}   "
+            f"{mark if number == violation.guilty else ' '} "
+            f"{request.when:>{clocks}}  {request.asked:{wide}}   "
         )
-        lines.append(line.append(one.answer, TERMINAL["stale"] if one.wrong else None))
+        lines.append(line.append(request.answer, TERMINAL["stale"] if request.wrong else None))
     return lines
 
 
@@ -208,8 +209,8 @@ def _timeline_lines(
 def _transaction_lines(evidence: Evidence, ops: Sequence[Operation]) -> list[str]:
     """Format each transaction of an anomaly with its position, steps and outgoing dependency."""
     links = {
-        one.before: f" --{one.why}{'' if one.key is None else f' {one.key}'}--> {one.after}"
-        for one in evidence.circle
+        edge.before: f" --{edge.why}{'' if edge.key is None else f' {edge.key}'}--> {edge.after}"
+        for edge in evidence.circle
     }
     legend = "Each row shows a transaction's position, process, outcome, [start, end] and steps."
     if links:

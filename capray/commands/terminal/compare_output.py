@@ -88,20 +88,22 @@ def _ten(sides: list[tuple[int, OutcomeShares]], ascii: bool) -> Text:
     return line.append(terminal_symbol("missing", ascii) * counts.missing)
 
 
-def _changes(told: NarratedComparison, width: int) -> list[Text]:
+def _changes(comparison: NarratedComparison, width: int) -> list[Text]:
     """Format the table of changed metrics. Each confidence interval moves to its own line if the
     terminal is too narrow.
     """
-    one, other = (name if len(name) <= 18 else name[:17] + "." for name in told.names)
-    wide = max(len(change.name) for change in told.changes)
-    first = max(len(one), *(len(change.first) for change in told.changes)) + 2
-    second = max(len(other), *(len(change.second) for change in told.changes)) + 2
-    size = max(len("change"), *(len(change.change) for change in told.changes)) + 2
-    ranges = max(len(change.between) for change in told.changes)
+    first_name, second_name = (
+        name if len(name) <= 18 else name[:17] + "." for name in comparison.names
+    )
+    wide = max(len(change.name) for change in comparison.changes)
+    first = max(len(first_name), *(len(change.first) for change in comparison.changes)) + 2
+    second = max(len(second_name), *(len(change.second) for change in comparison.changes)) + 2
+    size = max(len("change"), *(len(change.change) for change in comparison.changes)) + 2
+    ranges = max(len(change.between) for change in comparison.changes)
     is_beside = wide + first + second + size + 2 + max(ranges, len(SURE)) <= width
-    head = f"{'':{wide}}{one:>{first}}{other:>{second}}{'change':>{size}}"
+    head = f"{'':{wide}}{first_name:>{first}}{second_name:>{second}}{'change':>{size}}"
     lines = [Text(head + (f"  {SURE}" if ranges and is_beside else ""), TERMINAL["faint"])]
-    for change in told.changes:
+    for change in comparison.changes:
         line = Text(f"{change.name:{wide}}{change.first:>{first}}{change.second:>{second}}")
         lines.append(line.append(f"{change.change:>{size}}"))
         if change.between and is_beside:

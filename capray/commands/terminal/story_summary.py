@@ -121,32 +121,34 @@ def raise_if_unexpected(told: NarratedStory, incident: Incident | None) -> None:
         raise TrialsFailed(f"with {join_names(incident.changes)}: {told.violation}")
 
 
-def _without_expectations(told: NarratedStory) -> NarratedStory:
+def _without_expectations(narrated: NarratedStory) -> NarratedStory:
     lines = [
-        msgspec.structs.replace(one, judged=None) for one in told.lines if one.kind != "instant"
+        msgspec.structs.replace(line, judged=None)
+        for line in narrated.lines
+        if line.kind != "instant"
     ]
-    return msgspec.structs.replace(told, lines=lines, expect=[])
+    return msgspec.structs.replace(narrated, lines=lines, expect=[])
 
 
 # ---- comparison with the original ----------------------------------------------------------------
 def _compare_with_original(
-    incident: Incident, told: NarratedStory, seen: MeasuredRecord
+    incident: Incident, narrated: NarratedStory, seen: MeasuredRecord
 ) -> Iterator[str]:
     story = story_from_dict(incident.was)
     record = simulate_in_process(story.scenario(), incident.now.get("seed", story.seed))
     then = MeasuredRecord(record, measure(record), story.node_names())
     was, helps = narrate_story(story, record, then.measurement), parse_mitigation_spec(incident.was)
     changes = f"With {join_names(incident.changes)}"
-    pairs = list(zip(_requests(was), _requests(told)))
+    pairs = list(zip(_requests(was), _requests(narrated)))
     gained = [now for old, now in pairs if _unanswered(old) and not _unanswered(now)]
     price = [now for old, now in pairs if _unanswered(now) and not _unanswered(old)]
-    if was.wrong or told.wrong:
+    if was.wrong or narrated.wrong:
         cured = "no write was lost" if was.wrong.endswith(" lost") else "there was no violation"
-        now, old = told.violation or cured, was.violation or "there was no violation"
+        now, old = narrated.violation or cured, was.violation or "there was no violation"
         yield f"{changes}, {now}. In the original incident, {old}."
     elif helps is not None and _is_watched(helps.watch, was):
         now, old = (
-            _describe_watched(helps.watch, told, seen),
+            _describe_watched(helps.watch, narrated, seen),
             _describe_watched(helps.watch, was, then),
         )
         yield f"{changes}, {helps.about}: {now}. In the original incident: {old}."
@@ -157,7 +159,7 @@ def _compare_with_original(
         failures = [f"{_name_request(line)} {_failure_verb(line)}" for line in price[:MOST_NAMED]]
         if len(price) > MOST_NAMED:
             failures.append(f"{len(price) - MOST_NAMED} more requests fail")
-        opening = "In return," if was.wrong and not told.wrong else "Now"
+        opening = "In return," if was.wrong and not narrated.wrong else "Now"
         yield f"{opening} {join_names(failures)}."
 
 
@@ -167,14 +169,14 @@ def _failure_verb(line: StoryLine) -> str:
     return UNANSWERED[summarize_response(line)]
 
 
-def _describe_watched(watch: str, told: NarratedStory, seen: MeasuredRecord) -> str:
+def _describe_watched(watch: str, narrated: NarratedStory, seen: MeasuredRecord) -> str:
     """Describe the request, metric or stored value that an incident watches, in standard terms."""
     if watch[0].isdecimal():
         at_us = duration_us(watch, "watch")
-        lines = [line for line in _requests(told) if line.at_us == at_us]
+        lines = [line for line in _requests(narrated) if line.at_us == at_us]
         if lines and lines[-1].result:
             return lines[-1].result.partition(" (")[0]
-    return _in_standard_terms(describe_watched_outcome(watch, told, seen))
+    return _in_standard_terms(describe_watched_outcome(watch, narrated, seen))
 
 
 def _in_standard_terms(outcome: str) -> str:
@@ -183,18 +185,18 @@ def _in_standard_terms(outcome: str) -> str:
     return outcome
 
 
-def _requests(told: NarratedStory) -> list[StoryLine]:
-    return [line for line in told.lines if line.kind == "request"]
+def _requests(narrated: NarratedStory) -> list[StoryLine]:
+    return [line for line in narrated.lines if line.kind == "request"]
 
 
 def _unanswered(line: StoryLine) -> bool:
     return summarize_response(line) in UNANSWERED
 
 
-def _is_watched(watch: str, told: NarratedStory) -> bool:
+def _is_watched(watch: str, narrated: NarratedStory) -> bool:
     """Return whether a story has the watched request, which a variant's steps may omit."""
     return not watch[0].isdecimal() or any(
-        line.at_us == duration_us(watch, "watch") for line in _requests(told)
+        line.at_us == duration_us(watch, "watch") for line in _requests(narrated)
     )
 
 

@@ -140,12 +140,12 @@ def _by_heading(console: Console, measurement: Measurement, record: Record) -> N
         regions = by_region(measurement, record.regions)
         parts.append((["latency of clients in", *LATENCIES], regions))
     parts.append(
-        (["", ""], ((said, [cell]) for said, cell in format_whole_trial_rows(measurement)))
+        (["", ""], ((label, [cell]) for label, cell in format_whole_trial_rows(measurement)))
     )
     for heads, lines in parts:
         table = Table(*heads, box=None, pad_edge=False, show_header=any(heads))
-        for said, cells in lines:
-            table.add_row(Text(said), *cells)
+        for label, cells in lines:
+            table.add_row(Text(label), *cells)
         console.print(table)
         console.print()
     if measurement.get("stale_share") is not None:
@@ -171,7 +171,7 @@ def by_phase(measurement: Measurement, phases: Sequence[str]) -> Iterator[tuple[
 
     The largest side is skipped if the majority side is shown, because the two are then the same.
     """
-    for said, name in _lines(DEFINITIONS, measurement):
+    for label, name in _lines(DEFINITIONS, measurement):
         names = [name.replace("*", f"_{phase}" if phase else "") for phase in phases]
         majority = names[0].replace("_largest", "_majority")
         twice = name.endswith("_largest") and measurement.get(majority) is not None
@@ -179,8 +179,12 @@ def by_phase(measurement: Measurement, phases: Sequence[str]) -> Iterator[tuple[
             suffixes = [f"_{phase}" if phase else "" for phase in phases]
             shares = [rejected_share(measurement, suffix) for suffix in suffixes]
             yield "rejected", [format_measure_value("", share) for share in shares]
-        if "*" in name and not twice and any(measurement.get(one) is not None for one in names):
-            yield said, [format_measure_value(one, measurement.get(one)) for one in names]
+        if (
+            "*" in name
+            and not twice
+            and any(measurement.get(column) is not None for column in names)
+        ):
+            yield label, [format_measure_value(column, measurement.get(column)) for column in names]
 
 
 def by_region(measurement: Measurement, regions: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
@@ -198,11 +202,11 @@ def by_region(measurement: Measurement, regions: Sequence[str]) -> Iterator[tupl
 def format_whole_trial_rows(measurement: Measurement) -> Iterator[tuple[str, str]]:
     """Yield the label and the formatted value of each metric that is not split by phase."""
     for heading in VERDICTS_FIRST:
-        for said, name in _lines(DEFINED[heading], measurement):
+        for label, name in _lines(DEFINED[heading], measurement):
             if "*" not in name and censored(measurement, name):
-                yield said, "did not happen before the trial ended"
+                yield label, "did not happen before the trial ended"
             elif "*" not in name and measurement.get(name) is not None:
-                yield said, format_measure_value(name, measurement[name])
+                yield label, format_measure_value(name, measurement[name])
 
 
 def _lines(
@@ -211,9 +215,9 @@ def _lines(
     """Yield the label and column of each metric line, except for metrics that a more precise metric
     replaces.
     """
-    for one in definitions:
-        if not one.unless or measurement.get(one.unless) is None:
-            yield from one.lines.items()
+    for definition in definitions:
+        if not definition.unless or measurement.get(definition.unless) is None:
+            yield from definition.lines.items()
 
 
 def censored(measurement: Measurement, name: str) -> bool:

@@ -61,7 +61,7 @@ def wrap_line(line: str, width: int) -> list[str]:
     indent = len(plain) - len(plain.lstrip())
     if _COMMAND.match(plain):
         *first, last = _fill_lines(_ARGUMENT.findall(line), width - 2, indent + 2)
-        return [*(f"{one} \\" for one in first), last]
+        return [*(f"{part} \\" for part in first), last]
     if "  " in plain.lstrip():
         cell = _display_width(plain[: plain.rindex("  ") + 2])
         indent = cell if width - cell >= ROOM else indent + 4
