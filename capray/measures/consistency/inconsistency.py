@@ -12,8 +12,8 @@ linearizable: The verdict of the linearizability checker, which is `valid`, `inv
     or set. [Herlihy & Wing 1990; Gibbons & Korach 1997]
 stale_reads: The number of successful reads that returned a value that an acknowledged write had
     overwritten before the read began. An empty read is attributed to the latest possible delete.
-    `stale_reads_final` counts stale final reads separately. It is null without reads or if written
-    values are not unique.
+    The final reads are left out, and `stale_reads_final` counts those. It is null without reads or
+    if written values are not unique.
 stale_share: The fraction of successful reads that the client history alone proves stale, which is a
     lower bound. It is null if no read succeeded or written values are not unique.
 staleness_max: The age of the stalest read, measured from the completion of the first write that it

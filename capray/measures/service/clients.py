@@ -5,8 +5,9 @@ median is the lower of the two middle values. The session guarantees compare a r
 operations that completed before it began, and use the database's write order to decide which value
 is older (Terry et al., "Session guarantees for weakly consistent replicated data", PDIS 1994).
 
-client_availability: The fraction of a client group's requests during the faults that succeeded in
-    time on any server. It is null if the group sent no request then.
+client_availability: The fraction of a client group's requests that succeeded in time on any server,
+    from the start of the first fault to the end of the last fault. Without faults it covers the whole
+    trial. It is null if the group sent no request then.
 client_gap: The longest time that a client went without a successful response between the first
     fault and its last request, in microseconds. The value is the median over the group, and is null
     if the group has no such requests.

@@ -4,7 +4,7 @@ A client belongs to the region of the node that it is placed next to. A client t
 next to any node belongs to the first region.
 
 region_latency: The median (p50) and p99 latency of the successful reads and writes of each region's
-    clients over the whole trial, in microseconds. It is null if none succeeded.
+    clients after the cluster has started, in microseconds. It is null if none succeeded.
 """
 
 from __future__ import annotations
