@@ -116,8 +116,8 @@ def footnotes(table: FaultTable) -> list[str]:
     first = table.rows[0]
     length = format_duration(first.fault.fault["for_us"])
     count = len(first.trials)
-    basis = f"the worst of {count} trials" if count > 1 else "one trial"
-    notes = [f"Crashes (of the whole host) and partitions last {length}. Each row shows {basis}."]
+    basis = f"its worst value in {count} trials" if count > 1 else "the result of one trial"
+    notes = [f"Crashes (of the whole host) and partitions last {length}. Each cell shows {basis}."]
     if any(row.lasts_whole_fault for row in table.rows):
         notes.append(f'"{WHOLE_FAULT.capitalize()}" means that writes resume only after the fault.')
     split = dict.fromkeys(
