@@ -113,13 +113,14 @@ class RayStartTimeout(InputError):
 
 def _start_with_retries(start: Callable[[], Any]) -> Any:
     """Call `start` to start Ray, and try again with a growing pause if the start times out."""
+    earlier_children = _child_processes()
     for tries_left in reversed(range(TRIES)):
         try:
             return start()
         except Exception as error:
             if "timed out" not in str(error):
                 raise
-            _kill_half_started_ray()
+            _kill_half_started_ray(_child_processes() - earlier_children)
             if not tries_left:
                 raise
             pause = PAUSE_S * 2 ** (TRIES - 1 - tries_left)
@@ -129,19 +130,24 @@ def _start_with_retries(start: Callable[[], Any]) -> Any:
     raise AssertionError("The last attempt returns or raises.")
 
 
-def _kill_half_started_ray() -> None:
-    """Kill the child processes that a failed `ray.init` left running, which `ray.shutdown` misses.
+def _child_processes() -> set[int]:
+    """Return the ids of this thread's child processes, which only Linux lists."""
+    children = Path(f"/proc/self/task/{threading.get_native_id()}/children")
+    return set(map(int, children.read_text().split())) if children.exists() else set()
 
-    Only Linux lists the children of a thread. On other systems, Ray kills them when Python exits.
+
+def _kill_half_started_ray(new_children: set[int]) -> None:
+    """Kill the Ray processes that a failed `ray.init` left running, which `ray.shutdown` misses.
+
+    On systems other than Linux, Ray kills them when Python exits.
     """
     ray_folder = os.fsencode(Path(ray.__file__).parent) + b"/"
-    children = Path(f"/proc/self/task/{threading.get_native_id()}/children")
-    for pid in children.read_text().split() if children.exists() else ():
+    for pid in new_children:
         with suppress(OSError):
             # The program, or the script after `python -u`, is a file of the Ray package.
             command = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")[:3]
             if any(word.startswith(ray_folder) for word in command):
-                os.kill(int(pid), signal.SIGKILL)
+                os.kill(pid, signal.SIGKILL)
 
 
 def _print_dashboard_address(address: str | None) -> None:

@@ -14,7 +14,7 @@ class _NeverWaits(ReplicatingServer):
 
 
 class AcknowledgesAlone(MySql):
-    """A semisynchronous source does not wait for a replica, which violates manual 19.4.10."""
+    """A semisynchronous source does not wait for a replica. Violates manual 19.4.10."""
 
     SERVERS = MySql.SERVERS | {"semisync": _NeverWaits}
 
@@ -25,7 +25,7 @@ class _NoBarrier(GroupMember):
 
 
 class ReadsWithoutBarrier(MySql):
-    """A read at the level BEFORE does not wait for earlier writes, which violates manual 20.5.3."""
+    """A read at the level BEFORE does not wait for earlier writes. Violates manual 20.5.3."""
 
     SERVERS = MySql.SERVERS | {"group": _NoBarrier}
 
@@ -37,13 +37,13 @@ class _OwnMajority(GroupMember):
 
 
 class CommitsWithoutMajority(MySql):
-    """A primary commits before the group has ordered the commit, which violates manual 20.1.1.2."""
+    """A primary commits before the group has ordered the commit. Violates manual 20.1.1.2."""
 
     SERVERS = MySql.SERVERS | {"group": _OwnMajority}
 
 
 class NeverSyncs(MySql):
-    """The binary log is never synced, although sync_binlog is 1 (manual 19.1.6.4)."""
+    """The binary log is never synced, although sync_binlog is 1. Violates manual 19.1.6.4."""
 
     def persist(self, record, sync=True):
         super().persist(record, sync=False)

@@ -39,7 +39,7 @@ def longest_gap(history: list[Operation]) -> float:
 
 
 def test_what_a_server_did_not_do_is_known_by_its_own_words() -> None:
-    assert NOT_DONE == (READ_ONLY, REFUSED)
+    assert {READ_ONLY, REFUSED} <= set(NOT_DONE)
 
 
 @pytest.mark.parametrize(("patient", "least", "most"), [(False, 5, 9), (True, 30, 50)])

@@ -129,4 +129,4 @@ def test_the_page_is_begun_once_also_where_more_seeds_follow(capsys, tmp_path):
     progress = Progress(page := Page())
     progress(0, 6, 0, None)  # a new directory
     progress(6, 9, 400, None)  # the same sweep, with more seeds
-    assert page.begun == 1 and capsys.readouterr().err.count("page:") == 1
+    assert page.begun == 1 and capsys.readouterr().err.count("Live report:") == 1

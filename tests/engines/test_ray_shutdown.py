@@ -104,7 +104,8 @@ def test_a_start_that_times_out_is_retried_and_only_its_own_processes_are_killed
 
     monkeypatch.setattr(ray, "init", init)
     monkeypatch.setattr(ray_cluster, "PAUSE_S", 0.01)
-    with subprocess.Popen(["cat"], **PIPES) as unrelated:
+    earlier_ray = [str(tmp_path / "gcs_server")]
+    with subprocess.Popen(earlier_ray, executable="cat", **PIPES) as unrelated:
         ray_cluster.start_ray()
         for process in started:
             with process:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -29,6 +30,9 @@ class FakeRay:
         monkeypatch.setattr(ray, "cluster_resources", lambda: {"CPU": 2})
         monkeypatch.setattr(ray, "wait", lambda calls, num_returns: (calls[:1], calls[1:]))
         monkeypatch.setattr(ray, "get", lambda call: call())
+        # The real function would start Ray.
+        context = SimpleNamespace(get_node_id=lambda: "one machine")
+        monkeypatch.setattr(ray, "get_runtime_context", lambda: context)
 
     def remote(self, jobs: list[tuple[Scenario, int]], then: Any) -> Callable[[], Any]:
         self.given.append([seed for _, seed in jobs])

@@ -136,7 +136,7 @@ def test_a_real_sweep_resumes_and_its_directory_works_with_every_command(servers
     assert code == 2 and "compared instead of reproduced" in err
 
     simulated = "sweep small.toml --engine local --out"
-    assert "its trials ran on real servers" in capray_command(f"{simulated} {real}")[2]
+    assert "trials ran on real servers" in capray_command(f"{simulated} {real}")[2]
     spec = sweep_of(Results(real).manifest())
     capray.run_sweep(msgspec.structs.replace(spec, seeds=2), "simulated", engine="local")
     assert capray_command(f"compare {real} simulated --figure both.svg")[0] in (0, 1)

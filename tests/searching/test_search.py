@@ -96,7 +96,7 @@ def test_a_given_story_keeps_its_requests() -> None:
 
 
 def test_a_claim_whose_measure_no_trial_has_is_refused() -> None:
-    with pytest.raises(InputError, match="claim: 'lost_wrytes' is not accepted; it takes a meas"):
+    with pytest.raises(InputError, match="claim: 'lost_wrytes' is not accepted; it takes a metr"):
         capray.search("abd", ["lost_wrytes = 0"], schedules=1, duration="1s")
     with pytest.raises(InputError, match="'leader_changes < 2' is not accepted"):
         capray.search("abd", ["leader_changes < 2"], schedules=1, duration="1s")

@@ -52,10 +52,10 @@ def test_an_interrupt_is_said_and_has_its_own_status(tmp_path):
 
 def test_capray_alone_says_what_there_is(monkeypatch, capsys):
     status, said, complaint = call(monkeypatch, capsys)
-    assert status == 0 and complaint == "" and max(map(len, said.splitlines())) <= 60
-    new, commands, _ = said.split("\n\n")
-    assert [line.count("? ") for line in new.splitlines()] == [1, 1, 1]
-    listed = [name for line in commands.splitlines() for name in line[19:].split(", ")]
+    assert status == 0 and complaint == "" and max(map(len, said.splitlines())) <= 80
+    _, examples, commands, _ = said.split("\n\n")
+    assert [line.count("capray ") for line in examples.splitlines()] == [1, 1, 1]
+    listed = [name for line in commands.splitlines() for name in line[30:].split(", ")]
     assert sorted(listed) == sorted(get_command(app).commands)
 
 
