@@ -1,14 +1,14 @@
-"""A load balancer on the client's machine, after nginx's ngx_http_upstream_module with its
-defaults.
+"""This library models a load balancer on the client's machine. It follows nginx's
+ngx_http_upstream_module with its defaults.
 
 - Requests go to the servers in turn (round robin), or with `sticky` to the same server (ip_hash).
   The balancer does not notice that a server is partitioned from its peers, because that server
   still accepts connections.
 - A server that refuses or breaks a connection is skipped for `fail_timeout`
   (ngx_http_upstream_get_round_robin_peer, with max_fails 1 and fail_timeout 10 s).
-- The affected request moves to the next server, unless it is a write that was already sent
-  (proxy_next_upstream `error timeout`, without `non_idempotent`). If all servers are skipped, the
-  request fails with 502, "no live upstreams".
+- A request whose connection was refused or broken moves to the next server, unless it is a write
+  that was already sent (proxy_next_upstream `error timeout`, without `non_idempotent`). If all
+  servers are skipped, the request fails with 502, "no live upstreams".
 - If there is only one server, it is never skipped and gets each request once (`peers->single`).
 
 Simplifications:

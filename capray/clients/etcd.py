@@ -1,4 +1,4 @@
-"""etcd's Go client, clientv3 3.5, with gRPC's round_robin balancer.
+"""This library models etcd's Go client, clientv3 3.5, with gRPC's round_robin balancer.
 
 The sources are client.go, retry.go, retry_interceptor.go, lease.go, concurrency/session.go and
 concurrency/mutex.go in client/v3.
@@ -7,8 +7,9 @@ concurrency/mutex.go in client/v3.
   that is partitioned from its peers keeps receiving its share of requests, although it cannot serve
   them.
 - A read that fails, for example with "leader changed", is retried on the next member for up to 100
-  attempts. The client pauses each time it has tried a majority (isSafeRetryImmutableRPC,
-  roundRobinQuorumBackoff). A failed write is retried only if a learner rejected it.
+  attempts. The client pauses each time it has tried a majority of the members
+  (isSafeRetryImmutableRPC, roundRobinQuorumBackoff). A failed write is retried only if a learner
+  rejected it.
 - If a connection breaks, reads and unsent writes are retried on another member. A write that was
   sent has an unknown outcome. The client reconnects after 1 s, with a backoff factor of 1.6 up to
   120 s (gRPC's connection-backoff.md).
@@ -19,7 +20,8 @@ concurrency/mutex.go in client/v3.
 
 Simplifications:
 
-- Acquiring a lock is a single request. The real client writes a key and watches its predecessor.
+- Acquiring a lock is a single request. The real client writes a key and watches the key ahead of
+  its own in the lock's queue.
 - A key with a TTL is written with one request. The real client requests a lease first.
 """
 

@@ -1,8 +1,9 @@
-"""A Java application that uses pgjdbc 42.7 and lists all servers in its URL. The model follows
-pgjdbc's PGProperty, ConnectionFactoryImpl, MultiHostChooser and GlobalHostStatusTracker.
+"""This library models a Java application that uses pgjdbc 42.7 and lists all servers in its URL. It
+follows pgjdbc's PGProperty, ConnectionFactoryImpl, MultiHostChooser and GlobalHostStatusTracker.
 
-The application sets `targetServerType=primary` and otherwise keeps the defaults. Like libpq, it
-tries the hosts in order until it finds the primary. It differs from libpq in these ways:
+The application sets `targetServerType=primary` and otherwise keeps the defaults. Like libpq, pgjdbc
+tries the hosts in order until it finds the primary. The pgjdbc driver differs from libpq in these
+ways:
 
 - A query waits for as long as TCP does unless `socket_timeout` is set. The client therefore stays
   with a partitioned primary even after a failover.

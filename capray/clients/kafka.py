@@ -1,9 +1,10 @@
-"""Kafka's Java client 4.1 on a separate machine, with one producer and one consumer.
+"""This library models Kafka's Java client 4.1 on a separate machine, with one producer and one
+consumer.
 
 All brokers are listed in bootstrap.servers. The client sends each request to the leader that its
-metadata names. It refreshes the metadata if that broker rejects the request or does not respond
-within request.timeout.ms. The implementation is in capray/policies/kafka, because the same client
-also runs on the cluster's nodes.
+metadata names. The client refreshes the metadata if the leader rejects the request or does not
+respond within request.timeout.ms. The implementation is in capray/policies/kafka, because the same
+client also runs on the cluster's nodes.
 
 Simplifications:
 

@@ -1,10 +1,11 @@
-"""A client that uses libpq 15 and lists all servers in its connection string. The model follows the
-PostgreSQL manual, 34.1.1.3 (several hosts) and 34.1.2 (target_session_attrs, connect_timeout), and
-fe-connect.c.
+"""This library models a client that uses libpq 15 and lists all servers in its connection string.
+It follows the PostgreSQL manual, 34.1.1.3 (several hosts) and 34.1.2 (target_session_attrs,
+connect_timeout), and fe-connect.c.
 
 For each new connection, the client tries the hosts in order and gives each host `connect_timeout`.
 A host's response to the startup packet says whether the host accepts writes (`in_hot_standby`,
-since version 14). If no host does, the waiting requests fail and the next request starts over.
+since version 14). If no host accepts writes, the waiting requests fail and the next request starts
+over.
 
 An open connection is kept. An application with its own timeout closes the connection when a
 response is overdue. A `patient` application waits for as long as TCP does, so it can stay with a

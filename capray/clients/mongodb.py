@@ -1,16 +1,17 @@
-"""A MongoDB driver for remote clients, modelled on PyMongo 4 and the drivers' specifications.
+"""This library models a MongoDB driver for remote clients. It follows PyMongo 4 and the drivers'
+specifications.
 
-The driver monitors all members and sends writes to the primary of the latest election. It sends
-reads according to `read_preference`. After a network error or a change of primary, it retries a
-request once. A request to an unreachable member waits until that member's monitor times out, which
-takes 20 to 30 s by default. The clients on the nodes use the same driver, so the implementation is
-in capray/policies/mongodb/driver.py.
+The driver monitors all members and sends writes to the primary of the latest election. The driver
+sends reads according to `read_preference`. After a network error or a change of primary, the driver
+retries a request once. A request to an unreachable member waits until that member's monitor times
+out, which takes 20 to 30 s by default. The clients on the nodes use the same driver, so the
+implementation is in capray/policies/mongodb/driver.py.
 
 Simplifications:
 
 - A connection pool has no size limit, and all requests of a client form one session.
-- The driver measures a member's round-trip time once per connection. It picks one of the nearest
-  members at random, and not the less busy of two.
+- The driver measures a member's round-trip time once per connection. The driver picks one of the
+  nearest members at random, whereas a real driver picks the less busy of two members.
 """
 
 from __future__ import annotations

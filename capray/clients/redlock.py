@@ -1,9 +1,10 @@
-"""The Redlock client, after steps 1 to 5 of "The Redlock algorithm" in "Distributed Locks with
-Redis" (Redis documentation).
+"""This library models the Redlock client. It follows steps 1 to 5 of "The Redlock algorithm" in
+"Distributed Locks with Redis" (Redis documentation).
 
-The client requests a lock from all servers at once, and waits up to 50 ms for their responses. It
-holds the lock if a majority grants it, and then renews the lock three times per TTL. If no majority
-grants the request, the client releases the lock on all servers and retries after a random pause.
+The client requests a lock from all servers at once, and waits up to 50 ms for their responses. The
+client holds the lock if a majority of the servers grants it, and then renews the lock three times
+per TTL. If no majority grants the request, the client releases the lock on all servers and retries
+after a random pause.
 
 Simplifications:
 

@@ -1,21 +1,22 @@
-"""kazoo 2.8 to 2.11, the Python client of ZooKeeper, after ConnectionHandler in
-kazoo/protocol/connection.py.
+"""This library models kazoo 2.8 to 2.11, the Python client of ZooKeeper. It follows
+ConnectionHandler in kazoo/protocol/connection.py.
 
-- The client has one session, on one server at a time. It tries the servers in random order
+- The client has one session, on one server at a time. The client tries the servers in random order
   (`_expand_client_hosts`) and then pauses for 0.06 to 0.14 s. After each further failed round, the
   pause grows by a factor of 1.2 to 2.8, up to an hour (KazooRetry with delay 0.1, backoff 2 and
   max_jitter 0.4, and `_RETRY_COMPAT_DEFAULTS`).
 - A connection attempt may take as long as the session timeout (`_connect`). The session handshake
-  may take that time divided by the number of servers (`connect_timeout`).
+  may take the session timeout divided by the number of servers (`connect_timeout`).
 - The client sends a ping after it has been idle for a third of the granted timeout, minus up to 0.4
-  s. It disconnects if the ping gets no response within the same time (`_connect_attempt`).
+  s. The client disconnects if the ping gets no response within another such idle interval
+  (`_connect_attempt`).
 - When a connection is lost, pending reads fail and pending writes have an unknown outcome
   (`_notify_pending`). New requests wait for the next connection.
-- The Counter recipe uses a read and a conditional write (kazoo/recipe/counter.py, `_change`). It
-  retries after a version conflict and also after a connection loss, so it can add twice.
+- The Counter recipe uses a read and a conditional write (kazoo/recipe/counter.py, `_change`). The
+  recipe retries after a version conflict and also after a connection loss, so it can add twice.
 - The application sees SUSPENDED when the connection is lost, and LOST when a server reports that
   the session has expired. With `trust_suspended`, a lock holder gives its lock up on SUSPENDED, as
-  the documentation advises. Otherwise it does so only on LOST.
+  the documentation advises. Without `trust_suspended`, the holder gives its lock up only on LOST.
 
 Simplifications:
 

@@ -1,13 +1,13 @@
-"""A client application that runs transactions on one libpq connection. The model follows the
-PostgreSQL 15 manual, 34.1.
+"""This library models a client application that runs transactions on one libpq connection. It
+follows the PostgreSQL 15 manual, 34.1.
 
 The application opens a session, sends the statements of each transaction, records the outcome of
-each attempt, and retries according to its settings. It runs one transaction at a time. Later
-transactions wait for the connection until the workload's deadline. Hosts are tried in order, as by
-the `libpq` library.
+each attempt, and retries according to its settings. The application runs one transaction at a time.
+Later transactions wait for the connection until the workload's deadline. Hosts are tried in order,
+as by the `libpq` library.
 
-If the connection ends during an attempt, the attempt has failed, unless COMMIT was already sent. In
-that case the outcome is unknown.
+If the connection ends during an attempt, the attempt has failed, unless COMMIT was already sent. If
+COMMIT was already sent, the transaction's outcome is unknown.
 
 Simplifications:
 

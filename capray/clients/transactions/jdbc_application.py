@@ -1,4 +1,4 @@
-"""A Java application that runs transactions through pgjdbc 42.7.
+"""This library models a Java application that runs transactions through pgjdbc 42.7.
 
 A scenario with transactions uses this library for clients with `library = "jdbc"`. The transactions
 and retries are those of the `transactions` library, and the choice of hosts and the timeouts are

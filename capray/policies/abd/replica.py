@@ -1,22 +1,22 @@
-"""The ABD quorum register of Attiya, Bar-Noy and Dolev (JACM 1995), with many writers as in Lynch
-and Shvartsman (FTCS 1997).
+"""This policy models the ABD quorum register of Attiya, Bar-Noy and Dolev (JACM 1995), with many
+writers as in Lynch and Shvartsman (FTCS 1997).
 
 The protocol has no leader, no election and no failure detector. Each operation has two rounds, and
 each round waits for a majority of the nodes.
 
 - A write asks for the highest tag, and then stores its value with the next higher tag, signed with
   the writer's node number.
-- A read asks for tags and values. It then writes the newest value back before it responds
-  (`write_back`). Without that second round, the register is only regular (Lamport, "On interprocess
-  communication", 1986), so one read may see an unfinished write and a later read may miss that
-  write.
+- A read asks for tags and values. The read then writes the newest value back before it responds
+  (`write_back`). Without the read's second round, the register is only regular (Lamport, "On
+  interprocess communication", 1986), so one read may see an unfinished write and a later read may
+  miss that write.
 
-The register is linearizable. During a network partition it stays available on the majority side,
-and requests on the minority side time out. A node resends the messages that a broken connection may
-have lost, so the channels are reliable.
+The register is linearizable. During a network partition the register stays available on the
+majority side, and requests on the minority side time out. A node resends the messages that a broken
+connection may have lost, so the channels are reliable.
 
-The papers assume that a writer has one operation at a time and never crashes. In capray, a node has
-concurrent operations and can restart. Three rules keep the tags unique:
+The two ABD papers assume that a writer has one operation at a time and never crashes. In capray, a
+node has concurrent operations and can restart. Three rules keep the tags unique:
 
 - A node numbers a write above all of its own unfinished writes of that key.
 - A writer puts the write on its own disk before it sends the write (Guerraoui and Levy, ICDCS
@@ -29,8 +29,8 @@ delivered the value.
 
 Simplifications:
 
-- The rounds follow a later account of the two papers (Attiya, "Robust simulation of shared memory:
-  20 years after", EATCS Bulletin 2010), because only the papers' abstracts were available.
+- The rounds follow a later account of the two ABD papers (Attiya, "Robust simulation of shared
+  memory: 20 years after", EATCS Bulletin 2010), because only the papers' abstracts were available.
 - The set of nodes is fixed, and tags grow without a bound.
 """
 

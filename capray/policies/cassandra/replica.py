@@ -1,5 +1,6 @@
-"""Apache Cassandra 5.0, after its source code and Lakshman and Malik, "Cassandra: a decentralized
-structured storage system" (LADIS 2009), checked against recorded runs of version 5.0.4.
+"""This policy models Apache Cassandra 5.0. It follows Cassandra's source code and Lakshman and
+Malik, "Cassandra: a decentralized structured storage system" (LADIS 2009), and is checked against
+recorded runs of version 5.0.4.
 
 Each key has several replicas on a token ring, and the client's own node coordinates its requests. A
 write goes to all live replicas, and a read asks as many replicas as its consistency level needs.
@@ -9,7 +10,8 @@ anti-entropy repair make the replicas converge. Lightweight transactions use Pax
 During a network partition, a coordinator first keeps sending requests to unreachable replicas. A
 request that lacks enough responses ends in a WriteTimeout after 2 s or a ReadTimeout after 5 s. The
 failure detector marks a peer as down after about 18.4 mean heartbeat intervals, which is about 20
-s. From then on, the coordinator rejects such a request at once as UNAVAILABLE.
+s. Once too few replicas are marked as up for a request, the coordinator rejects the request at once
+as UNAVAILABLE.
 
 Simplifications:
 
@@ -17,8 +19,8 @@ Simplifications:
 - Each node has one token, and the tokens are evenly spaced.
 - Only the commit log and the hints are on disk. Memtables are never flushed.
 - A write to another data centre goes to each replica directly instead of through one forwarder.
-- Two nodes share one connection, whereas Cassandra has three in each direction. A large hint can
-  therefore delay gossip, and repair streams have no connection or timeout of their own.
+- Two nodes share one connection, whereas Cassandra has three connections in each direction. A large
+  hint can therefore delay gossip, and repair streams have no connection or timeout of their own.
 - Gossip carries only heartbeats and membership status, and no schema. A restarted node skips the
   shadow round.
 - Hints are sent in pages of 64 KiB instead of 512 KiB.

@@ -1,5 +1,6 @@
-"""Conflict-free replicated data types (CRDTs), after Shapiro, Preguica, Baquero and Zawirski (SSS
-2011), with the delta gossip of Almeida, Shoker and Baquero (JPDC 2018, algorithm 2).
+"""This policy models conflict-free replicated data types (CRDTs). It follows Shapiro, Preguica,
+Baquero and Zawirski (SSS 2011), with the delta gossip of Almeida, Shoker and Baquero (JPDC 2018,
+algorithm 2).
 
 There is no leader, no quorum and no failure detector. Every node stores every key, responds at once
 from its own state, and periodically sends its changes to random peers. Both sides of a network
@@ -8,20 +9,20 @@ partition stay available, and the replicas converge after the partition heals.
 A node responds, acknowledges and gossips only after it has synced its state to disk. A power loss
 therefore never undoes a value that a client has read, and never makes a node reuse a sequence
 number. The buffer of deltas and the peers' acknowledgements are kept only in memory, as in
-algorithm 2.
+algorithm 2 of Almeida et al.
 
 The setting `type` decides what a client's read and write mean:
 
-- For `lww-register` and `mv-register`, they read and write the register. A read of a multi-value
-  register returns a list if there are concurrent values.
+- For `lww-register` and `mv-register`, a client reads and writes the register. A read of a
+  multi-value register returns a list if there are concurrent values.
 - For a counter, a write adds the value and a read returns the total. A write fails if the value is
   not an integer, or if the value is negative and the counter is grow-only.
 - For a set, a write adds the element, `remove` removes it, and a read returns a list of the
   elements.
 
-The checkers for registers do not apply to counters and sets. For those types, look at availability,
-lost writes, divergence and convergence time. The trial's record lists their changes as versions of
-the kind `merge`.
+The checkers for registers do not apply to counters and sets. For counters and sets, look at
+availability, lost writes, divergence and convergence time. The trial's record lists the changes of
+counters and sets as versions of the kind `merge`.
 
 Simplifications:
 

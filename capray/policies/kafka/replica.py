@@ -1,20 +1,21 @@
-"""Apache Kafka 4.1 with KRaft controllers and the Java client, after Kafka's source code and
-section 4.7, "Replication", of its documentation.
+"""This policy models Apache Kafka 4.1 with KRaft controllers and the Java client. It follows
+Kafka's source code and section 4.7, "Replication", of its documentation.
 
 - Each key is a topic partition, whose leader appends records while its followers fetch them. A
   record is committed, and visible to consumers, once all in-sync replicas (ISR) have it.
-- With acks=all, the leader acknowledges a record once it is committed. With acks=1, it acknowledges
-  as soon as it has appended the record. With acks=0, the producer waits for no response.
+- With acks=all, the leader acknowledges a record once it is committed. With acks=1, the leader
+  acknowledges as soon as it has appended the record. With acks=0, the producer waits for no
+  response.
 - The controllers elect an active controller with KRaft. The active controller fences a broker after
   9 s without a heartbeat, elects new leaders, and approves every change of an ISR. A node can run a
   broker, a controller or both.
-- Kafka does not fsync records. The operating system writes them to disk every 30 s.
+- Kafka does not fsync records. The operating system writes the records to disk every 30 s.
 
 If a network partition separates a leader from the active controller, the controller elects another
-in-sync replica. The old leader does not learn this, and cannot shrink its ISR. With acks=1, it
-keeps acknowledging records, which are lost when it truncates its log after the network partition
-heals. With acks=all, its produce requests time out instead. Unclean leader election can lose even
-committed records.
+in-sync replica. The old leader does not learn that it was replaced, and cannot shrink its ISR. With
+acks=1, the old leader keeps acknowledging records, which are lost when it truncates its log after
+the network partition heals. With acks=all, produce requests to the old leader time out instead.
+Unclean leader election can lose even committed records.
 
 Simplifications:
 

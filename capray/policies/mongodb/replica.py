@@ -1,5 +1,5 @@
-"""A MongoDB replica set, modelled on the server's source code of version 8.0 and its
-repl/README.md.
+"""This policy models a MongoDB replica set. It follows the server's source code of version 8.0 and
+its repl/README.md.
 
 The primary accepts all writes and appends them to its oplog. Each secondary pulls the oplog from a
 member that is ahead of it, and reports its progress back. The write concern decides how many
@@ -8,18 +8,22 @@ which data a read can return. Each key is one document, and each node also runs 
 local client.
 
 A secondary that has not heard from a primary for 10 s calls an election, and needs the votes of a
-majority. The winner accepts writes only after every member has responded to a new heartbeat or has
-been marked down. So the majority side of a network partition has a writable primary after 10 to 12
-s, or after 20 to 23 s.
+majority. The winner of an election accepts writes only after every member has responded to a new
+heartbeat or has been marked down. So the majority side of a network partition has a writable
+primary after 10 to 12 s, or after 20 to 23 s.
 
 A primary on the minority side steps down after 10 s, or after up to 20 s if a secondary is on its
-side. Until then its behaviour depends on the concerns:
+side. Until that primary steps down, its behaviour depends on the write and read concerns:
 
-- With `w: 1` it acknowledges writes that are rolled back after the partition heals.
-- With `w: majority` it acknowledges no writes, so no acknowledged write is lost.
-- With the read concern `local` it returns stale data, and data that is later rolled back.
-- With the read concern `majority` it returns data that may be stale but is never rolled back.
-- With the read concern `linearizable` it completes no reads.
+- With `w: 1`, the minority's primary acknowledges writes that are rolled back after the partition
+  heals.
+- With `w: majority`, the minority's primary acknowledges no writes, so no acknowledged write is
+  lost.
+- With the read concern `local`, the minority's primary returns stale data, and data that is later
+  rolled back.
+- With the read concern `majority`, the minority's primary returns data that may be stale but is
+  never rolled back.
+- With the read concern `linearizable`, the minority's primary completes no reads.
 
 Simplifications:
 
@@ -33,8 +37,8 @@ Simplifications:
 - A batch of oplog entries has no size limit, and a rollback takes no time.
 - A secondary does not switch to another sync source just because that source is nearer.
 - A driver's connection pool has no size limit, and all requests of a client form one session.
-- A driver measures a member's round-trip time once per connection. It picks one of the nearest
-  members at random, and not the less busy of two.
+- A driver measures a member's round-trip time once per connection. The driver picks one of the
+  nearest members at random, whereas a real driver picks the less busy of two members.
 """
 
 from __future__ import annotations

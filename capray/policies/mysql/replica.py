@@ -1,12 +1,12 @@
-"""MySQL 8.4 with InnoDB, as one server, as a source with asynchronous or semisynchronous replicas,
-or with single-primary Group Replication. The model follows chapters 17, 19 and 20 of the manual,
-MySQL's source code, and measurements of version 8.4.2.
+"""This policy models MySQL 8.4 with InnoDB, as one server, as a source with asynchronous or
+semisynchronous replicas, or with single-primary Group Replication. It follows chapters 17, 19 and
+20 of the manual, MySQL's source code, and measurements of version 8.4.2.
 
 - With `replication = "none"`, node 0 runs the only server. InnoDB's default isolation level,
   REPEATABLE READ, allows lost updates. Deadlocks are detected at once, and a lock wait timeout
   undoes only the statement.
-- With `async`, the source acknowledges a commit after its own sync. It stays available in a network
-  partition, and loses the writes that a promoted replica has not received.
+- With `async`, the source acknowledges a commit after its own disk sync. The source stays available
+  in a network partition, and loses the writes that a promoted replica has not received.
 - With `semisync`, a commit waits until a replica has received it. After 10 s without a replica, the
   source continues asynchronously and does not tell its clients.
 - With `group`, a majority orders each commit, so no acknowledged write is lost. An unreachable
@@ -25,11 +25,12 @@ Simplifications:
 - `wait_timeout` applies only to sessions with an open transaction, and idle pooled connections do
   not count towards `max_connections`.
 - `sync_binlog` and `innodb_flush_log_at_trx_commit` are always 1, and GTIDs are always on.
-- A replica applies a transaction after one sync, and its applier waits for no row lock.
-- The operator runs on the last node, and rebuilding a server takes no time.
-- The group orders messages with one Paxos leader, whereas XCom gives every member its own slots.
-  The delay that a silent member causes is therefore a measured constant, and the very late failover
-  that real groups show under load with BEFORE does not occur.
+- A replica applies a transaction after one disk sync, and its applier waits for no row lock.
+- The simulated operator runs on the node with the highest number, and rebuilding a server takes no
+  time.
+- The group orders messages with one Paxos leader, whereas XCom, MySQL's Paxos implementation, gives
+  every member its own slots. The delay that a silent member causes is therefore a measured
+  constant, and the very late failover that real groups show under load with BEFORE does not occur.
 - The times for installing a view, learning of an expulsion, leaving a group and distributed
   recovery are taken from the measurements, as constants or as ranges to sample from.
 - The group has no multi-primary mode, member weights or flow control. Nobody forces a new

@@ -1,5 +1,5 @@
-"""Omni-Paxos, after Ng, Haridi and Carbone, "Omni-Paxos: Breaking the Barriers of Partial
-Connectivity" (EuroSys 2023), and the library haraldng/omnipaxos 0.2.2.
+"""This policy models Omni-Paxos. It follows Ng, Haridi and Carbone, "Omni-Paxos: Breaking the
+Barriers of Partial Connectivity" (EuroSys 2023), and the library haraldng/omnipaxos 0.2.2.
 
 The policy is a key-value store on a replicated log. Unlike in Raft, a server can become leader
 without an up-to-date log, because the new leader fetches the missing entries from its followers.
@@ -8,21 +8,22 @@ majority. A node that cannot reach the leader serves no requests.
 
 Every command is appended to the log, including reads. The client's node forwards the command to the
 leader, and responds after it has applied the decided command. Reads and writes are therefore
-linearizable. The library never proposes a command twice, so a command that was forwarded to a
-failed leader is lost and the client times out.
+linearizable. The omnipaxos library never proposes a command twice, so a command that was forwarded
+to a failed leader is lost and the client times out.
 
-The server has one thread, which blocks while it writes to disk. Events that arrive meanwhile are
-handled as one batch with one sync, and the batch's messages and responses are sent after that sync
-(the library's documentation, "Communication").
+The server has one thread, which blocks while it writes to disk. Events that arrive during a disk
+write are handled as one batch with one sync, and the batch's messages and responses are sent after
+that sync (the library's documentation, "Communication").
 
 Simplifications:
 
 - Reconfiguration, snapshots, log compaction and UniCache are not modelled.
 - Quorums are always majorities, and all servers have the same priority.
-- The library leaves connections to the application, so their timeouts are chosen for capray.
-- A single server decides alone, although the library rejects such a cluster.
-- The paper's election follows its artifact and published accounts, because the paper's text was not
-  available.
+- The omnipaxos library leaves connections to the application, so their timeouts are chosen for
+  capray.
+- A single server decides alone, although the omnipaxos library rejects a cluster of one server.
+- The model of the paper's leader election follows the paper's artifact and published accounts,
+  because the paper's text was not available.
 """
 
 from __future__ import annotations

@@ -1,10 +1,11 @@
-"""PostgreSQL 15 as a single server, or as a primary with standbys and failover by repmgr 5 or an
-operator. The model follows chapter 27 of the manual (27.2 log shipping, 27.2.5 streaming, 27.2.8
-synchronous replication, 27.3 failover).
+"""This policy models PostgreSQL 15 as a single server, or as a primary with standbys and failover
+by repmgr 5 or an operator. It follows chapter 27 of the manual (27.2 log shipping, 27.2.5
+streaming, 27.2.8 synchronous replication, 27.3 failover).
 
 The primary flushes each commit to its write-ahead log (WAL) and streams the WAL to the standbys. A
 commit is acknowledged after the local flush, or after the synchronous standbys have acknowledged it
-if there are any. The clients on every node list all hosts and look for a host that accepts writes.
+if synchronous standbys are configured. The clients on every node list all hosts and look for a host
+that accepts writes.
 
 - An operator promotes the first standby at `promote_at`, or repmgr elects a standby if `promotion`
   is `automatic`.
@@ -18,8 +19,8 @@ if there are any. The clients on every node list all hosts and look for a host t
 Nothing fences the old primary after a failover (27.3: "you must have a mechanism for informing the
 old primary that it is no longer the primary. This is sometimes known as STONITH"). During a network
 partition, two servers can therefore accept writes. With asynchronous replication, the old primary
-acknowledges writes that its rewind later discards. With synchronous replication, its commits wait,
-but it still serves stale reads.
+acknowledges writes that its rewind later discards. With synchronous replication, the old primary's
+commits wait, but the old primary still serves stale reads.
 
 Simplifications:
 

@@ -1,29 +1,30 @@
-"""Redis 7.0 with Sentinel, modelled on replication.c, sentinel.c and the documentation pages "Redis
-replication" and "High availability with Redis Sentinel".
+"""This policy models Redis 7.0 with Sentinel. It follows replication.c, sentinel.c and the
+documentation pages "Redis replication" and "High availability with Redis Sentinel".
 
 Each node runs a Redis server and a Sentinel. The primary acknowledges a write as soon as it has
 applied it, and replicates it asynchronously. The clients on a node ask the local Sentinel for the
 primary before each command.
 
-A Sentinel considers the primary down if it has not responded for `down_after`. Once `quorum`
-Sentinels agree, a majority of all Sentinels elects one Sentinel to promote a replica and to
-reconfigure the other replicas.
+A Sentinel considers the primary down if the primary has not responded for `down_after`. Once
+`quorum` Sentinels agree that the primary is down, a majority of all Sentinels elects one Sentinel
+to promote a replica and to reconfigure the other replicas.
 
 In a network partition, both sides can have a primary. The old primary keeps acknowledging the
-writes of the clients on its side. After the partition heals, it becomes a replica of the new
-primary and discards those writes (example 2 in the Sentinel documentation). `min_replicas_to_write`
-limits how long an isolated primary accepts writes.
+writes of the clients on its side. After the partition heals, the old primary becomes a replica of
+the new primary and discards the writes that it accepted during the partition (example 2 in the
+Sentinel documentation). `min_replicas_to_write` limits how long an isolated primary accepts writes.
 
 Simplifications:
 
-- Every node runs a Sentinel. A Redis can be absent or killed while its Sentinel runs
-  (`sentinel_only`, `kill_at`), but a Sentinel cannot be absent or killed while its Redis runs.
-- A Sentinel does not send CLIENT KILL along with REPLICAOF. This affects only a command that is in
-  flight at that instant, which gets READONLY instead of a connection reset.
-- Clients do not verify a server's role with ROLE, and neither did the clients in the runs on real
-  servers.
+- Every node runs a Sentinel. A Redis server can be absent or killed while its Sentinel runs
+  (`sentinel_only`, `kill_at`), but a Sentinel cannot be absent or killed while its Redis server
+  runs.
+- A Sentinel does not send CLIENT KILL along with REPLICAOF. Leaving out CLIENT KILL affects only a
+  command that is in flight at that instant, which gets READONLY instead of a connection reset.
+- Clients do not verify a server's role with ROLE, and the clients in the runs on real servers did
+  not verify the role either.
 - Sentinel's scripts and authentication are not modelled.
-- A Redis relays only the hello messages that carry new information.
+- A Redis server relays only the hello messages that carry new information.
 - A Sentinel repeats an unanswered INFO after 1 s and an unanswered is-master-down-by-addr after 0.5
   s, and not at every tick.
 - Replication offsets count writes and pings, not bytes.
@@ -31,8 +32,8 @@ Simplifications:
   receives are left out, so `repl_timeout` must be longer than `repl_diskless_sync_delay`.
 - The primary deletes an expired key at the exact instant of expiry. A promoted replica does not
   delete expired keys, but hides them from reads.
-- The Sentinels learn of a new node's Redis together with its Sentinel, and SENTINEL RESET makes
-  them forget only the removed node.
+- The Sentinels learn of a new node's Redis server together with its Sentinel, and SENTINEL RESET
+  makes them forget only the removed node.
 """
 
 from __future__ import annotations

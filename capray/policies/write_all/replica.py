@@ -1,8 +1,9 @@
-"""Read-one/write-all replication with two-phase commit, after Bernstein, Hadzilacos and Goodman
-1987 (chapter 7), Gray 1978 (section 5.8.3.3), and Mohan, Lindsay and Obermarck 1986.
+"""This policy models read-one/write-all replication with two-phase commit. It follows Bernstein,
+Hadzilacos and Goodman 1987 (chapter 7), Gray 1978 (section 5.8.3.3), and Mohan, Lindsay and
+Obermarck 1986.
 
-This is the textbook way to choose consistency over availability. Every node is a participant, and
-the client's node is the coordinator. A write takes three steps:
+Writing to all replicas is the textbook way to choose consistency over availability. Every node is a
+participant, and the client's node is the coordinator. A write takes three steps:
 
 1. The coordinator locks the key and asks all other nodes to prepare. Each node locks the key, logs
    the value and votes.
@@ -25,12 +26,12 @@ partition, both sides reject every write and keep serving reads of unlocked keys
 
 Lock conflicts follow the wait-die rule (Rosenkrantz, Stearns and Lewis 1978), which prevents
 deadlocks. On its coordinator, a write waits for the key without holding any lock. On another node,
-an older write waits for a younger holder. A younger write gets a no vote and retries with its
-original age until `prepare_timeout`.
+an older write waits for a younger write that holds the lock. A write that is younger than the
+lock's holder gets a no vote and retries with its original age until `prepare_timeout`.
 
 A participant is in doubt if it has voted yes and does not know the decision. The participant keeps
-the lock and asks all nodes every `inquiry_interval` (cooperative termination, section 7.4 of the
-book):
+the lock and asks all nodes every `inquiry_interval` (cooperative termination, section 7.4 of
+Bernstein et al.):
 
 - The coordinator responds from its log, and any node that has the commit reports the commit.
 - A node that has not voted logs a refusal, which aborts the write.
@@ -44,8 +45,8 @@ Simplifications:
 
 - A transaction writes exactly one key.
 - There is no failure detector, so only a timeout or a closed connection ends an attempt.
-- Gray's notes and most of the paper of 1986 were not available, so their rules come from secondary
-  sources such as the book.
+- Gray's notes and most of the paper by Mohan et al. were not available, so their rules come from
+  secondary sources such as the book by Bernstein et al.
 """
 
 from __future__ import annotations
