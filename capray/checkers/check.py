@@ -223,16 +223,17 @@ def check(
 
     Args:
         history: The operations, from a simulation or from a file that another tool recorded.
-        consistency: The level to check. For single objects it is `linearizable`, `sequential`,
-            `causal`, `causal-convergence`, `causal-consistency`, `read-your-writes`,
-            `monotonic-reads`, `monotonic-writes` or `writes-follow-reads`. For transactions it is
-            `strict-serializable`, `strong-session-serializable`, `serializable`,
+        consistency: The level to check. For single objects the level is `linearizable`,
+            `sequential`, `causal`, `causal-convergence`, `causal-consistency`, `read-your-writes`,
+            `monotonic-reads`, `monotonic-writes` or `writes-follow-reads`. For transactions the
+            level is `strict-serializable`, `strong-session-serializable`, `serializable`,
             `strong-session-snapshot-isolation`, `snapshot-isolation`, `read-committed` or
             `read-uncommitted`.
         model: The data type of each key, such as `register`, `counter`, `set` or `queue`, or
-            `package.module:name` for a model of your own. By default it is inferred from the
-            operations, and common synonyms such as `GET` and `Put` are recognized.
-        initial: The value of each key before the history began. By default it is inferred.
+            `package.module:name` for a model of your own. By default the data type is inferred from
+            the operations, and common synonyms such as `GET` and `Put` are recognized.
+        initial: The value of each key before the history began. By default the initial value is
+            inferred.
         budget: The number of states that a search may explore before it gives up.
 
     Returns:

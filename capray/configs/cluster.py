@@ -15,7 +15,7 @@ ASSUMED_NODES = 3
 class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
     """A cluster as its configuration files describe it. `read_config` returns this class.
 
-    It holds no password, address or line of the files.
+    A `ClusterConfig` holds no password, address or line of the files.
 
     Attributes:
         policy: The name of the policy that models the product.
@@ -45,8 +45,8 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
         """Return a scenario for this cluster, as plain data that `simulate` takes.
 
         Args:
-            **fields: Other fields of the scenario, such as `faults`. They override the cluster's
-                own fields, and `settings` is merged into the cluster's settings.
+            **fields: Other fields of the scenario, such as `faults`. The given fields override the
+                cluster's own fields, and `settings` is merged into the cluster's settings.
 
         Returns:
             The scenario as a dict.

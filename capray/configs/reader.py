@@ -48,8 +48,10 @@ def read_config(
         *files: The files of one cluster, such as `patroni.yml` or `docker-compose.yml`. If two
             files set the same key, the later file wins, but `postgresql.auto.conf` is always read
             last.
-        policy: The product to read if the files describe several. By default it is detected.
-        nodes: The number of nodes. By default it is counted in the files, or assumed to be 3.
+        policy: The product to read if the files describe several products. By default the product
+            is detected from the files.
+        nodes: The number of nodes. By default the nodes are counted in the files, or 3 nodes are
+            assumed.
         settings: Settings that override the files, under capray's names or the product's names.
 
     Returns:

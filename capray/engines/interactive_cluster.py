@@ -93,8 +93,8 @@ class ActorInteractiveTrial:
 class Cluster:
     """A simulated database cluster that you drive step by step, in virtual time.
 
-    Every node has a client beside it. An operation's `type` is `ok`, `fail`, or `info` if its
-    outcome is unknown.
+    Every node of the cluster has its own client. An operation's `type` is `ok`, `fail`, or `info`
+    if its outcome is unknown.
 
     Args:
         policy: The model of a replication protocol. `capray policies` lists the names.
@@ -111,7 +111,7 @@ class Cluster:
         **settings: The policy's settings.
 
     Raises:
-        InputError: If an argument is not accepted, here or in any method.
+        InputError: An argument of the constructor or of any method is not accepted.
 
     >>> cluster = Cluster("cassandra", nodes=5, replication_factor=5, read_consistency="ONE")
     >>> cluster.write(0, "x", 1).type  # The client beside node 0 writes.
@@ -182,8 +182,8 @@ class Cluster:
             value: Any value except None.
 
         Returns:
-            The finished operation. Its `type` is `info` after a timeout, because the write may
-            still take effect.
+            The finished operation. The operation's `type` is `info` after a timeout, because the
+            write may still take effect.
         """
         if value is None:
             raise invalid_value(
@@ -200,7 +200,7 @@ class Cluster:
 
         Returns:
             The finished operation, whose `result` is the value, or None if the key has no value.
-            Its `type` is `fail` after a timeout.
+            The operation's `type` is `fail` after a timeout.
         """
         return self._ask(node, "read", key, None)
 
@@ -210,13 +210,13 @@ class Cluster:
         Args:
             node: The node whose client deletes.
             key: The key to delete, or the key of the set.
-            element: The element to remove. It must be None if the key is not a set.
+            element: The element to remove. The element must be None if the key is not a set.
 
         Returns:
             The finished operation.
 
         Raises:
-            InputError: If the policy's clients cannot delete.
+            InputError: The policy's clients cannot delete.
         """
         f = self.scenario.policy_class.deletes(self.scenario.policy_settings)
         if f not in ("delete", "remove"):
@@ -285,7 +285,7 @@ class Cluster:
             number: The number that `begin` returned.
 
         Raises:
-            InputError: If no active fault has this number.
+            InputError: No active fault has the given number.
         """
         if self.active.pop(number, None) is None:
             raise invalid_value(
@@ -322,8 +322,9 @@ class Cluster:
 
         Args:
             node: The node to crash.
-            host: If false, only the process dies, and its peers notice at once. If true, the host
-                dies, so its peers see only silence and data that was not synced to disk is lost.
+            host: If `host` is false, only the process dies, and its peers notice at once. If `host`
+                is true, the host dies, so its peers see only silence and data that was not synced
+                to disk is lost.
 
         Returns:
             This cluster, so that calls can be chained.
@@ -402,7 +403,8 @@ class Cluster:
             key: The key to look at.
 
         Returns:
-            The value by node. The value is None if the replica has no value or its process is down.
+            A dictionary from each node to its value for the key. The value is None if the replica
+            has no value or its process is down.
         """
         return {node: self.engine.peek(node, key) for node in range(self.scenario.nodes)}
 
@@ -425,7 +427,7 @@ class Cluster:
         return self.engine.record(self.now)
 
     def close(self) -> None:
-        """Stop the cluster's Ray actors, if it has any. Leaving a `with` block does the same."""
+        """Stop the cluster's Ray actors, if it has any. Leaving a `with` block also stops them."""
         self.engine.close()
 
     def __enter__(self) -> Self:

@@ -102,8 +102,8 @@ class HistoryFile(NamedTuple):
 def read_history(path: str | Path, columns: Mapping[str, str] = NO_COLUMNS) -> list[Operation]:
     """Read and validate a history of client operations from a file.
 
-    The format is detected from the content. It can be JSON Lines, a JSON document, a table such as
-    CSV, Jepsen's EDN, or a format of Plume or dbcop. The file may be gzipped.
+    The format is detected from the content. The format can be JSON Lines, a JSON document, a table
+    such as CSV, Jepsen's EDN, or a format of Plume or dbcop. The file may be gzipped.
 
     Args:
         path: The file, or the directory of a Jepsen run that contains `history.edn`.

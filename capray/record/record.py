@@ -27,18 +27,19 @@ class Operation(
 
     Attributes:
         process: The number of the client process, which runs one operation at a time.
-        node: The node that received the request. If the client tried several, this is the last.
+        node: The node that received the request. If the client tried several nodes, `node` is the
+            last node that the client tried.
         f: The name of the operation, such as `read`, `write` or `cas`.
         key: The key, or None if the operation has no key.
         value: The argument, such as the value to write, or `[old, new]` for a compare-and-set.
         result: The response, such as the value that a read returned.
         invoke: The time of the invocation.
         complete: The time of the completion, or None if `type` is `info`.
-        type: `ok` if the operation took effect, and `fail` if it did not. `info` means that the
-            outcome is unknown, so the operation may take effect at any time after `invoke`, or
-            never.
+        type: The type is `ok` if the operation took effect, and `fail` if it had no effect. `info`
+            means that the outcome is unknown, so the operation may take effect at any time after
+            `invoke`, or never.
         intended: The time at which the open-loop workload scheduled the request. Latency counts
-            from this time.
+            from the scheduled time.
         deadline: The time at which the client stops waiting for a response.
         error: The reason why the operation did not succeed.
         final: Whether this is one of the final reads at the end of a trial.

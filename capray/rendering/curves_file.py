@@ -48,15 +48,17 @@ def plot_curves(
 
     Args:
         results: A results directory, or the rows that `run_sweep` returns.
-        path: The file to write. The formats `.html` (interactive) and `.svg` need nothing else,
-            and `.pdf` and `.png` need the extra `png`.
+        path: The file to write. The formats `.html` (interactive) and `.svg` need no further
+            packages, and `.pdf` and `.png` need capray's optional extra `png`.
         metrics: The result columns to plot side by side. The default is availability, stale
             reads and lost writes during the partition.
-        labels: The configurations to plot. The default is all of them.
+        labels: The configurations to plot. By default, all configurations are plotted.
         title: The title of the figure.
-        dark: Whether a picture is drawn for a dark background. A page follows its browser.
+        dark: Whether a picture is drawn for a dark background. An HTML page follows the browser's
+            colour scheme.
         real: The results of the same sweep with `--engine real`. Each real trial is drawn as a
-            marker, and `results` as lines. This needs a picture format, not `.html`.
+            marker, and `results` is drawn as lines. Plotting real trials needs a picture format,
+            not `.html`.
 
     Returns:
         The path of the figure.

@@ -116,7 +116,8 @@ def save_figures(
 ) -> list[Path]:
     """Write the figures of a results directory into its `figures/` folder.
 
-    The data of the standard figures, or the answers of a study, are written beside them as CSV.
+    The data of the standard figures, or the answers of a study, are written beside the figures as
+    CSV.
 
     Args:
         directory: A results directory.
@@ -131,7 +132,7 @@ def save_figures(
         The paths of the files that were written.
 
     Raises:
-        InputError: If a format or the width is invalid, or the extra `png` is needed but missing.
+        InputError: A format or the width is invalid, or the extra `png` is needed but missing.
 
     Example:
         >>> "curves.csv" in [file.name for file in save_figures("results/mine")]
@@ -261,14 +262,14 @@ def draw(
     Args:
         directory: A results directory with at least one finished trial.
         known: A cache of records by digest, which avoids replaying those trials for the timelines.
-        ended: A function that blocks until a running sweep has written its final manifest. It lets
-            the report be rendered while the sweep is still writing its tables.
+        ended: A function that blocks until a running sweep has written its final manifest. The
+            function lets the report be rendered while the sweep is still writing its tables.
 
     Returns:
         The path of the report, which is `report.html` in the directory.
 
     Raises:
-        InputError: If the directory is not a valid results directory or has no finished trial.
+        InputError: The directory is not a valid results directory or has no finished trial.
 
     Example:
         >>> draw("results/mine").name

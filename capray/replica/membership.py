@@ -13,8 +13,8 @@ class Change(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     Attributes:
         fault: The index of this fault among the trial's faults, in the order in which they began.
-        what: `add`, `remove`, `replace` or `force-new-cluster`. The last one tells the receiving
-            node to continue as a cluster of one node.
+        what: `add`, `remove`, `replace` or `force-new-cluster`. The value `force-new-cluster` tells
+            the receiving node to continue as a cluster of one node.
         node: The node to add, remove or replace.
         by: The node that replaces `node`, or -1 if `what` is not `replace`.
 

@@ -31,15 +31,16 @@ class Message(msgspec.Struct, frozen=True, array_like=True, tag=True, gc=False):
     Attributes:
         kind: `WRITE`, `ACK`, `READ`, `RESPONSE` or `CONTROL`, which selects the link's latency
             distribution.
-        size: The nominal size on the wire in bytes. Make it a property if the size depends on the
-            fields.
+        size: The nominal size on the wire in bytes. Make `size` a property if the size depends on
+            the fields.
         client: Whether the message travels between a client library and a server. A network
-            partition spares such a message if the clients are placed outside the partition. The
-            message belongs to the client's own connection, so it is still delivered after the two
-            nodes have closed theirs. The exception is a `CONTROL` message, which represents a SYN.
-        between_servers: Set this as well as `client` if a server sends the message as a client of
-            another server, as a failover manager does. A network partition then stops the message
-            wherever the clients are placed.
+            partition spares a message between a client and a server if the clients are placed
+            outside the partition. A client's message belongs to the client's own connection, so it
+            is still delivered after the two nodes have closed the connection between them. A
+            `CONTROL` message represents a TCP SYN, and is not treated as part of that connection.
+        between_servers: Set `between_servers` as well as `client` if a server sends the message as
+            a client of another server, as a failover manager does. A network partition stops a
+            message with `between_servers` wherever the clients are placed.
 
     Example:
         >>> class Put(Message, frozen=True):
@@ -59,7 +60,8 @@ class Notice(msgspec.Struct, frozen=True, array_like=True, tag="notice of a conn
     """A notification to a node that one of its TCP connections has opened or closed.
 
     `name` and `epoch` identify the connection. For the node that connected, `hung_up` is the number
-    of connections of this name that the node had closed before. Otherwise `hung_up` is -1.
+    of connections of this name that the node had closed before. In all other notices, `hung_up` is
+    -1.
     """
 
     epoch: int
@@ -89,7 +91,7 @@ class Request(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A client's request, as `Replica.on_request` receives it.
 
     Attributes:
-        id: The number to pass to `Replica.reply`. It is unique on the receiving node.
+        id: The number to pass to `Replica.reply`. The number is unique on the receiving node.
         f: The operation, which is `read`, `write`, or an operation that the policy declares in
             `Replica.deletes`, `Replica.keeps_logs` or `Replica.answers`.
         key: The key to read or write.
@@ -97,8 +99,8 @@ class Request(msgspec.Struct, frozen=True, array_like=True, gc=False):
             trial, and never writes None.
         session: The number of the client process that sent the request.
         timeout_us: How many more microseconds the client waits, counted from the call of the
-            handler (like gRPC's grpc-timeout header), or 0 if unknown. Only use it if the real
-            protocol passes the deadline to the server, as etcd's does.
+            handler (like gRPC's grpc-timeout header), or 0 if unknown. Only use `timeout_us` if the
+            real protocol passes the deadline to the server, as etcd's protocol does.
         level: The requested consistency level, or "" for the policy's own setting.
         to: The server that a remote client must use, or -1 if its library chooses.
         once: Whether this is a single manual request, such as a step of a story, and not part of a
@@ -131,7 +133,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     Attributes:
         usual: The settings that `capray choose` varies, each with its common values as a user types
-            them. If several values give the same result, the first is reported. Settings that
+            them. If several values give the same result, the first value is reported. Settings that
             change together share a key, as in `"r w": ("1 1", "2 2")`. A single value means that
             nearly all deployments use that value.
 
@@ -167,6 +169,6 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
                 regions`.
 
         Returns:
-            The settings to run with. By default they are unchanged.
+            The settings to run with. By default the settings are unchanged.
         """
         return self

@@ -139,8 +139,8 @@ class Stream:
     def below(self, n: int) -> int:
         """Return a random integer from 0 to `n - 1`, where `n` is at most 2**32.
 
-        This is Lemire's multiply-shift method without rejection, so the probability of each result
-        is off by less than 2**-32.
+        `below` uses Lemire's multiply-shift method without rejection, so the probability of each
+        result is off by less than 2**-32.
         """
         return int(self.word() >> 32 & 0xFFFFFFFF) * n >> 32
 

@@ -78,21 +78,21 @@ class Scenario(
 
     Clients send requests until `duration_us`. After a quiet period, every node reads every key of
     the workload, and the trial ends one client timeout later. A scenario with only scheduled
-    requests has no such final reads. Call `resolved` to validate a scenario.
+    requests has no final reads of the keys. Call `resolved` to validate a scenario.
 
     Attributes:
         policy: The name of a built-in policy, or `module:Class` for your own.
         settings: The policy's settings by name.
         nodes: The number of nodes.
-        members: How many nodes, counted from node 0, are members at the start. With 0, all nodes
-            are members except those that a fault adds later.
+        members: How many nodes, counted from node 0, are members at the start. If `members` is 0,
+            all nodes are members except those that a fault adds later.
         link: The network latency, as the name of a preset or a `Link`.
         disk: The duration of a disk sync, as the name of a preset or a distribution.
         workload: The requests that the clients generate.
         faults: The fault schedule.
         requests: Additional requests at fixed times.
-        duration_us: How long clients send requests. With 0, they stop 20 s after the last fault has
-            ended, or after 30 s if there are no faults.
+        duration_us: How long clients send requests. If `duration_us` is 0, the clients stop 20 s
+            after the last fault has ended, or after 30 s if there are no faults.
         quiet_us: The time between the end of the workload and the final reads.
         cut_mode: What a network partition does to messages, which is `drop`, `deliver`, `hold` or
             `tcp`. The default, `policy`, means `tcp` on TCP and `drop` on datagrams.

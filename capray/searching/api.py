@@ -70,11 +70,12 @@ def search(
 
     Args:
         policy: The policy's name or class.
-        claims: The properties to check. Each is a name such as `"linearizable"`, a story
+        claims: The properties to check. Each property is a name such as `"linearizable"`, a story
             expectation such as `"gap_write < 3s"`, or a custom function. The default is the
             policy's own guarantees.
         budget: The wall-clock time for searching and minimizing.
-        schedules: If above 0, the most schedules to try. This replaces `budget`.
+        schedules: The maximum number of schedules to try. A number above 0 replaces the time limit
+            `budget`.
         faults: The kinds of fault to inject, among `cut`, `crash`, `power`, `pause`, `slow`,
             `clock`, `link`, `disk-full` and `members`. The default is every kind under which the
             policy guarantees something, except `members`.
@@ -83,8 +84,8 @@ def search(
             baseline passes the same schedule.
         seed: The seed of the search. The same seed tries the same schedules.
         where: The engine's name or configuration.
-        out: A directory for the counterexamples. Each is saved when it is found, and again after
-            it has been minimized.
+        out: A directory for the counterexamples. Each counterexample is saved when it is found, and
+            again after it has been minimized.
         tell: A progress callback, which receives the number of trials and the search's state.
         found: A callback that receives each minimized counterexample.
         **scenario: Scenario fields that stay fixed, such as `nodes=5` or `settings={...}`.
@@ -261,7 +262,7 @@ def withstands(
         **more: Further arguments for `search`.
 
     Raises:
-        ClaimViolation: A schedule violates a property. This is an AssertionError.
+        ClaimViolation: A schedule violates a property. `ClaimViolation` is an AssertionError.
         InputError: An argument is invalid.
 
     >>> withstands("abd", "linearizable", schedules=1)

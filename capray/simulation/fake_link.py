@@ -39,7 +39,7 @@ Mode = Literal["drop", "hold"]
 
 
 class ContractError(AssertionError):
-    """Raised by `FakeLink` if the policy under test breaks the rules of `Replica`.
+    """The error that `FakeLink` raises if the policy under test breaks the rules of `Replica`.
 
     For example, the policy responds to a request twice, or sends a message that cannot be encoded.
     """
@@ -70,8 +70,8 @@ class FakeLink:
     latency or loss, override `latency` and `loses` in a subclass.
 
     Messages and journal records pass through MessagePack, as between real processes. Any method
-    that runs the policy raises `ContractError` if they cannot be encoded, or if the policy responds
-    to a request twice or to an unknown request.
+    that runs the policy raises `ContractError` if a message or a record cannot be encoded, or if
+    the policy responds to a request twice or to an unknown request.
 
     Args:
         policy: The subclass of `Replica` to test.
@@ -170,12 +170,12 @@ class FakeLink:
     def latency(self, src: int, dst: int, message: Message) -> int:
         """Return a message's one-way latency in microseconds. Override this for uneven links.
 
-        TCP connections preserve the order of messages whatever this method returns.
+        TCP connections preserve the order of messages whatever `latency` returns.
         """
         return self.latency_us
 
     def loses(self, src: int, dst: int, message: Message) -> bool:
-        """Return whether a message is lost. Override this to lose datagrams.
+        """Return whether a message is lost. Override `loses` to lose datagrams.
 
         Do not lose messages of a TCP policy, because real TCP would retransmit them.
         """
@@ -275,7 +275,7 @@ class FakeLink:
         self._cut(apart, mode)
 
     def cut_one_way(self, src: int, dst: int, mode: Mode | None = None) -> None:
-        """Block messages from `src` to `dst` only. `mode` is as in `cut`."""
+        """Block messages from `src` to `dst` only. `mode` has the same meaning as in `cut`."""
         self.note(f"cut {src} -> {dst}")
         self._cut([(self._named(src), self._named(dst))], mode)
 
@@ -289,12 +289,14 @@ class FakeLink:
     def crash(self, node: int, host: bool = False) -> None:
         """Crash a node, which loses its memory and its timers.
 
-        The node's pending writes end with the outcome `info`, and its pending reads with `fail`.
+        The node's pending writes end with the outcome `info`, and its pending reads end with
+        `fail`.
 
         Args:
             node: The node to crash.
-            host: If False, only the process crashes, so the journal survives and peers see their
-                connections close. If True, unsynced records are lost and peers are not notified.
+            host: If `host` is False, only the process crashes, so the journal survives and peers
+                see their connections close. If `host` is True, unsynced records are lost and peers
+                are not notified.
         """
         self.note(f"crash {node}{' (host)' if host else ''}")
         self.network.crash(self.now, self._named(node), host, -1)
@@ -324,7 +326,7 @@ class FakeLink:
         return self.trial.nodes[self._named(node)].up
 
     def replica(self, node: int) -> Any:
-        """Return the `Replica` object on `node`. Raises AssertionError if the node is crashed."""
+        """Return the `Replica` object on `node`, or raise AssertionError if the node is crashed."""
         assert self.is_up(node), f"node {node} is crashed"
         return self.trial.nodes[node].replica
 
@@ -343,8 +345,8 @@ class FakeLink:
     def history(self) -> list[Operation]:
         """Return the clients' operations in order of invocation, for `capray.check`.
 
-        A pending write has the outcome `info`, and a pending read has `fail`. Each session on each
-        node is a separate process.
+        A pending write has the outcome `info`, and a pending read has the outcome `fail`. Each
+        session on each node is a separate process.
         """
         operations: dict[int, Operation] = {}
         for client in self.clients:
@@ -361,7 +363,7 @@ class FakeLink:
         self.log.append(f"{self.now // 1000:>5}.{self.now % 1000:03}ms {text}")
 
     def through_messagepack(self, message: Message) -> Message:
-        """Encode and decode a message. Raises ContractError if the result differs."""
+        """Encode and decode a message, and raise ContractError if the decoded message differs."""
         decoded: Message = self._decoder.decode(_encoded(message))
         if decoded != message:
             raise ContractError(
@@ -372,7 +374,7 @@ class FakeLink:
     def answered(
         self, node: int, request: int, outcome: Outcome, result: Any, error: str | None
     ) -> None:
-        """Store a response. Raises ContractError if it is a duplicate or was not requested."""
+        """Store a response, or raise ContractError for a duplicate or unrequested response."""
         if request in self.replies or self.requests.get(request, (-1,))[0] != node:
             raise ContractError(
                 f"node {node} answers request {request} twice or never received it\n{self.transcript()}"

@@ -59,8 +59,8 @@ class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
         policy: The name of a built-in policy, or `module:Class` for a custom policy.
         settings: The policy's settings. The value `"nodes"` stands for the cluster size.
         shape: The partition topology, or `"none"` for no partition.
-        base: Scenario fields for this configuration only. They override the `base` of the grid and
-            of the sweep.
+        base: Scenario fields for this configuration only. The configuration's fields override the
+            `base` of the grid and of the sweep.
         note: A remark for the report, such as what theory predicts for this configuration.
         name: The display name in figures and reports, which defaults to the label. `{nodes}` and
             `{majority}` are replaced with the cluster size and the size of a majority.
@@ -103,11 +103,13 @@ class Grid(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 
     Attributes:
         nodes: The cluster sizes.
-        durations: The partition durations. Each is a duration with a unit, such as `"10s"`, or the
-            name of a distribution of published production measurements. `"0s"` means no partition.
+        durations: The partition durations. Each entry is a duration with a unit, such as `"10s"`,
+            or the name of a distribution of published production measurements. `"0s"` means no
+            partition.
         labels: The labels of the configurations to run. By default, all configurations run.
-        base: Scenario fields for this grid only. They override the `base` of the sweep.
-        over: Additional axes. Each maps the name of a policy setting or scenario field to its
+        base: Scenario fields for this grid only. The grid's fields override the `base` of the
+            sweep.
+        over: Additional axes. Each axis maps the name of a policy setting or scenario field to its
             values, and every combination of values is run.
 
     Example:
@@ -130,7 +132,8 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         variants: The configurations to compare.
         grids: The cluster sizes and partition durations at which the configurations run.
         seeds: The number of trials at each point, each with its own seed.
-        first_seed: The seed of the first trial at each point. Later trials count up from it.
+        first_seed: The seed of the first trial at each point. The seeds of later trials count up
+            from `first_seed`.
         at_us: The time at which the partition starts, in microseconds.
         after_us: How long clients keep sending requests after the partition heals, in microseconds.
         base: Scenario fields for all trials, such as the workload or the link.
@@ -163,8 +166,8 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         """Check the specification without running any trial.
 
         Raises:
-            InputError: If a field is invalid, a label is repeated or unknown, or the study or a
-                custom metric cannot be loaded.
+            InputError: A field is invalid, a label is repeated or unknown, or the study or a custom
+                metric cannot be loaded.
         """
         if self.study:
             load_study(self.study)

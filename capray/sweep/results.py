@@ -181,7 +181,7 @@ class Results:
     """A results directory, as written by `run_sweep` or `capray sweep`.
 
     Use `frame`, `rows` and `manifest` to read results. Each trial is one row, which its `key`
-    column identifies. The methods that write are used by `run_sweep`.
+    column identifies. The methods that write to the directory are used by `run_sweep`.
 
     Args:
         directory: The path of the results directory, which is not accessed until a method is
@@ -210,7 +210,7 @@ class Results:
             `digest`.
 
         Raises:
-            InputError: If the manifest is missing, invalid or in an unsupported format.
+            InputError: The manifest is missing, invalid or in an unsupported format.
         """
         try:
             manifest = json.loads(self.manifest_path.read_text(encoding="utf-8"))
@@ -247,7 +247,7 @@ class Results:
             line, which a killed sweep may leave, is skipped.
 
         Raises:
-            InputError: If any other line of trials.jsonl is invalid.
+            InputError: A line of trials.jsonl is invalid, other than an incomplete last line.
         """
         return list(_read_at(self.trials_path, sorted(self.index().values())))
 
@@ -258,7 +258,7 @@ class Results:
             A sequence of rows in key order, each read from the file on access.
 
         Raises:
-            InputError: If a line of trials.jsonl is invalid.
+            InputError: A line of trials.jsonl is invalid.
         """
         return LazyRows(self.trials_path, self.index())
 
@@ -270,12 +270,12 @@ class Results:
                 most common metrics first.
 
         Returns:
-            A data frame with one row per trial. It starts with the columns `label`, `nodes`,
-            `duration`, `duration_us` and `seed` and those of any additional axes. Rows are sorted
-            by configuration, cluster size, partition duration and seed.
+            A data frame with one row per trial. The data frame starts with the columns `label`,
+            `nodes`, `duration`, `duration_us` and `seed` and those of any additional axes. Rows are
+            sorted by configuration, cluster size, partition duration and seed.
 
         Raises:
-            InputError: If the directory does not exist or no row has a requested column.
+            InputError: The directory does not exist, or no row has a requested column.
         """
         if not self.path.is_dir():
             raise invalid_value("directory", str(self.path), "a results directory")
@@ -288,7 +288,7 @@ class Results:
             The byte offset of each trial's line, by the trial's key.
 
         Raises:
-            InputError: If the file is unreadable or has an invalid line.
+            InputError: The file trials.jsonl is unreadable or has an invalid line.
         """
         if not self.trials_path.exists():
             return {}
@@ -320,7 +320,7 @@ class Results:
         return str(row["key"])
 
     def complete(self) -> bool:
-        """Return whether the sweep has finished, which is so once its manifest has a digest."""
+        """Return whether the sweep has finished, as shown by a digest in the sweep's manifest."""
         return bool(self.manifest().get("digest"))
 
     # ---- writing ---------------------------------------------------------------------------------
@@ -344,16 +344,16 @@ class Results:
 
         Args:
             manifest: The manifest of the sweep to run.
-            again: A function that reruns the trial of a stored row. It is used to check a sample of
-                the rows if a different version of capray wrote them.
+            again: A function that reruns the trial of a stored row. The function is used to check a
+                sample of the rows if a different version of capray wrote them.
             fresh: Whether to delete existing results first.
 
         Yields:
             The index of the stored rows, as returned by `index`.
 
         Raises:
-            InputError: If another process is writing to the directory, the directory holds
-                different results, or it cannot be written.
+            InputError: Another process is writing to the directory, the directory holds different
+                results, or the directory cannot be written.
         """
         if self.path.exists() and not self.path.is_dir():
             raise self._refused("a directory, but this is a file")
@@ -551,8 +551,8 @@ class Results:
         """Return the stored digest of a complete directory that has exactly `trials` trials.
 
         Existing files are not modified, because they may be under version control, but missing
-        tables are written. Returns an empty string if the directory is incomplete or its manifest
-        is out of date.
+        tables are written. The method returns an empty string if the directory is incomplete or its
+        manifest is out of date.
         """
         stored = self.manifest()
         if not stored.get("digest") or stored.get("trials") != trials or not stored.get("capray"):

@@ -146,25 +146,26 @@ def run_sweep(
         where: The name of an engine, or an `EngineConfig` with all engine options.
         address: The address of an existing Ray cluster, as in `capray sweep --address`.
         in_flight: The number of trials that run at the same time, as in `--in-flight`.
-        progress: A function that is called as trials finish. It receives the numbers of finished
-            trials, of all trials and of messages so far, the newest row (which may be None or
-            empty), and the number of failed trials.
+        progress: A function that is called as trials finish. The function receives the numbers of
+            finished trials, of all trials and of messages so far, the newest row (which may be None
+            or empty), and the number of failed trials.
         command: The command line to record in the manifest.
         nodes_per_actor: The number of nodes that each Ray actor hosts, as in `--nodes-per-actor`.
         fleets: The number of independent sets of network and node actors, as in `--fleets`.
         placement: How actors are placed on the machines of a Ray cluster, as in `--placement`.
         fresh: Whether to delete existing results and run every trial again.
         ended: A function that is called after the last trial and before the tables are written.
-        measures: Custom metrics. Each is a function, or its name as `module:function`, that takes a
-            record and returns a dictionary of numbers. The keys become result columns.
+        measures: Custom metrics. Each metric is a function, or its name as `module:function`, that
+            takes a record and returns a dictionary of numbers. The dictionary's keys become result
+            columns.
         engine: The name of the engine, such as `"local"`, `"tasks"`, `"actors"` or `"mixed"`.
 
     Returns:
         The digest of the results, and a sequence of all rows in key order.
 
     Raises:
-        InputError: If the sweep or an option is invalid, or the directory holds different results.
-        TrialsFailed: If any trial raised an exception. The other trials are kept.
+        InputError: The sweep or an option is invalid, or the directory holds different results.
+        TrialsFailed: A trial raised an exception. The trials that finished are kept.
 
     Example:
         >>> variants = (Variant(label="register", policy="abd"),)

@@ -31,8 +31,8 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
         low: The lower end of the 95% confidence interval.
         high: The upper end of the 95% confidence interval.
         published: The published or measured value to compare with, if there is one.
-        within: Whether the simulated value agrees with the published value or lies in the
-            accepted range. It is None if there is nothing to compare with.
+        within: Whether the simulated value agrees with the published value or lies in the accepted
+            range. The field is None if there is nothing to compare with.
         place: The configuration and fault under which the metric was measured.
         about: Further fields, which `--json` prints and `answer[name]` returns.
 
@@ -55,7 +55,7 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
         return getattr(self, name) if name in self.__struct_fields__ else self.about[name]
 
     def as_json(self, columns: Sequence[str] = ()) -> dict[str, Any]:
-        """Return the answer as `--json` prints it, with the given columns or else with all fields."""
+        """Return the answer as `--json` prints it, with the given columns or with all fields."""
         wanted = [name for name in columns if name in FIRST or name in self.about]
         place = ["place"] if self.place else []
         return {name: self[name] for name in wanted or (*FIRST, *place, *self.about)}

@@ -42,7 +42,8 @@ class Page(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         answer: The main finding, as one or two sentences of HTML.
-        drawn: The HTML to show below the finding. If it is empty, the first figure is shown there.
+        drawn: The HTML to show below the finding. If `drawn` is empty, the first figure is shown
+            below the finding.
         figures: The plotly figures by name.
         narrow: Replacements for figures in a narrow window, under the same names.
         parts: Further sections, which follow the figures.

@@ -67,9 +67,10 @@ class Study(NamedTuple):
         before: A function that is called with the parsed options before the sweep runs.
         row_of: A function that computes a trial's row from its scenario and its record.
         seeds: The number of seeds per point for each `--scale`.
-        beside: The columns that `row_of` adds to capray's standard metrics. If stored results
-            lack these columns, their trials are rerun.
-        columns: The fields of an answer that `--json` prints. By default it prints all fields.
+        beside: The columns that `row_of` adds to capray's standard metrics. If stored results lack
+            the columns in `beside`, their trials are rerun.
+        columns: The fields of an answer that `--json` prints. By default `--json` prints all
+            fields.
         engine: The engine to use if `--engine` is not given.
         on_actors: The trials that the engine `mixed` also runs on node actors.
 
