@@ -11,6 +11,7 @@ import re
 import shutil
 import sys
 import textwrap
+from collections import Counter
 from functools import cache, partial
 from inspect import getdoc
 from pathlib import Path
@@ -51,7 +52,7 @@ DOCS = ROOT / "docs"
 ANEW = "run: python tests/test_docs_tables.py"
 READ_FROM = {"H": "History", "V": "Replica versions", "C": "Counters"}
 # The manual's site contains only files in docs/, so these stored figures are copied there.
-COPIED = {"partial-partitions.png": ROOT / "results/ci-partial-partitions/figures/table.png"}
+COPIED = {"partial-partitions.svg": ROOT / "results/ci-partial-partitions/plot.svg"}
 # a mark, perhaps with a seal, and what stands under it
 BETWEEN = re.compile(r"<!-- ([^\n]+?)(?:: ([0-9a-f]{8}))? -->\n(.*?)<!-- end -->", re.DOTALL)
 MARKED = [(page, *found) for page in PAGES[1:] for found in BETWEEN.findall(page.read_text())]
@@ -99,15 +100,16 @@ def servers() -> str:
 
 
 def scales() -> str:
-    """Tabulate the grid of the built-in partition sweep for each scale and cluster size."""
+    """Tabulate the grid of the built-in partition sweep by scale, cluster size and duration."""
     found = []
     for scale in GRIDS:
         sweep = build_partition_sweep(scale)
         seeds = f"{sweep.seeds} to {sweep.until.max_seeds}" if sweep.until else str(sweep.seeds)
-        for nodes, group in sorted(group_by(points(sweep), lambda point: point.nodes).items()):
-            seconds = dict.fromkeys(point.duration.removesuffix("s") for point in group)
-            labels = {point.variant.label for point in group}
-            found.append((f"`{scale}`", str(nodes), ", ".join(seconds), str(len(labels)), seeds))
+        counts = Counter((point.nodes, int(point.duration[:-1])) for point in points(sweep))
+        groups = group_by(sorted(counts), lambda place: (place[0], counts[place]))
+        for (nodes, count), places in groups.items():
+            seconds = ", ".join(str(duration) for _, duration in places)
+            found.append((f"`{scale}`", str(nodes), seconds, str(count), seeds))
     return rows(("`--scale`", "Nodes", "Partition durations (s)", "Configurations", "Seeds"), found)
 
 

@@ -136,7 +136,10 @@ class ClaimChecker:
         return outcome
 
     def complaint(self, scenario: Scenario, seed: int, name: str) -> str:
-        """Run a scenario unchanged, and return its violation of one claim, or ""."""
+        """Run a trial and return how it violates the claim `name`, or "" if the claim holds.
+
+        The result is also "" if the baseline policy `against` violates the claim in the same trial.
+        """
         promised = not self.named and name not in self.also
         complaint = run_and_check_claim(scenario, seed, name, self.promises if promised else None)
         if complaint and self.against:

@@ -339,7 +339,9 @@ class FakeLink:
         return [node.replica.peek(key) if node.up else None for node in self.trial.nodes]
 
     def transcript(self) -> str:
-        """Return the log of all messages, requests, responses, roles and faults as text."""
+        """Return a text log of the messages, client requests, partitions, crashes and restarts so
+        far.
+        """
         return "\n".join(self.log) + "\n"
 
     def history(self) -> list[Operation]:

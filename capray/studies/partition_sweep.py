@@ -7,9 +7,11 @@ leader in the majority. The report opens with the 60 s partition, because Redis 
 not failed over after 20 s and therefore lose no writes yet.
 
 At the `default` scale a point gets 3 seeds. It gets up to 8 if the 95% confidence interval of its
-availability is wider than 30 percentage points, which mostly happens in short partitions with few
-requests. The `ci` scale is a subset of `default`. The `full` scale adds configurations, cluster
-sizes and durations, including the 43 s and 90 s of GitHub's incidents in 2018 and 2012.
+availability is wider than 30 percentage points. All configurations meet the 60 s partition on 5
+nodes, and six of them also run at other durations and sizes. The `ci` scale has the same points with
+exactly 3 seeds. The `wide` scale runs every configuration at every duration. The `full` scale adds
+configurations, cluster sizes and durations, including the 43 s and 90 s of GitHub's incidents in
+2018 and 2012.
 
     python experiments/partition_sweep.py --scale ci
 """
@@ -225,7 +227,8 @@ VARIANTS = (*SET_UPS, *FURTHER)
 LARGE = ("rdbms", "zookeeper", "write-all", "cassandra")  # These policies also run on 25 nodes.
 AT_ALL_SIZES = tuple(variant.label for variant in VARIANTS if variant.policy in LARGE)
 ALL_DURATIONS = ("0s", "1s", "2s", "5s", "10s", "20s", "43s", "60s", "90s")
-# The configurations that also run on 9 nodes at the `ci` and `default` scales.
+# At the `ci` and `default` scales, only these configurations run at every duration and cluster size,
+# because the first seed of every point runs on actors and the sweep must end within 90 s.
 CORE = (
     "redis",
     "cassandra ONE, RF n",
@@ -248,13 +251,15 @@ def _grid(nodes: tuple[int, ...], *lengths: str, rate: float = 5, **more: Any) -
 
 # Trials run in this order. The 60 s partition on 5 nodes comes last, because the early preview of
 # the report runs that point separately.
+_MAIN_GRIDS = (
+    _grid((3, 9), "60s", labels=CORE),
+    _grid((5,), "0s", "20s", "40s", labels=CORE),
+    _grid((5,), "60s"),
+)
 GRIDS: dict[str, tuple[Grid, ...]] = {
-    "ci": (
-        _grid((3,), "60s", labels=_ON_THREE_NODES),
-        _grid((9,), "60s", labels=CORE),
-        _grid((5,), "0s", "20s", "40s", "60s"),
-    ),
-    "default": (
+    "ci": _MAIN_GRIDS,
+    "default": _MAIN_GRIDS,
+    "wide": (
         _grid((3,), "5s", "60s", labels=_ON_THREE_NODES),
         _grid((9,), "60s", labels=CORE),
         _grid((5,), "0s", "5s", "20s", "40s", "60s"),
@@ -265,7 +270,7 @@ GRIDS: dict[str, tuple[Grid, ...]] = {
         _grid((25,), "0s", "5s", "20s", "90s", rate=4, labels=AT_ALL_SIZES),
     ),
 }
-SEEDS = {"ci": 3, "default": 8, "full": 20}
+SEEDS = {"ci": 3, "default": 8, "wide": 3, "full": 20}
 FIRST_SEEDS = 3  # Every point gets at least this many seeds at the default scale.
 ENOUGH = SeedStoppingRule(measure="availability_during", width=0.3, max_seeds=SEEDS["default"])
 
@@ -275,7 +280,7 @@ def build_partition_sweep(scale: str, seeds: int | None = None) -> Sweep:
     seeds. Raises InputError if the scale is unknown."""
     if scale not in GRIDS:
         raise invalid_value("scale", scale, "one of " + ", ".join(GRIDS))
-    names = {"ci": "ci-partition-sweep", "full": "partition-sweep-full"}
+    names = {"ci": "ci-partition-sweep", "wide": "partition-sweep-wide", "full": "partition-sweep-full"}
     as_needed = scale == "default" and seeds is None
     first = FIRST_SEEDS if as_needed else SEEDS[scale]
     sweep = Sweep(

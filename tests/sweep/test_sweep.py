@@ -14,7 +14,7 @@ from capray.report.summary_by_database import pick_size_and_duration
 from capray.scenario.faults import draw_duration
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import NodeHost, WindowedTrial, decode_reports, encode
-from capray.studies.partition_sweep import GRIDS, SET_UPS, build_partition_sweep
+from capray.studies.partition_sweep import CORE, GRIDS, SET_UPS, build_partition_sweep
 from capray.sweep.grid import (
     Grid,
     Sweep,
@@ -211,10 +211,10 @@ def test_the_page_of_the_main_job_opens_with_every_store(scale):
     assert opened == (5, "60s") and all(variant in there for variant in SET_UPS)
 
 
-@pytest.mark.parametrize("scale", ["ci", "default"])
+@pytest.mark.parametrize("scale", ["ci", "default", "wide"])
 def test_the_main_job_has_a_40_second_partition_and_six_configurations_on_9_nodes(scale):
     job = points(build_partition_sweep(scale))
-    assert [p.variant for p in job if (p.nodes, p.duration) == (5, "40s")] == list(SET_UPS)
+    assert {p.variant.label for p in job if (p.nodes, p.duration) == (5, "40s")} >= set(CORE)
     assert [p.duration for p in job if p.nodes == 9] == ["60s"] * 6
     assert all(p.nodes == 5 for p in job if p.variant.label == "cassandra QUORUM, RF 3")
 

@@ -198,7 +198,11 @@ Seeds = Annotated[
     Option(help="The number of seeds for each grid point. The file or --scale sets the default."),
 ]
 Scale = Annotated[
-    str, Option(help="The size of the built-in sweep or of an experiment: ci, default or full.")
+    str,
+    Option(
+        help="The size of the built-in sweep or of an experiment: ci, default or full. `capray sweep` "
+        "also accepts wide, which runs every configuration at every partition duration."
+    ),
 ]
 UntilInterval = Annotated[
     str | None,

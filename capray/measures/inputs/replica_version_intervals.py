@@ -237,7 +237,11 @@ class KeyVersions:
         )
 
     def newest(self, node: int) -> list[Hashable]:
-        """Return a replica's newest values, or all its values if the key's updates commute."""
+        """Return the values that a replica holds and has not overwritten.
+
+        There are several values if the replica has concurrent siblings, or if it merges updates as
+        a CRDT does.
+        """
         replica = self.on.get(node)
         if replica is None:
             return []

@@ -74,7 +74,10 @@ class InnoDb(SessionServer):
         self.locks.interrupt(self.sessions.get(message.session), sql.MYSQL_INTERRUPTED)
 
     def _execute(self, session: Session, error: str = "") -> None:
-        """Run the session's statement, or run it again after a wait that ended with `error`."""
+        """Run the session's statement, or run it again after a lock wait.
+
+        If the wait ended with `error`, fail the statement instead.
+        """
         own, statement = session.transaction, session.statement
         if own is None or statement is None:
             return
