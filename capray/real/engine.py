@@ -27,9 +27,9 @@ from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import resolve_scenario
 
-# A node with its actor takes up to 7% of a core at 5 requests per second. Ten nodes per core
-# therefore leave about a third of the CPU time for bursts such as elections.
-NODES_PER_CORE = 10
+# A node with its actor takes up to 7% of a core at 5 requests per second. With ten nodes per
+# core, timers still fired up to 360 ms late in bursts, so the limit is half of that.
+NODES_PER_CORE = 5
 REQUESTS_PER_NODE = 10  # A node that sends more requests per second counts as several nodes.
 PROGRESS_INTERVAL_S = 0.5
 REAL = Site("real")

@@ -182,5 +182,5 @@ def test_batches_fill_the_cores_with_trials_of_similar_length():
     def keys(*limits):
         return [[job[0] for job in batch] for batch in split_into_batches(jobs, *limits)]
 
-    assert keys(1) == [[4], [0, 2], [3, 1]]
+    assert keys(2) == [[4], [0, 2], [3, 1]]
     assert keys(1, 3) == [[2, 4], [3, 1, 0]]

@@ -97,7 +97,8 @@ class Tally(msgspec.Struct, eq=False):
     """Counts of the operations that share one time segment, node and kind.
 
     `intended` counts the scheduled operations, `ok` those that succeeded before their deadline, and
-    `unanswered` those that got no response. `latencies` holds the latencies of the successful
+    `unanswered` those that timed out or have an unknown outcome.
+    `latencies` holds the latencies of the successful
     operations in microseconds.
     """
 
