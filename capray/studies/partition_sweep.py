@@ -280,7 +280,11 @@ def build_partition_sweep(scale: str, seeds: int | None = None) -> Sweep:
     seeds. Raises InputError if the scale is unknown."""
     if scale not in GRIDS:
         raise invalid_value("scale", scale, "one of " + ", ".join(GRIDS))
-    names = {"ci": "ci-partition-sweep", "wide": "partition-sweep-wide", "full": "partition-sweep-full"}
+    names = {
+        "ci": "ci-partition-sweep",
+        "wide": "partition-sweep-wide",
+        "full": "partition-sweep-full",
+    }
     as_needed = scale == "default" and seeds is None
     first = FIRST_SEEDS if as_needed else SEEDS[scale]
     sweep = Sweep(

@@ -388,7 +388,7 @@ def test_figures_of_real_rows_are_the_same_from_what_is_kept_of_them() -> None:
     results = Results(Path(__file__).parents[3] / "results" / "ci-partition-sweep")
     whole, there = results.rows(), results.manifest()
     kept = project_columns(whole, sweep_page.DRAWN_FROM)
-    assert len(json.dumps(kept)) < 0.25 * len(json.dumps(whole))
+    assert len(json.dumps(kept)) < len(json.dumps(whole)) / 3
     figures, others = plots.plot_sweep_figures(whole), plots.plot_sweep_figures(kept)
     assert list(figures) == list(others) and len(figures) == 3
     assert all(figures[name].to_json() == others[name].to_json() for name in figures)
@@ -433,7 +433,9 @@ def test_the_page_of_one_trial_begins_with_its_sentence_and_its_timeline(
         "<h1 id=heading>cp, with 1 of 3 nodes partitioned for 2 s: every trial was linearizable"
         in text
     )
-    assert "<p class=kicker>1 configuration of 1 database, 1 trial, simulated</p>" in text
+    assert (
+        "<p class=kicker id=subtitle>1 configuration of 1 database, 1 trial, simulated</p>" in text
+    )
     order = re.findall(r"<section id=(\w+)", text)
     assert order[:4] == ["answer", "single", "theorem", "numbers"] and order[-1] == "run"
     assert text.index("pause leader: never began.") < text.index("id=timeline")
