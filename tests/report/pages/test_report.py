@@ -433,9 +433,7 @@ def test_the_page_of_one_trial_begins_with_its_sentence_and_its_timeline(
         "<h1 id=heading>cp, with 1 of 3 nodes partitioned for 2 s: every trial was linearizable"
         in text
     )
-    assert (
-        "<p class=kicker id=subtitle>1 configuration of 1 database, 1 trial, simulated</p>" in text
-    )
+    assert "<p class=kicker>1 configuration of 1 database, 1 trial, simulated</p>" in text
     order = re.findall(r"<section id=(\w+)", text)
     assert order[:4] == ["answer", "single", "theorem", "numbers"] and order[-1] == "run"
     assert text.index("pause leader: never began.") < text.index("id=timeline")
