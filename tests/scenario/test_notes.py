@@ -178,3 +178,17 @@ def test_a_command_says_each_note_once_and_its_results_say_it_again(
     out, err = capsys.readouterr()
     assert not out and err.count("\n") == 1 and err.startswith("capray: note: setting heartbeat")
     assert len(errors.NOTED) == 1
+
+
+def test_notes_of_a_command_are_not_stored_with_later_results() -> None:
+    from capray.commands.terminal.exit_status import run_to_end
+    from capray.sweep.provenance import build_provenance
+
+    def command() -> None:
+        errors.warn_input("three nodes are assumed")
+        assert build_provenance(["abd"], {})["read as"] == "three nodes are assumed"
+
+    with warnings.catch_warnings(), pytest.raises(SystemExit) as stop:
+        run_to_end("capray", command)
+    assert stop.value.code == 0
+    assert "read as" not in build_provenance(["abd"], {})

@@ -15,7 +15,13 @@ from typing import NoReturn
 
 from capray.commands.terminal.stdout import MainThreadStdout
 from capray.commands.terminal.wrap_and_progress import fit_output_to_terminal
-from capray.errors import InputError, TrialsFailed, describe_write_error, install_warning_printer
+from capray.errors import (
+    NOTED,
+    InputError,
+    TrialsFailed,
+    describe_write_error,
+    install_warning_printer,
+)
 
 INTERRUPTED = 130
 EXTRAS = {"simpy": "bench", "kaleido": "png"}  # The extra that installs each optional module.
@@ -26,7 +32,13 @@ def run_to_end(name: str, work: Callable[[], int | None]) -> NoReturn:
     install_warning_printer()
     if isinstance(sys.stdout, io.TextIOWrapper):  # Escape characters that the locale cannot encode.
         sys.stdout.reconfigure(errors="backslashreplace")
-    with fit_output_to_terminal(), contextlib.redirect_stdout(MainThreadStdout()):
+    with (
+        fit_output_to_terminal(),
+        contextlib.redirect_stdout(MainThreadStdout()),
+        contextlib.ExitStack() as at_exit,
+    ):
+        # Otherwise this command's notes would be stored with later results of the same process.
+        at_exit.callback(NOTED.clear)
         try:
             status = work() or 0
             message = (
