@@ -84,7 +84,8 @@ class FakeLink:
     Attributes:
         now: The virtual time in microseconds.
         replies: The `Reply` to each completed request, by request id.
-        versions: The versions that the replicas have reported with `applied` and similar methods.
+        versions: Each change to a key's stored value that a replica has reported, for example by
+            calling `Replica.applied`.
         roles: The last role that each node announced.
         role_changes: All role announcements as (time, node, role).
         log: The lines of the transcript.

@@ -332,7 +332,10 @@ class Results:
     def writing(
         self, manifest: dict[str, Any], again: Again | None = None, fresh: bool = False
     ) -> Iterator[list[Row]]:
-        """Open the directory like `opened`, but yield the stored rows instead of their index."""
+        """Open the results directory for writing, and yield the rows of the trials stored so far.
+
+        The arguments are those of the method `opened`.
+        """
         with self.opened(manifest, again, fresh) as index:
             yield list(_read_at(self.trials_path, sorted(index.values())))
 

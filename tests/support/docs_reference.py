@@ -225,8 +225,9 @@ def policy_page(name: str) -> str:
 ## Settings
 
 Change a setting with `--set NAME=VALUE`, or in the `[settings]` table of a scenario. Write a
-duration with its unit, for example `200ms` or `10s`. Remote clients of this policy use the client
-library [`{library}`](../clients.md#{library}) by default.
+duration with its unit, for example `200ms` or `10s`. By default, remote clients of this policy
+choose a server and reconnect by the rules of the client library
+[`{library}`](../clients.md#{library}).
 
 {describe_settings(policy)}"""
 
