@@ -116,7 +116,10 @@ def read_version(database: Database) -> str:
 
 
 def choose_network(needs_relay: bool) -> str:
-    """Return `bridge` if that suffices and works on this machine, and otherwise `relay`."""
+    """Return `bridge` if that suffices and works on this machine, and otherwise `relay`.
+
+    Raises InputError if the relay is needed and the TUN device is not accessible.
+    """
     if not needs_relay and _run_isolated(("sh", "-c", BRIDGE_TEST)).returncode == 0:
         return "bridge"
     if os.access(TUN_DEVICE, os.R_OK | os.W_OK):

@@ -153,7 +153,8 @@ def loss_delay_us(pause: int, is_lost: Callable[[], bool], lasts: int = GIVE_UP_
     """Return the delay that packet loss adds to a TCP segment.
 
     Each time that `is_lost` returns True costs one retransmission timeout, which starts at `pause`
-    and doubles. The packet loss ends after `lasts` microseconds.
+    and doubles up to RTO_MAX_US. No further loss is counted once the delay reaches `lasts`
+    microseconds or GIVE_UP_US.
     """
     extra = 0
     while extra < min(GIVE_UP_US, lasts) and is_lost():

@@ -397,7 +397,7 @@ class _Run:
         return {**places[-1], **outcome}
 
     def totals(self) -> dict[str, Any]:
-        """Return the manifest's fields that say where the directory's trials ran."""
+        """Return the manifest's counts of where the trials ran and how many were cross-checked."""
         self.log.adopt(self.index, self.earlier_engine)
         return self.log.totals(self.index)
 

@@ -82,7 +82,11 @@ class Branches:
             os._exit(0)  # Skip the exit handlers and buffers that were inherited from the parent.
 
     def _run_fork(self, luck: int, scheduled: bool) -> int | str:
-        """Continue the trial in the child process, and return the count or an error's text."""
+        """Continue the trial in the child process with the new seed `luck`.
+
+        Return the number of bad outcomes, such as lost writes, or the text of an error. Faults that
+        have not begun are cancelled unless `scheduled` is true.
+        """
         trial = self.trial
         try:
             reseed_trial(trial, luck)

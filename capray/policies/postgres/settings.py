@@ -80,7 +80,10 @@ class PostgresSettings(ServerSettings, frozen=True):
 
     @property
     def names(self) -> Names | None:
-        """The parsed value of synchronous_standby_names, or None if the value is empty."""
+        """The parsed value of synchronous_standby_names.
+
+        An empty value means `*` if `synchronous` is set, and otherwise gives None.
+        """
         return parse(self.synchronous_standby_names or ("*" if self.synchronous else ""))
 
     @property

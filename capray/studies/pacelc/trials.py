@@ -319,7 +319,8 @@ class PacelcPoint(NamedTuple):
         """Whether the measured class equals the published class.
 
         The result is None if the only difference is a published EL that no trial showed, because
-        the absence of a violation does not prove consistency.
+        the absence of a violation does not prove consistency. The result is also None if either
+        class is missing.
         """
         published = self.pattern.published
         if published is None or self.measured is None:

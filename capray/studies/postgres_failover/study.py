@@ -204,9 +204,10 @@ def count_lost_writes(record: Record, primary: int) -> int:
 
 
 def rejoin_time_s(record: Record, ended: int) -> float | None:
-    """Return the seconds from the end of the fault until the affected server has a newer write.
+    """Return the seconds from the end of the fault until the affected server has caught up.
 
-    Return None if that server never catches up.
+    The server has caught up when it stores a write that was invoked after the time `ended`. Return
+    None if that never happens.
     """
     struck = [min(fault.groups, key=len, default=fault.nodes) for fault in record.faults]
     server = next((node for nodes in struck for node in nodes if node < TOGETHER), 0)
