@@ -237,13 +237,13 @@ def check(
         budget: The number of states that a search may explore before it gives up.
 
     Returns:
-        A `Verdict` whose `status` is `valid`, `invalid` or `unknown`. An invalid verdict has
-        `evidence`. The status is `unknown` if the budget ran out or if the level cannot be decided
-        for this kind of history.
+        A `Verdict` whose `status` is `valid`, `invalid` or `unknown`. An invalid verdict shows the
+        violation in its field `evidence`. The status is `unknown` if the search reached its limit
+        of states or if the consistency level cannot be decided for this kind of history.
 
     Raises:
-        InputError: The level or the model is unknown, no model fits the operations, or a
-            transaction is malformed.
+        InputError: The consistency level or the data type is unknown, no data type fits the
+            operations, or a transaction is malformed.
 
     Example:
         >>> from capray import simulate

@@ -26,9 +26,10 @@ def simulate_faults(
         seed: The first of the seeds with which each fault is simulated.
 
     Returns:
-        The fields of `config`, and `faults` (one dict per row of the table), `summary` (a sentence
-        about the worst row), `fix` (a verified change of settings, or None) and `violations` (one
-        sentence per violated condition).
+        A dict with the fields of the given `ClusterConfig` and four more entries. The entry
+        `faults` has one dict per row of the table of faults that the command prints, and `summary`
+        is a sentence about the worst row. The entry `fix` is a verified change of settings, or
+        None. The entry `violations` has one sentence per violated condition.
 
     Raises:
         InputError: A condition or a setting is not valid.

@@ -13,19 +13,24 @@ ASSUMED_NODES = 3
 
 
 class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """A cluster as its configuration files describe it. `read_config` returns this class.
+    """A cluster as its configuration files describe it, returned by the function `read_config`.
 
-    A `ClusterConfig` holds no password, address or line of the files.
+    A `ClusterConfig` holds no password, network address or verbatim line from the configuration
+    files.
 
     Attributes:
         policy: The name of the policy that models the product.
         nodes: The number of nodes.
         settings: The policy's settings, as a scenario takes them.
-        used: The file and the key that provided each setting, or "override" if the user gave it.
-        not_modelled: The keys that affect behaviour under faults but have no effect in the model.
-        unreadable: The needed keys whose values are placeholders or are invalid.
-        ignored: The names of the other keys, except names that might reveal a secret.
-        notes: The assumptions that capray made, as sentences.
+        used: The configuration file and the key that provided each setting, or "override" if the
+            user gave it.
+        not_modelled: The configuration keys that affect the real database under faults but have no
+            effect in capray's model.
+        unreadable: The configuration keys that the model needs but whose values are placeholders or
+            are invalid.
+        ignored: The names of the remaining configuration keys, except names that might reveal a
+            secret.
+        notes: The assumptions that capray made when it read the configuration files, as sentences.
 
     >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
     >>> simulate(config.scenario(duration="1s"), seed=1).nodes

@@ -55,11 +55,12 @@ def read_config(
         settings: Settings that override the files, under capray's names or the product's names.
 
     Returns:
-        The policy, nodes and settings, with the keys that were used and the assumptions made.
+        A `ClusterConfig` with the policy, the number of nodes and the settings. It also lists the
+        configuration keys that capray used and the assumptions that capray made.
 
     Raises:
-        InputError: A file cannot be read or exceeds a limit, no product is recognized, or a needed
-            key holds a placeholder.
+        InputError: A file cannot be read or exceeds one of capray's input limits, no database
+            product is recognized, or a configuration key that the model needs holds a placeholder.
 
     >>> import pathlib, tempfile
     >>> with tempfile.TemporaryDirectory() as directory:

@@ -256,13 +256,14 @@ class Cluster:
 
     # ---- what goes wrong -------------------------------------------------------------------------
     def begin(self, fault: Fault) -> int:
-        """Start any fault now. The fault lasts until `end` is called.
+        """Start a fault of any kind now. The fault lasts until `Cluster.end` is called.
 
         Args:
-            fault: The fault, whose start time, duration and trigger are ignored.
+            fault: The fault to start. The fault's own start time, duration and triggering event are
+                ignored.
 
         Returns:
-            The fault's number, which `end` takes.
+            A number that identifies the fault. Pass the number to `Cluster.end` to end the fault.
         """
         scenario, changes = self.scenario, self.scenario.policy_class.member_changes
         fault = _lasting(fault).numbered(scenario.nodes, scenario.regions)
@@ -298,7 +299,7 @@ class Cluster:
         self.engine.advance(self.now)
 
     def partition(self, groups: str) -> Cluster:
-        """Partition the network. Several partitions add up until `heal` is called.
+        """Partition the network. Earlier partitions stay in effect until `Cluster.heal` is called.
 
         Args:
             groups: The sides, such as `"0,1|2,3,4"`, or a topology such as `"isolate-leader"`.
@@ -417,13 +418,13 @@ class Cluster:
 
     @property
     def history(self) -> list[Operation]:
-        """All operations so far in the order of their invocation, which is what the checkers
-        take.
-        """
+        """All client operations so far, in order of invocation, as input for `capray.check`."""
         return self.record().history
 
     def record(self) -> Record:
-        """Return the trial's record up to now, with its history, faults, versions and counters."""
+        """Return the trial's `Record` so far, with the client operations, the faults, the effect of
+        each write on each replica, and counters such as the number of messages.
+        """
         return self.engine.record(self.now)
 
     def close(self) -> None:

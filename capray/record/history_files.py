@@ -107,12 +107,13 @@ def read_history(path: str | Path, columns: Mapping[str, str] = NO_COLUMNS) -> l
 
     Args:
         path: The file, or the directory of a Jepsen run that contains `history.edn`.
-        columns: The file's names for capray's fields if they are unusual, for example `{"process":
-            "who"}`.
+        columns: A map from capray's field names to the names that the file uses, if those are
+            unusual, for example `{"process": "who"}`.
 
     Returns:
-        The operations. Rows that hold whole operations keep the file's order. Separate invocation
-        and completion events are paired and returned in order of invocation.
+        The operations. If each row of the file holds a whole operation, the operations keep the
+        file's order. Separate invocation and completion events are paired and returned in order of
+        invocation.
 
     Raises:
         InputError: The file cannot be read or the history is malformed. For example, a field is

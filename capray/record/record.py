@@ -35,14 +35,15 @@ class Operation(
         result: The response, such as the value that a read returned.
         invoke: The time of the invocation.
         complete: The time of the completion, or None if `type` is `info`.
-        type: The type is `ok` if the operation took effect, and `fail` if it had no effect. `info`
-            means that the outcome is unknown, so the operation may take effect at any time after
-            `invoke`, or never.
+        type: The type is `ok` if the operation took effect, and `fail` if it had no effect. The
+            type `info` means that the outcome is unknown, so the operation may take effect at any
+            time after its invocation, or never.
         intended: The time at which the open-loop workload scheduled the request. Latency counts
             from the scheduled time.
         deadline: The time at which the client stops waiting for a response.
         error: The reason why the operation did not succeed.
-        final: Whether this is one of the final reads at the end of a trial.
+        final: Whether the operation is one of the reads that check every key after the workload has
+            ended.
         session: The index of the remote client, if clients can connect to several servers.
         ts: The timestamp that the database assigned to the operation, if any.
 
@@ -221,7 +222,7 @@ class Record(msgspec.Struct, kw_only=True):
         policy: The name of the policy.
         nodes: The number of nodes.
         seed: The random seed.
-        scenario: The digest of the trial's scenario.
+        scenario: The hash that identifies the trial's scenario.
         history: The operations of the clients.
         faults: The faults as they occurred.
         versions: The effect of each write on each replica, or None if that is unknown, as for a
@@ -231,9 +232,10 @@ class Record(msgspec.Struct, kw_only=True):
         end: The time at which the trial ended.
         trace: The messages in the time window that the scenario asked to trace.
         roles: The role changes as (time, node, role), or None if the policy has no leaders.
-        whole: The periods in which a flapping partition let all messages through, as (index of the
-            fault, start, end).
-        visitors: The remote clients, indexed by `Operation.session`.
+        whole: The periods in which a flapping (repeatedly healing) network partition let all
+            messages through, as (index of the fault, start, end).
+        visitors: The clients that connect to the servers over the network. An operation's field
+            `session` is an index into this sequence.
         members: The nodes' reports of membership changes.
         regions: The names of the regions. Node `i` is in region `i % len(regions)`.
         real: The conditions of a trial on real servers, or None for a simulated trial.
@@ -265,8 +267,8 @@ class Record(msgspec.Struct, kw_only=True):
     def digest(self) -> str:
         """Return a hash of the record, which is the same on every simulation engine and machine.
 
-        The hash covers the fields from `policy` to `end`, and leaves out `trace` and the later
-        fields.
+        The hash covers the record's fields from `policy` to `end`, in the order in which the class
+        declares them. It leaves out the field `trace` and all later fields.
 
         Returns:
             The BLAKE2b-128 hash of the canonical MessagePack encoding, as 32 hexadecimal digits.

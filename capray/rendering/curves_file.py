@@ -43,8 +43,9 @@ def plot_curves(
     """Plot a sweep's metrics against every axis that the sweep varies.
 
     The figure has one row of panels for the partition duration, one for the cluster size and one
-    for each setting in `Grid.over`. Each point is a mean over seeds with its 95% confidence
-    interval. The numbers are written beside the figure, in a file that ends in `.csv`.
+    for each additional setting that the sweep varies (`Grid.over`). Each point is a mean over seeds
+    with its 95% confidence interval. The numbers are written beside the figure, in a file that ends
+    in `.csv`.
 
     Args:
         results: A results directory, or the rows that `run_sweep` returns.
@@ -56,9 +57,9 @@ def plot_curves(
         title: The title of the figure.
         dark: Whether a picture is drawn for a dark background. An HTML page follows the browser's
             colour scheme.
-        real: The results of the same sweep with `--engine real`. Each real trial is drawn as a
-            marker, and `results` is drawn as lines. Plotting real trials needs a picture format,
-            not `.html`.
+        real: The results of the same sweep with `--engine real`. Each trial on real servers is
+            drawn as a marker, and the simulated results are drawn as lines. Plotting real trials
+            needs a picture format, not `.html`.
 
     Returns:
         The path of the figure.

@@ -116,15 +116,15 @@ def save_figures(
 ) -> list[Path]:
     """Write the figures of a results directory into its `figures/` folder.
 
-    The data of the standard figures, or the answers of a study, are written beside the figures as
-    CSV.
+    The data of the standard figures, or the results that a study computed, are written beside the
+    figures as CSV.
 
     Args:
         directory: A results directory.
         formats: Any of `svg`, `pdf` and `png`. Without a format, only the CSV files are written.
-            The curves and the dot figure can be written as SVG without further packages. All other
-            images need the extra `png`, and a note lists the SVG files that were skipped because
-            the extra is missing.
+            The line plots of the metrics and the dot chart of request outcomes can be written as
+            SVG without further packages. All other images need capray's optional extra `png`. A
+            note lists the SVG files that were skipped because the extra is missing.
         width: The width of each figure in points, for example the width of a column in a paper.
         font: The font family of the figures' text.
 
@@ -132,7 +132,8 @@ def save_figures(
         The paths of the files that were written.
 
     Raises:
-        InputError: A format or the width is invalid, or the extra `png` is needed but missing.
+        InputError: A format or the width is invalid, or capray's optional extra `png` is needed but
+            is not installed.
 
     Example:
         >>> "curves.csv" in [file.name for file in save_figures("results/mine")]
@@ -261,9 +262,11 @@ def draw(
 
     Args:
         directory: A results directory with at least one finished trial.
-        known: A cache of records by digest, which avoids replaying those trials for the timelines.
-        ended: A function that blocks until a running sweep has written its final manifest. The
-            function lets the report be rendered while the sweep is still writing its tables.
+        known: A cache of trial records, keyed by each record's hash. A cached trial does not have
+            to be simulated again to draw its timeline.
+        ended: A function that blocks until a running sweep has written its final manifest.json.
+            Passing the function lets the report be rendered while the sweep is still writing its
+            tables.
 
     Returns:
         The path of the report, which is `report.html` in the directory.

@@ -16,7 +16,8 @@ class Change(msgspec.Struct, frozen=True, array_like=True, gc=False):
         what: `add`, `remove`, `replace` or `force-new-cluster`. The value `force-new-cluster` tells
             the receiving node to continue as a cluster of one node.
         node: The node to add, remove or replace.
-        by: The node that replaces `node`, or -1 if `what` is not `replace`.
+        by: The node that takes the place of the replaced node, or -1 if the change is not a
+            replacement.
 
     Example:
         >>> Change(fault=0, what="replace", node=1, by=3).newcomer

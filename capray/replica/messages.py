@@ -34,13 +34,14 @@ class Message(msgspec.Struct, frozen=True, array_like=True, tag=True, gc=False):
         size: The nominal size on the wire in bytes. Make `size` a property if the size depends on
             the fields.
         client: Whether the message travels between a client library and a server. A network
-            partition spares a message between a client and a server if the clients are placed
-            outside the partition. A client's message belongs to the client's own connection, so it
-            is still delivered after the two nodes have closed the connection between them. A
-            `CONTROL` message represents a TCP SYN, and is not treated as part of that connection.
-        between_servers: Set `between_servers` as well as `client` if a server sends the message as
-            a client of another server, as a failover manager does. A network partition stops a
-            message with `between_servers` wherever the clients are placed.
+            partition does not block a message between a client and a server if the scenario places
+            the clients outside the partition. A client's message belongs to the client's own
+            connection, so it is still delivered after the two nodes have closed the connection
+            between them. A client's message of the kind `CONTROL` represents a TCP SYN, and is not
+            treated as part of the client's connection.
+        between_servers: Set both this flag and the flag `client` if a server sends the message as a
+            client of another server, as a failover manager does. A network partition blocks a
+            message that has the flag `between_servers`, regardless of where the clients are placed.
 
     Example:
         >>> class Put(Message, frozen=True):
@@ -59,9 +60,10 @@ class Message(msgspec.Struct, frozen=True, array_like=True, tag=True, gc=False):
 class Notice(msgspec.Struct, frozen=True, array_like=True, tag="notice of a connection", gc=False):
     """A notification to a node that one of its TCP connections has opened or closed.
 
-    `name` and `epoch` identify the connection. For the node that connected, `hung_up` is the number
-    of connections of this name that the node had closed before. In all other notices, `hung_up` is
-    -1.
+    A notice identifies its connection by the fields `name` and `epoch`, where the epoch is a
+    counter that distinguishes successive connections of the same name. In a notice to the node that
+    opened the connection, the field `hung_up` is the number of connections of this name that the
+    node had closed before. In all other notices, the field `hung_up` is -1.
     """
 
     epoch: int
@@ -92,8 +94,8 @@ class Request(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     Attributes:
         id: The number to pass to `Replica.reply`. The number is unique on the receiving node.
-        f: The operation, which is `read`, `write`, or an operation that the policy declares in
-            `Replica.deletes`, `Replica.keeps_logs` or `Replica.answers`.
+        f: The operation, which is `read`, `write`, or a further operation that the policy declares
+            with the method `Replica.deletes`, `Replica.keeps_logs` or `Replica.answers`.
         key: The key to read or write.
         value: The value to write, or None for a read. The workload writes each value only once in a
             trial, and never writes None.
@@ -103,8 +105,8 @@ class Request(msgspec.Struct, frozen=True, array_like=True, gc=False):
             real protocol passes the deadline to the server, as etcd's protocol does.
         level: The requested consistency level, or "" for the policy's own setting.
         to: The server that a remote client must use, or -1 if its library chooses.
-        once: Whether this is a single manual request, such as a step of a story, and not part of a
-            running application's load.
+        once: Whether this is a single manual request, such as a step of a scripted scenario (a
+            story), and not part of a running application's load.
 
     Example:
         >>> Request(id=1, f="write", key="x", value=7, session=0).value
@@ -127,15 +129,16 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     Give each field of the subclass a default and a description that states its meaning, its unit
     and the source of the default. The description is either a line `name: text` in the docstring of
-    the class or `Annotated[type, msgspec.Meta(description=...)]`. Use `Literal[...]` for choices.
-    Durations are integer microseconds, and their names end in `_us`. Users write durations with a
-    unit and without the suffix, as in `--set read_timeout=5s`.
+    the class or `Annotated[type, msgspec.Meta(description=...)]`. Use `Literal[...]` for choices. A
+    setting that holds a duration is an integer number of microseconds, and its name ends in `_us`.
+    Users leave out the suffix `_us` and write the duration with a unit, as in `--set
+    read_timeout=5s`.
 
     Attributes:
         usual: The settings that `capray choose` varies, each with its common values as a user types
-            them. If several values give the same result, the first value is reported. Settings that
-            change together share a key, as in `"r w": ("1 1", "2 2")`. A single value means that
-            nearly all deployments use that value.
+            them. If several values of a setting give the same result, `capray choose` reports the
+            first of them. Settings that change together share one dictionary key, as in `"r w": ("1
+            1", "2 2")`. List only one value for a setting if nearly all deployments use that value.
 
     Example:
         >>> class MySettings(Settings, frozen=True):
@@ -162,7 +165,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         return ()
 
     def in_regions(self, regions: int) -> Settings:
-        """Adapt these settings to the link's regions, for a policy that places data by region.
+        """Adapt these settings to the network's regions, for a policy that places data by region.
 
         Args:
             regions: The number of regions, or 0 if the link has none. Node `i` is in region `i %

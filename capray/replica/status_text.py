@@ -12,18 +12,21 @@ import msgspec
 class Doing(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A description of a replica's current activity, as `Replica.doing` returns it.
 
-    Only `says` is required. The numbers let `capray play` explain why a request succeeds or fails.
+    Only the field `says`, which describes the activity in words, is required. The numeric fields
+    let `capray play` explain why a request succeeds or fails. The node counts in the fields
     `needs`, `reads` and `writes` include the replica itself.
 
     Attributes:
-        says: A sentence without its subject and full stop. `{2}` is replaced by node 2's name.
+        says: The replica's activity, as a sentence without its subject and full stop. A placeholder
+            such as `{2}` is replaced by the name of that node.
         awaits: The peers from which the replica is waiting for a response.
         alive: The nodes that the replica considers alive, including itself, or None if the replica
             keeps no such list.
         needs: How many nodes must agree to finish the current request or election.
-        more: How many other nodes must still respond, as an alternative to `needs`.
-        reads: How many nodes must agree to serve a new read. If `writes` is 0, `awaits` names the
-            node that handles writes.
+        more: How many other nodes must still respond. Set this field as an alternative to the total
+            count in the field `needs`.
+        reads: How many nodes must agree to serve a new read. If the field `writes` is 0, the field
+            `awaits` names the node that handles writes.
         writes: How many nodes must agree to serve a new write.
         copies: The number of replicas of each key, if not every node stores every key.
         lacks: The condition that the current election is meant to end, such as "has no leader".

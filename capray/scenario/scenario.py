@@ -76,9 +76,10 @@ class Scenario(
 ):
     """The description of a trial: a policy, a cluster, a workload and a fault schedule.
 
-    Clients send requests until `duration_us`. After a quiet period, every node reads every key of
-    the workload, and the trial ends one client timeout later. A scenario with only scheduled
-    requests has no final reads of the keys. Call `resolved` to validate a scenario.
+    Clients send requests for the time given in the field `duration_us`. After a further period
+    without requests, every node reads every key of the workload, and the trial ends one client
+    timeout later. A scenario that has only requests at fixed times has no such final reads. Call
+    the method `resolved` to validate a scenario.
 
     Attributes:
         policy: The name of a built-in policy, or `module:Class` for your own.
@@ -95,7 +96,8 @@ class Scenario(
             after the last fault has ended, or after 30 s if there are no faults.
         quiet_us: The time between the end of the workload and the final reads.
         cut_mode: What a network partition does to messages, which is `drop`, `deliver`, `hold` or
-            `tcp`. The default, `policy`, means `tcp` on TCP and `drop` on datagrams.
+            `tcp`. The default value, `policy`, selects `tcp` if the nodes communicate over TCP and
+            `drop` if they use datagrams.
         service_us: The time that a node needs to process each message and request.
         clock_offset_us: The offset of each node's clock from true time.
         clock_drift_ppm: The drift of each node's clock in parts per million.
@@ -378,8 +380,8 @@ class Scenario(
         return msgspec.structs.replace(load, rate=self.rates[host], read_share=share)
 
     def replica_on(self, host: int, stream: Stream) -> Replica:
-        """Create the state machine for `host`: a replica on a node, or a remote client's
-        library.
+        """Create the object that runs on a simulated host, which is a replica if the host is a node
+        and a client library if the host is a remote client.
         """
         if host >= self.nodes:
             visitor = self.visitors[host - self.nodes]
@@ -397,7 +399,8 @@ class Scenario(
     def places(self, src: int, dst: int) -> tuple[int, int]:
         """Return the two nodes whose regions determine the latency between two hosts.
 
-        A remote client is in the region of its `beside` node, or else in the region of node 0.
+        A remote client is in the region of the node that its field `beside` names. If the field
+        names no node, the client is in the region of node 0.
         """
         if not self.clients:
             return src, dst
@@ -483,8 +486,9 @@ class Scenario(
     def digest(self) -> str:
         """Return a hash that identifies the scenario, as 32 hexadecimal digits of BLAKE2b.
 
-        The hash covers only fields that differ from their defaults, so a new field does not change
-        existing digests. `trace_us` is left out because it does not affect the trial.
+        The hash covers only fields that differ from their defaults, so adding a field to capray
+        does not change existing hashes. The field `trace_us` is left out, because tracing messages
+        does not affect the trial.
         """
         return self._digest
 

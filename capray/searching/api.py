@@ -70,16 +70,16 @@ def search(
 
     Args:
         policy: The policy's name or class.
-        claims: The properties to check. Each property is a name such as `"linearizable"`, a story
-            expectation such as `"gap_write < 3s"`, or a custom function. The default is the
-            policy's own guarantees.
+        claims: The properties to check. Each property is a name such as `"linearizable"`, a
+            condition on a metric as scripted scenarios (stories) write it, such as `"gap_write <
+            3s"`, or a custom function. The default is the policy's own guarantees.
         budget: The wall-clock time for searching and minimizing.
-        schedules: The maximum number of schedules to try. A number above 0 replaces the time limit
-            `budget`.
+        schedules: The maximum number of fault schedules to try. A number above 0 replaces the time
+            limit in the argument `budget`.
         faults: The kinds of fault to inject, among `cut`, `crash`, `power`, `pause`, `slow`,
-            `clock`, `link`, `disk-full` and `members`. The default is every kind under which the
-            policy guarantees something, except `members`.
-        also: Further properties to check, in addition to `claims` or its default.
+            `clock`, `link`, `disk-full` and `members`. The default is every kind of fault under
+            which the policy guarantees some property, except membership changes (`members`).
+        also: Further properties to check, in addition to those that the argument `claims` selects.
         against: A baseline policy, such as your previous version. A violation counts only if the
             baseline passes the same schedule.
         seed: The seed of the search. The same seed tries the same schedules.
@@ -94,7 +94,7 @@ def search(
         The first counterexample for each violated property, minimized.
 
     Raises:
-        InputError: An argument is invalid, or a claim needs a metric that no trial has.
+        InputError: An argument is invalid, or a property to check needs a metric that no trial has.
 
     >>> search("abd", ["linearizable"], schedules=3)
     []
@@ -251,7 +251,9 @@ def withstands(
     schedules: int = 100,
     **more: Any,
 ) -> None:
-    """Assert that a policy passes a search, for use in a test suite.
+    """Assert that a search of random fault schedules finds no violation of a policy's guarantees.
+
+    Use this function in a test suite.
 
     The search is deterministic, so the same seed tries the same schedules each time.
 

@@ -64,10 +64,11 @@ class Reply(msgspec.Struct, frozen=True):
 class FakeLink:
     """A cluster of one policy's replicas that a unit test drives step by step.
 
-    Virtual time advances only in `run`, `run_for` and `wait`. If the policy uses TCP, all default
-    connections are open at the start, and a partition holds messages until `heal` unless a side
-    closes the connection. If the policy uses datagrams, a partition drops messages. For uneven
-    latency or loss, override `latency` and `loses` in a subclass.
+    Virtual time advances only during calls of the methods `run`, `run_for` and `wait`. If the
+    policy uses TCP, the default connection between each pair of nodes is open at the start. A
+    network partition delays TCP messages until the test calls `heal`, unless either node closes the
+    connection. If the policy uses datagrams, a partition drops messages. To vary the latency or to
+    lose individual messages, override the methods `latency` and `loses` in a subclass.
 
     Messages and journal records pass through MessagePack, as between real processes. Any method
     that runs the policy raises `ContractError` if a message or a record cannot be encoded, or if
@@ -88,7 +89,8 @@ class FakeLink:
             calling `Replica.applied`.
         roles: The last role that each node announced.
         role_changes: All role announcements as (time, node, role).
-        log: The lines of the transcript.
+        log: The lines of the text log of messages, requests and faults, which the method
+            `transcript` returns.
 
     Raises:
         InputError: An argument or a setting is invalid.
@@ -169,16 +171,19 @@ class FakeLink:
 
     # ---- for subclasses --------------------------------------------------------------------------
     def latency(self, src: int, dst: int, message: Message) -> int:
-        """Return a message's one-way latency in microseconds. Override this for uneven links.
+        """Return a message's one-way latency in microseconds.
 
-        TCP connections preserve the order of messages whatever `latency` returns.
+        Override this method to give links different latencies.
+
+        TCP connections preserve the order of messages, even if this method gives a later message a
+        shorter latency.
         """
         return self.latency_us
 
     def loses(self, src: int, dst: int, message: Message) -> bool:
-        """Return whether a message is lost. Override `loses` to lose datagrams.
+        """Return whether a message is lost. Override this method to simulate packet loss.
 
-        Do not lose messages of a TCP policy, because real TCP would retransmit them.
+        Do not drop the messages of a policy that uses TCP, because real TCP would retransmit them.
         """
         return False
 
@@ -197,7 +202,8 @@ class FakeLink:
             timeout_us: The value of `Request.timeout_us`. The client itself never times out.
 
         Returns:
-            The request id, for `wait` and `replies`.
+            The request id, which you can pass to the method `wait` or look up in the attribute
+            `replies`.
 
         Raises:
             InputError: The node does not exist.
@@ -236,14 +242,15 @@ class FakeLink:
         """Run the cluster until a request has a response.
 
         Args:
-            request_id: The id that `request` returned.
+            request_id: The id that the method `request` returned.
             limit_us: The longest time to wait, in virtual microseconds.
 
         Returns:
             The response.
 
         Raises:
-            AssertionError: No response arrived in time. The message includes the transcript.
+            AssertionError: No response arrived in time. The error message includes the cluster's
+                log of messages, requests and faults.
         """
         end = self.now + limit_us
         while request_id not in self.replies:
@@ -258,8 +265,8 @@ class FakeLink:
 
         Args:
             groups: The sides, as in `"0|1,2"` or `[[0], [1, 2]]`. Other nodes form one more side.
-            mode: `hold` delivers blocked messages after `heal`, and `drop` loses them. The default
-                is `hold` for TCP and `drop` for datagrams.
+            mode: The mode `hold` delivers blocked messages after the partition heals, and the mode
+                `drop` loses them. The default is `hold` for TCP and `drop` for datagrams.
 
         Raises:
             InputError: The groups or the mode are invalid.
@@ -276,7 +283,11 @@ class FakeLink:
         self._cut(apart, mode)
 
     def cut_one_way(self, src: int, dst: int, mode: Mode | None = None) -> None:
-        """Block messages from `src` to `dst` only. `mode` has the same meaning as in `cut`."""
+        """Block messages from `src` to `dst` only.
+
+        The argument `mode` is `hold` to deliver the blocked messages after the partition heals, or
+        `drop` to lose them.
+        """
         self.note(f"cut {src} -> {dst}")
         self._cut([(self._named(src), self._named(dst))], mode)
 
@@ -290,8 +301,8 @@ class FakeLink:
     def crash(self, node: int, host: bool = False) -> None:
         """Crash a node, which loses its memory and its timers.
 
-        The node's pending writes end with the outcome `info`, and its pending reads end with
-        `fail`.
+        The node's pending writes end with the outcome `info` (unknown), and its pending reads end
+        with `fail`.
 
         Args:
             node: The node to crash.
@@ -336,7 +347,9 @@ class FakeLink:
         return list(self.trial.nodes[self._named(node)].disk.journal)
 
     def values(self, key: str) -> list[Any]:
-        """Return each node's `peek(key)`, with None for a crashed node."""
+        """Return each node's current value for `key` (`Replica.peek`), or None for a crashed
+        node.
+        """
         return [node.replica.peek(key) if node.up else None for node in self.trial.nodes]
 
     def transcript(self) -> str:
@@ -348,8 +361,8 @@ class FakeLink:
     def history(self) -> list[Operation]:
         """Return the clients' operations in order of invocation, for `capray.check`.
 
-        A pending write has the outcome `info`, and a pending read has the outcome `fail`. Each
-        session on each node is a separate process.
+        A pending write has the outcome `info` (unknown), and a pending read has the outcome `fail`.
+        Each client session on each node appears in the history as a separate client process.
         """
         operations: dict[int, Operation] = {}
         for client in self.clients:
@@ -362,7 +375,7 @@ class FakeLink:
 
     # ---- Callbacks from the network and the clients ----------------------------------------------
     def note(self, text: str) -> None:
-        """Add a line to the transcript."""
+        """Add a line to the cluster's text log, which the method `transcript` returns."""
         self.log.append(f"{self.now // 1000:>5}.{self.now % 1000:03}ms {text}")
 
     def through_messagepack(self, message: Message) -> Message:

@@ -54,7 +54,8 @@ def known_measures() -> tuple[str, ...]:
 
 
 class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """A rule that adds seeds to a point until a metric's 95% confidence interval is narrow enough.
+    """A rule that runs more seeds at a grid point until a metric's 95% confidence interval is
+    narrow enough.
 
     The rule stops when the interval of `measure` is at most `width` wide (in the metric's unit) or
     the point has `max_seeds` seeds. With a width of 0, a point gets all remaining seeds at once if

@@ -59,8 +59,8 @@ class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
         policy: The name of a built-in policy, or `module:Class` for a custom policy.
         settings: The policy's settings. The value `"nodes"` stands for the cluster size.
         shape: The partition topology, or `"none"` for no partition.
-        base: Scenario fields for this configuration only. The configuration's fields override the
-            `base` of the grid and of the sweep.
+        base: Scenario fields for this configuration only. The configuration's scenario fields
+            override those in `Grid.base` and `Sweep.base`.
         note: A remark for the report, such as what theory predicts for this configuration.
         name: The display name in figures and reports, which defaults to the label. `{nodes}` and
             `{majority}` are replaced with the cluster size and the size of a majority.
@@ -89,7 +89,8 @@ class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
             nodes: The cluster size, which determines the values of `{nodes}` and `{majority}`.
 
         Returns:
-            `name` with its placeholders replaced, or `label` if `name` is empty.
+            The configuration's field `name` with its placeholders replaced, or the configuration's
+            label if the name is empty.
         """
         numbers = {"{nodes}": nodes, "{majority}": majority(nodes)}
         name = self.name
@@ -107,8 +108,8 @@ class Grid(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             or the name of a distribution of published production measurements. `"0s"` means no
             partition.
         labels: The labels of the configurations to run. By default, all configurations run.
-        base: Scenario fields for this grid only. The grid's fields override the `base` of the
-            sweep.
+        base: Scenario fields for this grid only. The grid's scenario fields override those in
+            `Sweep.base`.
         over: Additional axes. Each axis maps the name of a policy setting or scenario field to its
             values, and every combination of values is run.
 
@@ -131,14 +132,14 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         name: The name of the sweep, which is stored in its manifest.
         variants: The configurations to compare.
         grids: The cluster sizes and partition durations at which the configurations run.
-        seeds: The number of trials at each point, each with its own seed.
-        first_seed: The seed of the first trial at each point. The seeds of later trials count up
-            from `first_seed`.
+        seeds: The number of trials at each point of the sweep's grid, each with its own seed.
+        first_seed: The seed of the first trial at each grid point. The seeds of later trials count
+            up from `first_seed`.
         at_us: The time at which the partition starts, in microseconds.
         after_us: How long clients keep sending requests after the partition heals, in microseconds.
         base: Scenario fields for all trials, such as the workload or the link.
-        until: An optional rule that adds seeds to a point until a confidence interval is narrow
-            enough.
+        until: An optional rule that runs more seeds at a grid point until a confidence interval is
+            narrow enough.
         study: The name of a study that measures the trials and renders the report. By default, the
             standard metrics and report are used.
         measures: Custom metrics, each named as `module:function`.

@@ -180,8 +180,9 @@ def parse_json_line(line: bytes) -> Any:
 class Results:
     """A results directory, as written by `run_sweep` or `capray sweep`.
 
-    Use `frame`, `rows` and `manifest` to read results. Each trial is one row, which its `key`
-    column identifies. The methods that write to the directory are used by `run_sweep`.
+    Use the methods `frame`, `rows` and `manifest` to read results. Each trial is one row, with a
+    unique identifier in the column `key`. The methods that write to the directory are used by
+    `run_sweep`.
 
     Args:
         directory: The path of the results directory, which is not accessed until a method is
@@ -255,7 +256,8 @@ class Results:
         """Return all finished trials without loading them into memory.
 
         Returns:
-            A sequence of rows in key order, each read from the file on access.
+            A sequence of result rows, sorted by the column `key`. Each row is read from
+            trials.jsonl when it is accessed.
 
         Raises:
             InputError: A line of trials.jsonl is invalid.
@@ -320,7 +322,9 @@ class Results:
         return str(row["key"])
 
     def complete(self) -> bool:
-        """Return whether the sweep has finished, as shown by a digest in the sweep's manifest."""
+        """Return whether the sweep has finished, as shown by a hash of the results in
+        manifest.json.
+        """
         return bool(self.manifest().get("digest"))
 
     # ---- writing ---------------------------------------------------------------------------------
@@ -334,7 +338,8 @@ class Results:
     ) -> Iterator[list[Row]]:
         """Open the results directory for writing, and yield the rows of the trials stored so far.
 
-        The arguments are those of the method `opened`.
+        This method takes the same arguments as `Results.opened`, which locks the directory for a
+        sweep.
         """
         with self.opened(manifest, again, fresh) as index:
             yield list(_read_at(self.trials_path, sorted(index.values())))
@@ -347,12 +352,13 @@ class Results:
 
         Args:
             manifest: The manifest of the sweep to run.
-            again: A function that reruns the trial of a stored row. The function is used to check a
-                sample of the rows if a different version of capray wrote them.
+            again: A function that reruns the trial of a stored row. If a different version of
+                capray wrote the stored rows, capray reruns a sample of them to check that the
+                results are the same.
             fresh: Whether to delete existing results first.
 
         Yields:
-            The index of the stored rows, as returned by `index`.
+            The byte offset of each stored row in trials.jsonl, as the method `index` returns it.
 
         Raises:
             InputError: Another process is writing to the directory, the directory holds different
@@ -408,8 +414,8 @@ class Results:
         self._mend()
 
     def refuse_other(self, manifest: dict[str, Any]) -> None:
-        """Raise InputError unless the directory is new, is empty or holds the sweep in
-        `manifest`.
+        """Raise InputError unless the directory is new, is empty or holds the results of the sweep
+        that the argument `manifest` describes.
         """
         if self.manifest_path.exists():
             self._same(manifest)
@@ -496,8 +502,8 @@ class Results:
     def write_manifest(self, manifest: dict[str, Any]) -> None:
         """Replace the manifest atomically.
 
-        The texts in the manifest's `sources` are written to the folder `sources/`, and
-        manifest.json keeps only their digests.
+        The texts in the manifest's entry `sources` are written to the folder `sources/`. The file
+        manifest.json keeps only a hash of each text.
         """
         for name, text in manifest.get(SOURCES, {}).items():
             (self.path / SOURCES / name).parent.mkdir(parents=True, exist_ok=True)
@@ -517,7 +523,9 @@ class Results:
         return offset
 
     def remove_rows(self, index: dict[str, int], keys: list[str]) -> None:
-        """Remove the rows `keys` from trials.jsonl, if the file has them, and update `index`."""
+        """Remove the rows with the given keys from trials.jsonl, if the file has them, and update
+        the byte offsets in the argument `index`.
+        """
         if offsets := {index.pop(key) for key in keys if key in index}:
             with self.trials_path.open("rb") as file:
                 kept = [line for line in file if file.tell() - len(line) not in offsets]
@@ -551,7 +559,8 @@ class Results:
             self.write_manifest(manifest)
 
     def digest_as_it_is(self, manifest: dict[str, Any], trials: int) -> str:
-        """Return the stored digest of a complete directory that has exactly `trials` trials.
+        """Return the stored hash of a finished sweep's results, if the directory has exactly the
+        given number of trials.
 
         Existing files are not modified, because they may be under version control, but missing
         tables are written. The method returns an empty string if the directory is incomplete or its
@@ -568,9 +577,10 @@ class Results:
         return str(stored["digest"])
 
     def finish(self, manifest: dict[str, Any], rows: Iterable[Row] | None = None) -> str:
-        """Write the tables and the final manifest, and return the digest of the results.
+        """Write the result tables and the final manifest.json, and return the hash of the results.
 
-        The rows are read from trials.jsonl unless `rows` is given.
+        The result rows are read from trials.jsonl unless the caller passes them in the argument
+        `rows`.
         """
         ordered: Sequence[Row] = self.ordered() if rows is None else sort_rows_by_key(list(rows))
         if self.file is not None:

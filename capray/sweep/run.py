@@ -146,12 +146,14 @@ def run_sweep(
         where: The name of an engine, or an `EngineConfig` with all engine options.
         address: The address of an existing Ray cluster, as in `capray sweep --address`.
         in_flight: The number of trials that run at the same time, as in `--in-flight`.
-        progress: A function that is called as trials finish. The function receives the numbers of
-            finished trials, of all trials and of messages so far, the newest row (which may be None
-            or empty), and the number of failed trials.
+        progress: A function that is called as trials finish. The function receives five arguments:
+            the number of finished trials, the total number of trials, the number of simulated
+            messages so far, the newest result row (which may be None or empty), and the number of
+            failed trials.
         command: The command line to record in the manifest.
         nodes_per_actor: The number of nodes that each Ray actor hosts, as in `--nodes-per-actor`.
-        fleets: The number of independent sets of network and node actors, as in `--fleets`.
+        fleets: The number of independent sets of Ray actors, each of which simulates a network and
+            its nodes, as in `--fleets`.
         placement: How actors are placed on the machines of a Ray cluster, as in `--placement`.
         fresh: Whether to delete existing results and run every trial again.
         ended: A function that is called after the last trial and before the tables are written.
@@ -161,7 +163,7 @@ def run_sweep(
         engine: The name of the engine, such as `"local"`, `"tasks"`, `"actors"` or `"mixed"`.
 
     Returns:
-        The digest of the results, and a sequence of all rows in key order.
+        The hash of the results, and a sequence of all result rows, sorted by the column `key`.
 
     Raises:
         InputError: The sweep or an option is invalid, or the directory holds different results.

@@ -34,7 +34,7 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
         within: Whether the simulated value agrees with the published value or lies in the accepted
             range. The field is None if there is nothing to compare with.
         place: The configuration and fault under which the metric was measured.
-        about: Further fields, which `--json` prints and `answer[name]` returns.
+        about: Further fields, which `capray experiment --json` prints and `answer[name]` returns.
 
     >>> found = Answer(measure="failover_s", simulated=6.9, published=6.7, about={"cut": "10s"})
     >>> found["cut"], list(found.as_json())[:3]
@@ -55,7 +55,7 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
         return getattr(self, name) if name in self.__struct_fields__ else self.about[name]
 
     def as_json(self, columns: Sequence[str] = ()) -> dict[str, Any]:
-        """Return the answer as `--json` prints it, with the given columns or with all fields."""
+        """Return this study result as `--json` prints it, with the given columns or all fields."""
         wanted = [name for name in columns if name in FIRST or name in self.about]
         place = ["place"] if self.place else []
         return {name: self[name] for name in wanted or (*FIRST, *place, *self.about)}
@@ -91,11 +91,14 @@ def answer_from(
     scale: float = 1,
     **about: Any,
 ) -> Answer:
-    """Build an answer from one value per trial, where None means that nothing was measured.
+    """Build a study's result for one metric (an `Answer`) from one value per trial.
 
-    The answer holds the mean and its 95% confidence interval, which is clipped at 0. The answer
-    agrees with the published value if the mean lies in the range `accepted`. The mean and its
-    interval are first multiplied by `scale`, which converts them to another unit.
+    A value of None means that the trial measured nothing.
+
+    The returned `Answer` holds the mean of the values and its 95% confidence interval, which is
+    clipped at 0. The simulation counts as agreeing with the published value if the mean lies in the
+    range given by the argument `accepted`. The mean and its interval are first multiplied by the
+    argument `scale`, which converts them to another unit.
 
     >>> answer_from("lost", [3, 4, 5], published=4, accepted=(3.5, 4.5), cut="10s").within
     True

@@ -42,10 +42,11 @@ class Page(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         answer: The main finding, as one or two sentences of HTML.
-        drawn: The HTML to show below the finding. If `drawn` is empty, the first figure is shown
-            below the finding.
+        drawn: The HTML to show below the report's main finding. If this field is empty, the report
+            shows its first figure there.
         figures: The plotly figures by name.
-        narrow: Replacements for figures in a narrow window, under the same names.
+        narrow: Alternative figures for a narrow browser window. Each alternative has the name of
+            the figure that it replaces.
         parts: Further sections, which follow the figures.
         reading: The HTML of a collapsed section that explains how to read the report.
         trials: Whether the report has a collapsed table of all trials.

@@ -55,24 +55,27 @@ def no_options(parser: ArgumentParser) -> None:
 class Study(NamedTuple):
     """An experiment that answers a question with a sweep. `capray experiment` runs it.
 
-    A study that sets none of `answers`, `page` and `row_of` is measured and reported like any other
-    sweep.
+    A study gets the standard metrics and report of a sweep unless it supplies its own function in
+    the field `answers`, `page` or `row_of`.
 
     Attributes:
         question: The question, which is the title of the report.
         sweep: A function that builds the sweep from the parsed command-line options.
-        answers: A function that computes the answers from the sweep and the rows of all trials.
-        page: A function that builds the report from the sweep, the rows and the answers.
+        answers: A function that computes the study's results (`Answer` objects) from the sweep and
+            the result rows of all trials.
+        page: A function that builds the report from the sweep, the trials' result rows and the
+            study's `Answer` objects.
         options: A function that adds the study's own options to the command-line parser.
         before: A function that is called with the parsed options before the sweep runs.
         row_of: A function that computes a trial's row from its scenario and its record.
-        seeds: The number of seeds per point for each `--scale`.
-        beside: The columns that `row_of` adds to capray's standard metrics. If stored results lack
-            the columns in `beside`, their trials are rerun.
-        columns: The fields of an answer that `--json` prints. By default `--json` prints all
-            fields.
+        seeds: The number of seeds at each point of the sweep's grid, for each value of the option
+            `--scale`.
+        beside: The result columns that the study's function `row_of` adds to capray's standard
+            metrics. If stored results lack these additional columns, their trials are rerun.
+        columns: The fields of each `Answer` that the option `--json` prints. By default `--json`
+            prints all fields.
         engine: The engine to use if `--engine` is not given.
-        on_actors: The trials that the engine `mixed` also runs on node actors.
+        on_actors: The trials that the engine `mixed` also runs with the nodes as Ray actors.
 
     >>> study = Study(question="Which side stays available?", sweep=lambda _: Sweep(name="mine"))
     >>> study.seeds["ci"]

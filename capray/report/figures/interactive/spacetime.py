@@ -56,11 +56,13 @@ def spacetime(
     400 messages, which are those nearest to the start of the visible window.
 
     Args:
-        record: The record of a trial whose scenario sets `trace`.
+        record: The record of a trial whose scenario turns on message tracing with the field
+            `trace`.
         window: The start and the end of the time to show, in microseconds. By default, the figure
             opens around a dropped or delayed message, and panning shows the other messages.
         title: The title. The default names the policy, the cluster size and the seed.
-        names: A name for every node, as in a story. The default names are `n0`, `n1` and so on.
+        names: A name for every node, as in a scripted scenario (a story). The default names are
+            `n0`, `n1` and so on.
 
     Returns:
         A plotly figure.

@@ -103,8 +103,8 @@ def timeline(
     """Plot the requests of a trial at each node over time, with the faults shaded.
 
     Stale reads, lost writes, rejections and timeouts each have their own row. If the record
-    contains the replicas' versions, a second panel shows the divergence, which is the fraction of
-    replica pairs that disagree on a key.
+    contains the values that each replica stored, a second panel shows the divergence, which is the
+    fraction of replica pairs that disagree on a key.
 
     Args:
         record: The record of a trial, as `simulate` returns it.
