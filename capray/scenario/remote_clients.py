@@ -92,7 +92,8 @@ def inherited_settings(library: type[Library], given: Mapping[str, Any]) -> dict
 
     A field whose default is None is left out, because None already means that the server's value
     applies. A value that the library does not accept is left out too, because the value is valid
-    for the clients on the nodes. For example, libpq has no `connect_timeout` below 2 s.
+    for the clients on the nodes. For example, libpq has no `connect_timeout` below 2 s. A built-in
+    library also does not inherit the names in NOT_INHERITED.
     """
     fields = fields_of(library.Settings)
     is_built_in = f"{library.__module__}:{library.__name__}" in LIBRARIES.values()
@@ -114,8 +115,8 @@ def build_client_hosts(
     """Return one host for each client, in the order of the groups.
 
     `members` are the initial servers. `scenario_settings` holds the policy settings that the
-    scenario sets, by field name. A group starts from those that its library also has, such as
-    Kafka's `acks`, and the group's own settings override them. Raises InputError.
+    scenario sets, by field name. A group starts from those that `inherited_settings` selects, such
+    as Kafka's `acks`, and the group's own settings override them. Raises InputError.
     """
     hosts = []
     for group in groups:

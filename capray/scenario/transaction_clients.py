@@ -63,7 +63,8 @@ def apply_setting_overrides(raw: Mapping[str, Any], given: Mapping[str, Any]) ->
 def resolve_client_groups(scenario: Scenario) -> tuple[ClientGroup, ...]:
     """Return the client groups, switched to transaction libraries if there are transactions.
 
-    A group's own settings override those of `[transactions]`.
+    A group whose library is not in WITH_TRANSACTIONS stays unchanged. A group's own settings
+    override those of `[transactions]`.
     """
     asked = {request.f for request in scenario.requests}
     if not scenario.transactions and asked.isdisjoint(TRANSACTS):

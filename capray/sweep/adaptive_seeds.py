@@ -67,10 +67,11 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
     max_seeds: int
 
     def validate(self, seeds: int, any_measure: bool = False) -> None:
-        """Raise InputError if the rule's width, seed limit or metric name is invalid.
+        """Raise InputError if the width, a number of seeds or the metric's name is invalid.
 
         `seeds` is the initial number of seeds per point. `any_measure` skips the check of the name,
-        because the columns of custom metrics are not known in advance.
+        because the columns of custom metrics are not known in advance. A rule with a width of 0
+        needs only a `max_seeds` of at least `seeds`.
         """
         if self.width == 0 and seeds <= self.max_seeds:
             return

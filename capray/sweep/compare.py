@@ -159,8 +159,10 @@ def find_unmatched_points(
 def find_missing_measures(
     a: Iterable[Row], b: Iterable[Row], measures: Sequence[str], pairs: Mapping[str, str]
 ) -> list[tuple[Place, str]]:
-    """Return each matched point and metric that has values in the first table but not in the
-    second, for example because a failover never completed.
+    """Return each matched point and metric that has values only in the first table.
+
+    This happens, for example, if a failover never completed. The metrics in NULL_IS_BEST are left
+    out, because they have no value if no read was stale.
     """
     first, second = points_of(a, measures), points_of(b, measures)
     return [

@@ -57,7 +57,8 @@ def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) ->
     """Create `directory` from a sibling directory that ran the same sweep with fewer seeds.
 
     The sibling must come from the same code. Returns the sibling's path, or None if there is no
-    such sibling or `directory` already exists.
+    such sibling, `directory` already exists, or the requested sweep adds seeds adaptively or runs
+    on real servers.
     """
     if directory.exists() or manifest["spec"].get("until") or is_real(manifest):
         return None

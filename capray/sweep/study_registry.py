@@ -63,7 +63,10 @@ def module_of(name: str) -> ModuleType:
 
 @contextmanager
 def report_user_errors(name: str) -> Iterator[None]:
-    """Convert an exception in a custom study to a one-line InputError that names its location."""
+    """Convert an exception in a custom study to a one-line InputError that names its location.
+
+    InputError, TrialsFailed and the error for a missing study module pass through unchanged.
+    """
     try:
         yield
     except (InputError, TrialsFailed):

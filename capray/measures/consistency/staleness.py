@@ -162,11 +162,12 @@ class _Writes:
 
 
 def stale_reads(ops: Sequence[Operation], initial: Any = None) -> list[StaleRead] | None:
-    """Return the stale reads of a history in order, or None if written values are not unique.
+    """Return the stale reads of a history in order, or None if they cannot be determined.
 
     An acknowledged write overwrites every write that completed before it was invoked, as well as
     the initial value. A read of a value that was never written is invalid rather than stale, and is
-    omitted.
+    omitted. The result is None if written values are not unique, or if the history has deletes and
+    `initial` is not None.
     """
     completed = _completed(ops, initial)
     return None if completed is None else _stale(ops, completed)
@@ -233,7 +234,8 @@ def _completed(ops: Sequence[Operation], initial: Any) -> list[tuple[int, int]] 
 
     The time is FOREVER for a write of unknown outcome and -FOREVER for the initial value. An empty
     read is attributed to the last completed delete that began before the read ended. Reads of
-    values that were never written are omitted. Returns None if values do not identify their writes.
+    values that were never written are omitted. Returns None if values do not identify their writes,
+    or if the history has deletes and `initial` is not None.
     """
     deletes: dict[str | None, list[Operation]] = {}
     for op in ops:
@@ -274,8 +276,8 @@ def lost_writes_provable(ops: Sequence[Operation], initial: Any = None) -> int |
 
     A write is provably lost if it started after every write returned by its key's last reads had
     completed (see `last_reads`), and was acknowledged before those reads began. A last read of a
-    write with unknown outcome proves nothing. Returns None if written values are not unique or
-    there are no last reads.
+    write with unknown outcome proves nothing. Returns None if written values are not unique, if
+    there are no last reads, or if the history has deletes and `initial` is not None.
     """
     completions = _completed(ops, initial)
     if completions is None:
@@ -302,8 +304,9 @@ def lost_writes_provable(ops: Sequence[Operation], initial: Any = None) -> int |
 def last_reads(ops: Sequence[Operation]) -> list[int]:
     """Return the positions of the successful reads that show the final state of their keys.
 
-    These are the reads marked `final`. If the history has none, they are the reads that began after
-    the last write or delete of their key.
+    These are the successful reads marked `final`. If the history has none, they are the reads that
+    began after the last write or delete of their key. Failed writes and deletes are then ignored,
+    and a key that was never written or deleted has no last reads.
     """
     columns = with_columns(ops)
     answered = columns.is_read & columns.said_ok

@@ -24,8 +24,9 @@ __all__ = ["is_down", "leaders_at", "replica_values_at"]
 def replica_values_at(record: Record, key: str, at_us: int) -> dict[int, list[Any]] | None:
     """Return the newest values of `key` on each replica at time `at_us`.
 
-    Each list is empty, has one value, or has several siblings. Crashed replicas are omitted.
-    Returns None if the policy does not record replica versions.
+    Each list holds no value, one value, several siblings or the elements of a set. A counter's list
+    holds its total. Crashed replicas are omitted. Returns None if the record has no replica
+    versions, or if `key` is a table row that no transaction read or wrote.
     """
     if any(is_transaction_attempt(op) and key in op.value["rows"] for op in record.history):
         return _row_at(record, key, at_us)

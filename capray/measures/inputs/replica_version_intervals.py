@@ -283,8 +283,9 @@ class KeyVersions:
 
     @cached_property
     def since(self) -> Times | None:
-        """The time from which each replica (column) holds each write (row), or None if any replica
-        discarded a write.
+        """The time from which each replica (column) holds each write (row).
+
+        This is None if any replica dropped a write in a rollback, a removal, a purge or a restart.
         """
         replicas = [self.on.get(node) for node in self.replicas]
         if any(replica is not None and replica.gone for replica in replicas):

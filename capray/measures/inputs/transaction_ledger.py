@@ -74,7 +74,8 @@ def primary_at(record: Record, at_us: int) -> int:
     """Return the server whose ledger is authoritative at time `at_us`.
 
     Among the current primaries, this is the server that was promoted for the first time most
-    recently. Without a current primary, it is the last server that was promoted.
+    recently. Without a current primary, it is the last server that was promoted, or node 0 if no
+    server has been a primary yet.
     """
     led = [node for begins, _, node in sorted(leadership_spans(record)) if begins <= at_us]
     now = leaders_at(record, min(at_us, record.end - 1))

@@ -174,7 +174,9 @@ def _bare(cell: str) -> str:
 def _in_one_unit(lines: SampleTable) -> SampleTable:
     """Convert cells with units, such as `850us`, to their column's unit.
 
-    If the column's name has no unit, the first unit in the cells is added to the name.
+    If the column's name has no unit, a unit from the cells is added to the name. Ambiguous input
+    stays unchanged. That is a table of several columns without a header, or a column whose name has
+    no unit and whose cells mix bare numbers with several units.
     """
     names, rows = list(lines.names), lines.cells
     width = max((len(cells) for _, cells in rows), default=0)
@@ -402,7 +404,8 @@ def _place(lines: SampleTable, column: str, field: str) -> int:
 def _is_clock(lines: SampleTable, at: int) -> bool:
     """Return whether a column has timestamps rather than durations.
 
-    Its name must suggest a clock, and its values must be dates, rising numbers or Unix times.
+    The column's name must suggest a clock. Its values must be rising numbers or Unix times, or
+    include text, which is assumed to be a date.
     """
     if bare_column_name(lines.names[at]) not in _CLOCKS:
         return False

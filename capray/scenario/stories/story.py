@@ -86,8 +86,10 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         return not isinstance(load, dict) or bool(load.get("rate", 0 if asks else 1))
 
     def _groups(self) -> list[Any]:
-        """Return the scenario's client groups, plus one for each client that only the steps
-        name.
+        """Return the scenario's client groups, plus one for each client that only the steps name.
+
+        A story with load and a crash step, but without `clients`, also gets a group with as many
+        remote clients as there are nodes.
         """
         groups = self.setup.get("clients")
         crashes = any(step.do in ("crash", "crash-host") for step in self.steps)
@@ -103,8 +105,9 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         return [*groups, *({"name": who, **silent} for who in named if who not in known)]
 
     def people(self) -> list[str]:
-        """Return the name of each remote client. A group's clients are numbered, as in
-        `client1`.
+        """Return the name of each remote client.
+
+        If a group has several clients, they are numbered, as in `client1`.
         """
         return _names_in(self._groups())
 
@@ -280,7 +283,10 @@ def _check_fields(setup: Mapping[str, Any]) -> None:
 
 
 def _check_answers(story: Story) -> None:
-    """Raise InputError if a read expects a word that is neither an outcome nor a written value."""
+    """Raise InputError if a read expects a word that is neither an outcome nor a written value.
+
+    Numbers are always accepted, and a story that has a `requests` field is not checked.
+    """
     written = {str(step.value) for step in story.steps if step.value is not None}
     if "requests" in story.setup:  # These requests could write any value.
         return
