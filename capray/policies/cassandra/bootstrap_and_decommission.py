@@ -117,7 +117,10 @@ class Membership:
         self.host.exit(why)
 
     def fetch(self) -> None:
-        """Request each token range that this node is about to gain from one source replica."""
+        """Request each token range that this node is about to gain from one source replica.
+
+        Nothing is requested if any of the ranges has no usable source.
+        """
         host, topology = self.host, self.host.topology
         host.later(self.delay_us, self.fetch)
         wanted: dict[int, list[int]] = {}

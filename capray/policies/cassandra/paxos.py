@@ -109,7 +109,8 @@ class Paxos:
     def on_prepare(self, src: int, m: Prepare) -> None:
         """Promise a ballot if it is newer than all promised and committed ballots.
 
-        In either case, the response carries this acceptor's Paxos state for the key.
+        Both a promise and a refusal carry this acceptor's Paxos state for the key. An expired
+        request gets no response.
         """
         if self.host.expired(m.created, self.timeout_us):
             return
@@ -122,7 +123,10 @@ class Paxos:
         self.host.send(src, Promise(m.id, promised, r))
 
     def on_propose(self, src: int, m: Propose) -> None:
-        """Accept a proposal unless a newer ballot is promised or committed, and report the vote."""
+        """Accept a proposal unless a newer ballot is promised or committed, and report the vote.
+
+        An expired request gets no response.
+        """
         if self.host.expired(m.created, self.timeout_us):
             return
         r = self._register(m.key)
@@ -135,7 +139,10 @@ class Paxos:
         self.host.send(src, Accepted(m.id, accepted))
 
     def on_commit(self, src: int, m: Commit) -> None:
-        """Apply a decided proposal, and clear any accepted proposal that is not newer."""
+        """Apply a decided proposal, and clear any accepted proposal that is not newer.
+
+        An expired request is ignored.
+        """
         if self.host.expired(m.created, self.timeout_us):
             return
         r = self._register(m.key)
@@ -308,9 +315,10 @@ class Paxos:
         """Count a vote on a proposal, and continue the transaction once a quorum has accepted.
 
         An accepted write is then committed. If all replicas refuse, the transaction restarts. If
-        only some accept, the outcome is unknown (CasWriteUnknownResultException), because another
-        transaction may finish the proposal and a retry could apply it twice (proposePaxos,
-        backoffIfPartial).
+        only a minority accepts, the outcome is unknown (CasWriteUnknownResultException), because
+        another transaction may finish the proposal and a retry could apply it twice (proposePaxos,
+        backoffIfPartial). A transaction that is finishing an earlier proposal instead restarts as
+        soon as no quorum is possible.
         """
         t = self.open.get(m.id)
         if t is None or t.phase != PROPOSE:

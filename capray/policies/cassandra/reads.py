@@ -410,8 +410,8 @@ class Reads:
             host.deadline(at, self.pending, self._repair_more, read.id)
 
     def on_repaired(self, read_id: int) -> None:
-        """Count the acknowledgement of a read repair (READ_REPAIR_RSP), and finish if it is the
-        last.
+        """Count the acknowledgement of a read repair (READ_REPAIR_RSP), and finish the read once
+        enough replicas have the row.
         """
         read = self.pending.get(read_id)
         if read is not None and read.stage == REPAIRS:

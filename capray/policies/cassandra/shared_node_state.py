@@ -135,7 +135,8 @@ class Server(Replica):
     def distance(self, node: int) -> int:
         """Return 0 for a node in this rack, 1 for a node in this data centre, and 2 otherwise.
 
-        The order is that of AbstractNetworkTopologySnitch.compareEndpoints.
+        The order is that of AbstractNetworkTopologySnitch.compareEndpoints. With SimpleStrategy,
+        the distance of every node is 0.
         """
         if self.dc_of[node] != self.dc_of[self.node]:
             return 2
@@ -249,7 +250,10 @@ class Server(Replica):
         return elapsed + self.clock_set_us
 
     def expired(self, created: int, timeout: int) -> bool:
-        """Return whether a message that its sender created at `created` is older than `timeout`."""
+        """Return whether a message that its sender created at `created` is older than `timeout`.
+
+        The result is always False if `internode_timeout` is off.
+        """
         return self.now - created > timeout and bool(self.settings.internode_timeout)
 
     # ---- storage ---------------------------------------------------------------------------------

@@ -41,7 +41,10 @@ def holder(held: Any, now: int) -> Any:
 
 
 def try_acquire_lock(held: Any, owner: int, ttl_us: int, now: int) -> tuple[int, int] | None:
-    """Return the item to store so that `owner` holds the lock, or None if the key is taken."""
+    """Return the item to store so that `owner` holds the lock, or None if the key is taken.
+
+    An owner that already holds the lock gets a new TTL.
+    """
     free = unexpired_value(held, now) is None or holder(held, now) == owner
     return (owner, now + ttl_us) if free else None
 

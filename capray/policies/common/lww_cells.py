@@ -77,7 +77,8 @@ def cell_sort_key(cell: Cell) -> tuple[int, ...]:
 def digest(cell: Cell) -> int:
     """Return the checksum of a cell that a replica sends in a digest response.
 
-    The digest consists of the lowest 31 bits of the timestamp and the CRC-32 of the value.
+    The digest consists of the lowest 31 bits of the timestamp and the CRC-32 of the value. The
+    digest of an absent cell is 0.
     """
     timestamp, value, _ = cell
     if timestamp < 0:

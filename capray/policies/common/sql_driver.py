@@ -158,10 +158,11 @@ class Alarm(Generic[T]):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Pool:
-    """A node's connections to servers, and its pending queries, each on its own connection.
+    """A node's connections to servers, and its pending queries.
 
-    The owning replica forwards messages and connection events to the pool, and the pool replies to
-    the owner's clients.
+    Each query has its own connection, unless the owning replica does not distinguish connections by
+    name. The owning replica forwards messages and connection events to the pool, and the pool
+    replies to the owner's clients.
     """
 
     def __init__(
@@ -289,7 +290,8 @@ class Pool:
     def answered(self, src: int, result: Result) -> None:
         """Report a response to the client, unless the query has already timed out.
 
-        The connection becomes idle again, but is closed after an error or a one-off request.
+        The connection becomes idle again, but is closed after an error, or after a one-off request
+        to another node.
         """
         owner, pending = self.owner, self.pending.get(result.id)
         if pending is None or not pending.sent or pending.server != src:

@@ -32,7 +32,9 @@ class Sync:
         self.host = host
 
     def start(self) -> None:
-        """Schedule the first round of anti-entropy at a random offset."""
+        """Schedule the first round of anti-entropy at a random offset, unless anti-entropy is off
+        or the cluster has only one node.
+        """
         interval = self.host.settings.anti_entropy_interval_us
         if interval and self.host.nodes > 1:
             self.host.later(1 + self.host.stream.below(interval), self.begin)

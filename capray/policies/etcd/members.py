@@ -194,7 +194,8 @@ class Members:
     def on_own_change(self, how: str) -> None:
         """Handle a membership change that concerns this member itself.
 
-        An added member has now caught up. A removed member stops 1 s later.
+        An added member has now caught up. A removed member stops 1 s later, unless it is still
+        joining, because the entry then removed an earlier member on the same node.
         """
         if how == "remove" and not self.joins:  # a joining member ignores its predecessor's removal
             self.server.later(STOP_US, self.server.exit, REMOVED, True)

@@ -93,9 +93,10 @@ class Elections:
 
     # ---- time ------------------------------------------------------------------------------------
     def start_clock(self) -> None:
-        """Start a booting member's election timer, with its ticks at a random phase.
+        """Start a booting member's election timer.
 
-        The timer is fast-forwarded so that the first election comes soon (adjustTicks in
+        If ticks are used, they start at a random phase, and `initial_election_tick_advance`
+        fast-forwards the timer so that the first election comes soon (adjustTicks in
         etcdserver/server.go). The model does this at once. etcd first checks every 50 ms, for up to
         5 s, whether it hears two other members, so a real member that boots in isolation campaigns
         later.

@@ -150,7 +150,9 @@ class Consumer(Client):
             self._end_empty_poll(poll, reached_leader)
 
     def act(self) -> None:
-        """Send a fetch for each topic partition that has a pending poll and no buffered records."""
+        """Try to fetch each topic partition that has a pending poll, no buffered records and no
+        request in flight.
+        """
         self.net.poll()
         for name, place in list(self.polled.items()):
             if not place.polls:

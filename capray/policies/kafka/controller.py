@@ -115,9 +115,12 @@ class Controller:
         return self.owner.elapsed - last < self.settings.broker_session_timeout_us
 
     def on_register(self, src: int, asked: RegisterBroker) -> None:
-        """Register a broker as fenced, and remove it from every ISR and set of eligible leaders.
+        """Register a broker as fenced, and remove it from the ISRs and the sets of eligible
+        leaders.
 
-        Every restart counts as an unclean shutdown (ClusterControlManager.registerBroker).
+        Every restart counts as an unclean shutdown (ClusterControlManager.registerBroker). Without
+        eligible leader replicas, the last member of an ISR stays in it. The request is rejected if
+        this controller is not active, or if the broker's previous process still has a session.
         """
         if self.image is None:
             self.server.answer(src, asked, BrokerRegistered, NOT_CONTROLLER, -1)

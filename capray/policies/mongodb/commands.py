@@ -135,7 +135,10 @@ class Commands:
             self._answer(src, asked, "ok", me.oplog.read(asked.key, sees), time=sees[1])
 
     def on_write(self, src: int, asked: Write) -> None:
-        """Perform a write if this member accepts writes, and wait for the write concern."""
+        """Perform a write if this member accepts writes, and wait for the write concern.
+
+        A performed write with w=0 gets no response.
+        """
         me, settings = self.me, self.me.settings
         me.cluster_time = max(me.cluster_time, asked.after)
         if not me.accepts_writes:

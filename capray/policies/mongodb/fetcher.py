@@ -66,7 +66,7 @@ class Fetcher:
 
         The primary is preferred unless another member is more than 5 ms nearer. A member that lags
         by over 30 s is chosen only if there is no other. Without `chaining_allowed`, a secondary
-        chooses only the primary.
+        chooses only the primary. An arbiter and a writable primary choose no source.
         """
         me = self.me
         if self.source is not None or me.state == ARBITER or me.is_writable:

@@ -281,7 +281,9 @@ class WriteAll(Replica):
                 self._finish(write)
 
     def _finish(self, write: Transaction) -> None:
-        """Forget a write that all participants have acknowledged, and respond to the client."""
+        """Forget a write that all participants have acknowledged, and respond to the client if the
+        client still waits for a response.
+        """
         del self.transactions[write.request]
         if not write.answered:
             self.never(self._time_is_up, self._confirm_timeout, write.request)

@@ -128,15 +128,19 @@ class Members:
         peer.changed(change)
 
     def find_configuration(self) -> None:
-        """Ask the initial members for their configuration, as an operator would copy their file."""
+        """Ask the initial members for their configuration, as an operator would copy their file.
+
+        With `reconfig_enabled`, nothing is sent, because the leader supplies the configuration.
+        """
         if not self.peer.settings.reconfig_enabled:
             for member in self.peer.first_members:
                 if member != self.peer.node:
                     self.peer.send(member, Configure(0, 0))
 
     def on_configure(self, src: int, message: Configure) -> None:
-        """Schedule a restart with a new ensemble, or send this server's ensemble if none is
-        named.
+        """Schedule a restart with a new ensemble, or send this server's ensemble if none is named.
+
+        A server that already has the named ensemble does not restart.
         """
         if not message.ensemble:
             self.peer.send(src, Configure(self.planned or self.peer.ensemble, 0))

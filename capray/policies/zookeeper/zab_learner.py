@@ -263,8 +263,9 @@ class Learner:
 
     # ---- phase 3: broadcast ----------------------------------------------------------------------
     def on_proposal(self, message: Proposal) -> None:
-        """Log and acknowledge a proposal, or buffer it while this follower is still
-        synchronizing.
+        """Log and acknowledge a proposal, or buffer it while this follower is still synchronizing.
+
+        A serving follower starts an election instead if the proposal would leave a gap in its log.
         """
         peer = self.peer
         if self.stage == SERVING:
@@ -279,8 +280,9 @@ class Learner:
     def on_commit(self, message: Commit) -> None:
         """Apply a committed transaction, or buffer the commit while this follower is synchronizing.
 
-        With `fails_on_early_commit`, a commit before UPTODATE starts an election unless a newer
-        proposal is buffered.
+        A serving follower starts an election instead if the commit is not for its oldest unapplied
+        transaction. With `fails_on_early_commit`, a commit between NEWLEADER and UPTODATE also
+        starts an election, unless a newer proposal is buffered.
         """
         peer = self.peer
         if self.stage == SERVING:

@@ -163,7 +163,7 @@ class AckEpoch(Message, frozen=True):
 
 
 class Diff(Message, frozen=True):
-    """The committed transactions that a follower is missing (DIFF)."""
+    """The transactions of the leader's history that a follower is missing (DIFF)."""
 
     kind = WRITE
     epoch: int

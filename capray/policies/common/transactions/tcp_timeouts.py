@@ -79,7 +79,10 @@ class Socket:
         self.looks_at = NEVER_US
 
     def send(self, message: Message) -> None:
-        """Send `message`, and start the retransmission timer if the socket is watched."""
+        """Send `message`, and start the retransmission timer if the socket is watched.
+
+        The message is lost if the peer has already dropped the connection.
+        """
         if not self.forgotten:
             self.owner.send_named(self.peer, self.name, message)
         if self.unconfirmed_since < 0:
