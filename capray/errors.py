@@ -203,7 +203,7 @@ def translate_msgspec_error(
 def _describe_expected_type(problem: str) -> str:
     """Describe in plain English the type that a msgspec error expected, such as "a list"."""
     if missing := re.fullmatch(r"Object missing required field `(\w+)`", problem):
-        return f"a table with {missing[1].removesuffix('_us')}"
+        return f"a table with {missing[1].removesuffix('_us')}, which is missing here"
     wanted = re.match(r"Expected `([^`]+)`([^,`]*)", problem)
     if wanted is None:
         return problem.replace("`", "")

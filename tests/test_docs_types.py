@@ -10,7 +10,8 @@ import pytest
 from support.doc_pages import PAGES, ROOT, blocks
 
 with (ROOT / "pyproject.toml").open("rb") as _settings:
-    UNTYPED = tomllib.load(_settings)["tool"]["mypy"]["overrides"][0]["module"]
+    OVERRIDES = tomllib.load(_settings)["tool"]["mypy"]["overrides"]
+UNTYPED = [module for override in OVERRIDES for module in override["module"]]
 PARTS = ("contributing.md",)  # whose blocks are pieces of capray's own files
 
 

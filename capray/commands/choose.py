@@ -307,7 +307,7 @@ class _RaceProgress:
         leaders = "; ".join([*names[:3], "..."] if len(names) > 3 else names)
         elapsed_s = time.monotonic() - self.began
         print(
-            f"Best after {trial_count} each{self.suffix} ({elapsed_s:.0f} s): {leaders}",
+            f"Best settings after {trial_count} each{self.suffix} ({elapsed_s:.0f} s): {leaders}",
             file=sys.stderr,
             flush=True,
         )

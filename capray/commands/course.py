@@ -109,7 +109,8 @@ def run_course_command(
         for exercise in exercises:
             print(json.dumps({"exercise": exercise.name, "checks": len(exercise.checks)}))
     elif out is None:
-        print("The right answers pass all checks, and every wrong answer fails at least one.")
+        print("The course is valid: its sample solutions pass all checks, and each of its")
+        print("deliberately wrong answers fails at least one check.")
         for exercise in exercises:
             print(f"  {exercise.name}: {_count(len(exercise.checks), 'check')}")
         print(f"To write the web page, run:\n  capray course {shlex.quote(str(folder))} --out site")

@@ -71,7 +71,8 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
         }
         print(json.dumps(answer))
     elif equal:
-        print(f"{directory}: equal: all {trials} trials were reproduced exactly, digest {now}")
+        subject = "the trial was" if trials == 1 else f"all {trials} trials were"
+        print(f"{directory}: equal: {subject} reproduced exactly, digest {now}")
     else:
         print(
             f"{directory}: DIFFERS: the stored digest is {manifest['digest']}, "

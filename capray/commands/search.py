@@ -122,6 +122,7 @@ def _describe_checked_claims(judged: Mapping[str, int], tried: int) -> str:
     """List the guarantees that a search checked, and name a strong property that it did not."""
     usual = [claim for claim, trials in judged.items() if 2 * trials >= tried] or list(judged)
     text = f"The search checked these guarantees of the policy: {', '.join(usual)}."
+    text += " The manual's page searching.md defines these names."
     if unchecked := next((claim for claim in STRONGEST if claim not in usual), ""):
         text += f" The policy does not guarantee {unchecked} under most of these faults."
         text += f" To search for a counterexample, add --claim {unchecked}"

@@ -156,6 +156,6 @@ def _show_progress(at: int, runs: int) -> None:
     """Update the progress line in a terminal, or else print a new line to standard error."""
     from capray.why.describe_findings import format_moment
 
-    line = f"Ran {runs} forks of the trial, most recently from {format_moment(at)}"
+    line = f"Reran the trial {runs} times. The last rerun branched off at {format_moment(at)}."
     if not show_progress_line(line):
         print(line, file=sys.stderr)

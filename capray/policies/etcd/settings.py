@@ -20,10 +20,10 @@ Positive = Annotated[int, Meta(ge=1)]
 class EtcdSettings(Settings, frozen=True):
     """The settings of an etcd member.
 
-    version: The etcd release to model. It selects the defaults of pre_vote and snapshot_count,
-        whether a rejected append carries a hint by term (since 3.5), and whether a member counts
-        its own vote and entries only after saving them (since 3.6). The default is 3.4, because the
-        real servers were measured with 3.4.23.
+    version: The etcd release to model. The release selects the defaults of pre_vote and
+        snapshot_count. Since 3.5, a follower that rejects an append tells the leader the term of
+        its conflicting entry. Since 3.6, a member counts its own vote and entries only after saving
+        them. The default is 3.4, because the real servers were measured with 3.4.23.
     read_consistency: Whether reads are linearizable, which uses ReadIndex, or serializable, which
         uses the local store and can be stale. The default is linearizable, as for
         RangeRequest.serializable in the etcd API.
