@@ -88,7 +88,11 @@ def _sequential_by_key(
 
 
 def _imply(levels: list[Verdict]) -> None:
-    """Mark each undecided level as valid if a stronger level that implies it is valid."""
+    """Mark undecided levels as valid if a stronger level is valid.
+
+    A valid level in `_CHAIN` implies the later levels of that chain. Levels outside the chain are
+    marked only if the history is linearizable or sequentially consistent.
+    """
     held = ""
     for name in _CHAIN:
         for verdict in levels:

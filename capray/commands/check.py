@@ -195,7 +195,7 @@ def _check_each(
 ) -> dict[str, int]:
     """Check each group of files as one history, print the verdicts, and return their counts.
 
-    The first invalid history is drawn to `figure`.
+    The first invalid history whose evidence names operations is drawn to `figure`.
     """
     (out, err), logs = streams, SplitHistoryDetector()
     beside, wants_figure = err if json else out, figure is not None
@@ -439,6 +439,8 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
 class SplitHistoryDetector:
     """Detects files that are probably parts of one history, because a value that was read in one
     file was written only in another file.
+
+    Files with more than `_MOST_LOGGED` operations are ignored.
     """
 
     def __init__(self) -> None:
@@ -603,7 +605,9 @@ def _listed(file: Path) -> dict[str, Any]:
 
 
 def _refuse_strangers(file: str, history: HistoryFile, model: Model) -> None:
-    """Raise InputError if the model does not support an operation's function or arguments."""
+    """Raise InputError if the model does not support an operation's function or arguments. The
+    arguments of failed operations are not checked.
+    """
     for i, op in enumerate(history.operations):
         if op.f not in model.functions:
             problem = (

@@ -20,7 +20,8 @@ WIDTH = 100
 
 
 def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, Any]) -> None:
-    """Simulate the usual faults on the scenario `raw`, print the table, and write its page.
+    """Simulate the usual faults on the scenario `raw`, print the table, and write its page if
+    `--out` was given.
 
     Raises TrialsFailed after printing if a trial violates a condition of `--require`.
     """

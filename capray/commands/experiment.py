@@ -125,7 +125,10 @@ def parse_request(name: str, words: Sequence[str] | None = None) -> tuple[Study,
 
 
 def run_study(name: str) -> None:
-    """Run a study's sweep, render its HTML report, and print its answers."""
+    """Run a study's sweep, render its HTML report, and print its answers.
+
+    A study with `is_any_sweep` prints the usual summary of a sweep instead of answers.
+    """
     study, sweep, arguments = parse_request(name)
     if study.before is not None:
         study.before(arguments)

@@ -140,7 +140,8 @@ def _run_with_page(
     """Run a sweep while another process updates its report.
 
     With `whole`, that process also renders the final report, and `page.is_whole` records its
-    success.
+    success. The process is not started for real servers, for a study without the usual rows, or for
+    a sweep that ends very quickly.
     """
     if not fresh:
         sweep = restore_initial_seeds(sweep, page.directory)

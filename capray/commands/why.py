@@ -72,8 +72,9 @@ def why(
 def explain(
     trial: NamedTrial, end: str, figure: Path | None, out: Path | None, as_json: bool
 ) -> None:
-    """Analyse a trial's failure, write the requested figure and report, and print the
-    explanation.
+    """Analyse a trial's failure, write the requested figure and report, and print the explanation.
+
+    No files are written if the trial has no failure to explain.
     """
     from capray.commands.run import (
         RunRequest,

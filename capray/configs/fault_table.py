@@ -86,7 +86,9 @@ class Fix(NamedTuple):
 
 
 class FaultTable(NamedTuple):
-    """The result of the usual faults. `fix` is None if no candidate improved the worst row."""
+    """The result of the usual faults. `fix` is None if no fault caused harm, or if no candidate
+    clearly reduced the worst harm when the faults were rerun.
+    """
 
     scenario: Scenario
     rows: list[FaultRow]

@@ -24,8 +24,9 @@ _NUMBERED_STANDBYS = re.compile(r"(?i)(?:first|any)?[0-9(),* ]*")
 def translate_set_options(policy: object, pairs: Sequence[str]) -> list[str]:
     """Rewrite `KEY=VALUE` pairs in the product's terms as pairs in capray's terms.
 
-    Any other pair is returned unchanged. Raises InputError for a value that a product's key does
-    not accept.
+    Any other pair is returned unchanged. A key that depends on a switch moves to the end, or is
+    dropped with a note if another pair turns that switch off. Raises InputError for a value that a
+    product's key does not accept.
 
     >>> translate_set_options("zookeeper", ["tickTime=500", "read_mode=sync"])
     ['tick_time=500ms', 'read_mode=sync']

@@ -26,7 +26,9 @@ def complete_plain(draft: Draft) -> None:
 
 
 def _count_listed(text: str) -> int:
-    """Return the number of hosts in a list such as `a:2380,b:2380`, or 0 for a placeholder."""
+    """Return the number of hosts in a list such as `a:2380,b:2380`, or 0 if the whole list is one
+    placeholder.
+    """
     items = [item for item in re.split(r"[,\s]+", text) if item]
     return 0 if len(items) == 1 and "$" in text else len(items)
 
@@ -93,7 +95,11 @@ def complete_mysql(draft: Draft) -> None:
 
 
 def complete_patroni(draft: Draft) -> None:
-    """Place the PostgreSQL servers on the first nodes, and separate etcd members after them."""
+    """Count the Patroni nodes, and apply the defaults of the Spilo image.
+
+    If the files start separate etcd members, those members get the nodes after the PostgreSQL
+    servers, unless the user asks for another number of nodes.
+    """
     members = {entry.value for entry in draft.entries if entry.key == "name" and not entry.parents}
     servers = _largest_patroni_cluster(draft) or len(members)
     servers = servers if servers > 1 else 0  # A single member's file says nothing about the others.
@@ -358,7 +364,9 @@ def _mongodb_containers(draft: Draft) -> list[dict[str, str]]:
 
 
 def mongodb_ignores(entry: Entry, section: Section, setting: str) -> str:
-    """Return why a key that resembles a connection string option is not one, or "" if it is."""
+    """Return why a server's option that resembles a client's write concern is ignored, or "" for
+    other keys.
+    """
     is_server_option = section.nodes > 0 or entry.parent in ("storage", "getlasterrordefaults")
     if setting in ("j", "w", "wtimeout") and is_server_option:
         return "it is an option of the server and not the write concern of a client"

@@ -69,7 +69,8 @@ def _minority_partitions(
     """Return the partitions that isolate a minority. `groups` lists the nodes of each role.
 
     A minority of all nodes can be a majority of one role, such as two of three Kafka brokers in a
-    cluster of six. The isolated nodes are therefore a minority of each role.
+    cluster of six. A node therefore joins the first isolated node only if they remain a minority of
+    each role of the joining node. The result is empty for fewer than three nodes.
     """
     product, holders = PRODUCTS[scenario.policy], groups[0]
     if product.leader and all(len(group) == scenario.nodes for group in groups):

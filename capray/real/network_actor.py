@@ -69,7 +69,9 @@ class NetworkActor:
         self.cpu_usage = 0.0
 
     def boot(self) -> None:
-        """Connect the nodes, start their servers, and wait until the cluster is healthy."""
+        """Connect the nodes and start their servers. If the plan has a first leader, wait until the
+        cluster is healthy.
+        """
         for node in range(self.scenario.nodes):
             self._power_on(node)
         self._call("boot")

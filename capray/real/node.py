@@ -96,7 +96,10 @@ class Node:
         return thread_id
 
     async def boot(self) -> None:
-        """Start the servers for the first time, and wait until this node sees a healthy cluster."""
+        """Start the servers for the first time, and wait until this node sees a healthy cluster.
+
+        The node does not wait if the plan has no first leader.
+        """
         leader = self.plan.first_leader
         if leader is None:
             await self.restart()
@@ -128,14 +131,18 @@ class Node:
         )
 
     async def prepare(self) -> None:
-        """Let the database create what the trial's keys need, and move its leadership."""
+        """Let the database create what the trial's keys need, and move its leadership. Nothing
+        happens if the plan has no first leader.
+        """
         keys = sorted({*self.client.names, *(request.key for request in self.scenario.requests)})
         if self.plan.first_leader is not None:
             async with asyncio.timeout(BOOT_TIMEOUT_S):
                 await self.database.prepare(keys, self.plan.first_leader)
 
     async def settle(self) -> None:
-        """Wait for a healthy cluster after `prepare`, and exempt all objects so far from the GC."""
+        """Wait for a healthy cluster after `prepare` if the plan has a first leader, and exempt all
+        objects so far from garbage collection.
+        """
         if self.plan.first_leader is not None:
             await self.wait_until_ready()
         gc.freeze()  # A full collection of Ray's objects would stall the client for 50 ms.

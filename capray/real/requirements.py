@@ -118,7 +118,7 @@ def read_version(database: Database) -> str:
 def choose_network(needs_relay: bool) -> str:
     """Return `bridge` if that suffices and works on this machine, and otherwise `relay`.
 
-    Raises InputError if the relay is needed and the TUN device is not accessible.
+    Raises InputError if the bridge cannot be used and the relay's TUN device is not accessible.
     """
     if not needs_relay and _run_isolated(("sh", "-c", BRIDGE_TEST)).returncode == 0:
         return "bridge"

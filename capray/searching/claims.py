@@ -331,7 +331,9 @@ def _clocks_end_nothing(ended: FinishedTrial) -> str:
 
 
 def _answers_with_a_majority(ended: FinishedTrial) -> str:
-    """Check that every running node responds at the end, even if other nodes never recover."""
+    """Check that every node outside `excluded_nodes` responds at the end, even if other nodes never
+    recover.
+    """
     return _find_unresponsive_node(ended)
 
 
@@ -347,7 +349,10 @@ def excluded_nodes(trial: Trial) -> set[int]:
 
 
 def _find_unresponsive_node(ended: FinishedTrial) -> str:
-    """Describe a node that should respond but failed all its final reads, or return ""."""
+    """Describe a node that should respond but failed all its final reads, or return "".
+
+    A read that failed because its connection was reset counts as a response.
+    """
     answered = {op.node for op in ended.last if op.type == "ok"} | excluded_nodes(ended.trial)
     for op in ended.last:  # A single read may fail because it conflicts with another.
         if op.error and "reset" in op.error:

@@ -283,8 +283,9 @@ def _with_last_read(schedule: Schedule, predicate: ShrinkPredicate) -> Schedule:
 def write_counterexample(find: Counterexample, folder: Path, drawn: bool = True) -> Counterexample:
     """Save a counterexample as a story, and as a diagram if `drawn`, replacing earlier files.
 
-    Returns the counterexample with the paths filled in. Raises InputError if the story cannot be
-    written.
+    No diagram is written if the violation is an exception in the policy or if the trial has no
+    messages. Returns the counterexample with the paths filled in. Raises InputError if the story
+    cannot be written.
     """
     title = name_nodes_by_letter(find.complaint.splitlines()[0])
     # The story needs no claim if the policy raises an error, and it cannot name a lambda.
@@ -327,8 +328,8 @@ def judge_story_claim(story: Story, seed: int) -> ExpectationResult:
 def recheck_counterexamples(folder: Path) -> Iterator[tuple[Path, str]]:
     """Rerun the counterexamples saved in a directory, and yield each file with its status.
 
-    The status says whether it still fails, passes or raises an error. Files with an unknown claim
-    are skipped.
+    The status says whether the counterexample still fails, passes or raises an error. Files that
+    are not valid stories or that have an unknown claim are skipped.
     """
     claims = {_as_file_name(claim): claim for claim in (*CLAIMS, *INVARIANTS, RUNS)}
     for file in sorted(folder.glob("*-*.toml")):

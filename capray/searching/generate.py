@@ -431,10 +431,11 @@ OFTEN = {"cut": 4, "crash": 3}  # The sampling weights of the fault kinds. The d
 def mutate_schedule(
     dice: Stream, plan: SearchSpace, schedule: Schedule, moments: Sequence[FaultOpportunity]
 ) -> Schedule:
-    """Return a schedule with one or two faults added, moved or removed, or with a new seed.
+    """Return a schedule with one or two random changes.
 
-    `moments` come from the original schedule's trial. They remain valid targets, because the new
-    trial is identical up to the added fault.
+    A change adds, moves or removes a fault, or it samples a new duration for a fault or a new seed.
+    `moments` come from the original schedule's trial. They remain valid targets if the new trial is
+    identical up to the added fault.
     """
     raw, seed = schedule
     plan = plan.of(raw)
@@ -461,7 +462,9 @@ def mutate_schedule(
 
 
 def _aimed(dice: Stream, plan: SearchSpace, raw: Raw, moment: FaultOpportunity) -> Raw:
-    """Sample a fault that begins one microsecond after a fault opportunity."""
+    """Sample a fault that begins one microsecond after a fault opportunity, but no later than 500
+    ms before the workload ends.
+    """
     fault = _fault(dice, plan, raw, ())
     fault = {name: value for name, value in fault.items() if name not in EVENT}
     if len(fault.get("nodes", ())) == 1 and dice.below(2) and moment.node < raw["nodes"]:

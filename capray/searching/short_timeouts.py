@@ -69,7 +69,7 @@ def takeover_us(calm: Scenario) -> int:
     """Measure the failover time in microseconds, rounded up to a whole second.
 
     The scenario `calm` must isolate the leader at `CUT_US`. The result is 0 if there is no failover
-    within `LONGEST_US`.
+    within `LONGEST_US`, or if the policy raises an error.
     """
     with suppress(Exception, SystemExit):  # The search itself will report the policy's error.
         trial = Trial(calm, 0)

@@ -87,7 +87,9 @@ def _usual_surroundings(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def _fewer_nodes(schedule: Schedule) -> Iterator[Schedule]:
-    """Yield the schedule without its last node, unless a fault or request needs that node."""
+    """Yield the schedule without its last node, unless a fault or request needs that node or fewer
+    than two nodes would remain.
+    """
     nodes, faults = schedule.raw["nodes"] - 1, []
     for fault in schedule.raw["faults"]:
         named = [node for node in fault.get("nodes", ()) if node == "leader" or node < nodes]

@@ -41,8 +41,8 @@ def explain(
     """Find the failing window of a history that is not linearizable, store it in `verdict`, and
     return it.
 
-    Return None if the verdict is not invalid. Evidence that is already complete, or that concerns
-    another consistency level, is returned unchanged.
+    Return None if the verdict is not invalid or has no evidence. Evidence that is already complete,
+    or that concerns another consistency level, is returned unchanged.
     """
     if verdict.status != "invalid" or verdict.evidence is None:
         return None

@@ -495,7 +495,8 @@ class Search:
         """Return whether this configuration was already visited with the same `info` calls or a
         subset of them.
 
-        Otherwise record the configuration as visited. This is reduction (d).
+        Otherwise record the configuration as visited. This is reduction (d). Only the first
+        `_MOST_COMPARED` visits are tested for subsets, and later visits must match exactly.
         """
         seen = self.seen
         key = (p, mask, s)

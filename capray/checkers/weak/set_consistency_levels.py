@@ -49,8 +49,8 @@ def check_set_levels(story: CommutingHistory) -> dict[str, LevelResult] | Eviden
     """Return the results of a set or counter history for `sequential` and all levels in
     `VISIBLE_LEVELS`.
 
-    If a read returned an element that was never added, return only that evidence, because it
-    violates every level.
+    If an element is added twice, every level is unknown. Otherwise, if a read returned an element
+    that was never added, return only that evidence, because it violates every level.
     """
     if story.twice:
         return dict.fromkeys((*VISIBLE_LEVELS, "sequential"), LevelResult("unknown", None, TWICE))

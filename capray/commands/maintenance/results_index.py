@@ -135,7 +135,9 @@ def _command(result: StoredResult) -> str:
 
 
 def _question(result: StoredResult, experiments: Path) -> str:
-    """Return the question of the result's study, or else the opening of its script's docstring."""
+    """Return the question of the result's study, or else the opening of its script's docstring, or
+    else a general question.
+    """
     script = experiments / _script(result)
     names = (result.path.name.removeprefix("ci-").replace("-", "_"), script.stem)
     study = result.manifest["spec"].get("study") or next((n for n in names if n in STUDIES), "")

@@ -293,7 +293,8 @@ def _with_held(
 ) -> StoryLine:
     """Add the value on each node and the current leaders to a request's line.
 
-    The values are sampled before the next of `marks`, the times of all steps and fault events.
+    The values are sampled before the next of `marks`, the times of all requests and fault events. A
+    line without a key, such as that of a lock request, is returned unchanged.
     """
     if not line.key:
         return line

@@ -58,7 +58,7 @@ def classify_failure(operation: Operation) -> str:
 
 
 def describe_failure(operation: Operation) -> str:
-    """Describe an unsuccessful request with its error, as in "rejected (NOREPLICAS)"."""
+    """Describe an unsuccessful request, as in "rejected (NOREPLICAS)" or "timed out"."""
     kind = classify_failure(operation)
     if operation.error in (UNSENT, "connect-timeout"):
         return f"{kind} (connecting)"

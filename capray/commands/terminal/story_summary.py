@@ -92,7 +92,10 @@ def _changes(was: Raw, now: Raw) -> list[str]:
 def print_story_summary(
     title: str, told: NarratedStory, heading: str, seen: MeasuredRecord, incident: Incident | None
 ) -> None:
-    """Print a story's timeline and verdict, and an incident's mitigations or changed outcome."""
+    """Print a story's timeline and verdict, and an incident's mitigations or changed outcome.
+
+    The mitigations are left out for a variant of the incident and for a trial on real servers.
+    """
     is_changed = incident is not None and bool(incident.changes)
     print_story(title, _without_expectations(told) if is_changed else told, heading, columns())
     print(told.summary)

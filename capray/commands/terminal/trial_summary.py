@@ -200,7 +200,11 @@ def by_region(measurement: Measurement, regions: Sequence[str]) -> Iterator[tupl
 
 
 def format_whole_trial_rows(measurement: Measurement) -> Iterator[tuple[str, str]]:
-    """Yield the label and the formatted value of each metric that is not split by phase."""
+    """Yield the label and the formatted value of the metrics that are not split by phase.
+
+    A metric without a value is skipped, unless the trial ended before the event that the metric
+    waits for.
+    """
     for heading in VERDICTS_FIRST:
         for label, name in _lines(DEFINED[heading], measurement):
             if "*" not in name and censored(measurement, name):

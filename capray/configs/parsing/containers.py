@@ -74,7 +74,10 @@ def is_compose(document: dict[str, Tree]) -> bool:
 
 
 def resource_sections(document: dict[str, Tree], loader: Loader) -> list[Section]:
-    """Return the sections of a Kubernetes resource, of Helm values or of a product's own YAML."""
+    """Return the sections of a Kubernetes resource, of Helm values or of a product's own YAML.
+
+    A Secret and a Service have no sections.
+    """
     kind, spec = document.get("kind", ""), as_mapping(document.get("spec"))
     if kind in ("Secret", "Service"):
         return []

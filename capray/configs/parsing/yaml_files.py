@@ -92,10 +92,11 @@ def scalars(tree: Tree | None) -> list[str]:
 
 
 def flatten(tree: Tree, loader: Loader, path: tuple[str, ...] = ()) -> Iterator[Entry]:
-    """Yield an entry for each scalar of a tree, including those of files embedded as text.
+    """Yield an entry for each scalar that has a key, including those of files embedded as text.
 
-    A list item `{name: K, value: V}` or `K=V` is the key K, as in the environment of a container.
-    A block with `enabled: false` is skipped, because Helm charts switch off features that way.
+    A list item `{name: K, value: V}` or `K=V` is the key K, as in the environment of a container. A
+    list under a key such as `args` is parsed as command-line flags. A block with `enabled: false`
+    is skipped, because Helm charts switch off features that way.
     """
     loader.count_item(len(path))
     if isinstance(tree, str):

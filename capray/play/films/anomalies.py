@@ -167,9 +167,10 @@ def _find_sibling_reads(history: Sequence[Operation]) -> frozenset[int]:
 def snapshot_time_us(f: str, value: Any, asked: int, answered: int | None, before: int) -> int:
     """Return the time at which the nodes are drawn for a request that was invoked at `asked`.
 
-    `answered` is the time at which the request succeeded, or None. A successful read is drawn at
-    that time. Other requests are drawn after replication has had time to finish, but before a
-    written value expires and before the next step, which starts at `before`.
+    `answered` is the time at which the request succeeded, or None. A read that succeeded before the
+    next step, which starts at `before`, is drawn at that time. Other requests are drawn after
+    replication has had time to finish, but before the next step. A value with a TTL is drawn before
+    it expires, unless the response came later.
     """
     calm = min(CALM_US, value[1] // 2) if f == "write-for" else CALM_US
     settled = min(before - 1, asked + calm)
@@ -288,7 +289,8 @@ def _as_known_at(operation: Operation, at: int) -> Operation | None:
     """Return an operation as it was known at time `at`.
 
     A write that was still in flight becomes indeterminate. The result is None if the operation had
-    not started, or if it was in flight and cannot have an effect.
+    not started, or if it was in flight and later turned out to have no effect, because it completed
+    as a read or failed.
     """
     if operation.invoke > at:
         return None

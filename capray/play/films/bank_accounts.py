@@ -118,8 +118,8 @@ def add_transactions_to_film(film: Film, story: Story, scenario: Scenario, recor
 def accounts_snapshot_time_us(film: Film, op: FilmOperation, before: int) -> int:
     """Return the time at which the accounts are drawn for the transaction `op`.
 
-    For a `check` transaction, this is a time at which the server held the values that were read.
-    Otherwise it is just before the next step, which starts at `before`.
+    For a `check` transaction, this is a time at which the server held the values that were read, if
+    there is such a time. Otherwise it is just before the next step, which starts at `before`.
     """
     if film.bank and op.f == "check" and op.ended and op.node is not None:
         for sheet in reversed(film.bank.sheets[op.node]):

@@ -237,8 +237,10 @@ class FilmRecorder:
             stands.append((at, servers[-1]))
 
     def _visitor_reason(self, machine: int, operation: Operation, said_at: int) -> str:
-        """Explain the result that a remote client received, from the state of its server just
-        before the server responded at time `said_at`.
+        """Explain the result that a remote client received.
+
+        Unless the client had no server or its server is unreachable or down, the explanation uses
+        the state of the server just before it responded at time `said_at`.
         """
         server, network = operation.node, self.trial.network
         if server is None:

@@ -108,7 +108,7 @@ def build_stage_from_dict(
 
 
 def _retitle_by_difference(stores: list[Store]) -> list[Store]:
-    """Retitle configurations of the same policy by what distinguishes them.
+    """Retitle several configurations by what distinguishes them, if all have the same policy.
 
     The title is the configuration's display name if those names differ, and otherwise names the
     single setting that differs. If neither distinguishes them, the titles stay unchanged.

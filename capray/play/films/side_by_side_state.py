@@ -177,7 +177,7 @@ class Stage:
 
     def _film(self, number: int, story: Story, until: int) -> Film:
         """Record the film of the database with the index `number`. Raise TrialsFailed if its policy
-        raises an exception or hangs.
+        hangs or raises an exception other than InputError.
         """
         recorder = self.cameras.get(number)
         try:

@@ -89,8 +89,8 @@ def _written_value(write: Operation) -> object:
 
 
 def _is_unseen(record: Record, write: Operation, later: Operation) -> bool:
-    """Return whether `later` was made without knowledge of `write`: a network partition separated
-    the two writes, and no replica that had the first write applied the second.
+    """Return whether `later` was made without knowledge of `write`: one network partition separated
+    the two writes, and no replica had applied both by the time `later` completed.
     """
     cut = partition_active_at(record, write.invoke)
     if cut is None or cut is not partition_active_at(record, later.invoke):

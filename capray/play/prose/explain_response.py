@@ -128,7 +128,8 @@ def explain_from_prior_status(
     says: str, doing: Doing, f: str, names: Sequence[str], reached: Sequence[str]
 ) -> str:
     """Explain why a remote client's operation of type `f` succeeded, from the status that its
-    server had just before. If the server forwards writes, name the node that it asked.
+    server had just before. If the operation is not a read and the server forwards writes, name the
+    node that the server asked.
     """
     if _passes_writes_on(doing) and f != "read":
         return f"has asked {names[doing.awaits[0]]}"

@@ -79,8 +79,10 @@ class MachinesDrawing:
         self.high = HIGH
 
     def machine(self, node: int, values: list[str], shows: bool) -> None:
-        """Draw one node with its name, its values and a star if it is a leader. If `shows` is true,
-        a node without a value is drawn as an empty circle.
+        """Draw one node with its name, up to three of its values and a star if it is a leader.
+
+        A node that is down is labelled "off". If `shows` is true, a node without a value is drawn
+        as an empty circle.
         """
         look, x = self.now.look(node), self.x + STEP / 2
         r, width = (7, 1.5) if look.role == KEEPS_NOTHING else (R, 2.5)
@@ -108,7 +110,9 @@ class MachinesDrawing:
             self.text(x + 15, 15, "★", 11, "paper", bold=False)
 
     def count(self, node: int, answered: int) -> None:
-        """Write into the circle of `node` how many requests the machine answered."""
+        """Write into the circle of `node` how many requests the node answered, unless the node
+        holds no replica.
+        """
         if self.now.look(node).role != KEEPS_NOTHING:
             x, number = self.x + STEP / 2, f"{answered:,}"
             colour = "answered" if answered else "faint"
@@ -157,7 +161,9 @@ def draw_machines(
 def machines_svg(
     film: Film, key: str, at: int, cast: ValueColours, answered: Sequence[int] = ()
 ) -> str:
-    """Return an inline `<svg>` element that shows a film's nodes at time `at`."""
+    """Return an inline `<svg>` element that shows a film's nodes, accounts or lock holders at time
+    `at`.
+    """
     inside, wide, high = draw_machines(film, key, at, cast, answered=answered)
     size = f'viewBox="0 0 {wide:g} {high:g}" width="{wide:g}" height="{high:g}"'
     kind = "machines low" if high < HIGH else "machines"

@@ -104,8 +104,9 @@ class MitigationCell(NamedTuple):
 class MitigationTable(NamedTuple):
     """The contents of an incident's "What helps" section.
 
-    `says` is the recommendation. A column in which all mitigations have the same result is replaced
-    by a sentence in `alike`. `method` explains how the numbers were measured.
+    `says` is the recommendation. A column other than the first in which all mitigations have the
+    same result is replaced by a sentence in `alike`. `method` explains how the numbers were
+    measured.
     """
 
     says: str
