@@ -128,10 +128,8 @@ class Driver:
             self.owner.later(self.settings.server_selection_timeout_us, self._no_server, request.id)
 
     def _prefers(self, request: Request) -> str:
-        """Return the read preference of a request.
-
-        The preference is `primary` for a write, and for a read that itself names the level
-        `linearizable`. Other reads use the `read_preference` setting.
+        """Return the request's read preference, which is `primary` for writes and linearizable
+        reads.
         """
         anywhere = request.f == "read" and request.level != "linearizable"
         return self.settings.read_preference if anywhere else "primary"

@@ -281,8 +281,9 @@ class MongoDB(Replica):
     def progressed(self) -> None:
         """React to new replication progress of this member or of another member.
 
-        A primary advances the commit point, and a secondary reports to its sync source. Both send
-        new entries to their readers and respond to the commands that no longer have to wait.
+        A primary that has finished its catch-up advances the commit point, and any other member
+        reports to its sync source, if it has one. Both send new entries to their readers and
+        respond to the commands that no longer have to wait.
         """
         if self.is_writable:
             self._advance_commit_point()

@@ -85,7 +85,11 @@ class GroupMember(Server):
 
     # ---- transactions ----------------------------------------------------------------------------
     def admit(self, resume: Resume, is_read: bool = True) -> None:
-        """Hold a new transaction for as long as group_replication_consistency requires."""
+        """Hold a new transaction for as long as group_replication_consistency requires.
+
+        At the levels BEFORE, AFTER and BEFORE_AND_AFTER, a member that is not ONLINE fails the
+        transaction instead.
+        """
         is_primary = self.primary == self.owner.node
         if self.state != ONLINE and (self.waits_before or self.waits_after):
             resume(NOT_ONLINE if is_read else MYSQL_READ_ONLY)

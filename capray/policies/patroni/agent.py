@@ -300,9 +300,11 @@ class Agent:
     def recover(self) -> Thread[None]:
         """Start a stopped server, normally as a standby (recover).
 
-        If this member holds the leader key, the next cycle promotes the server. A crashed server
-        may first need crash recovery in single-user mode (_handle_crash_recovery). Version 4.1.5
-        restarts a killed primary that still holds the key directly as a primary.
+        If this member holds the leader key, the next cycle promotes the server. If
+        primary_start_timeout is 0 and another member could lead, this member releases the key
+        instead. A crashed server may first need crash recovery in single-user mode
+        (_handle_crash_recovery). With a timeout above 0, version 4.1.5 restarts a killed primary
+        that still holds the key directly as a primary.
         """
         leads, patience = (yield from self.hold_lock()), self.settings.primary_start_timeout_us
         if leads and not patience and (yield from self.another_could_lead()):

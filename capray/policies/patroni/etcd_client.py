@@ -190,7 +190,11 @@ class Client:
         raise Unreachable
 
     def submit(self, command: Command, until: int = 0) -> Thread[bool]:
-        """Commit `command` through etcd's Raft log, and return whether its condition held."""
+        """Commit `command` through etcd's Raft log, and return whether its condition held.
+
+        Raises Unreachable if etcd does not respond by `until`, or within retry_timeout if `until`
+        is 0.
+        """
         until = until or self.owner.now + self.settings.retry_timeout_us
         plain = msgspec.to_builtins(command)
         left = until - self.owner.now

@@ -40,7 +40,8 @@ class SynchronousMode:
     def may_race(self, node: int) -> bool:
         """Return whether `node` may be promoted.
 
-        In synchronous mode, only the last primary and its synchronous standby may be promoted.
+        In synchronous mode, only the last primary and its synchronous standby may be promoted. Any
+        node may be promoted as long as etcd has no `sync` key.
         """
         pair = self.client.value(SYNC)
         return not self.on or pair is None or node in pair

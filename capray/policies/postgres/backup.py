@@ -96,7 +96,10 @@ class Backup:
         return answer if answer and answer.primary else None
 
     def lost(self, node: int) -> None:
-        """Fail the running backup if its connection to `node` has ended."""
+        """Fail the running backup if its connection to `node` has ended.
+
+        A backup whose source has not responded yet is left to time out instead.
+        """
         if node == self.source and self.answered:
             self.threads.tell("backup", False)
 

@@ -239,7 +239,9 @@ class Postgres(Replica):
             self.server.lost(peer, name)
 
     def _on_ping(self, src: int, message: Ping) -> None:
-        """Respond to another server's check, and rewind if that is a primary on a newer
+        """Respond to another server's check.
+
+        With `rejoin = "rewind"`, also rewind this server if the sender is a primary on a newer
         timeline.
         """
         server = self.server

@@ -187,8 +187,8 @@ class Manager:
     def wins(self) -> Thread[bool | None]:
         """Hold an election, and return whether this standby wins it (do_election).
 
-        Return None if the election has no result, because the standby lacks a quorum or has found a
-        new primary to follow.
+        Return None if the election has no result, because the standby lacks a quorum, sees no
+        standby (itself included) in the primary's location, or has found a new primary to follow.
         """
         settings, me, primary = self.settings, self.owner.node, self.server.upstream
         siblings = sorted(self.registered - {primary})
@@ -235,7 +235,9 @@ class Manager:
             self.threads.tell("follow")
 
     def register(self) -> None:
-        """Ask the other standbys to count this new or rewound standby in elections."""
+        """Ask the other standbys to count this new or rewound standby in elections, if promotion is
+        automatic.
+        """
         if self.settings.promotion == "automatic":
             siblings = tuple(sorted(self.registered - {self.server.upstream}))
             for node in siblings:

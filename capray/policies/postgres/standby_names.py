@@ -28,7 +28,7 @@ class Names(NamedTuple):
     def priority(self, node: int) -> int:
         """Return a standby's position in the list, from 1, or 0 if the standby is not listed.
 
-        This follows SyncRepGetStandbyPriority.
+        With `*`, every standby has position 1. This follows SyncRepGetStandbyPriority.
         """
         if not self.nodes:
             return 1

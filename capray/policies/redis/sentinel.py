@@ -192,7 +192,8 @@ class Sentinel:
         """Vote for the first candidate that asks in `epoch`, and return the latest vote and its
         epoch.
 
-        The vote is saved to disk before it is sent (sentinelVoteLeader).
+        No vote is cast in an epoch that is older than this Sentinel's current epoch. The vote is
+        saved to disk before it is sent (sentinelVoteLeader).
         """
         if epoch > self.current_epoch:
             self.current_epoch = epoch
@@ -303,7 +304,8 @@ class Sentinel:
         self.o_down = self.redis[self.master].s_down and agree >= self.settings.quorum
 
     def ask_others(self, now: int, forced: bool = False) -> None:
-        """Ask the other Sentinels whether the primary is down, and for their votes in a failover.
+        """Ask the other connected Sentinels whether the primary is down, and for their votes in a
+        failover.
 
         A Sentinel that was asked or has responded recently is skipped unless `forced` is true
         (sentinelAskMasterStateToOtherSentinels).
@@ -335,7 +337,11 @@ class Sentinel:
                 self.others_heard = True
 
     def on_is_master_down(self, src: int, message: IsMasterDown) -> None:
-        """Tell another Sentinel whether the primary seems down, and vote if it asks for a vote."""
+        """Tell another Sentinel whether the primary seems down, and vote if it asks for a vote.
+
+        If the request names a different primary, the response says "not down" and has no vote. In
+        TILT mode, the response also says "not down".
+        """
         known = message.master == self.master
         tilt = self.owner.now - self.tilt_since <= TILT_PERIOD_US
         down = known and not tilt and self.redis[self.master].s_down
@@ -398,7 +404,8 @@ class Sentinel:
 
         The response can confirm a promotion or a reconfiguration. A server that has wrongly acted
         as a primary for 8 s, or has followed the wrong primary for `failover_timeout`, is told to
-        follow the right primary if that primary is up.
+        follow the right primary if that primary is up. In TILT mode, the Sentinel only records the
+        state.
         """
         now, instance = self.owner.now, self.redis[src]
         instance.info_at, instance.due = now, LONG_AGO_US

@@ -34,7 +34,10 @@ class ServerProcess:
         self.journal: list[Any] = []
 
     def boot(self, journal: list[Any] | None) -> None:
-        """Start Redis with its node. `journal` is None at the start of the trial."""
+        """Start Redis with its node, unless the node runs only a Sentinel.
+
+        `journal` is None at the start of the trial.
+        """
         owner = self.owner
         if not self.is_installed:
             owner.server.is_running = False
