@@ -399,8 +399,8 @@ class Scenario(
     def places(self, src: int, dst: int) -> tuple[int, int]:
         """Return the two nodes whose regions determine the latency between two hosts.
 
-        A remote client is in the region of the node that its field `beside` names. If the field
-        names no node, the client is in the region of node 0.
+        A remote client is in the region of the node that its field `beside` names. If `beside` does
+        not specify a node, the client is in the region of node 0.
         """
         if not self.clients:
             return src, dst

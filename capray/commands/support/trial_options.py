@@ -117,9 +117,10 @@ def trial_from_options(
 def _read_scenario(path: Path | None, variant: str) -> dict[str, Any]:
     """Read a scenario file, story file or named incident as plain data. No path gives {}."""
     if path is not None and _CONFIG_NAME.search(path.name):
+        syntax = " in YAML" if path.suffix.lower() in (".yml", ".yaml") else ""
         raise InputError(
-            f"scenario: {str(path)!r} looks like a database's configuration file and not like a "
-            f"scenario in TOML. Use `capray run --config {path}`"
+            f"scenario: {str(path)!r} looks like a database's configuration file{syntax} and not "
+            f"like a scenario in TOML. Use `capray run --config {path}`"
         )
     path = story_file(path)
     raw: dict[str, Any] = read_toml(path) if path else {}
