@@ -415,7 +415,7 @@ def _read_one_way(
         if verdict.status == "valid" and ties_in_a_process(judged.ops):
             return  # That search orders by time alone, so it may have reordered a session.
         if verdict.status != "unknown":
-            del judged.notes[STRICT]
+            judged.notes.pop(STRICT, None)  # There is no note if the budget made it unknown.
         if verdict.status == "valid":
             judged.status, judged.notes = dict.fromkeys(judged.ladder, "valid"), {}
         elif verdict.evidence is not None:
