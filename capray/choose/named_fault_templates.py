@@ -165,8 +165,9 @@ def apply_fault_profiles(raw: Raw, fears: Sequence[FaultProfile]) -> Raw:
 
 
 def _with_stalls(raw: Raw, us: int) -> Raw:
-    """Return scenario fields for disks whose fsyncs sometimes stall, with a longer client
-    timeout.
+    """Return scenario fields for disks whose fsyncs sometimes stall.
+
+    The client timeout becomes 5 s, unless the scenario sets a timeout.
     """
     disk = raw.get("disk", "ssd")
     usual = msgspec.to_builtins(disk_preset(disk)) if isinstance(disk, str) else disk

@@ -144,7 +144,10 @@ def fill_question_defaults(asked: TuningQuestion) -> TuningQuestion:
 
 
 def _at_rate(asked: TuningQuestion, rate: float) -> TuningQuestion:
-    """Lower the request rate to about `rate` per second, unless the user has set a rate."""
+    """Lower the request rate to about `rate` per second.
+
+    The question is unchanged if the user has set a rate, or if `rate` is not below the default.
+    """
     load = asked.raw.get("workload", {})
     if "rate" in load or rate >= MOST_A_SECOND:
         return asked
@@ -370,8 +373,9 @@ def name_candidates(
 ) -> tuple[str, list[str]]:
     """Return a column heading and a name for each candidate, from the settings that differ.
 
-    A suffix that all those settings share is dropped, as in the heading "write / read". `among`
-    holds all candidates if `settings` is only a subset.
+    A suffix that all those settings share is dropped, as in the heading "write / read". If several
+    policies are compared, the heading is "database", and each name has the database and all of its
+    varied values. `among` holds all candidates if `settings` is only a subset.
     """
     if len({candidate.policy for candidate in (*settings, *among)}) > 1:
         stores = [policy_name(candidate.policy, candidate.scenario.nodes) for candidate in settings]

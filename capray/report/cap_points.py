@@ -51,7 +51,7 @@ class CapPoint(NamedTuple):
 
     @property
     def filled(self) -> bool:
-        """Whether the marker is filled, which means that every checked trial was linearizable."""
+        """Whether at least one trial was checked, and every checked trial was linearizable."""
         return self.linearizable is not None and self.linearizable.mean == 1
 
 

@@ -256,7 +256,10 @@ def axis_fraction(axis: CurveAxis, position: float) -> float:
 
 
 def readable_ticks(axis: CurveAxis, width_px: float) -> list[Tick]:
-    """Return the ticks whose texts do not overlap on an axis of this width."""
+    """Return the ticks whose texts do not overlap on an axis of this width.
+
+    A linear axis that starts at zero also gets a tick at 0 if its text fits.
+    """
     kept: list[Tick] = []
     free_until = math.inf
     starts_at_zero = not axis.is_log and not axis_range(axis)[0]

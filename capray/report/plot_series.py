@@ -177,7 +177,7 @@ def pick_size_and_duration(places: Iterable[tuple[int, str, float]]) -> tuple[in
     Each of `places` is a node count, a duration as text and that duration in microseconds. The size
     with the most durations wins, and a tie goes to the size nearest to five nodes. The duration is
     60 s if it exists, and otherwise the duration nearest to 20 s, where a tie goes to the longer
-    duration.
+    duration. The duration zero is chosen only if that size has no other duration.
     """
     lengths: dict[int, dict[str, float]] = {}
     for nodes, text, us in places:
@@ -318,7 +318,7 @@ def estimate_over_seeds(seeds: dict[int, list[float]]) -> Estimate | None:
 def share_linearizable(rows: Sequence[Row]) -> Estimate | None:
     """Return the fraction of checked trials that were linearizable, with its Wilson interval.
 
-    Return None if no trial has a verdict.
+    A single checked trial has no interval. Return None if no trial has a verdict.
     """
     verdicts = [
         row["linearizable"] for row in rows if row.get("linearizable") in ("valid", "invalid")

@@ -67,7 +67,9 @@ class OutcomeRow(NamedTuple):
 
 
 def tally_requests(label: str, requests: Sequence[RequestOutcome]) -> OutcomeRow:
-    """Count the outcomes of `requests`, and compute their median and p99 latency."""
+    """Count the outcomes of `requests`, and compute the median and p99 latency of the successful
+    requests other than polls.
+    """
     successful = [request for request in requests if request.mark != "missing"]
     waits = sorted([request.wait_us for request in successful if request.wait_us is not None])
     marks = [request.mark for request in requests]

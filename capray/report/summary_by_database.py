@@ -71,10 +71,10 @@ class DatabaseSummary(NamedTuple):
 
     `sides` begins with the smallest side, and has a single entry if there was no partition or only
     a partial partition. `old` is the fraction of successful reads that were stale, and `lost` is
-    the fraction of acknowledged writes that were lost. `truth` is True if every trial with a
-    verdict was linearizable, False if any trial was not linearizable or had stale reads or lost
-    writes, and None if that is unknown. `why` explains the behaviour, and `broke` describes the
-    faults other than the partition.
+    the fraction of acknowledged writes that were lost. `truth` is False if any trial was not
+    linearizable or had stale reads or lost writes. Otherwise it is True if trials were checked and
+    every check succeeded, and None if no trial was checked or a check was undecided. `why` explains
+    the behaviour, and `broke` describes the faults other than the partition.
     """
 
     label: str
@@ -149,7 +149,10 @@ class PartitionSummary(NamedTuple):
 
     @property
     def broke(self) -> str:
-        """The faults other than the partition as a phrase that follows "with", or "" for none."""
+        """The faults other than the partition as a phrase that follows "with", or "" for none.
+
+        If the configurations have different faults, the phrase says only that.
+        """
         own = {store.broke for store in self.stores}
         return own.pop() if len(own) == 1 else "different faults for each configuration"
 
@@ -275,8 +278,10 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
 
 
 def _is_leader_in_minority(rows: Sequence[Row]) -> bool | None:
-    """Return whether the partition's topology puts the leader in a minority, or None if the policy
-    has no leader."""
+    """Return True if the partition's topology puts the leader in a minority.
+
+    Otherwise return False, or None if the trials have no leader metrics.
+    """
     if puts_leader_in_minority(str(rows[0]["shape"]), int(rows[0]["nodes"])):
         return True
     return None if _mean(rows, "no_leader_us") is None else False
@@ -310,7 +315,10 @@ def _mean(rows: Sequence[Row], *columns: str) -> float | None:
 
 
 def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
-    """Return the column suffix and the node count of each side of the partition, smallest first."""
+    """Return the column suffix and the node count of each side of the partition, smallest first.
+
+    If there was no partition, or no side has its own columns, the whole cluster is the only side.
+    """
     nodes, sizes = int(rows[0]["nodes"]), side_sizes(str(rows[0]["shape"]), rows[0]["nodes"])
     if not rows[0]["duration_us"] or not sizes:
         return [("", nodes)]

@@ -528,7 +528,10 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 
 def describe_medians(answers: Sequence[Answer]) -> str:
-    """Return a sentence with the median election time of each timeout range."""
+    """Return a sentence with the median election time of each timeout range.
+
+    A range is left out if its median election did not finish. Return "" if no range remains.
+    """
     phrases = [
         f"<b>{answer.simulated:.0f} ms</b> with timeouts of {html.escape(answer['range'])} ms"
         for answer in answers

@@ -314,7 +314,8 @@ def sweep_of(given: Namespace) -> Sweep:
 def pad_partition_duration(asked: str) -> str:
     """Return the requested partition duration plus the time that lifting a real partition took.
 
-    Raise InputError for an invalid duration.
+    The name of a distribution of durations is returned unchanged. Raise InputError for an invalid
+    duration or a duration of 0.
     """
     if asked in FIELD_DURATIONS:
         return asked
@@ -400,6 +401,8 @@ def value_of(row: Row, measure: str) -> float | None:
     """Return a trial's metric in the unit of the real runs.
 
     Times are in seconds, but p50 latencies are in milliseconds. Counts and fractions are unchanged.
+    As in the real runs, recovery times count from `COUNTED_LATE_US` after the heal, and the maximum
+    staleness is 0 if no read was stale.
     """
     column = COLUMNS[measure]
     value = row[column]

@@ -3,7 +3,7 @@
 A fork is a copy of the trial that continues from some time with a new seed. The search first runs
 the whole fault schedule with other seeds.
 
-- If most of those trials fail too, the faults are the cause. A binary search forks the trial around
+- If over 70% of those trials fail, the faults are the cause. A binary search forks the trial around
   the start of each fault, and cancels the later faults in each fork.
 - Otherwise random timing is the cause. A binary search over the trial's events finds where the
   fraction of failing forks rises most, and these forks keep all faults. Because that rise can be
@@ -194,7 +194,10 @@ class DecisiveMomentSearch:
         return None
 
     def _refine(self, at: int) -> BranchPoint:
-        """Bring the forks from the time `at` to twice the usual number, and return their result."""
+        """Bring the forks from the time `at` to twice the usual number, and return their result.
+
+        No forks are run at or after the evaluation time, where the failure has already happened.
+        """
         if at >= self.branches.until:
             return self.end
         previous = self.points.get(at, BranchPoint(at, 0, 0))
@@ -279,8 +282,9 @@ def _needed(
 ) -> Iterator[NarratedEvent]:
     """Yield each fault that the failure needs, by removing one fault at a time.
 
-    Without a needed fault, the trial itself passes, and other seeds fail never or significantly
-    less often than with all faults (`seeds`).
+    Without a needed fault, the trial has fewer than half as many failures, and other seeds fail
+    never or significantly less often than with all faults (`seeds`). Nothing is yielded unless the
+    scenario has between two and `MOST_FAULTS` faults.
     """
     whole, record = search.branches, search.record
     faults = whole.scenario.faults

@@ -113,7 +113,10 @@ def _describe_activity(trial: Trial, node: int, called: Called) -> str:
 
 
 def _describe_event(event: Entry, called: Called) -> str:
-    """Describe a delivery, a timer, the trial's start or a fault's end. Other events give ""."""
+    """Describe a delivery, a replica's timer, a disk write, the trial's start or a fault's end.
+
+    Return "" for any other event.
+    """
     node, cls = event[1], event[2]
     if node < 0:
         return {"end": "a fault ended"}.get(event[5], "")

@@ -66,7 +66,8 @@ def build_print_figures(
     """Return a sweep's figures (plotly or SVG) by name, and their data as CSV by the same names.
 
     `width` is the available width in pixels. Without a width, the dot figure is returned in four
-    versions: light and dark, each wide and narrow.
+    versions (light and dark, each wide and narrow), and the curves in two (light and dark). The
+    versions of a figure share one CSV table.
     """
     deadline_us, names = deadline_of(manifest), variants_of(manifest)
     normalized = normalize_rows(add_display_names(sort_rows(rows, names), manifest))

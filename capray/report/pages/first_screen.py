@@ -100,7 +100,10 @@ class SweepOverview(NamedTuple):
         )
 
     def _data(self) -> str:
-        """Embed the HTML of every menu choice as JSON, so that the page's script can swap it in."""
+        """Embed the HTML of every menu choice as JSON, so that the page's script can swap it in.
+
+        Return "" if there is only one choice.
+        """
         if len(self.cuts) < 2:
             return ""
         by_size: dict[int, dict[str, Any]] = {}

@@ -121,7 +121,10 @@ def run_section(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
 
 
 def _describe_repetition(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
-    """Return a paragraph that says whether running the command again gives the same results."""
+    """Return a paragraph that says whether running the command again gives the same results.
+
+    Return "" for a single simulated trial.
+    """
     if manifest.get("engine") == "real":
         table = SIMULATED_REPLAY if len(rows) > 1 else ""
         return REAL.format(servers=html.escape(describe_real_servers(rows)), table=table)

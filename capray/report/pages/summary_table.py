@@ -83,8 +83,9 @@ def _heading(column: MeasureColumn) -> str:
 
 
 def _truth(store: DatabaseSummary, cut: PartitionSummary, trials: Sequence[Row]) -> str:
-    """Return how many checked trials were linearizable (`8 of 8 trials`), as a link to the
-    trials.
+    """Return a link to the trials that says how many checked trials were linearizable.
+
+    The link's text is, for example, `8 of 8 trials`, or `not checked` if no trial has a verdict.
     """
     verdicts = [row.get("linearizable") for row in trials]
     valid, checked = verdicts.count("valid"), verdicts.count("valid") + verdicts.count("invalid")
@@ -95,9 +96,10 @@ def _truth(store: DatabaseSummary, cut: PartitionSummary, trials: Sequence[Row])
 
 
 def _estimated(estimate: Estimate | None, how: str, rows: Sequence[Row]) -> str:
-    """Return a table cell with a mean, and below the mean its interval unless all seeds agree.
+    """Return the content of a table cell: a mean, and below the mean its interval if seeds differ.
 
-    If some trials have no value, the cell also says how many trials the mean covers.
+    If some trials have no value, the cell also says how many trials the mean covers. If no trial
+    has a value, the cell is a dash.
     """
     if estimate is None:
         return "\N{EN DASH}"

@@ -104,7 +104,10 @@ def _describe_partition_period(cut: PartitionSummary) -> str:
 
 def _cite_evidence(stores: Sequence[DatabaseSummary]) -> str:
     """Cite the most available inconsistent configuration, a consistent configuration (of the same
-    policy if possible), and the configuration that lost the most writes."""
+    policy if possible), and the configuration that lost the most writes, as far as these exist.
+
+    If no configuration was inconsistent, state the percentage of failed requests instead.
+    """
     inconsistent = [store for store in stores if store.truth is False]
     consistent = [store for store in stores if store.truth is not False]
     if not inconsistent:

@@ -90,7 +90,10 @@ class NarratedStory(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def format_partition(fault: FaultWindow, names: Sequence[str]) -> str:
-    """Format a partition's sides as `A | B,C`, or a partial partition's links as `A-C, B>C`."""
+    """Format a partition's sides as `A | B,C`, or a partial partition's links as `A-C, B>C`.
+
+    Links beyond the first `MOST_LINKS` are only counted.
+    """
     if not is_partial(fault):
         return " | ".join(",".join(names[node] for node in group) for group in fault.groups)
     blocked = set(fault.blocked)

@@ -224,7 +224,8 @@ def find_outcome_phases(
 
     `own` holds the requests of one kind on one side, in order of time. Unless there are exactly one
     or two clear periods, the result is the most frequent bad outcome `during` the fault with its
-    fraction, or nothing if that fraction is negligible.
+    fraction. It is empty if that fraction is negligible, or if the fault saw at most three
+    requests.
     """
     marks = [request.mark for request in own]
     near = [marks[max(0, i - AROUND) : i + AROUND + 1] for i in range(len(marks))]
@@ -273,8 +274,10 @@ def _sides(
 ) -> list[OutcomeRow]:
     """Count the requests on each side of a partition, or on the faulty and the other nodes.
 
-    Return no rows for several faults, or for remote clients, which are not tied to one node's side.
-    `nodes` names the affected nodes if the fault's record does not.
+    Return no rows for several faults, a partial partition, a partition with more than `MOST_PARTS`
+    sides, or a fault that hit all nodes or none. Remote clients get no rows either, because they
+    are not tied to one node's side. `nodes` names the affected nodes if the fault's record does
+    not.
     """
     fault = record.faults[0]
     if len(record.faults) > 1 or record.visitors:

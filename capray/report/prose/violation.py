@@ -190,8 +190,8 @@ def _explain_weak_level(ops: Sequence[Operation], evidence: Evidence) -> Explana
 
 
 def _any_order(case: ViolationContext) -> Explanation:
-    """Return the fallback explanation, which says whether removing the operation resolves the
-    conflict.
+    """Return the fallback explanation, which has a remark only if the history up to the offending
+    operation is valid without that operation.
     """
     end = case.bad.complete or 0
     known = sorted(
@@ -374,8 +374,9 @@ def _shows_value(op: Operation, value: Any) -> bool:
 
 
 def _describe_impossible_read(case: ViolationContext, sources: Sequence[int]) -> str:
-    """Describe a read of a value whose write is missing, failed or came later. Otherwise return
-    "".
+    """Describe a read of a value whose write is missing, failed or came later.
+
+    Return "" for any other read, and for a read of the initial value.
     """
     value = describe_value(case.bad.result)
     if canonical(case.bad.result) == canonical(case.start):

@@ -30,7 +30,10 @@ def describe_workload(load: OfferedLoad, key_noun: str = "key") -> str:
 
 
 def describe_sweep_workloads(manifest: Mapping[str, Any]) -> dict[Place, str]:
-    """Return the workload of each point of a sweep. Other kinds of results have no entries."""
+    """Return the workload of each point of a sweep. Other kinds of results have no entries.
+
+    A point is left out if another version of capray stored workload fields that are unknown here.
+    """
     if manifest.get("kind") != "sweep":
         return {}
     sweep = sweep_of(dict(manifest))

@@ -35,7 +35,10 @@ COLUMNS = {
 
 
 def format_comparison_table(found: Iterable[Answer]) -> str:
-    """Format the real medians and the simulated ranges as a Markdown table."""
+    """Format the real medians and the simulated ranges as a Markdown table.
+
+    The table has only the faults in `SHOWN_EVENTS`, and for most of them only two configurations.
+    """
     lines = [("fault", "client", *COLUMNS.values()), ("---",) * (2 + len(COLUMNS))]
     last = ""
     for (event, setting), group in group_by(

@@ -8,7 +8,8 @@ known differences. The measurements were made for capray, with one to four runs 
 - Each host was a network namespace on one machine with two cores. A network partition dropped every
   packet and began after 10 s.
 - A producer wrote one record, waited for the response, and wrote the next record 200 ms after the
-  previous one. A consumer polled continuously.
+  previous one. In the `flow` configurations, it sent 200 records per second without waiting. A
+  consumer polled continuously.
 - The clients `out` reached every broker. The clients `min` were on the isolated side, and the
   clients `maj` were on the other side.
 """

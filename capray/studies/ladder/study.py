@@ -477,7 +477,11 @@ def counterexamples(table: Sequence[LadderCell], manifest: Mapping[str, Any]) ->
 
 
 def smallest_window(manifest: Mapping[str, Any], row: Row) -> str:
-    """Replay a trial, and render the smallest time window that proves it is not linearizable."""
+    """Replay a trial, and render the smallest time window that proves it is not linearizable.
+
+    Return "" if the trial's updates merge, as a counter's do, or if the checker gives no evidence.
+    If the trial cannot be replayed, render the error message instead.
+    """
     from capray.sweep.replay_command import replay
 
     try:

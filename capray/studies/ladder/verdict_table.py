@@ -88,7 +88,10 @@ def count_reordered_writes(record: Record) -> int | None:
 
 
 def describe_evidence(evidence: Evidence | None) -> str | None:
-    """Format a checker's evidence as one sentence, followed by its time window."""
+    """Format a checker's evidence in at most 400 characters, followed by its time window if known.
+
+    Return None if there is no evidence.
+    """
     if evidence is None:
         return None
     end = "..." if evidence.end_us is None else evidence.end_us

@@ -223,7 +223,7 @@ def format_min_max(values: Sequence[float], shown: Any = "{:.3g}".format) -> str
 
 
 def format_simulated_range(answer: Answer) -> str:
-    """Format the range of an answer's simulated trials."""
+    """Format the range of an answer's simulated trials, or `not observed` if none has a value."""
     ends = [round(answer[end], 1) for end in ("least", "most") if answer[end] is not None]
     return format_min_max(ends) if ends else "not observed"
 

@@ -69,7 +69,10 @@ DIFFERENCES = (
 
 
 def explain_difference(run: str, metric: str) -> str:
-    """Return why the real median of `metric` in the run named `run` differs from the trials."""
+    """Return why the real median of `metric` in the run named `run` differs from the trials.
+
+    Return "Not explained." if no reason is known.
+    """
     reasons = (
         known.reason for known in DIFFERENCES if known.run in run and metric in known.metrics
     )

@@ -1,6 +1,7 @@
 """Compute from a trial the metrics that were measured on real MySQL servers (real_data.py).
 
-Times are seconds from the start of the fault. A metric is None if its event did not happen.
+Times are in seconds, and the time of an event counts from the start of the fault. A metric is None
+if its event did not happen.
 """
 
 from __future__ import annotations

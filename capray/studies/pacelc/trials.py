@@ -252,7 +252,10 @@ def pattern_rows(rows: Sequence[Row], pattern: MessagePattern, part: str = "") -
 
 
 def slopes(rows: Sequence[Row]) -> list[Slope]:
-    """Fit latency against delay for every configuration, request kind and role, once per seed."""
+    """Fit latency against delay for every configuration, request kind and role, once per seed.
+
+    A combination is left out unless some seed has latencies at two or more delays.
+    """
     fitted = []
     for pattern, kind, role in product(PATTERNS, KINDS, ROLES):
         column, by_seed = f"latency_{kind}_{role}_us", dict[int, list[tuple[int, int]]]()
@@ -304,7 +307,7 @@ class PacelcPoint(NamedTuple):
 
     @property
     def measured(self) -> str | None:
-        """The measured PACELC class, such as `PA/EL`.
+        """The measured PACELC class, such as `PA/EL`, or None if the availability is unknown.
 
         The class has PA if the least available node reaches WORST_AVAILABLE during the partition.
         Otherwise it has PC, even if reads are stale. The class has EL if a healthy trial was not

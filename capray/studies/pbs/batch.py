@@ -10,7 +10,8 @@ The batch follows the paper's WARS model (section 4):
   W-th acknowledgement, and a read returns at the R-th response.
 - A read that starts t after the commit is stale if and only if none of those R replicas had the
   write.
-- Each sample uses a new key, which is written once and read at t = 0 and at one later time t.
+- Each sample uses a new key, which is written once and read at t = 0. If the setup lists later
+  times, the key is read again at one of them.
 - Read repair, hinted handoff and anti-entropy are off, and datagrams are unordered. The samples are
   therefore independent and may overlap in one trial.
 - The first read starts on another node at the exact time of the commit. No message could signal the

@@ -245,7 +245,10 @@ def plot_tail_latencies(
 
 # ---- k-staleness ---------------------------------------------------------------------------------
 def plot_k_staleness(pools: list[PooledBatches]) -> go.Figure | None:
-    """Plot the probability that a read returns one of the newest k versions, with the closed form."""
+    """Plot the probability that a read returns one of the newest k versions, with the closed form.
+
+    Return None if no setup measures k-staleness.
+    """
     drawn = {pool.quorums: pool for pool in pools if pool.fit == VERSIONS}
     if not drawn:
         return None
@@ -315,7 +318,10 @@ def load_pools_and_published(results: Results) -> tuple[list[PooledBatches], lis
 
 
 def describe_immediate_reads(answers: Sequence[Answer]) -> str:
-    """Return a sentence on how often an immediate read is fresh with N=3 and R=W=1."""
+    """Return a sentence on how often an immediate read is fresh with N=3 and R=W=1.
+
+    Return "" if the answers include no such setup.
+    """
     shares = [
         f"<b>{answer.simulated:.0%}</b> on {html.escape(answer['fit'])}"
         for answer in answers

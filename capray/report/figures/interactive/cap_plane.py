@@ -112,8 +112,9 @@ def frame_of(width: int) -> Frame:
 def plot_cap_plane(rows: Sequence[Row], deadline_us: int, frame: Frame = STILL) -> go.Figure | None:
     """Plot how each configuration moves in the CAP plane when the network is partitioned.
 
-    A marker is hollow unless every checked trial was linearizable. A menu selects the cluster size.
-    Return None if there is nothing to plot.
+    The marker for a partition is filled only if some trials were checked and all of those were
+    linearizable. If there are several cluster sizes, a menu selects the size. Return None if there
+    is nothing to plot.
     """
     drawn = build_cap_plane_dict(rows, deadline_us, frame, TITLE)
     return None if drawn is None else go.Figure(drawn).update_layout(width=frame.width)

@@ -19,9 +19,10 @@ from capray.sweep.user_measures import GRID
 
 
 def plot_measures_vs_settings(rows: Sequence[Row]) -> dict[str, Plain]:
-    """Return a figure for each swept setting, keyed by the setting's name.
+    """Return a figure for each swept setting that has metrics to plot.
 
-    All `rows` must have the same cluster size and partition duration.
+    The key is the setting's name, with spaces instead of underscores. All `rows` must have the same
+    cluster size and partition duration.
     """
     names = swept_settings(rows)
     drawn = {}

@@ -54,7 +54,7 @@ def assign_line_styles(
 
     When two results are overlaid, `results` maps each line to its result. The lines `label [first]`
     and `label [second]` then share a colour and a marker. They differ in their dash, and the second
-    line's markers have a dot.
+    line's markers have a dot if plotly has a dotted form of the marker.
     """
     result_of = results or {}
     stem_of = {
@@ -200,7 +200,10 @@ def dodge(index: int, of: int) -> float:
 
 
 def format_estimate(estimate: Estimate | None, how: str = "share") -> str:
-    """Format an estimate as `mean [low, high]`. `how` is `share`, `us` (a duration) or `count`."""
+    """Format an estimate as `mean [low, high]`, or as the mean alone if it has no interval.
+
+    None becomes `not measured`. `how` is `share`, `us` (a duration) or `count`.
+    """
     if estimate is None:
         return "not measured"
     mean, low, high, _ = estimate

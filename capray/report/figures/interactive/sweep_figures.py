@@ -72,7 +72,10 @@ def plot_detail_figures(
 
 
 def plot_by_duration(rows: Sequence[Row]) -> Plain | None:
-    """Plot every metric by partition duration, or return None if there is only one duration."""
+    """Plot every metric by partition duration.
+
+    Return None if there are fewer than two durations, or if no metric has a value.
+    """
     return _every_measure(rows, length_axis(rows))
 
 
@@ -89,7 +92,10 @@ def length_axis(rows: Sequence[Row]) -> Axis:
 
 
 def plot_by_cluster_size(rows: Sequence[Row]) -> Plain | None:
-    """Plot every metric by cluster size, or return None if there is only one size."""
+    """Plot every metric by cluster size.
+
+    Return None if there are fewer than two sizes, or if no metric has a value.
+    """
     counts = sizes(rows)
     axis = Axis("nodes", list(map(str, counts)), lambda row: str(row["nodes"]), counts)
     return _every_measure(rows, axis)

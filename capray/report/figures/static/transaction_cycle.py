@@ -78,9 +78,10 @@ def _card(figure: Drawing, request: RequestLine, letters: int) -> None:
 def _remark(
     figure: Drawing, request: RequestLine, letters: int, has_arrow: bool, is_last: bool, top: float
 ) -> None:
-    """Write the explanation below a transaction's card, and draw the arrow to the next card.
+    """Write the explanation below a transaction's card.
 
-    The last arrow returns to the first card, whose upper edge is at `top`.
+    With `has_arrow`, also draw the arrow to the next card. The last arrow returns to the first
+    card, whose upper edge is at `top`.
     """
     begin, colour = figure.y, "stale" if request.wrong else "ink"
     figure.y += 8 if has_arrow else 0
