@@ -225,7 +225,7 @@ class Library(Replica):
         """Handle the pending `requests` of a connection that was closed or refused.
 
         The default retries requests as `repeats` and `repeats_unsent` allow, and ends the others
-        with the error `broken`.
+        with the error `broken`. Internal requests that were sent with `ask` are never retried.
         """
         for request in requests:
             unsent = self.repeats_unsent and request.id in self.unsent

@@ -213,8 +213,9 @@ class CassandraDriver(RenewedLocks):
             super().on_answer(server, request, response)
 
     def on_lost(self, server: int, requests: list[Request]) -> None:
-        """Schedule a reconnect to a lost node, and retry its requests on the next node of each
-        plan.
+        """Schedule a reconnect to a lost node, and retry its requests on each plan's next node.
+
+        The driver's internal requests, such as heartbeats, fail instead.
         """
         self.never(self._hang_up, server)
         self.dial_again(server, 2, MOST_PAUSE_US, jitter=0.15)

@@ -133,7 +133,11 @@ class EtcdClient(Library):
         return super().forget(request)
 
     def on_lost(self, server: int, requests: list[Request]) -> None:
-        """Schedule a reconnect to a lost member, and move its requests and keepalives elsewhere."""
+        """Schedule a reconnect to a lost member, and move its keepalives to another member.
+
+        The application's reads, requests to acquire a lock and unsent requests are retried. All
+        other requests end with an error.
+        """
         self.dial_again(server, 1.6, MOST_PAUSE_US, jitter=0.2)
         super().on_lost(server, requests)
         if server == self.stream_to:

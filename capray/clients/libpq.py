@@ -105,7 +105,10 @@ class Libpq(Library):
         self.call(self.server, request, "row" if locks else None)
 
     def on_answer(self, server: int, request: Request, answer: Answer) -> None:
-        """Report the response, or retry on a new connection if the server is no longer primary."""
+        """Report the response, or retry on a new connection if the server is no longer primary.
+
+        Only a client whose `target` is `read-write` retries.
+        """
         self.due.pop(request.id, None)
         moved = self.target == "read-write" and answer.error in NOT_DONE
         if answer.outcome == "fail" and moved:

@@ -292,7 +292,8 @@ class SentinelClient(RenewedLocks):
         """Ask the next Sentinel, because the current one is unresponsive or knows no usable server.
 
         After the last Sentinel, a search for a replica falls back to the primary, and a search for
-        the primary fails the queued commands.
+        the primary fails the queued commands. Requests to acquire a lock are repeated later
+        instead.
         """
         pool.left -= 1
         pool.turn = (pool.turn + 1) % len(self.servers)

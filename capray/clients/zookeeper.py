@@ -121,7 +121,7 @@ class Kazoo(Library):
         self.later(self.asked_us // len(self.servers), self._on_silence)
 
     def _leave(self) -> None:
-        """Close the current connection, end its pending requests, and try the next server."""
+        """Close the current connection, and continue as after a lost connection (`_lose`)."""
         self.connected.discard(self.server)
         self.close(self.server)
         self._lose()

@@ -1,13 +1,13 @@
 """The `mixed` engine, which runs trials in Ray tasks and runs some of them on node actors too.
 
-Every engine must give identical results, and `mixed` checks this whenever it runs. If the two
-results of a trial differ in anything but wall-clock times, the trial fails with a message that
-identifies both results.
+Every engine must give identical results, and `mixed` checks this on the trials that it runs twice.
+If the two results of a trial differ in anything but wall-clock times, the trial fails with a
+message that identifies both results.
 
-A sweep chooses the first seed of every point for the actors, and compares the results itself
-(`sweep/run.py`). Other callers, such as `capray choose`, use `run_mixed`, which compares a random
-sample. The actors start only after the first seed has finished in tasks, because tasks are several
-times faster and the user waits for the first figure.
+By default, a sweep chooses the first seed of every point for the actors, and compares the results
+itself (`sweep/run.py`). Other callers, such as `capray choose`, use `run_mixed`, which compares a
+random sample. The actors start only after the first seed has finished in tasks, because tasks are
+several times faster and the user waits for the first figure.
 """
 
 from __future__ import annotations

@@ -2,7 +2,8 @@
 
 `start_ray` retries a local start that times out, and makes the workers import the same capray as
 the driver. Afterwards a thread watches the cluster's head node and ends the process with a clear
-message if the head dies, because every Ray call would hang otherwise.
+message if the head dies, because every Ray call would hang otherwise. With a `ray://` address,
+`start_ray` neither chooses the workers' capray nor watches the head node.
 """
 
 from __future__ import annotations
@@ -237,8 +238,10 @@ def _watch_head(gcs: str) -> None:
 
 
 def _knock(address: str) -> None:
-    """Raise OSError or ValueError if nothing listens at `address`. Ray itself would wait
-    minutes.
+    """Raise OSError or ValueError if nothing listens at `address`.
+
+    Ray itself would wait minutes. An address that is not `host:port`, such as `auto`, is not
+    checked.
     """
     host, _, port = address.removeprefix("ray://").rpartition(":")
     if address not in ("auto", "local") and host:
@@ -300,7 +303,8 @@ def actor_options(machine: str, group: Any = None) -> dict[str, Any]:
 def node_actor_options(placement: str, number: int) -> dict[str, Any]:
     """Return the Ray options with which the network actor starts its node actor `number`.
 
-    A node actor on the network actor's machine joins the fleet's placement group, if there is one.
+    A node actor on the network actor's machine joins the fleet's placement group, if there is a
+    group and `number` is below `MOST_IN_GROUP`.
     """
     machine = node_actor_scheduling(placement, number).node_id
     joins_group = machine == current_machine() and number < MOST_IN_GROUP

@@ -72,7 +72,7 @@ def attempt_trial(
     """Run one trial of the resolved `scenario` in this process, and return its outcome.
 
     If `then` has a method `whole`, that method runs the trial instead, so that it can inspect the
-    trial on the way. `tell` is called regularly with the trial's progress.
+    trial on the way. Otherwise `tell` is called regularly with the trial's progress.
     """
     try:
         if (whole := getattr(then, "whole", None)) is not None:
@@ -158,9 +158,11 @@ def estimate_trial_cost(scenario: Scenario) -> float:
 def pick_cross_checked_jobs(jobs: list[Job], known: Collection[str] = ()) -> list[Job]:
     """Choose a random sample of `jobs` that the engine `mixed` runs on node actors too.
 
-    The sample has one trial for each policy that is not in `known`. That trial has the last seed
-    and a randomly chosen configuration, and is the cheapest such trial with a fault. Clusters above
-    `LARGEST` nodes are skipped if there are smaller clusters. `_riding_along` adds more trials.
+    The candidates are the trials of the last seed with at most `LARGEST` hosts, or with the
+    smallest cluster if all clusters are larger. Each policy that has a candidate and is not in
+    `known` gets one trial, with a randomly chosen configuration. That trial is the cheapest
+    candidate with a fault, or the cheapest candidate if none has a fault. `_riding_along` adds more
+    trials.
     """
     last = max((seed for _, _, seed in jobs), default=0)
     largest = max(LARGEST, min((job[1].hosts for job in jobs), default=0))
@@ -182,8 +184,9 @@ def pick_cross_checked_jobs(jobs: list[Job], known: Collection[str] = ()) -> lis
 def _riding_along(chosen: list[Job], jobs: list[Job]) -> list[Job]:
     """Choose further random trials that are no larger and no longer than the `chosen` trials.
 
-    These trials need no additional actors or turns. The whole sample stays within the fraction
-    `COMPARED` of the run's cost. The first seed is excluded, because the user is waiting for it.
+    These trials need no additional actors or turns. A trial is added only if the whole sample then
+    stays within the fraction `COMPARED` of the run's cost. The first seed is excluded, because the
+    user is waiting for it.
     """
     if not chosen:
         return []

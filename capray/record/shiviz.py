@@ -58,7 +58,10 @@ def format_shiviz_log(record: Record) -> str:
 
 
 def events(record: Record) -> list[Event]:
-    """Return the events of the traced time window in order, so that a send precedes its receive."""
+    """Return the events of the traced time window in order, so that a send precedes its receive.
+
+    Operations that name no node are left out.
+    """
     first = record.trace[0].sent
     last = max(max(event.sent, event.arrived or 0) for event in record.trace)
     out = []

@@ -154,7 +154,8 @@ class Fleets:
     def fit_to(self, jobs: list[Job]) -> None:
         """Limit the actors that will start to what `jobs` need and to what fits into memory.
 
-        The engine `mixed` calls this, because its user did not ask for hundreds of processes.
+        The engine `mixed` calls this, because its user did not ask for hundreds of processes. A
+        number of fleets that the user has chosen is kept.
         """
         number, nodes_per_actor, placement, title = self.asked
         hosts = max(scenario.hosts for _, scenario, _ in jobs)
@@ -233,9 +234,10 @@ class FleetRun:
         then: Then | None = None,
         sites: dict[int, Site] | None = None,
     ) -> None:
-        """Queue `jobs`, of which at most `in_flight` run at once on all the fleets together.
+        """Queue `jobs`, and divide the limit `in_flight` evenly among the fleets.
 
-        The driver applies `then` to each record. `sites` receives the place where each job ran.
+        Each fleet may run at least one job at a time. The driver applies `then` to each record.
+        `sites` receives the place where each job ran.
         """
         self.fleets = fleets
         # The largest clusters go first, and within one size the most expensive trials.

@@ -300,9 +300,10 @@ def convergence_columns(
 ) -> Row:
     """Return the columns `convergence_us` and `convergence_censored`.
 
-    If the trial ended before the replicas converged, the time is None and the flag is true. `kept`
-    gives the surviving writes of each key. By default, these are the writes that any live replica
-    keeps.
+    If the trial ended before the replicas converged, the time is None and the flag is true. Both
+    are None if replica versions are unknown, there is no fault, or a fault outlasts the trial.
+    `kept` gives the surviving writes of each key. By default, these are the writes that any live
+    replica keeps.
     """
     heal = calendar.heals
     row: Row = {"convergence_us": None, "convergence_censored": None}

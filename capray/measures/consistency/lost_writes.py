@@ -104,8 +104,10 @@ def lost_write_time_us(seen: TrialData, lost: Sequence[int]) -> int:
 def measure_acknowledged_writes(
     record: Record, keys: dict[str, KeyVersions] | None, calendar: FaultTimeline
 ) -> Row:
-    """Count the lost, invisible and conflicting writes of a record. The counts are None if replica
-    versions are unknown.
+    """Count the lost, invisible and conflicting writes of a record.
+
+    The counts are None if replica versions are unknown. The number of conflicts is also None for a
+    trial on real servers.
     """
     seen = TrialData(record.history, calendar, record=record)
     seen.keys = keys  # fill the cached property, so that the versions are not rebuilt

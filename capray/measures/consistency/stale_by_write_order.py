@@ -91,7 +91,8 @@ Orders = Mapping[tuple[str | None, Hashable], Order]
 def measure(seen: TrialData) -> Row:
     """Return the columns of stale reads by write order, excluding final reads.
 
-    The values are None if replica versions are unknown.
+    The values are None if replica versions are unknown. A trial with counters or sets gets no
+    columns here, because `commuting.py` computes them.
     """
     keys = seen.keys
     if keys is None:

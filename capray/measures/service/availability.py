@@ -303,8 +303,10 @@ def node_availability_from_tallies(
 
 
 def cap_availability_columns(found: dict[TallyKey, Tally], calendar: FaultTimeline) -> Row:
-    """Return the columns `cap_available` and `availability_worst_node`, which are None if no live
-    node received a request.
+    """Return the columns `cap_available` and `availability_worst_node`.
+
+    A column is None if no live node received a request in its phase. The phase of `cap_available`
+    is `during`.
     """
     row: Row = {}
     for phase in ("", "before", "during", "after"):
@@ -321,8 +323,9 @@ def cap_availability_columns(found: dict[TallyKey, Tally], calendar: FaultTimeli
 
 
 def failover_columns(history: Sequence[Operation], calendar: FaultTimeline) -> Row:
-    """Return the failover time and the longest outage on the largest side of the first fault.
+    """Return the failover time and the longest outage on the serving side of the first fault.
 
+    The serving side is the largest side of a partition, or the nodes that another fault leaves up.
     Outages are measured past the end of the fault, so that an outage caused by healing is included.
     """
     row: Row = {}

@@ -48,7 +48,10 @@ def measure(seen: TrialData) -> Row:
 
 
 def _nodes_beside(ops: HistoryColumns, visitors: Sequence[ClientPlacement]) -> Times:
-    """Return, for each operation, the node next to which its client is placed."""
+    """Return, for each operation, the node next to which its client is placed.
+
+    Node 0 stands in for a remote client that is not placed next to a particular node.
+    """
     if not visitors:
         return ops.node
     places = [max(visitor.beside, 0) for visitor in visitors]

@@ -108,7 +108,7 @@ def fill_transaction_columns(table: ColumnTable) -> ColumnTable:
 
 
 def fill_missing_times(table: ColumnTable) -> ColumnTable:
-    """Give every row the time 0 if `table` has neither start and end times nor invocations."""
+    """Give every row the time 0 if `table` has no starts, ends, durations or invocations."""
     if {"invoke", "complete", "duration"} & table.columns.keys() or _has_invocations(table):
         return table
     warn_input(NO_TIMES)

@@ -92,8 +92,9 @@ def clear_info_completion(op: Operation) -> None:
 
 
 def _flatten_maps(table: ColumnTable) -> ColumnTable:
-    """Flatten requests and responses that are maps, as in Porcupine, into f, key, value and
-    result.
+    """Flatten Porcupine's requests and responses, which are maps, into f, key, value and result.
+
+    A table that already has the column `f` is returned unchanged.
     """
     if "f" in table.columns or not any(isinstance(cell, dict) for cell in table.cells("value")):
         return table
@@ -110,8 +111,9 @@ def _flatten_maps(table: ColumnTable) -> ColumnTable:
 
 
 def _numbers_as_words(table: ColumnTable) -> ColumnTable:
-    """Replace the operation codes 0, 1 and 2 of Porcupine's key-value model with get, put and
-    append.
+    """Replace the operation codes 0, 1 and 2 of Porcupine's model with get, put and append.
+
+    The table is returned unchanged if it has other codes, or if an operation 0 has an argument.
     """
     numbers = table.numbers("f")
     if numbers is None or not set(numbers.tolist()) <= {0, 1, 2}:

@@ -48,6 +48,7 @@ def split_sends_and_polls(
     """Split Kafka operations into single appends and polls, and return their line numbers too.
 
     `rewinds` says for each operation whether it is an `:assign` that seeks to the beginning.
+    Assignments, subscriptions, client crashes and debugging operations are left out of the result.
     """
     clients = max([op.process for op in ops]) + 1
     rewound: dict[int, set[str | None]] = {}  # client -> topic partitions read since its rewind

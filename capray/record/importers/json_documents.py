@@ -39,7 +39,7 @@ def rows_of_object(text: str, path: str | Path) -> list[Row] | None:
     """Return the rows inside a JSON object, or None if `text` is not a single JSON object.
 
     The rows of a pandas table get row numbers instead of line numbers. Raise InputError if several
-    arrays could be the history.
+    arrays could be the history and none has a usual name, such as `history`.
     """
     try:
         parts = msgspec.json.decode(text, type=dict[str, msgspec.Raw])

@@ -44,7 +44,10 @@ _CONTROL = re.compile(
 
 
 def normalize_operation_names(ops: Sequence[Operation]) -> list[Operation]:
-    """Rename operations to the names of the built-in models, so that a model can be inferred."""
+    """Rename operations to the names of the built-in models, so that a model can be inferred.
+
+    A history with only `insert` operations is Jepsen's Adya workload, and is not renamed.
+    """
     functions = {op.f for op in ops}
     words = {f: canonical_operation_name(f) for f in functions}
     if functions == {"insert"}:  # This is Jepsen's Adya workload, not an SQL log.
@@ -75,7 +78,10 @@ def _renamed(ops: Sequence[Operation], words: Mapping[str, str]) -> list[Operati
 
 
 def canonical_operation_name(f: str) -> str:
-    """Return capray's name for the operation `f`, or `f` itself if the name is unknown."""
+    """Return capray's name for the operation `f`, or `f` itself if the name is unknown.
+
+    `get` and `put` do not become `read` and `write`, because the key-value model uses them.
+    """
     word = _letters(f)
     return word if word in OUR_WORDS else _GROUPS.get(word, (f,))[0]
 

@@ -117,7 +117,10 @@ def _are_outcomes(cells: Cells) -> bool:
 def _first_failure(
     field: str, name: str, cells: Cells, table: ColumnTable, fields: Mapping[str, str]
 ) -> int:
-    """Return the first row in which only this unused column reports a failure, or -1."""
+    """Return the first row in which only this unused column reports a failure, or -1.
+
+    An unused error column always gives -1 if the outcomes come from a column named `type`.
+    """
     if field == "error":
         if fields.get("type") == "type":  # An explicit type overrides any error.
             return -1
@@ -154,8 +157,9 @@ def _first_in_another_order(
 ) -> int:
     """Return the first row that an unused clock orders differently from the used clocks, or -1.
 
-    If no clock is in use, return the first row with a time. A column with a much smaller range than
-    the clocks holds durations, and gives -1.
+    The result is -1 if the column is constant or agrees with any one used clock. If no clock is in
+    use, return the first row with a time. A column with a much smaller range than the clocks holds
+    durations and gives -1, unless the column is named like a clock.
     """
     times = _as_times(cells, name)
     if times is None or _spread(times) == 0:

@@ -77,10 +77,11 @@ def are_statements(table: ColumnTable) -> bool:
 
 
 def fill_statement_columns(table: ColumnTable) -> ColumnTable:
-    """Return `table` with a process and times in every row.
+    """Return `table` with missing times filled in, and with a process column if one can be derived.
 
-    The transaction ids are moved to the column `session`, which the readers of rows and of events
-    both copy to the operations that `join_statements` receives.
+    A missing process column is derived from the sessions, or else from the transaction ids. The
+    transaction ids are copied to the column `session`, which the readers of rows and of events both
+    copy to the operations that `join_statements` receives.
     """
     columns = dict(table.columns)
     ids = [None if name is None else str(name) for name in table.cells("transaction")]

@@ -186,7 +186,10 @@ class Network(Transport):
             self.cut(index, cut)
 
     def cut(self, index: int, cut: ResolvedPartition) -> None:
-        """Block a partition's directed links, and stop the messages that are in flight on them."""
+        """Block a partition's directed links, and stop the messages that are in flight on them.
+
+        With `cut_mode = "deliver"`, the messages in flight still arrive.
+        """
         blocked = cut.blocked
         if self.scenario.clients:
             blocked = blocked_links_with_clients(cut, self.beside(), self.scenario.nodes)
@@ -286,7 +289,11 @@ class Network(Transport):
 
     # ---- Membership changes ----------------------------------------------------------------------
     def change_members(self, t: int, change: ActiveFault) -> None:
-        """Send an administrator's membership change to a member, and start any joining node."""
+        """Send an administrator's membership change to a member, and start any joining node.
+
+        A `wipe` erases the node's disk without asking a member. If no running member can be asked,
+        the change has no effect and the fault gets a note.
+        """
         fault, window, node = change.fault, change.window, change.struck[0]
         window.nodes = (node,) if fault.by < 0 else (node, fault.by)
         if fault.kind == "wipe":

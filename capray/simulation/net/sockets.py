@@ -168,9 +168,9 @@ class Sockets:
     def blocked(self, lane: Lane, t: int) -> bool:
         """Return whether a new segment on `lane` cannot be sent at time `t`.
 
-        That is the case if the path is blocked. If only acknowledgements are blocked, it is the
-        case once the window is full or the retransmission timeout has passed (RFC 5681, section
-        3.1).
+        That is the case if the path is blocked. If only acknowledgements are blocked and `cut_mode`
+        is `tcp`, it is the case once the window is full or the retransmission timeout has passed
+        (RFC 5681, section 3.1).
         """
         rows = self.network.unreachable
         if rows[lane.src] >> lane.dst & 1:
@@ -195,7 +195,11 @@ class Sockets:
         return connection is None or not connection.died[int(lane.dst > lane.src)]
 
     def hold(self, message: Delivery, lane: Lane, fault: int) -> None:
-        """Hold a message that `fault` blocks, and schedule the check for TCP giving up."""
+        """Hold a message that `fault` blocks.
+
+        If `cut_mode` is `tcp`, a lane's first held message also schedules the check for TCP giving
+        up.
+        """
         if not lane.stuck:
             lane.fault = fault
         lane.stuck.append(message)
@@ -224,7 +228,10 @@ class Sockets:
 
     # ---- Recovery after a heal or a restart ------------------------------------------------------
     def reopen(self, t: int) -> None:
-        """Schedule the next retransmissions and SYN retries after a heal or a host restart."""
+        """Schedule the next retransmissions and SYN retries after a heal or a host restart.
+
+        If `cut_mode` is `hold`, they happen at once instead.
+        """
         network, rto_us = self.network, self.network.rto_us
         for lane in network.all_lanes():
             gone = self._abandoned_at(lane) if lane.stuck else 0
@@ -334,7 +341,8 @@ class Sockets:
     def _outlives(self, message: Delivery, lane: Lane) -> bool:
         """Return whether a message is still sent after its connection has closed.
 
-        Client traffic is, except for CONTROL messages, which represent a SYN.
+        If `cut_mode` is `tcp` or `hold`, client traffic is still sent, unless the receiving process
+        has crashed or the message is a CONTROL message, which represents a SYN.
         """
         goes_on = self.cut_mode in ("tcp", "hold")
         return goes_on and message.kind & 7 != CONTROL and self._is_clients(message, lane)

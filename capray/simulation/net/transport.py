@@ -444,7 +444,7 @@ class Transport(Wire):
         self._trace(message, None, "cut")
 
     def drop(self, message: Delivery, why: str) -> None:
-        """Count and trace a lost message under the reason `why`."""
+        """Count and trace a lost message under the reason `why`. Connection notices are ignored."""
         if message.kind >= 0:
             self.dropped[why] = self.dropped.get(why, 0) + 1
             self._trace(message, None, why)
@@ -481,9 +481,11 @@ class Transport(Wire):
         return (lane.src, lane.dst) in self.cut_by
 
     def culprit(self, src: int, dst: int) -> int:
-        """Return the index of the newest fault that blocks traffic from `src` to `dst`, or -1.
+        """Return the index of a fault that blocks traffic from `src` to `dst`, or -1.
 
-        A fault that blocks only the acknowledgements also counts.
+        The first choice is the newest partition of that link. The second choice is the newest
+        partition that blocks only the acknowledgements, and the last choice is a host crash of
+        `dst`.
         """
         if (index := self.cut_by.get((src, dst))) is not None:
             return index

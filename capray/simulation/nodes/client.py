@@ -75,7 +75,7 @@ class Client:
         self.late_answers = 0
 
     def first(self) -> int:
-        """Return the time of the client's first request."""
+        """Return the time of the client's first request, or `NEVER_US` if its rate is 0."""
         if not self.workload.rate:
             return NEVER_US
         return self.gap() if self.gaps else self.even_gap * (self.node + 1) // self.nodes
@@ -188,7 +188,7 @@ class Client:
         """Complete an operation. Returns False if it had already ended, and counts the late reply.
 
         After the outcome `info`, the process is retired, because the operation may still take
-        effect.
+        effect. A read or a poll is recorded as `fail` instead, and its process is reused.
         """
         operation = self.open.pop(request, None)
         if operation is None:

@@ -104,7 +104,10 @@ class Node(Process):
             self._fault(t, event)
 
     def _receive(self, t: int, event: Entry) -> None:
-        """Pass a message or connection notice to the replica. `Trial.advance` inlines this."""
+        """Pass a message or connection notice to the replica. `Trial.advance` inlines this.
+
+        A message is dropped if this node's end of the connection is closed.
+        """
         src: int = event[3]
         kind: int = event[6]
         replica = self.replica

@@ -272,7 +272,7 @@ def drop_dead_connection_sends(
     """Return `effects` without the sends on connections that closed while the node was paused.
 
     The replica still considers those connections open. Sends that wait for the disk are kept,
-    because they leave later on new connections.
+    because they leave later on new connections. Client traffic on a default connection is kept too.
     """
     kept: list[tuple[Any, ...]] = []
     for at, effect in enumerate(effects):

@@ -2,7 +2,8 @@
 
 A remote client generates the same requests as a node's own client, but a client library
 (`capray.clients`) chooses the server. Each operation in the history names the last server that was
-tried. Each attempt of a transaction is a separate operation, and the deadline does not end it.
+tried. Each attempt of a transaction is a separate operation, and the library decides whether the
+deadline ends an attempt.
 """
 
 from __future__ import annotations
