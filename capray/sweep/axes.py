@@ -147,10 +147,11 @@ def parse_over(texts: list[str]) -> dict[str, tuple[Any, ...]]:
     over: dict[str, tuple[Any, ...]] = {}
     for text in texts:
         name, equals, values = text.partition("=")
+        name = name.strip().replace("-", "_")
         parsed = tuple(_value(item.strip()) for item in values.split(","))
         if not equals or not name or "" in parsed or name in over:
             raise invalid_value("grid", text, "NAME=VALUE,VALUE,..., with each name only once")
-        over[name.strip().replace("-", "_")] = parsed
+        over[name] = parsed
     return over
 
 

@@ -118,3 +118,9 @@ def test_a_frame_goes_up_the_grid(tmp_path):
 def test_what_leads_nowhere_is_refused(text, said):
     with pytest.raises(InputError, match=said):
         over(text)
+
+
+@pytest.mark.parametrize("second", ["election-timeout=2s", " election_timeout =2s"])
+def test_a_repeated_axis_is_rejected_in_any_spelling(second):
+    with pytest.raises(InputError, match="each name only once"):
+        parse_over(["election_timeout=1s", second])
