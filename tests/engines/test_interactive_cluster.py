@@ -194,6 +194,7 @@ def test_what_a_replica_holds_follows_from_each_kind_of_announcement() -> None:
     assert newest_held([*told, Version(3, 0, "x", 2, (2,), "discard")], "x") == 1
     assert newest_held([*told, Version(3, 0, "x", None, (2,), "purge")], "x") is None
     assert newest_held([*told, Version(3, 0, "", None, (0,))], "x") is None
+    assert newest_held([*told, Version(3, 0, "", None, (0,), "late")], "x") == 2
     merged = [Version(at, 0, "s", at, (at,), "merge") for at in (1, 2, 3)]
     assert newest_held([*merged, Version(4, 0, "s", None, (4,), "merge", (2,))], "s") == [1, 3]
 

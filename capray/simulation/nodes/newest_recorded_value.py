@@ -20,7 +20,8 @@ def newest_held(versions: Iterable[Version], key: str) -> Any:
     held: dict[tuple[int, ...], Any] = {}
     merged: list[Any] = []
     for version in versions:
-        if not version.key:  # After this restart marker, the replica reports its data again.
+        if not version.key and version.kind != "late":
+            # After this restart marker, the replica reports its data again.
             held, merged = {}, []
         if version.key != key:
             continue
