@@ -1,7 +1,7 @@
 """The result types that all checkers share.
 
-A `Verdict` is valid, invalid or unknown. An invalid verdict carries `Evidence`, which refers to
-operations by their positions in the history.
+A `Verdict` is valid, invalid or unknown. An invalid verdict normally carries `Evidence`, which
+refers to operations by their positions in the history.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The public functions `capray.search` and `withstands`, and the main loop of a search.
 
 The loop runs batches of schedules on an engine and handles their outcomes in order, so that a seed
-gives the same counterexamples on every engine. The first violation of each claim is minimized and
-saved before the search continues.
+gives the same counterexamples on every engine. The first violation of each claim is minimized
+before the search continues, and it is saved if the caller names an output directory.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """The minimization and the files of a counterexample that `capray search` found.
 
 The failing schedule is shrunk, and its random workload is replaced with a few explicit requests if
-possible. The result is saved as a story that `capray run` replays, together with a space-time
-diagram of the messages around the violation.
+possible. The result is saved as a story that `capray run` replays, or as a plain scenario if story
+steps cannot reproduce the violation. A space-time diagram of the messages around the violation is
+saved too, unless the policy raised an exception or sent no messages.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """The execution and checking of one schedule in a search.
 
-A trial runs until the cluster is quiescent, and its claims are then checked. A violation is
-confirmed by running the schedule again exactly as it will be saved. The outcome also lists the
-abstract states that the trial reached and the times at which another fault might do harm, which
-guide the choice of later schedules.
+A trial runs until the cluster is quiescent, or for at most two virtual minutes after the workload,
+and its claims are then checked. A violation is confirmed by running the schedule again exactly as
+it will be saved. The outcome also lists the abstract states that the trial reached and the times at
+which another fault might do harm, which guide the choice of later schedules.
 """
 
 from __future__ import annotations

@@ -3,11 +3,12 @@
 A schedule fixes the cluster size, the links, the disk, the workload and the faults. Three
 heuristics make bugs more likely to show:
 
-- Many faults last a little less or more than one of the policy's timeouts, which are read from its
-  settings, because a protocol changes its behaviour when a timeout expires.
-- A policy with a leader also gets sequences of faults that each hit the current leader. Such a
-  trial lasts long enough for the failovers.
-- Most faults begin near the start or the end of another fault, because bugs often need two faults.
+- Many faults last between half and three times as long as one of the policy's timeouts, which are
+  read from its settings, because a protocol changes its behaviour when a timeout expires.
+- A policy with a leader also gets sequences of faults that begin by disabling the leader and
+  usually go on to hit the next leader. Such a trial lasts long enough for the failovers.
+- After a schedule's first fault, most faults begin near the start or the end of another fault,
+  because bugs often need two faults.
 """
 
 from __future__ import annotations

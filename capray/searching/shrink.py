@@ -1,8 +1,9 @@
 """The shrinker, which simplifies a failing schedule for as long as it keeps failing.
 
 Each pass yields simpler variants of a schedule, and the first variant that still fails replaces it.
-The passes are repeated until none helps, as in the shrinker of Hypothesis (MacIver and Donaldson,
-ECOOP 2020), but they work on the scenario's fields.
+The passes are repeated until none helps or `MOST` variants have been tested. The design follows the
+shrinker of Hypothesis (MacIver and Donaldson, ECOOP 2020), but the passes work on the scenario's
+fields.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ def shrink(schedule: Schedule, breaks: Breaks, first: tuple[Way, ...] = ()) -> S
 
 
 def _follow(way: Way, schedule: Schedule, still: Breaks) -> Schedule:
-    """Apply one shrinking pass repeatedly, until none of its variants fails."""
+    """Apply one shrinking pass repeatedly, until `still` accepts none of its variants."""
     while (smaller := next(filter(still, way(schedule)), None)) is not None:
         schedule = smaller
     return schedule

@@ -1,8 +1,9 @@
 """The conversion between a search's schedules and stories, which `capray run` and `capray play`
 run.
 
-A counterexample becomes a story with one readable step for each fault and request. In the other
-direction, a story can supply the fixed cluster and requests for a search.
+A counterexample becomes a story with readable steps for its faults and requests. A fault that steps
+cannot express stays in the story's scenario fields. In the other direction, a story can supply the
+fixed cluster and requests for a search.
 """
 
 from __future__ import annotations

@@ -72,8 +72,9 @@ class WorkerRequest(msgspec.Struct, forbid_unknown_fields=True):
     """The parameters of a request to the worker.
 
     `/stage` uses `steps`, or the story's own steps if that is None. `/break` uses the kinds of
-    `faults` (all if empty), the time limit `seconds` and the `seed`. `/check` runs the stories in
-    `checks`. For both, `claims` replaces the policy's own claims.
+    `faults` (the policy's default kinds if empty), the `seed` and the time limit `seconds`, which
+    does not cut short the first `LEAST_SCHEDULES` schedules. `/check` runs the stories in `checks`.
+    For both, `claims` replaces the policy's own claims.
     """
 
     steps: list[str] | None = None

@@ -3,7 +3,8 @@
 A history is linearizable exactly if the operations on each key are (Herlihy and Wing 1990), so each
 key is checked separately. Registers with distinct written values use `zones.py`, and queues with
 distinct values use `queues.py`. Both take O(n log n) time. All other keys use the exponential
-search in `wing_gong.py` and share one budget of states.
+search in `wing_gong.py` and share one budget of states. A model with its own `judge` function, such
+as a log, is checked by that function instead.
 """
 
 from __future__ import annotations

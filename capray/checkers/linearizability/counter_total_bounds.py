@@ -10,7 +10,7 @@ with another one, so it counts as invalid only if one of these arguments applies
   Sequential consistency requires that they never fall in a single order of all operations.
 
 A violation of one of these levels also violates every stronger level. The other levels stay
-unknown.
+unknown, except that a search within a budget then tries to decide linearizability.
 """
 
 from __future__ import annotations

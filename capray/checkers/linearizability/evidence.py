@@ -7,7 +7,8 @@ that completed earlier form the longest linearizable prefix.
 The window starts at the latest invocation from which the remaining operations fail, whatever the
 state of the object was at that time. An operation that spans the start may have taken effect on
 either side, so it is treated as having an unknown outcome. A window that fails under these rules
-proves that the whole history fails.
+proves that the whole history fails. For registers with distinct written values, the conflicting
+operations that `zones.py` finds define the window instead.
 """
 
 from __future__ import annotations

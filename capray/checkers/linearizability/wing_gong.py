@@ -336,8 +336,11 @@ class Search:
         """Return (invocation time, completion rank, class) for each call that is a reset in the
         model.
 
-        A call that never completed ranks after all others. If there are too many resets, return a
-        single entry that revives everything, which disables reduction (g).
+        A reset is a call that can make an otherwise impossible read legal again. For example, a
+        decrement lets a counter that is at 5 be read as 3. The rank is the call's index in order of
+        completion, and a call that never completed ranks after all others. If there are too many
+        resets to compare, return a single entry that counts as helping every read, which disables
+        reduction (g).
         """
         classes = self.classes
         is_reset = [classes.model.reset(call) for call in classes.calls]

@@ -3,7 +3,8 @@
 `isolation` is the entry point. It infers the initial values, collects the dependencies of each key,
 and looks for anomalies and dependency cycles. If reads do not reveal the order of some writes, it
 searches for an order without a cycle. If a value was written more than once, it tries each writer
-that a read may have seen.
+that a read may have seen. If there are too many combinations, it tries only the most likely
+writers, and levels may stay unknown.
 
 A violation of one level also violates all stronger levels. Each verdict therefore shows the
 evidence against the weakest violated level. In this package, a knot is a strongly connected

@@ -6,7 +6,9 @@ history that passed a Jepsen test.
 - jepsen.tests.bank requires that all reads have the same total and no negative balance.
 - Jepsen's `set-full` requires that no acknowledged or observed element is missing from all later
   reads.
-- Jepsen's `total-queue` checks that no element is lost, invented or dequeued twice.
+- Jepsen's `total-queue` requires that no element is lost or invented. Jepsen reports an element
+  that is dequeued twice but accepts the history. The check in this module is stricter, because it
+  also rejects such duplicates.
 - Maelstrom's pn-counter requires that final reads include all acknowledged additions. They may
   include additions with an unknown outcome.
 """

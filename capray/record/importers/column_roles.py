@@ -2,7 +2,8 @@
 
 Names are compared without case, punctuation and units, so `Start time (ms)` is `starttime`. If a
 name is ambiguous, the cells decide: `type` may hold `write` or `ok`. Unused columns are listed in a
-note, and `reject_unused_columns.py` rejects those that might change the verdict.
+note, except for bookkeeping such as row numbers. `reject_unused_columns.py` rejects the history if
+an unused column might change the verdict.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Hold the contents of a history file column by column, with the line number of each row.
 
-All importers work on this table. A history can have millions of events, which are processed fastest
-by column, with integer columns stored as numpy arrays.
+The importers work on this table, except for the importer of Plume's and dbcop's formats. A history
+can have millions of events, which are processed fastest by column. A column is a list, or a numpy
+array if a fast parser found only integers in it.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Recognize the steps of transactions, and fill in the columns that their histories may omit.
 
-A value that is a list of steps makes its row a `txn`. The histories of Elle's tests and of elle-cli
-have no `:f`, no `:process` or no invocations, and all three are supplied here.
+If the values of a table are lists of steps, each row without an operation name becomes a `txn`. The
+histories of Elle's tests and of elle-cli have no `:f`, no `:process` or no invocations, and all
+three are supplied here.
 """
 
 from __future__ import annotations

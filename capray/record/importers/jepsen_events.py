@@ -3,9 +3,10 @@
 Knossos and Maelstrom use the same format. Each invocation is paired with the next event of its
 process. An invocation without a completion becomes an `info` operation.
 
-Times are stored in microseconds. The order of the events decides if times are equal, missing or
-inconsistent with that order. The checkers treat operations whose intervals touch as concurrent, so
-an invocation moves one microsecond later if a completion preceded it within the same microsecond.
+Times are stored in microseconds. The events are sorted by time. They keep the order of the file if
+their times are equal or missing, or if the times of some process decrease. The checkers treat
+operations whose intervals touch as concurrent, so an invocation moves one microsecond later if a
+completion preceded it within the same microsecond.
 
 Sources: jepsen.history (events have `:process :type :f :value :time`, times are nanoseconds or -1
 if missing, and only the nemesis is not a client); jepsen.independent (`[k v]` tuples);
