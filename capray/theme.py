@@ -1,4 +1,4 @@
-"""The colours, marks, words and display names that every figure, page and message uses.
+"""The colours, marks, words and display names that the figures, pages and messages share.
 
 This module reads them from theme.toml, and formats percentages, durations and the dots that stand
 for requests. It draws nothing itself.

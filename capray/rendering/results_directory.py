@@ -43,9 +43,10 @@ def replay_featured_trials(
 ) -> list[tuple[str, Record]]:
     """Replay the trial of each configuration that the report shows as a timeline.
 
-    This is the lowest seed at the report's default cluster size and partition duration, with
-    messages traced around the start of the first fault. `known` is a cache of replayed records by
-    digest, and is updated in place. Returns each trial's title and record.
+    This is the lowest seed at the report's default cluster size and partition duration. If a
+    configuration lacks that point, `distance_from_featured` chooses another point. Messages are
+    traced around the start of the first fault. `known` is a cache of replayed records by digest,
+    and is updated in place. Returns each trial's title and record.
     """
     return [(title, record) for _, title, record in _chosen(manifest, rows, known)]
 
@@ -174,7 +175,12 @@ def _drop_plotly_figures(wanted: dict[Path, Any]) -> dict[Path, Any]:
 
 
 def _figures(results: Results, width: float) -> tuple[dict[str, Any], dict[str, str]]:
-    """Build the figures of a results directory and their data as CSV text, both by name."""
+    """Build the figures of a results directory and the CSV tables to write beside them, both by
+    name.
+
+    The standard figures of a sweep each have a table. A study has the single table `answers`, and
+    PBS results and custom figures have no table.
+    """
     import plotly.graph_objects as go
 
     from capray.report.figures.files import POINT

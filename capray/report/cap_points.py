@@ -1,9 +1,10 @@
 """Compute the position of a configuration in the plane of consistency and availability.
 
 The x coordinate is the fraction of reads that were not stale, and the y coordinate is the
-availability at the worst node. The healthy point uses the trials without a partition. The
-partitioned point uses all trials whose partition lasted longer than the clients' timeout. The
-trials of each seed are averaged first, and the confidence interval is computed over the seeds.
+availability at the worst node. The healthy point uses the trials without a partition or, if there
+are none, the time before the partition. The partitioned point uses all trials whose partition
+lasted longer than the clients' timeout. The trials of each seed are averaged first, and the
+confidence interval is computed over the seeds.
 
 Sources: docs/measures.md; Gilbert and Lynch 2002 (during a partition, no database is both
 linearizable and available at every node).

@@ -1,9 +1,9 @@
 """Group the result rows of a sweep into lines and points, and estimate their metrics.
 
-All figures and tables of the report use these functions. A row is one trial. It holds the grid
-coordinates (`label`, `nodes`, `duration`, `duration_us`, `shape`, `seed`) and the metrics of
-docs/measures.md. Confidence intervals are computed over seeds only, so the rows of one seed are
-averaged first.
+The figures and tables that summarize a sweep use these functions. A row is one trial. It holds the
+grid coordinates (`label`, `nodes`, `duration`, `duration_us`, `shape`, `seed`) and the metrics of
+docs/measures.md. The confidence interval of a mean is computed over seeds, so the rows of one seed
+are averaged first. The fraction of linearizable trials has a Wilson interval over trials instead.
 """
 
 from __future__ import annotations

@@ -94,8 +94,8 @@ def tally_requests(label: str, requests: Sequence[RequestOutcome]) -> OutcomeRow
 class TrialRows(NamedTuple):
     """A trial's request counts before, during (`main`) and after its faults.
 
-    `sides` divides `main` by side of the partition or by group of clients. Without faults, `main`
-    covers the whole trial.
+    `sides` divides `main` by side of the partition, by group of clients, or into the faulty nodes
+    and the other nodes. Without faults, `main` covers the whole trial.
     """
 
     before: OutcomeRow

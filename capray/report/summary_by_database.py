@@ -66,15 +66,17 @@ class SideSummary(NamedTuple):
 
 
 class DatabaseSummary(NamedTuple):
-    """One configuration during the partition. Its fractions, durations and lost writes are averaged
-    over its trials.
+    """The results of one configuration during the partition, summarized over its trials.
 
     `sides` begins with the smallest side, and has a single entry if there was no partition or only
-    a partial partition. `old` is the fraction of successful reads that were stale, and `lost` is
-    the fraction of acknowledged writes that were lost. `truth` is False if any trial was not
-    linearizable or had stale reads or lost writes. Otherwise it is True if trials were checked and
-    every check succeeded, and None if no trial was checked or a check was undecided. `why` explains
-    the behaviour, and `broke` describes the faults other than the partition.
+    a partial partition. `old` is the mean fraction of successful reads that were stale. `lost` is
+    the fraction of acknowledged writes that were lost, with the writes of all trials counted
+    together. The other fractions, the durations and `lost_writes` are means over seeds.
+
+    `truth` is False if any trial was not linearizable or had stale reads or lost writes. Otherwise
+    it is True if trials were checked and every check succeeded, and None if no trial was checked or
+    a check was undecided. `why` explains the behaviour, and `broke` describes the faults other than
+    the partition.
     """
 
     label: str

@@ -1,7 +1,8 @@
 """Describe the remote clients of a story, which the player draws as named people.
 
 A remote client runs on its own host and may switch servers. For each named client, a film records
-the server that it uses, the locks that it believes it holds, and the faults of its host.
+the server that it uses, the locks that it believes it holds, and the periods in which its host is
+paused or unplugged.
 """
 
 from __future__ import annotations

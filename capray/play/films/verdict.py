@@ -1,9 +1,10 @@
 """Summarize in plain words whether the database in a story stayed consistent.
 
 The verdict answers the question "One truth told?", which is the beginners' wording for consistency
-(linearizability). It names the worst anomaly or, if there was none, the price or the limit of that
-result, such as failed requests. The terminal, the story tables and the player all show this
-verdict.
+(linearizability). If the story has only lock operations, the question is "One at a time?". The
+verdict names the worst anomaly or, if there was none, the price or the limit of that result, such
+as failed requests. The story tables and the player show this verdict, and the terminal rewords it
+in standard terms.
 """
 
 from __future__ import annotations
@@ -215,7 +216,13 @@ def _find_write_conflicts(record: Record) -> Iterator[WriteConflict]:
 def _running_verdict(
     faults: Sequence[ConsistencyViolation], doubts: Sequence[WriteConflict], unknown: bool
 ) -> list[tuple[int, str, str]]:
-    """Return (time, short answer, truth) for each time at which the running verdict changes."""
+    """Return a tuple for each time at which the player's running consistency verdict changes.
+
+    A tuple holds the time, a short text for the player and the status. The status is NO from the
+    first violation on. Until then it is YES, or OPEN while no read has shown the winner of two
+    conflicting writes. If the linearizability check was undecided (`unknown`) and the trial has no
+    violation, the status is always OPEN.
+    """
 
     def so_far(at: int) -> tuple[str, str]:
         if known := [event.short for event in faults if event.at <= at]:

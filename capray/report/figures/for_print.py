@@ -1,6 +1,7 @@
-"""Build the figures of a sweep for export, each with a CSV table of the numbers that it shows.
+"""Build the figures of a sweep for export, each with a CSV table of its main metrics.
 
-Most of these figures also appear in the HTML report. `files.py` writes them to disk.
+Most of these figures also appear in the HTML report. `files.py` writes them to disk. A table can
+cover more cluster sizes and partition durations than its figure shows.
 """
 
 from __future__ import annotations

@@ -4,9 +4,10 @@ The report opens with the headline and the main figures, and the details follow.
 the sections, which the other modules of this package build. `write_early_report` writes a shorter
 report while the sweep is running.
 
-The page stays below 10 MB. The compressed plotly.js takes 2 MB. The table of trials is limited to
-`trial_table.TABLE_BYTES` and the single trials to `trial_section.TRIAL_BYTES`, and both compress to
-a third or less.
+The page is meant to stay below 10 MB, of which the compressed plotly.js takes 2 MB. The table of
+trials is limited to `trial_table.TABLE_BYTES` before compression. The single trials are limited to
+`trial_section.TRIAL_BYTES`, but one trial is always included, whatever its size. Custom figures
+have no limit.
 """
 
 from __future__ import annotations

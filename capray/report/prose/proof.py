@@ -1,7 +1,8 @@
 """Reword a checker's evidence as complete sentences for `capray check --proof`.
 
 The checkers' own descriptions are terse. They appear in JSON output and in result tables, so they
-cannot change. The functions here keep every fact of a description and change only its wording.
+cannot change. The functions here reword a description for display only. A description that matches
+no rule keeps its words and is punctuated as a sentence.
 """
 
 from __future__ import annotations

@@ -194,7 +194,8 @@ def value_ticks(scale: SymlogScale, top: float, unit: str) -> dict[str, Any]:
 def dodge(index: int, of: int) -> float:
     """Return a horizontal offset that keeps line `index` visible if `of` lines coincide.
 
-    Neighbouring lines are 0.05 axis steps apart, and all lines together span at most 0.4 steps.
+    Neighbouring lines are at most 0.05 axis steps apart, and all lines together span at most 0.4
+    steps.
     """
     return 0.0 if of < 2 else (index / (of - 1) - 0.5) * min(0.4, 0.05 * (of - 1))
 

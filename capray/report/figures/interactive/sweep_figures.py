@@ -1,7 +1,8 @@
-"""Plot the detailed figures of a sweep: the CAP plane, and every metric by duration and by size.
+"""Plot the detailed figures of a sweep: the CAP plane, and the metrics by duration and by size.
 
-Each point is a mean over seeds with its 95% confidence interval (`capray.sweep.stats`). In the
-report, a click on a point lists its trials. docs/measures.md explains the statistics.
+The metrics are those of the report's summary table, including any custom metrics. Each point is a
+mean over seeds with its 95% confidence interval (`capray.sweep.stats`). In the report, a click on a
+point lists its trials. docs/measures.md explains the statistics.
 """
 
 from __future__ import annotations
@@ -57,7 +58,8 @@ class SweepFigures(dict[str, go.Figure]):
 def plot_detail_figures(
     tidied: Sequence[Row], shown: tuple[int, str] | None = None
 ) -> dict[str, Plain]:
-    """Plot every metric by partition duration (`lengths`) and by cluster size (`sizes`).
+    """Plot the metrics of the report's summary table by partition duration (`lengths`) and by
+    cluster size (`sizes`).
 
     `shown` is the cluster size and the partition duration to hold fixed.
     """
@@ -72,7 +74,7 @@ def plot_detail_figures(
 
 
 def plot_by_duration(rows: Sequence[Row]) -> Plain | None:
-    """Plot every metric by partition duration.
+    """Plot the metrics of the report's summary table by partition duration.
 
     Return None if there are fewer than two durations, or if no metric has a value.
     """
@@ -92,7 +94,7 @@ def length_axis(rows: Sequence[Row]) -> Axis:
 
 
 def plot_by_cluster_size(rows: Sequence[Row]) -> Plain | None:
-    """Plot every metric by cluster size.
+    """Plot the metrics of the report's summary table by cluster size.
 
     Return None if there are fewer than two sizes, or if no metric has a value.
     """
