@@ -1,7 +1,7 @@
 """The kinds of faults, each of which is a class that says what happens when the fault begins.
 
 A kind calls actions such as `cut` and `crash` on a `World`. `simulation/net/active_fault.py`
-carries out the actions, and undoes them when the fault ends.
+carries out the actions, and undoes them when the fault ends. Membership changes are not undone.
 
 To add a built-in kind, write a class here and list it in KINDS. A user's own kind is a subclass of
 `FaultKind` in any module, selected with `kind = "module:Class"`. The fault's `settings` set its

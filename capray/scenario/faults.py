@@ -40,7 +40,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     Attributes:
         kind: A key of KINDS in fault_kinds.py, or `module:Class` for a custom fault.
         at_us: The time at which the fault begins, or begins to wait for its trigger.
-        for_us: The duration. With 0, the fault never ends.
+        for_us: The duration. With 0, the fault never ends, except that a membership change is over
+            at once and a wiped node restarts one lookahead later.
         shape: The affected links, as a topology's name, groups (`0,1|2,3,4`) or links (`0-3, 1>2`).
             TOML also accepts `links = ["0-3", "1>2"]`.
         nodes: The affected nodes, as numbers, regions (`dc:virginia`), `leader` or `follower`.

@@ -383,7 +383,11 @@ def links_to_shape(links: object, shape: object) -> str:
 
 
 def shape_problems(shape: str, count: int, regions: tuple[str, ...] = ()) -> list[str]:
-    """Return an error message if a partition's description is invalid for `count` nodes."""
+    """Check the description of a network partition for a cluster of `count` nodes.
+
+    Returns a list with one error message if the description is invalid, and otherwise an empty
+    list.
+    """
     accepts = _accepted(shape, count, regions)
     return [str(invalid_value("partition", shape, accepts))] if accepts else []
 

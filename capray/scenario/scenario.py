@@ -93,7 +93,7 @@ class Scenario(
         faults: The fault schedule.
         requests: Additional requests at fixed times.
         duration_us: How long clients send requests. If `duration_us` is 0, the clients stop 20 s
-            after the last fault has ended, or after 30 s if there are no faults.
+            after the largest `at_us + for_us` of any fault, or after 30 s if there are no faults.
         quiet_us: The time between the end of the workload and the final reads.
         cut_mode: What a network partition does to messages, which is `drop`, `deliver`, `hold` or
             `tcp`. The default value, `policy`, selects `tcp` if the nodes communicate over TCP and

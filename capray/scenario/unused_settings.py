@@ -4,8 +4,9 @@ Some settings matter only in a certain mode. For example, Cassandra's `max_hint_
 while `hinted_handoff` is off. Each rule below names such settings, the condition under which they
 are unused, and the reason that the note gives.
 
-A rule never depends on the fault schedule, because `capray search`, sweeps and interactive clusters
-add faults to a scenario later. A timeout that this trial's faults do not trigger gets no note.
+A rule does not depend on the fault schedule, because `capray search`, sweeps and interactive
+clusters add faults to a scenario later. The only exception is that a node which a fault adds counts
+as a PostgreSQL standby. A timeout that this trial's faults do not trigger gets no note.
 `transaction_clients.py` has the notes for the settings in `[transactions]`.
 `tests/scenario/test_every_setting.py` runs trials to check each rule.
 """

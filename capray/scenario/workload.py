@@ -8,8 +8,9 @@ requests as follows:
   (Schroeder, Wierman and Harchol-Balter, NSDI 2006).
 - Keys are uniform or Zipfian. Zipfian key i has the weight (i + 1) ** -exponent, and the default
   exponent of 0.99 is YCSB's.
-- Written values are unique within a trial. A host's write number k has the value
-  1 + host + hosts * k, so a value identifies its writer. Remote clients count as hosts.
+- Generated values are unique within a trial, except that an increment always adds 1. A host's write
+  number k has the value 1 + host + hosts * k, so a value identifies its writer. Remote clients
+  count as hosts.
 - `Replica.deletes` says what a delete means for a policy. It clears a key, removes a set element
   that the client has read, or writes a negative amount to a counter.
 """

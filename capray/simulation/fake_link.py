@@ -3,7 +3,7 @@
 The network, disks, timers and connections are those of a normal trial, and the same calls always
 give the same transcript. A few things are simpler, so that you can work out a transcript by hand:
 
-- Every message takes the same time, and so does every disk sync.
+- Every disk sync takes the same time, and so does every message unless you override `latency`.
 - Messages and connection attempts that a partition held continue as soon as it heals.
 - A restarted host ends its old connections at once.
 - Clients have no deadline.

@@ -15,9 +15,10 @@ run that window of virtual time independently. One window has three steps:
 A window ends before the network's next own event, such as a fault or a TCP timer. A node that is
 the only active one continues into further windows until it sends something.
 
-If the smallest latency is far below the median, the window is extended by looking at the latencies
-that the links will sample next (`Transport.horizon`). If a message then arrives inside a window
-that has already run, the trial restarts with fixed windows and gives the same result.
+If the trial uses TCP and the smallest latency is far below the median, the window is extended by
+looking at the latencies that the links will sample next (`Transport.horizon`). If a message then
+arrives inside a window that has already run, the trial restarts with fixed windows and gives the
+same result.
 
 This module does not import Ray. `capray.engines.actors.channels` moves the bytes. The method is
 conservative synchronisation (Chandy and Misra 1979; Nicol, "Parallel discrete-event simulation of

@@ -2,8 +2,8 @@
 
 This implements `--until-interval MEASURE=WIDTH`. A point is evaluated only when all its trials so
 far have finished, and seeds are used in order. The seeds of a point therefore do not depend on the
-engine or on interruptions. Each round adds half as many seeds as the point already has, which keeps
-the number of rounds small.
+engine or on interruptions. Each round adds half as many seeds as the point already has, up to the
+seed limit, which keeps the number of rounds small.
 
 Stopping at a narrow interval is a fixed-width sequential procedure (Chow and Robbins 1965), whose
 coverage reaches 95% only as the width approaches 0. With few seeds, an interval is too often narrow

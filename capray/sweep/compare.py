@@ -4,10 +4,12 @@
 partition duration. docs/measures.md explains the statistics to users.
 
 - Two labels match if they are equal, if the user pairs them, or if each table has only one label.
-- Two durations match if they are written identically. Otherwise the nearest duration within 5%
-  matches, because a real partition never lasts exactly as long as planned.
-- Trials with the same seed are paired, because they received the same requests. Other trials,
-  including all imported runs, are compared as independent samples (Welch).
+- Two durations match if they are written identically. Otherwise the nearest duration matches if it
+  differs by more than 0 and at most 5%, because a real partition never lasts exactly as long as
+  planned.
+- If two points share at least two seeds, the trials with those seeds are paired, because they
+  received the same requests, and the remaining trials are left out. Other points, including all
+  imported runs, are compared as independent samples (Welch).
 - A difference is significant (`told_apart`) if its whole 95% confidence interval lies beyond the
   threshold, in either direction.
 - A single trial has no interval. If both trials have the same seed, any difference beyond the

@@ -11,8 +11,9 @@ A results directory contains these files:
     figures/, report.html      the output of `capray report`
 
 A resumed sweep reuses stored trials only if the specification and the custom code are unchanged,
-and capray still computes the same results. Otherwise the difference is reported and the directory
-is left untouched. Failed trials are retried.
+and capray still computes the same results. Only display fields may differ, and a fixed number of
+seeds may rise. Any other difference is reported and the directory is left untouched. Failed trials
+are retried.
 
 If several points of a sweep have the same scenario, their trial runs once, but the files list it
 once for each of these points.

@@ -1,8 +1,9 @@
 """Run a sweep on an engine, and store one result row per trial.
 
 `run_sweep` plans the trials, skips those that the results directory already has, and appends each
-new row as soon as its trial ends. Only the keys and file offsets of finished rows stay in memory. A
-sweep with a stopping rule runs in several stages, each of which adds seeds.
+new row as soon as its trial ends. Finished rows do not stay in memory, apart from bookkeeping such
+as their keys and file offsets. A sweep with a stopping rule runs in several stages, each of which
+adds seeds.
 
 If two points have the same scenario, the trial runs once and its result is stored for both points.
 For example, all partition topologies are the same at a duration of 0.
@@ -145,7 +146,7 @@ def run_sweep(
         directory: The results directory, which is created if necessary.
         where: The name of an engine, or an `EngineConfig` with all engine options.
         address: The address of an existing Ray cluster, as in `capray sweep --address`.
-        in_flight: The number of trials that run at the same time, as in `--in-flight`.
+        in_flight: The most trials that run on the Ray actors at the same time, as in `--in-flight`.
         progress: A function that is called as trials finish. The function receives five arguments:
             the number of finished trials, the total number of trials, the number of simulated
             messages so far, the newest result row (which may be None or empty), and the number of

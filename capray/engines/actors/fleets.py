@@ -4,10 +4,10 @@ A fleet is one network actor with its node actors, and keeps about two CPUs busy
 (`reservation.py`). Trials wait in one queue, ordered by cluster size and then by estimated cost.
 The next trial goes to the fleet with the least work (longest-first list scheduling, Graham 1969).
 
-A fleet holds only its share of the trials in flight and answers only when the driver asks, which
-bounds the memory for records that have not been measured yet. A dead fleet is replaced. If actors
-die repeatedly during one trial, that trial runs alone in a Ray task, and fails if the task dies
-too.
+A fleet holds only its share of the trials in flight and a few spare trials, and answers only when
+the driver asks, which bounds the memory for records that have not been measured yet. A dead fleet
+is replaced. If actors die repeatedly during one trial, that trial runs alone in a Ray task, and
+fails if that task also dies repeatedly.
 """
 
 from __future__ import annotations

@@ -7,8 +7,9 @@ While some node actors run their turns, the network actor processes another node
 
 The network actor starts and owns the node actors, which serve any number of trials of any cluster
 size. If a node actor dies, the network actor replaces it and reruns the trials in flight from their
-beginning, with identical results. If the network actor dies, the driver starts a new fleet
-(`fleets.py`). A trial whose policy raises an exception fails alone, and the other trials continue.
+beginning, with identical results. A trial that was in flight during `SUSPECT` deaths goes back to
+the driver instead. If the network actor dies, the driver starts a new fleet (`fleets.py`). If a
+handler of a policy raises an exception, only that trial fails, and the other trials continue.
 """
 
 from __future__ import annotations

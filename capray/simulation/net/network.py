@@ -5,8 +5,8 @@ starts and ends faults, tracks the leader, and issues scheduled requests. These 
 number -1, so they run before any node's events of the same instant. `active_fault.py` has the
 actions that a fault can take.
 
-A network partition or a crash also affects messages that are already in flight. A degraded link
-affects only messages that are sent later.
+A crash also affects messages that are already in flight, and so does a network partition unless
+`cut_mode` is `deliver`. A degraded link affects only messages that are sent later.
 """
 
 from __future__ import annotations

@@ -1,13 +1,14 @@
 """The TCP connections of a trial: connecting, retransmitting, closing and resetting.
 
-Each pair of nodes has a default connection that is open from the start, and a policy can open more
-under names. A connection has two lanes, one for each direction (lane.py). The lanes point to their
-`Connection` only while the connection needs special handling, so normal messages skip this module.
+Each pair of nodes has a default connection, which is open from the start unless one of the nodes is
+not a member yet. A policy can open more under names. A connection has two lanes, one for each
+direction (lane.py). The lanes point to their `Connection` only while the connection needs special
+handling, so normal messages skip this module.
 
-Messages that a network partition blocks wait on their lane until TCP retransmits them. A node
-learns that a connection has opened or closed from a `Notice`, which arrives with network latency.
-The timer rules are in capray/replica/tcp.py. Datagrams have no connections, but `cut_mode = "hold"`
-makes them wait on their lanes too.
+If `cut_mode` is `tcp`, messages that a network partition blocks wait on their lane until TCP
+retransmits them or the connection ends. A node learns that a connection has opened or closed from a
+`Notice`, which arrives with network latency. The timer rules are in capray/replica/tcp.py.
+Datagrams have no connections, but `cut_mode = "hold"` makes them wait on their lanes too.
 """
 
 from __future__ import annotations

@@ -4,10 +4,11 @@ Every message between two nodes passes through `Transport.post`, or `Transport.c
 receivers. The transport samples a latency from the message's lane, which is one direction of a link
 (lane.py), and pushes a `Delivery` (events.py) onto the event queue.
 
-A lane that no fault affects is "clear", and its messages take a fast path. Other messages take the
-slow path, `Transport._careful`, which applies network partitions, crashed hosts, packet loss and
-closed connections. `sockets.py` models the connections, and the subclass in `network.py` starts and
-ends the faults.
+A lane that no fault affects is "clear", and its messages take a fast path. No lane is clear while
+the trial has packet loss, duplication, a degraded link, a message trigger or an unfinished trace.
+Messages on a lane that is not clear can take the slow path, `Transport._careful`, which applies
+network partitions, crashed hosts, packet loss and closed connections. `sockets.py` models the
+connections, and the subclass in `network.py` starts and ends the faults.
 """
 
 from __future__ import annotations
