@@ -3,9 +3,9 @@
 A condition says whether a transaction applies to the current value, and what the transaction then
 writes. `paxos.py` makes the replicas agree on that write.
 
-A cell expires at a whole second of the clock of its write's coordinator (UpdateParameters.nowInSec,
-BufferCell.expiring). A read compares that time with the clock of the read's coordinator
-(ReadCommand.nowInSec).
+A value that is written with a TTL expires at a whole second of the clock of the write's coordinator
+(UpdateParameters.nowInSec, BufferCell.expiring). The expiry time of a lock is not rounded. A read
+compares the expiry time with the clock of the read's coordinator (ReadCommand.nowInSec).
 """
 
 from __future__ import annotations

@@ -5,9 +5,9 @@ legacyReadWithPaxos, doPaxos, beginAndRepairPaxos, proposePaxos, commitPaxos), s
 service.paxos.PaxosState. A transaction prepares, finishes any proposal that an earlier transaction
 left behind, reads the row, proposes and commits.
 
-- The prepare phase waits for a quorum. The propose phase waits for a quorum or for all responses.
-  Every phase except the read of the row ends at the write timeout, counted from the client's
-  request.
+- The prepare phase waits for a quorum of promises or for the first refusal. The propose phase waits
+  for a quorum or for all responses. Every phase except the read of the row ends at the write
+  timeout, counted from the client's request.
 - A serial read proposes an empty update, so that a later read cannot see an older state
   (CASSANDRA-12126, since 4.0).
 - The row is read like any QUORUM or LOCAL_QUORUM read, in the dynamic snitch's order. A transaction

@@ -235,7 +235,12 @@ class CassandraSettings(Settings, frozen=True):
     anti_entropy_interval_us: Count = 0
 
     def in_regions(self, regions: int) -> CassandraSettings:
-        """Return these settings with one data centre per region, unless `datacenters` is set."""
+        """Return these settings with the number of data centres filled in, unless it is already
+        set.
+
+        NetworkTopologyStrategy gets one data centre per region, and SimpleStrategy gets one in
+        total.
+        """
         if self.datacenters:
             return self
         return replace(self, datacenters=regions if regions and self.strategy != "simple" else 1)

@@ -3,7 +3,8 @@
 - A write goes to all live replicas (locator.ReplicaPlans.forWrite,
   StorageProxy.sendToHintedReplicas).
 - At every consistency level, the coordinator stores a hint for a replica that has not responded by
-  the timeout (net.RequestCallbacks, service.AbstractWriteResponseHandler.onFailure).
+  the timeout, provided that hinted handoff is on and the hint window has not passed
+  (net.RequestCallbacks, service.AbstractWriteResponseHandler.onFailure).
 - At the level ANY, a stored hint counts as an acknowledgement (StorageProxy.hintMutations).
 - A coordinator never uses a timestamp twice (service.ClientState.getTimestamp).
 """

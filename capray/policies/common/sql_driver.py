@@ -6,8 +6,8 @@ The driver chooses a connection for each query, enforces timeouts, and reports o
   unknown outcome (`info`) and a read fails. A query that was never sent fails.
 - Each query has a connection to itself. If no connection is idle, the driver opens a new connection
   (`Startup`, `Ready`) and then sends the query.
-- A query that times out or is rejected closes only its own connection. After a timeout, a
-  CancelRequest is sent on a new connection.
+- A query that times out or is rejected closes only its own connection. If a query times out after
+  it was sent, a CancelRequest is sent on a new connection.
 - With `keep_alive`, a pool that was unused for two minutes checks its idle connections, as HikariCP
   does (`keepaliveTime` and `validationTimeout` in its README).
 - If a host refuses the connection or is read-only, the driver tries the next host. Later requests

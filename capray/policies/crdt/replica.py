@@ -2,9 +2,10 @@
 Baquero and Zawirski (SSS 2011), with the delta gossip of Almeida, Shoker and Baquero (JPDC 2018,
 algorithm 2).
 
-There is no leader, no quorum and no failure detector. Every node stores every key, responds at once
-from its own state, and periodically sends its changes to random peers. Both sides of a network
-partition stay available, and the replicas converge after the partition heals.
+There is no leader, no quorum and no failure detector. Every node stores every key, responds from
+its own state without waiting for any other node, and periodically sends its changes to random
+peers. Both sides of a network partition stay available, and the replicas converge after the
+partition heals.
 
 A node responds, acknowledges and gossips only after it has synced its state to disk. A power loss
 therefore never undoes a value that a client has read, and never makes a node reuse a sequence

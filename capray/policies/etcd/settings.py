@@ -48,8 +48,9 @@ class EtcdSettings(Settings, frozen=True):
         ticks before election_timeout, or to 1 tick if it has no peers. etcd calls it
         --initial-election-tick-advance, and its default is true.
     read_only_option: How the leader confirms a linearizable read. With safe, it uses a round of
-        heartbeats. With lease, it trusts its clock for an election timeout. etcd-io/raft calls it
-        ReadOnlyOption. The default is safe, which etcd always uses.
+        heartbeats. With lease, the leader responds at once for as long as it believes that it is
+        the leader. etcd-io/raft calls it ReadOnlyOption. The default is safe, which etcd always
+        uses.
     snapshot_count: The number of applied entries between snapshots, after which the log is
         compacted. etcd calls it --snapshot-count. The default of 0 selects 100000, or 10000 since
         3.6.

@@ -9,7 +9,8 @@ handleTimedOutRequests, handleTimedOutConnections), ClusterConnectionStates and 
   times in five to a follower's thread, which sleeps 0.2 ms after reading the clock, and rarely to a
   producer's thread.
 - A connection attempt times out after socket.connection.setup.timeout.ms, and the next attempt
-  after twice as long. A connection is ready once the peer has responded to ApiVersions.
+  after twice as long, up to about 30 s. A follower's thread does not lengthen this timeout. A
+  connection is ready once the peer has responded to ApiVersions, which a follower's thread skips.
 """
 
 from __future__ import annotations

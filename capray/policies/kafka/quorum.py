@@ -6,8 +6,8 @@ The sources are KafkaRaftClient, QuorumState, LeaderState, FollowerState and Pro
   requests pre-votes. A voter that has fetched from its current leader refuses. With a majority of
   pre-votes, the node becomes a *candidate* and raises the epoch.
 - A leader resigns if no majority has fetched from it for 1.5 times that timeout.
-- A node without a controller follows as an observer, and asks a random voter if the leader does not
-  respond.
+- A node that runs no controller follows as an observer, and asks a random voter if the leader does
+  not respond.
 """
 
 from __future__ import annotations

@@ -31,8 +31,8 @@ class ClientSettings(Settings, frozen=True):
         calls it request.timeout.ms, and its default is 30 s.
     delivery_timeout: The time after which the producer gives up on a record, whether or not it was
         sent. Kafka calls it delivery.timeout.ms, and its default is 2 min.
-    retry_backoff: The pause before the first retry, which then doubles up to 1 s. Kafka calls it
-        retry.backoff.ms, and its default is 100 ms.
+    retry_backoff: The pause before the first retry. For produce and metadata requests, the pause
+        then doubles up to 1 s. Kafka calls it retry.backoff.ms, and its default is 100 ms.
     max_in_flight_requests_per_connection: The maximum number of unacknowledged produce requests to
         one broker. Kafka's default is 5.
     metadata_max_age: The age at which a client refreshes its metadata about leaders. Kafka calls it
@@ -122,7 +122,8 @@ class KafkaSettings(ClientSettings, frozen=True):
     controller_quorum_request_timeout: How long a node waits for a KRaft response before it
         disconnects. Kafka calls it controller.quorum.request.timeout.ms, and its default is 2 s.
     controller_socket_timeout: How long a broker waits for the controller's response before it
-        disconnects. Kafka calls it controller.socket.timeout.ms, and its default is 30 s.
+        disconnects. Heartbeats and registrations wait at most broker_session_timeout. Kafka calls
+        the setting controller.socket.timeout.ms, and its default is 30 s.
     leader_imbalance_check_interval: How often the controller moves leadership back to the preferred
         replicas, or 0 for never. Kafka calls it leader.imbalance.check.interval.seconds, and its
         default is 5 min.

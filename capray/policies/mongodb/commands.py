@@ -4,8 +4,8 @@ This module implements the read concerns and the write concerns:
 
 - The primary always performs a write first. The write concern only decides how long the response
   waits, and a timeout does not undo the write.
-- Only a linearizable read involves other members. The primary reads the document, writes a no-op,
-  and responds once a majority has that no-op.
+- Among reads, only a linearizable read involves other members. The primary reads the document,
+  writes a no-op, and responds once a majority has that no-op.
 - A causal session sends afterClusterTime once it has seen a result. The server rejects that field
   unless the read concern is local, majority or snapshot (read_concern_args.cpp).
 - If `w` exceeds the number of data-bearing members, the primary performs the write and returns

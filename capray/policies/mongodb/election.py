@@ -1,12 +1,12 @@
 """Elections in a MongoDB replica set, the catch-up of a new primary, and stepping down.
 
-A secondary calls an election when it has not heard from a primary for `election_timeout`. A refused
-connection does not shorten that wait. The candidate first holds a dry run in the old term, and
-starts a new term only if a majority would vote for it.
+A secondary calls an election when it has not heard from a primary for `election_timeout` plus a
+random offset of up to 15%. A refused connection does not shorten that wait. The candidate first
+holds a dry run in the old term, and starts a new term only if a majority would vote for it.
 
-The winner accepts no writes until every member has responded to a new heartbeat or has been marked
-down. An unreachable member therefore delays the first write until the pending heartbeat to that
-member times out.
+Unless `catch_up_timeout` is set, the winner accepts no writes until every member has responded to a
+new heartbeat or has been marked down. An unreachable member therefore delays the first write until
+the pending heartbeat to that member times out.
 
 Sources: topology_coordinator.cpp of MongoDB 8.0 (processReplSetRequestVotes,
 _shouldTakeOverPrimary, latestKnownOpTimeSinceHeartbeatRestart, isSafeToStepDown),

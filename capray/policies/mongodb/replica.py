@@ -8,9 +8,9 @@ which data a read can return. Each key is one document, and each node also runs 
 local client.
 
 A secondary that has not heard from a primary for 10 s calls an election, and needs the votes of a
-majority. The winner of an election accepts writes only after every member has responded to a new
-heartbeat or has been marked down. So the majority side of a network partition has a writable
-primary after 10 to 12 s, or after 20 to 23 s.
+majority. By default, the winner of an election accepts writes only after every member has responded
+to a new heartbeat or has been marked down. So the majority side of a network partition has a
+writable primary after 10 to 12 s, or after 20 to 23 s.
 
 A primary on the minority side steps down after 10 s, or after up to 20 s if a secondary is on its
 side. Until that primary steps down, its behaviour depends on the write and read concerns:

@@ -3,7 +3,9 @@
 The operator works on the last node and checks all servers once a second. If the source has not
 responded for `promote_after` and at least half of the servers respond, the operator promotes the
 responding replica that has received the most transactions. Every other replica is pointed at the
-new source as soon as the operator reaches it. Nothing fences the old source.
+new source as soon as the operator reaches it. By default, nothing fences the old source. With
+`errant_transactions = "discard"`, the old source also becomes a replica once the operator reaches
+it.
 
 The steps follow manual 19.4.8. The operator's place, period and quorum were chosen for capray.
 """

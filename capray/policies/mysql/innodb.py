@@ -7,7 +7,8 @@
   because a row has changed, so REPEATABLE READ allows lost updates (manual 17.7.2.3).
 - From REPEATABLE READ on, locking a missing row locks the gap in which the row would be.
 - A deadlock rolls back the transaction. A lock wait timeout, KILL QUERY and a duplicate key undo
-  only the statement (manual 17.20.5).
+  only the statement (manual 17.20.5). With `innodb_rollback_on_timeout`, a lock wait timeout rolls
+  back the whole transaction.
 """
 
 from __future__ import annotations

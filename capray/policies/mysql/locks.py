@@ -4,8 +4,9 @@
   transaction that already holds a lock on the row waits only for the other holders
   (rec_lock_check_conflict in lock0lock.cc).
 - Gap locks never conflict with each other. They only make inserts wait (manual 17.7.1).
-- A deadlock is found as soon as it forms. The victim is the transaction with the fewest changed
-  rows and locks, and among equals the last that began to wait (lock0wait.cc, manual 17.7.5.2).
+- A deadlock is found as soon as it forms, unless `innodb_deadlock_detect` is off. The victim is the
+  transaction with the fewest changed rows and locks, and among equals the last that began to wait
+  (lock0wait.cc, manual 17.7.5.2).
 """
 
 from __future__ import annotations

@@ -11,10 +11,10 @@ semisynchronous replicas, or with single-primary Group Replication. It follows c
   source continues asynchronously and does not tell its clients.
 - With `group`, a majority orders each commit, so no acknowledged write is lost. An unreachable
   primary is replaced after 21 to 22 s. The minority keeps serving stale reads unless
-  `group_replication_consistency` is BEFORE.
+  `group_replication_consistency` is BEFORE or BEFORE_AND_AFTER.
 
 A source and its replicas have no failover of their own. With `promote_after`, an operator promotes
-the most advanced replica, and nothing fences the old source.
+the most advanced replica, and by default nothing fences the old source.
 
 Simplifications:
 

@@ -35,8 +35,8 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
         false, which undoes only the statement (manual 17.14).
     innodb_deadlock_detect: Whether a deadlock is detected at once. Otherwise, it lasts until a lock
         wait times out. The default is true (manual 17.14).
-    wait_timeout: How long a session may be idle before the server closes it and rolls back its
-        transaction. The default is 8 h (manual 7.1.8).
+    wait_timeout: How long a session with an open transaction may be idle before the server closes
+        the session and rolls back the transaction. The default is 8 h (manual 7.1.8).
     tcp_keepalive_time: How long a client connection is idle before the server's kernel sends a
         keepalive probe. This is a sysctl of Linux, whose default is 2 h.
     tcp_keepalive_intvl: The time between keepalive probes. The default is Linux's, 75 s.
