@@ -1,4 +1,4 @@
-"""The `capray` command line, with one module for each command.
+"""The `capray` command line, in which most commands have a module of their own.
 
 Start reading at `cli.py`, which declares the commands. `support/` holds options and code that
 several commands share, `terminal/` formats their output, and `maintenance/` regenerates files of

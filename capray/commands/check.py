@@ -84,9 +84,9 @@ class CheckReport(msgspec.Struct, kw_only=True):
     """The result of checking one history, as printed by `capray check --json`.
 
     `verdict` is `valid`, `invalid` or `unknown`. `sources` says whether the model and the initial
-    value were given or inferred. `check_ms` is the CPU time of the check alone, without start-up,
-    parsing and the search for evidence. `valid_if` lists changes that would make an invalid history
-    valid. For transactions, `anomalies` counts the anomalies by type.
+    value were given, inferred or read from an index.json. `check_ms` is the CPU time of the check
+    alone, without start-up, parsing and the search for evidence. `valid_if` lists changes that
+    would make an invalid history valid. For transactions, `anomalies` counts the anomalies by type.
     """
 
     file: str

@@ -6,6 +6,6 @@ setting. `products.py` describes each product, and `values.py` converts values w
 the table in `capray.policies.common.render_config_files`. `fault_table.py` runs the trials.
 
 Configuration files hold passwords. No text from a file leaves this package except numbers, values
-that a setting lists as its choices, and the names of keys and files. Nothing here opens a network
-connection or reads an environment variable.
+that a setting lists as its choices, and the names of keys and files. Reading the files opens no
+network connection and reads no environment variable.
 """

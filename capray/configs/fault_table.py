@@ -2,8 +2,8 @@
 
 Each fault runs with one to three seeds, depending on the size of the cluster, and its row shows the
 worst value of each column over those trials. A fix is first tried on the worst row only. Up to two
-of the best candidates then run through every fault, so that a fix which causes a worse problem is
-not recommended.
+of the best candidates then run through every fault, and the first candidate that still reduces the
+harm is recommended. That fix may have a cost, such as a longer write outage.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """Turn configuration files into a policy, a number of nodes and settings.
 
-The reader parses the files into sections, selects one product, and sorts each of that product's
-keys into one of four groups: used, not modelled, unreadable or ignored. The product's function in
-`topology.py` then adds the nodes, the roles and the defaults.
+The reader parses the files into sections, selects one product, and sorts that product's keys into
+four groups: used, not modelled, unreadable and ignored. Some keys are listed in no group, for
+example if a key is empty or its name might reveal a secret. The product's function in `topology.py`
+then adds the nodes, the roles and the defaults.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Adapt `capray choose` to a cluster that was read from its configuration files.
 
 The comparison then starts from the cluster's own settings instead of capray's usual ones, includes
-those settings as a row, and recommends only the lines that differ.
+those settings as a row if possible (see `with_current_candidate`), and recommends only the lines
+that differ.
 """
 
 from __future__ import annotations

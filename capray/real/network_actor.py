@@ -1,8 +1,9 @@
 """The network actor of a real trial, which owns the links and follows the schedule.
 
 It connects the node actors, boots the cluster, applies each fault and each scheduled request at its
-time, and assembles the record. Time 0 is the moment when the cluster is healthy. All actors run on
-one machine and read the same monotonic clock, so the times in the history are comparable.
+time, and assembles the record. Time 0 comes shortly after all clusters in the sandbox have booted.
+Booting includes waiting for a healthy cluster, unless the plan has no first leader. All actors run
+on one machine and read the same monotonic clock, so the times in the history are comparable.
 """
 
 from __future__ import annotations

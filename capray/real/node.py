@@ -2,8 +2,9 @@
 
 All of a node's work happens in one thread with an asyncio loop and a network namespace of its own.
 The requests come from the simulation's own `Client`, so a real trial and a simulated trial with the
-same seed send the same requests at the same times. The node also polls its server for its role and
-its log, and measures how late its own timers fire, which shows whether the machine was too busy.
+same seed schedule the same requests for the same times. The node also polls its server for its role
+and its log, and measures how late its own timers fire, which shows whether the machine was too
+busy.
 """
 
 from __future__ import annotations

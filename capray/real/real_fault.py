@@ -1,7 +1,8 @@
 """Apply one fault of the schedule to real servers, and undo it when the fault ends.
 
-`RealFault` implements the same `World` interface as the simulation's `ActiveFault`. The kinds of
-faults in `capray.scenario.fault_kinds`, and the user's own kinds, therefore run unchanged.
+`RealFault` implements the methods `cut`, `crash`, `pause` and `worsen` of the `World` interface,
+which the simulation's `ActiveFault` implements in full. A built-in or custom kind of fault runs
+unchanged if it calls only these methods. `plan.py` refuses other kinds, such as clock skew.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Keep the records of real trials in a results directory.
 
-A simulated trial is not stored, because its scenario and seed reproduce it. A real trial cannot be
-reproduced, so its whole record goes to `records/DIGEST.json.xz`. The column `record` of the trial's
-row holds that digest.
+The record of a simulated trial is not stored, because the scenario and the seed reproduce it. A
+real trial cannot be reproduced, so its whole record goes to `records/DIGEST.json.xz`. The column
+`record` of the trial's row holds that digest.
 """
 
 from __future__ import annotations

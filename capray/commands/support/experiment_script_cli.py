@@ -1,6 +1,6 @@
 """The command line that all scripts under experiments/ share.
 
-`parser` offers the options of `capray sweep`, `run` runs a script's sweep with those options, and
+`parser` offers most options of `capray sweep`, `run` runs a script's sweep with those options, and
 `main` turns errors into exit codes. A script that is run with non-default experiment options writes
 to a separate results directory, unless `--out` names the directory.
 """

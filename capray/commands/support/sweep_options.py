@@ -1,6 +1,7 @@
 """Turn the options of a sweep into an engine configuration and a results directory.
 
-`capray sweep` and the scripts under experiments/ take the same options, and both use this module.
+`capray sweep` and the scripts under experiments/ share most of their options, and both use this
+module.
 """
 
 from __future__ import annotations

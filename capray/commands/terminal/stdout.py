@@ -1,7 +1,8 @@
 """Standard output for commands, protected from Ray's messages and from closed pipes.
 
-A reader that closes the pipe early, as in `capray check *.jsonl | head -1`, is not an error. A
-command whose exit code is a verdict then continues without output. Any other command exits with 0.
+A reader that closes the pipe early, as in `capray check *.jsonl | head -1`, is not an error. The
+commands `check`, `compare` and `reproduce` then continue without output, so that their exit code
+still gives the verdict. Any other command exits with 0 at once.
 """
 
 from __future__ import annotations
@@ -59,7 +60,7 @@ def print_table(lines: Sequence[Sequence[str]]) -> None:
 
 
 def handle_closed_stdout() -> None:
-    """Exit with 0 after a broken pipe, or discard further output if the exit code is a verdict."""
+    """Exit with 0 after a broken pipe, or discard further output if the command is in `JUDGES`."""
     if len(sys.argv) < 2 or sys.argv[1] not in JUDGES:
         os._exit(0)
     # Send the buffered output and all later output to the null device.

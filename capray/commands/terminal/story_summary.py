@@ -1,8 +1,9 @@
 """The terminal output of `capray run` for a story or a built-in incident.
 
-An unchanged incident ends with its mitigations. If options have changed the incident, its
-expectations no longer apply. The trial is then compared with the original incident, and the exit
-code is 1 only if an expectation fails and a consistency violation remains.
+An unchanged incident ends with its mitigations, unless a variant was chosen or the trial ran on
+real servers. If options have changed the incident, its expectations no longer apply. The trial is
+then compared with the original incident, and the exit code is 1 only if an expectation fails and a
+consistency violation remains.
 """
 
 from __future__ import annotations

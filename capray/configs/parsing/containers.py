@@ -1,7 +1,8 @@
 """Split Compose files, Kubernetes manifests and Helm values into sections.
 
-These files can describe several products, along with applications, exporters and consoles. Each
-service or resource becomes a section that says which product it runs and on how many nodes.
+These files can describe several products, along with applications, exporters and consoles. A
+service or resource that runs a database server gets a section that names the product and the number
+of nodes. Other containers contribute only their client settings, such as connection strings.
 """
 
 from __future__ import annotations

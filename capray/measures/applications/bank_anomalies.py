@@ -1,9 +1,10 @@
 """Find the application-level damage that transactions caused, such as money created or lost.
 
 Each finding names the responsible transaction attempts and has a short description for users.
-Findings are ordered by severity. Isolation anomalies that do no damage are not listed. For example,
-a transfer that updates a balance in place is still correct if the balance changes after the
-transfer read it.
+Findings are ordered by severity. The findings also include long forks and stale reads that
+read-only transactions observed. Other isolation anomalies are not listed if they do no damage. For
+example, a transfer that updates a balance in place is still correct if the balance changes after
+the transfer read it.
 """
 
 from __future__ import annotations

@@ -1,15 +1,16 @@
 """Metrics of append-only logs: lost and duplicated records, write outages and consumer lag.
 
-These metrics apply to any history whose keys are logs. They are null for other keys, and the
-metrics of registers are null for logs. capray.checkers.append_only_logs determines what a log
-contains at the end.
+These metrics apply to any history whose keys are logs. Other histories do not have these columns,
+and most consistency metrics of registers are null for logs. capray.checkers.append_only_logs
+determines what a log contains at the end.
 
-Two metrics of registers apply to logs too. `lost_writes` counts the acknowledged records that are
-missing from their log at the end. A poll is a stale read (`stale_reads_ordered`) only if it returns
-a record from a truncated branch, although another record had already been acknowledged at that
-offset. A poll that is empty or incomplete still extends a prefix of the log, which is all that a
-consumer is promised, so it counts as consumer lag. A consumer has no lag until it has received a
-record or asked for an offset, because its position is unknown until then.
+The metrics of lost writes and of stale reads by write order apply to logs too. `lost_writes` counts
+the acknowledged records that are missing from their log at the end. A poll is a stale read
+(`stale_reads_ordered`) only if it returns a record from a truncated branch, although another record
+had already been acknowledged at that offset. A poll that is empty or incomplete still extends a
+prefix of the log, which is all that a consumer is promised, so it counts as consumer lag. A
+consumer has no lag until it has received a record or asked for an offset, because its position is
+unknown until then.
 
 lost_writes_seen: The number of lost records that a consumer had already read.
 written_twice: The number of records that appear in a log more often than they were sent.

@@ -1,8 +1,8 @@
 """The transaction attempts of a trial, and the committed transactions that each server has.
 
-A ledger is the state of one server at one instant. The final ledger belongs to the server that
-became primary last, and the bank metrics judge that ledger. The write order of a row version is the
-tuple (timeline, log record, transaction id).
+A ledger is the state of one server at one instant. The final ledger belongs to the primary at the
+end of the trial, which `primary_at` selects, and the bank metrics judge that ledger. The write
+order of a row version is the tuple (timeline, log record, transaction id).
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Metrics of network cost, and a check that every fault affected the trial.
 
-The values come from the counters of a simulated trial. They are null for a recording of a real
-database, which has no counters.
+The message and byte counts come from the counters of a simulated trial, so they are null for real
+databases. The check of the faults also applies to a trial of `--engine real`, but it is null for an
+imported history.
 
 messages: The number of messages that nodes sent to each other. `messages_per_op` divides this
     number by the successful requests, and `messages_cut` counts the messages that a partition
