@@ -8,9 +8,9 @@ cassandra/connection.py (ConnectionHeartbeat).
 - The driver learns all nodes and their data centres from the first node that responds, and treats
   that node's data centre as local. The driver uses remote nodes only if `used_hosts_per_remote_dc`
   allows remote nodes.
-- A query plan starts with the key's replicas in the local data centre, in ring order, so all
-  clients of a key share one coordinator while it is up. The remaining nodes follow the replicas in
-  the query plan in round-robin order, and disconnected nodes are skipped.
+- By default, a query plan starts with the key's replicas in the local data centre, in ring order,
+  so all clients of a key share one coordinator while it is up. The remaining nodes follow the
+  replicas in the query plan in round-robin order, and disconnected nodes are skipped.
 - If a connection breaks, the request moves to the next node of its plan (on_request_error).
   UNAVAILABLE is retried only if the request has not been retried before (on_unavailable). Timeouts
   go to the application (on_read_timeout, on_write_timeout).

@@ -15,8 +15,9 @@ concurrency/mutex.go in client/v3.
   120 s (gRPC's connection-backoff.md).
 - An increment is a read and a compare-and-set, which are repeated if the comparison fails
   (concurrency/stm.go).
-- A session is a lease that the client renews through one member, three times per TTL. If no renewal
-  is confirmed for one TTL, the session ends (`Done()`) and its locks are lost.
+- A session is a lease that the client renews through one member, three times per TTL. If a renewal
+  fails with an error from the member, or no renewal is confirmed for one TTL, the session ends
+  (`Done()`) and its locks are lost.
 
 Simplifications:
 

@@ -3,14 +3,14 @@ to 8 (redis/sentinel.py, redis/client.py and redis/lock.py).
 
 For each new connection, the client asks one Sentinel after another for a server. The client then
 keeps that connection for as long as the server responds, even if another server has become the
-primary.
+primary. A READONLY error makes the client ask Sentinel again.
 
 - Commands go to the primary. With `reads = "replica"`, reads go to one replica for as long as it
   responds. When that replica stops responding, reads go to the next replica that Sentinel does not
   consider down, or to the primary if no replica is left.
-- The client closes a connection when a response takes longer than `socket_timeout`, even if the
-  application has already given up on the command. The command is not retried, so the outcome of a
-  write that was sent is unknown.
+- The client closes a connection when the server sends nothing for `socket_timeout` after a command,
+  even if the application has already given up on the command. The command is not retried, so the
+  outcome of a write that was sent is unknown.
 - The client skips a Sentinel that considers the primary down. If every Sentinel considers the
   primary down, the command fails.
 - From version 6 on, the client retries an unresponsive Sentinel several times before it asks the

@@ -7,7 +7,7 @@ is decided, together with all earlier entries, once a majority has accepted it.
 
 A follower that may have missed a message asks to be prepared again (PrepareReq), and accepts
 nothing until then. The server collects the outgoing messages after each batch of events, so a
-follower gets one AcceptDecide per batch.
+follower gets at most one AcceptDecide per batch.
 
 The sources are haraldng/omnipaxos 0.2.2 (sequence_paxos/{mod,leader,follower}.rs) and the authors'
 TLA+ specification (haraldng/omnipaxos-tla), which follows the paper's pseudocode.

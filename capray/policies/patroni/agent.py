@@ -3,9 +3,10 @@
 Most methods correspond to a method of Patroni's class `Ha`, which the docstring names. Methods that
 wait are generators, run as threads by generator_threads.py.
 
-Slow operations run in a single background thread named `action`, while the loop continues and
-renews the leader key. A demotion because etcd is unreachable also runs in that thread. The next
-cycle finds the thread busy and demotes too, so the loop blocks until the server has stopped.
+Promotions, starts and base backups run in a single background thread named `action`, while the loop
+continues and renews the leader key. A demotion because etcd is unreachable also runs in that
+thread. The next cycle finds the thread busy and demotes too, so the loop blocks until the server
+has stopped.
 
 These features are not modelled: pause, switchover, cascading replication, standby clusters,
 watchdogs, tags, `create_replica_methods`, the checkpoint that a rewind waits for, and the timeline

@@ -1,8 +1,8 @@
 """A PostgreSQL server that Patroni can stop, start, promote and rewind.
 
-A fast shutdown ends all sessions at once. It then waits until each standby has all of the WAL or
-has been silent for wal_sender_timeout (WalSndDone, WalSndCheckTimeOut). An immediate shutdown waits
-for nothing.
+A fast shutdown ends all sessions at once. A primary then waits until each standby has all of the
+WAL or has been silent for wal_sender_timeout (WalSndDone, WalSndCheckTimeOut). An immediate
+shutdown waits for nothing.
 
 Sources: postmaster.c and walsender.c of PostgreSQL 15; Patroni, postgresql/__init__.py (start,
 stop, follow, promote).

@@ -2,10 +2,10 @@
 by repmgr 5 or an operator. It follows chapter 27 of the manual (27.2 log shipping, 27.2.5
 streaming, 27.2.8 synchronous replication, 27.3 failover).
 
-The primary flushes each commit to its write-ahead log (WAL) and streams the WAL to the standbys. A
-commit is acknowledged after the local flush, or after the synchronous standbys have acknowledged it
-if synchronous standbys are configured. The clients on every node list all hosts and look for a host
-that accepts writes.
+The primary flushes each commit to its write-ahead log (WAL) and streams the WAL to the standbys. By
+default, a commit is acknowledged after the local flush, or after the synchronous standbys have
+acknowledged it if synchronous standbys are configured. The clients on every node list all hosts and
+look for a host that accepts writes.
 
 - An operator promotes the first standby at `promote_at`, or repmgr elects a standby if `promotion`
   is `automatic`.
@@ -30,7 +30,8 @@ Simplifications:
 - A time limit, `wal_kept`, stands in for wal_keep_size and checkpoints.
 - Statements take no time.
 - Transactions access rows by name, so there are no phantoms.
-- Transactions use a separate table that single reads and writes never touch.
+- Transactions use a separate table that single writes never touch. Single reads see that table only
+  on a standby, with `standby_reads`.
 - A row stays on its heap page, and many predicate locks are never promoted to a table lock.
 """
 

@@ -36,10 +36,11 @@ class PostgresSettings(ServerSettings, frozen=True):
     reconnect_interval: The pause between repmgrd's attempts to reach the primary. The default is 10
         s, as in repmgr 5.
     priorities: The election priority of each node, which decides among standbys with the same
-        amount of WAL. A node with priority 0 is never promoted. repmgr 5 calls it priority. The
-        default is 100 for every node.
-    locations: The location of each node. A standby is promoted only if it reaches a server in the
-        primary's location. repmgr 5 calls it location. By default, all nodes share one location.
+        amount of WAL. An election never promotes a node with priority 0. repmgr 5 calls it
+        priority. The default is 100 for every node.
+    locations: The location of each node. A standby wins an election only if it is in the primary's
+        location or reaches another standby in that location. repmgr 5 calls it location. By
+        default, all nodes share one location.
     failover_timeout: How long the primary may be unresponsive before an election. This replaces the
         counting of reconnect attempts, to model other failover managers. The default, chosen for
         capray, is 0, which keeps repmgr's rules.

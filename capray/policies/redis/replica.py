@@ -1,9 +1,9 @@
 """This policy models Redis 7.0 with Sentinel. It follows replication.c, sentinel.c and the
 documentation pages "Redis replication" and "High availability with Redis Sentinel".
 
-Each node runs a Redis server and a Sentinel. The primary acknowledges a write as soon as it has
-applied it, and replicates it asynchronously. The clients on a node ask the local Sentinel for the
-primary before each command.
+By default, each node runs a Redis server and a Sentinel. The primary acknowledges a write without
+waiting for its replicas, and replicates the write asynchronously. The clients on a node ask the
+local Sentinel for the primary before each command.
 
 A Sentinel considers the primary down if the primary has not responded for `down_after`. Once
 `quorum` Sentinels agree that the primary is down, a majority of all Sentinels elects one Sentinel
@@ -24,7 +24,8 @@ Simplifications:
 - Clients do not verify a server's role with ROLE, and the clients in the runs on real servers did
   not verify the role either.
 - Sentinel's scripts and authentication are not modelled.
-- A Redis server relays only the hello messages that carry new information.
+- A Redis server relays only the hello messages that carry new information, except during the 4 s
+  after a Sentinel subscribes.
 - A Sentinel repeats an unanswered INFO after 1 s and an unanswered is-master-down-by-addr after 0.5
   s, and not at every tick.
 - Replication offsets count writes and pings, not bytes.

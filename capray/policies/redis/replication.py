@@ -1,8 +1,9 @@
 """A Redis server: its keys, its persistence and its asynchronous replication.
 
-- The primary acknowledges a write as soon as it has applied it, and streams the write to its
-  replicas. Each replica reports its offset once per second. Writes never wait for these reports,
-  but the primary uses them to count the good replicas for `min_replicas_to_write`.
+- The primary acknowledges a write once it has applied it (and synced it, with `appendonly =
+  always`), and streams the write to its replicas. Each replica reports its offset once per second.
+  Writes never wait for these reports, but the primary uses them to count the good replicas for
+  `min_replicas_to_write`.
 - A replica that connects sends PSYNC. It can resynchronize partially if the backlog reaches back to
   its offset, and if its replication ID is the primary's current ID, or the primary's previous ID up
   to the offset of the promotion. Otherwise it replaces its data with a full copy.

@@ -3,9 +3,9 @@
 The Sentinel's timer ticks every 52 to 100 ms, because it draws a new `hz` from 10 to 19 each time.
 
 - It pings each process every second, or every `down_after` if that is shorter. It sends INFO to
-  each Redis every 10 s, and to a replica every second while the primary or that replica's link is
-  down. Every 2 s it sends a hello to each Sentinel and to each Redis, which relays the hello to its
-  subscribers.
+  each Redis every 10 s, and to a replica every second while the primary is objectively down, a
+  failover is running, or that replica's link is down. Every 2 s it sends a hello to each Sentinel
+  and to each Redis, which relays the hello to its subscribers.
 - A process that has not responded for `down_after` is subjectively down (SDOWN). The Sentinel then
   asks the others every second whether they see the primary down too. If `quorum` Sentinels agree,
   the primary is objectively down (ODOWN), and failover.py takes over.
@@ -17,11 +17,11 @@ The Sentinel's timer ticks every 52 to 100 ms, because it draws a new `hz` from 
 - If the clock goes back, or more than 2 s pass between two ticks, the Sentinel enters TILT mode and
   takes no action for 30 s.
 
-The model leaves out scripts and authentication, and saves messages in two ways. A Redis relays only
-the hellos that carry new information, because the others change nothing and would be most of the
-traffic. An unanswered INFO is repeated after 1 s and an unanswered is-master-down-by-addr after 0.5
-s, and neither is queued during a connection attempt. The real Sentinel repeats them at every tick,
-but all those copies arrive together.
+The model leaves out scripts and authentication, and saves messages in two ways. Except during the 4
+s after a Sentinel subscribes, a Redis relays only the hellos that carry new information, because
+the others change nothing and would be most of the traffic. An unanswered INFO is repeated after 1 s
+and an unanswered is-master-down-by-addr after 0.5 s, and neither is queued during a connection
+attempt. The real Sentinel repeats them at every tick, but all those copies arrive together.
 
 Sources: sentinel.c of Redis 7.0 and "High availability with Redis Sentinel" in its documentation.
 """

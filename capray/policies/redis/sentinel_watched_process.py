@@ -5,9 +5,9 @@ subjectively down. It corresponds to sentinelRedisInstance and instanceLink in s
 7.0. A Sentinel has a command connection to every process, and also a Pub/Sub connection to every
 Redis.
 
-In this model a Redis relays only the hellos that carry new information (see sentinel.py), so a
-healthy Pub/Sub connection can be quiet. Each PONG therefore says when the last hello was published,
-and the Sentinel uses that time to decide whether the Pub/Sub connection is idle.
+In this model a Redis normally relays only the hellos that carry new information (see sentinel.py),
+so a healthy Pub/Sub connection can be quiet. Each PONG therefore says when the last hello was
+published, and the Sentinel uses that time to decide whether the Pub/Sub connection is idle.
 """
 
 from __future__ import annotations

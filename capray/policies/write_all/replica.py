@@ -44,7 +44,8 @@ restarts resends its unacknowledged commits, and reports every other write as ab
 Simplifications:
 
 - A transaction writes exactly one key.
-- There is no failure detector, so only a timeout or a closed connection ends an attempt.
+- There is no failure detector, so the coordinator notices an unreachable node only through a
+  timeout or a closed connection.
 - Gray's notes and most of the paper by Mohan et al. were not available, so their rules come from
   secondary sources such as the book by Bernstein et al.
 """
