@@ -11,8 +11,8 @@ The quorum register of capray.policies.abd is written once and run in four ways:
 The two-phase commit of the policy `write-all` is implemented in the leanest SimPy style.
 
 The rounds, quorums, log records, latencies and open-loop Poisson clients match the capray workload
-that is measured. The baselines have no faults, connections, timeouts, recovery, trial records or
-reproducible random streams.
+that is measured. The baselines have no faults, connections, timeouts, recovery or trial records.
+Each SimPy baseline samples from one seeded generator instead of capray's separate random streams.
 """
 
 from __future__ import annotations

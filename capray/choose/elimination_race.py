@@ -1,9 +1,9 @@
 """The racing algorithm that decides how many trials each candidate configuration gets.
 
-Candidates run in rounds, and those that are clearly worse are eliminated after each round. The
-method is S-Race (Zhang, Georgiopoulos and Anagnostopoulos, GECCO 2013), which compares several
-metrics at once with a sign test. Its correction for multiple comparisons is omitted, because it
-would double the number of trials.
+Candidates run in rounds, and those that are clearly worse are eliminated after each round except
+the first. The method is S-Race (Zhang, Georgiopoulos and Anagnostopoulos, GECCO 2013), which
+compares several metrics at once with a sign test. Its correction for multiple comparisons is
+omitted, because it would double the number of trials.
 
 - Under one seed, all candidates receive the same requests. A candidate wins that seed against
   another if it is better on at least one metric and worse on none.

@@ -2,7 +2,7 @@
 
 If the user gives only constant latencies between regions, no message is ever late, which favours
 short timeouts. The comparison is then repeated with exponential jitter whose mean is a tenth of the
-longest latency. That fraction was chosen for capray.
+longest latency, rounded to whole milliseconds and at least 1 ms. The tenth was chosen for capray.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """The named faults of the option `--fear`, and their translation into a scenario's faults.
 
 `capray choose`, `capray run` and `capray why` accept these names. One trial injects all named
-faults in sequence, with 20 s of recovery after each. For example:
+faults in sequence, with 20 s of recovery after each. The exception is `slow-disk`, which lasts for
+the whole trial. These are examples of named faults:
 
     region-cut                 The leader's region is partitioned from the others for a minute.
     pause=3s                   The leader's process is paused for 3 s.

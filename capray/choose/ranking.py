@@ -1,8 +1,8 @@
 """The selection of the best configurations from the finished trials of `capray choose`.
 
-The best candidates form the Pareto front: by the means over all trials, no other candidate is at
-least as good on every criterion and significantly better on one. If some candidates meet the user's
-requirements, only those are considered.
+The best candidates form the Pareto front of those that the race did not eliminate: by the means
+over all trials, no other such candidate is at least as good on every criterion and significantly
+better on one. If some candidates meet the user's requirements, only those are considered.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """The settings that `capray choose` varies and the metrics that it compares for transactions.
 
-If a scenario has a `[transactions]` table, the isolation level and the application's locking style
-are varied. Configurations are then compared on application-level errors, such as a wrong total
+If a scenario has a `[transactions]` table, the settings that vary by default include the isolation
+level, the timeout of idle sessions and, for bank transfers, the application's locking style.
+Configurations with transactions are compared on application-level errors, such as a wrong total
 balance, instead of stale reads.
 """
 

@@ -28,7 +28,8 @@ The JSON output has these fields:
 - `apart` is true if the simulated interval and the real range do not overlap, so that the small
   number of runs does not explain the difference.
 - `again` is the median of additional real runs of the same version, with their number and range
-  (capray/studies/real_servers_data.py). `again_within` applies the same tolerance to that median.
+  (capray/studies/real_servers_data.py). For Cassandra's read availability, it instead pools the
+  recorded runs of three write levels. `again_within` applies the same tolerance to that median.
 
 The metrics are those of the real runs:
 
@@ -226,9 +227,12 @@ def warm_up_read_timeouts(one: str, variant: str) -> dict[str, Any]:
     takes the mean number of timed-out reads at ONE per coordinator. In a trial, each node samples
     between 0 and twice that number. For other policies the result is empty.
 
-    ONE was the first recorded run for each replication factor. As a result, n2 of rf3_quorum uses
-    speculative retry, as the real node did 30 to 50 ms after a request, but n0, n1 and n4 do not.
-    At RF 5 no read at ONE times out, so all nodes use speculative retry.
+    Earlier timeouts matter because a coordinator sends a speculative retry when a read takes longer
+    than its p99 latency. If over 1% of its past reads timed out, that percentile reaches the
+    timeout, and the coordinator stops retrying. The timeouts are counted at ONE because ONE was the
+    first recorded run for each replication factor. In `cassandra_rf3_quorum`, node 2 therefore
+    retries, as the real node did 30 to 50 ms after a request, but nodes 0, 1 and 4 do not. At RF 5
+    no read at ONE times out, so all nodes use speculative retry.
     """
     policy, settings = recorded_configuration(one, variant)
     if policy != "cassandra":

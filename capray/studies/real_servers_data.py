@@ -8,7 +8,8 @@ three runs say little about the median. For example, after the heal etcd 3.4 nee
 election rounds of about a second each, because the rising terms of the returning members restart
 all timers. These runs were made for capray in five network namespaces on one machine with two busy
 cores and Linux 6.18, and one nftables transaction created the partition. Runs whose healthy reads
-took over 20 ms for lack of CPU are excluded.
+took over 20 ms for lack of CPU are excluded. The entries for Cassandra's read availability are not
+additional runs. They pool the runs in `RUNS` that read at ONE with RF 3.
 
 Cassandra's reads vary between runs of one configuration, because coordinators remember earlier
 reads. The snitch keeps each replica's latency until its reset every 10 min, and speculative retry

@@ -1,8 +1,8 @@
 """What happens when two nodes are partitioned from each other?
 
 This is the thought experiment behind the CAP theorem. A database that chooses consistency (C)
-cannot accept writes during the network partition. A database that chooses availability (A) accepts
-writes on both nodes, and the nodes diverge.
+cannot accept writes on both nodes during the network partition. A database that chooses
+availability (A) accepts writes on both nodes, and the nodes diverge.
 
 The study first prints what each client sees, request by request. It uses write-all (two-phase
 commit) for C, and Cassandra at ONE with a replica on each node for A. It then measures both

@@ -92,7 +92,8 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
             the forks omit all later faults.
         turn: The points just before and just after the decisive event, or None if there is none.
         events: The events between those two points, most informative first.
-        needed: The faults without which the failure does not occur, if there are several faults.
+        needed: The faults without which the failure does not occur, if the scenario has 2 to 12
+            faults. Otherwise the list is empty.
         kinds: The kinds of all faults in the trial.
     """
 

@@ -28,11 +28,14 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         measure: The name of the metric.
         simulated: The simulated value, usually a mean over trials.
-        low: The lower end of the 95% confidence interval.
-        high: The upper end of the 95% confidence interval.
+        low: The lower end of the 95% confidence interval. In the ladder study, it is the weakest
+            level of a single trial.
+        high: The upper end of the 95% confidence interval. In the ladder study, it is the strongest
+            level of a single trial.
         published: The published or measured value to compare with, if there is one.
         within: Whether the simulated value agrees with the published value or lies in the accepted
-            range. The field is None if there is nothing to compare with.
+            range. The field is None if there is nothing to compare with, or if the comparison is
+            undecided.
         place: The configuration and fault under which the metric was measured.
         about: Further fields, which `capray experiment --json` prints and `answer[name]` returns.
 

@@ -3,8 +3,8 @@ lost?
 
 The study simulates the relevant producer and topic settings under 25 faults, and compares the
 results with measurements of a real Kafka 4.1.1 cluster. In the JSON output, `within` says whether
-the measured median lies in the range of the simulated trials. If it does not, `why` gives the
-reason if it is known.
+the measured median lies in the range of the simulated trials, with a tolerance of 0.1 s for times
+and 1% for counts of writes. If it does not, `why` gives the reason if it is known.
 
     python experiments/kafka_cuts.py --seeds 16
     python experiments/kafka_cuts.py --only leader_30 links_60 --json

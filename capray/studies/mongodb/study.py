@@ -4,8 +4,8 @@ The primary and one secondary of a five-member replica set are partitioned from 
 s, under four combinations of write concern and read concern.
 
 The study also repeats failover measurements of real replica sets. In the JSON output, `within` says
-whether the measured value lies in the range of the simulated trials. If it does not, `why` gives
-the reason if it is known.
+whether the measured value lies in the range of the simulated trials, with the precision of its
+source as the tolerance. If it does not, `why` gives the reason if it is known.
 
     python experiments/mongodb.py --scale ci --engine local
     python experiments/mongodb.py --only ours --json

@@ -4,7 +4,7 @@ The primary of three servers is partitioned from the other two for 30 s, under e
 beside each server uses only that server. The study also repeats measurements of real MySQL 8.4.2
 servers. A real median agrees if it lies in the range of the simulated trials. Times may lie up to
 0.5 s outside of the range, and percentages half a point, because they were not measured more
-precisely. Each remaining difference comes with its reason.
+precisely. The report gives the reason for each remaining difference if the reason is known.
 
     python experiments/mysql.py --scale ci --engine local
     python experiments/mysql.py --only group --json

@@ -1,9 +1,10 @@
 """The configurations, metrics and expected latencies of the PACELC study.
 
-Every link has the same constant one-way delay d, and disks take no time. A latency is therefore a
-whole multiple of d, plus any waiting. `PATTERNS` gives that multiple for each configuration,
-counted along the protocol's messages, at the leader and at other nodes. Each client runs beside its
-node. The module also fits the measured slopes and assigns the PACELC classes.
+In the trials that measure slopes, every link has the same constant one-way delay d, and disks take
+no time. A latency is therefore a whole multiple of d, plus any waiting. `PATTERNS` gives that
+multiple for each configuration, counted along the protocol's messages, at the leader and at other
+nodes. Each client runs beside its node. The module also fits the measured slopes and assigns the
+PACELC classes.
 
 Sources:
 
@@ -77,7 +78,11 @@ class MessagePattern(NamedTuple):
         return (self.read if kind == "read" else self.write)[ROLES.index(role)]
 
     def under(self, part: str) -> str:
-        """Return the label of this configuration's trials for a delay, `healthy` or `cut`."""
+        """Return the label of this configuration's trials in one part of the PACELC study.
+
+        `part` is a constant network delay, as in the label `etcd | 10ms`. It can also be `healthy`
+        or `cut`, for the trials on 10 ms links without or with a network partition.
+        """
         return f"{self.name} | {part}"
 
 

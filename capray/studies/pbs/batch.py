@@ -14,8 +14,8 @@ The batch follows the paper's WARS model (section 4):
   times, the key is read again at one of them.
 - Read repair, hinted handoff and anti-entropy are off, and datagrams are unordered. The samples are
   therefore independent and may overlap in one trial.
-- The first read starts on another node at the exact time of the commit. No message could signal the
-  commit that quickly, so the batch drives the trial's event loop itself, in one process.
+- The first read starts at the exact time of the commit, usually on another node. No message could
+  signal the commit that quickly, so the batch drives the trial's event loop itself, in one process.
 
 For k-staleness (section 3), a write must never reach the replicas that its writer did not choose.
 There is therefore one writer for each set of W replicas and one reader for each set of R replicas,

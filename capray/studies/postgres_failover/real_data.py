@@ -4,7 +4,7 @@ The module also defines the simulated settings and fault for each measurement, a
 known differences. The measurements were made for capray, with one to five runs per configuration:
 
 - The hosts ran Patroni 3.0.2, PostgreSQL 15.20 and etcd 3.4.23, with default settings unless
-  stated.
+  stated. In four configurations, etcd ran on three separate hosts.
 - Each host was a network namespace on one machine with two cores, which was usually busy with other
   work.
 - Each fault lasted 60 s. A network partition dropped every packet.
