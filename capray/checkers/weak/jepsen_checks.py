@@ -110,7 +110,7 @@ def _queue(ops: Ops) -> str:
         return ""
     return (
         "Jepsen's total-queue checker, which requires that every enqueued element is "
-        "dequeued once, in any order"
+        "dequeued at least once, in any order"
     )
 
 

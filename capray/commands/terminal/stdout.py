@@ -13,7 +13,8 @@ import sys
 import threading
 from collections.abc import Sequence
 
-JUDGES = {"check", "compare", "reproduce"}
+# The commands whose exit code is a verdict, which a closed pipe must not turn into 0.
+JUDGES = {"check", "compare", "course", "reproduce", "run", "search"}
 
 
 class MainThreadStdout(io.TextIOBase):

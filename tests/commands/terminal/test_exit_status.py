@@ -40,6 +40,15 @@ def test_a_reader_that_has_seen_enough_changes_no_answer(tmp_path):
     assert status == 1 and "Traceback" not in said and "Broken pipe" not in said
 
 
+def test_a_closed_pipe_does_not_hide_a_failed_expectation(tmp_path):
+    story = tmp_path / "story.toml"
+    story.write_text(
+        'story = "One write"\npolicy = "abd"\nnames = ["A", "B", "C"]\n'
+        'steps = """\n1s write x = 1 at A\n2s read x at B, expect 2\n"""\n'
+    )
+    assert unread("run", str(story), "--engine", "local")[0] == 1
+
+
 def test_an_interrupt_is_said_and_has_its_own_status(tmp_path):
     command = [*CAPRAY, "sweep", "--engine", "local", "--scale", "ci", "--out", str(tmp_path / "a")]
     running = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)

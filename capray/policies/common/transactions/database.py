@@ -13,7 +13,7 @@ commit durable and replicates it. Each session has its own isolation level:
 A row lock lasts until its transaction ends, which can be as late as the end of the session. A
 session that waits for a lock or a standby does not notice that its client is gone.
 
-The rows form a separate table that single reads and writes never touch. As simplifications,
+The rows form a separate table that single writes never touch. As simplifications,
 statements take no time, and rows are accessed by name, so there are no phantoms.
 Sources: PostgreSQL 15 manual 13.2 (isolation), 13.3 (locks), 20.11 and 20.12 (timeouts), and 27.4
 (hot standby).
