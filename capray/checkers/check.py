@@ -107,7 +107,7 @@ def _summary(answer: Ladder) -> Verdict:
 
 
 def infer_initial(ops: Sequence[Operation], model: Model, real_time: bool = True) -> Any:
-    """Infer the value that each key held before the history began.
+    """Infer the single value that all keys are assumed to have held before the history began.
 
     For registers, if exactly one value is observed before any write of that value began, it is the
     initial value, unless it looks like the result of a bug (`_comes_from_elsewhere`). Otherwise the

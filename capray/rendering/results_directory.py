@@ -163,7 +163,10 @@ def save_figures(
 
 
 def _drop_plotly_figures(wanted: dict[Path, Any]) -> dict[Path, Any]:
-    """Keep the figures that capray draws itself, and name the others in a note."""
+    """Keep the figures that capray draws itself, and name the others in a note.
+
+    Raises InputError if all requested figures need plotly.
+    """
     from capray.report.figures.files import EXTRA
 
     kept = {path: figure for path, figure in wanted.items() if isinstance(figure, str)}

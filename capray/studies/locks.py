@@ -134,7 +134,10 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 def clients_of(store: LockConfig) -> list[dict[str, Any]]:
-    """Return the two clients, Ann and Bob, with the library settings of this lock."""
+    """Return the two clients, Ann and Bob.
+
+    Both clients get the settings `store.both`, and only Ann also gets `store.client`.
+    """
     library = {"library": "redlock"} if "redlock" in store.policy else {}
     both = {"settings": dict(store.both)} if store.both else {}
     ann = {"name": "ann", "settings": {**store.client, **store.both}, **library}

@@ -41,7 +41,9 @@ class Branches:
         self.most = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else 1
 
     def leave(self, moment: int, lucks: Iterable[int], scheduled: bool = False) -> list[int]:
-        """Fork the trial at `moment` once for each seed in `lucks`, and return each fork's count.
+        """Fork the trial at `moment` once for each seed in `lucks`, and evaluate each fork.
+
+        The result lists each fork's number of bad outcomes, such as lost writes.
 
         If `scheduled` is true, later faults still occur. Raises TrialsFailed if the policy raises
         an exception in a fork.

@@ -195,7 +195,10 @@ def filter_stale_reads(
 
 
 def sibling_reads(ops: Sequence[Operation], found: ValueClusters) -> list[tuple[int, int]]:
-    """Return the reads that returned siblings, each with the cluster of the last completed sibling.
+    """Return (position, value cluster) for each read that returned siblings.
+
+    A value cluster is a write together with the reads of its value. The returned value cluster
+    belongs to the sibling whose write completed last.
 
     A read is skipped if one of its siblings was never written. `filter_stale_reads` can then find
     the reads that missed a write later than all their siblings.

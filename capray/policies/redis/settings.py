@@ -134,7 +134,7 @@ class RedisSettings(Settings, frozen=True):
         return describe_failed_checks([*checks, *self._process_checks(nodes)])
 
     def _process_checks(self, nodes: int) -> Iterator[Check]:
-        """Yield the checks of the settings that separate Redis from its Sentinel."""
+        """Yield the checks of `sentinel_only` and of the settings that kill only a Redis server."""
         is_valid = set(self.sentinel_only) <= set(range(nodes)) - {self.primary}
         accepts = f"nodes from 0 to {nodes - 1} other than the primary, which is {self.primary}"
         yield "sentinel_only", list(self.sentinel_only), is_valid, accepts

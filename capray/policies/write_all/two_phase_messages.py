@@ -46,7 +46,9 @@ class Prepare(OfWrite, frozen=True):
 
 
 class Vote(OfWrite, frozen=True):
-    """A participant's vote on a write, with the participant's current `version` of the key.
+    """A participant's vote on a write.
+
+    `version` is the participant's current version of the key in a yes vote, and 0 in a no vote.
 
     A yes vote means that the key is locked and the write is logged. A no vote means that an older
     write holds the lock, or that the participant has refused the write.

@@ -77,7 +77,10 @@ class Setup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 
     @property
     def times_us(self) -> tuple[int, ...]:
-        """The cycle of delays from a key's commit to its second read, in microseconds."""
+        """The delays from a key's commit to its second read, in microseconds, used in rotation.
+
+        If both `t_us` and `curve_us` are set, their entries alternate.
+        """
         if not (self.t_us and self.curve_us):
             return self.t_us or self.curve_us
         turns = len(self.t_us) * len(self.curve_us)
