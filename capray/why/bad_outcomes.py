@@ -55,7 +55,10 @@ def _count_stale_reads(record: Record) -> int:
 
 
 def _count_nonlinearizable(record: Record) -> int:
-    """Return 1 if the trial's history is proven inconsistent, and otherwise 0."""
+    """Return 1 if the trial's history is proven inconsistent, and otherwise 0.
+
+    Logs and transactions must have no anomalies, and other data types must be linearizable.
+    """
     return int(is_trial_consistent(_observed(record)) is False)
 
 

@@ -198,7 +198,10 @@ def _unanswered(line: StoryLine) -> bool:
 
 
 def _is_watched(watch: str, narrated: NarratedStory) -> bool:
-    """Return whether a story has the watched request, which a variant's steps may omit."""
+    """Return whether the story has a request at the time that `watch` names, such as "5s".
+
+    If `watch` is not a time, return True.
+    """
     return not watch[0].isdecimal() or any(
         line.at_us == duration_us(watch, "watch") for line in _requests(narrated)
     )
