@@ -154,7 +154,7 @@ def _one_again(manifest: dict[str, Any], engine: str, address: str | None) -> Ro
     from capray.sweep.replay_command import scenario_of_row
 
     scenario, seed = scenario_of_row(manifest, {}), manifest["spec"]["seed"]
-    where = EngineConfig(engine=engine, address=address, in_flight=1)
+    where = EngineConfig(engine=engine, address=address)
     record = simulate_single_trial(scenario, seed, where)
     return row_of(scenario, seed, record, manifest["spec"].get("measures", ()))
 
