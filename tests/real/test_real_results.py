@@ -143,3 +143,16 @@ def test_a_real_sweep_resumes_and_its_directory_works_with_every_command(servers
     assert "The lines are simulated" in (svg := Path("both.svg").read_text())
     assert "The lines join means of 2 seeds" in svg and "Each marker is one real trial" in svg
     assert Path("both.csv").read_text().count('single, real",single,availability_during') == 2
+
+
+def test_real_trials_are_not_paired_with_simulated_trials_of_the_same_seed(servers, capray_command):
+    for engine_name in ("real", "local"):
+        sweep = f"sweep small.toml --seeds 2 --engine {engine_name} --out {engine_name}"
+        assert capray_command(sweep)[0] == 0
+
+    def pairing(first, second):
+        out = capray_command(f"compare {first} {second} --measure availability --json")[1]
+        return {json.loads(line)["paired"] for line in out.splitlines()}
+
+    assert pairing("local", "local") == {True}
+    assert pairing("local", "real") == pairing("real", "local") == {False}

@@ -55,8 +55,8 @@ class CassandraSettings(Settings, frozen=True):
         coordinate requests (join_ring=false). The default is 0.
     partitioner: How keys are placed on the ring. The default is murmur3 (Murmur3Partitioner). With
         key_number, the keys k0, k1 and so on fall into successive token ranges.
-    timestamps: Who assigns a write's timestamp. With client, the default since protocol version 3,
-        the driver uses microseconds. With coordinator, the server uses whole milliseconds
+    timestamps: The source of a write's timestamp. With client, the default since protocol version
+        3, the driver uses microseconds. With coordinator, the server uses whole milliseconds
         (ClientState.getTimestamp), so the writes of two coordinators can tie. Both use the clock of
         the coordinator's node.
 
