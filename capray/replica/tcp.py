@@ -12,7 +12,7 @@ connection attempts. It has two simplifications:
   servers' heartbeats stop within a third of a second.
 - When a replica closes a connection, the buffers in both directions are lost. A real kernel keeps
   sending, but the peer has usually closed its end too or has a newer connection. Data from a
-  client's closed socket is still sent.
+  client's closed socket is still sent, and so is a server's if its policy sets `sends_after_close`.
 
 Sources:
 

@@ -54,6 +54,7 @@ class Sockets:
         )  # Kept here because reseeding the network must not change the hosts' boot times.
         self.cut_mode = network.cut_mode
         self.user_timeout = user_timeout  # The servers' TCP_USER_TIMEOUT in microseconds, or 0.
+        self.sends_after_close = network.scenario.policy_class.sends_after_close
         self.known: dict[Key, Connection] = {}  # Connections are created on first use.
         self.notices = 0
         self.orphans: dict[int, OrphanedSocket] = {}  # Unsent data in clients' closed sockets.
@@ -108,8 +109,8 @@ class Sockets:
     def close(self, t: int, connection: Connection, side: int) -> None:
         """Close one side of a connection, on request or because the process has crashed.
 
-        Messages in flight still arrive. Held messages are lost, except those of clients. The peer
-        is notified when the network allows.
+        Messages in flight still arrive. Held messages are lost, unless they belong to clients or
+        the policy sets `sends_after_close`. The peer is notified when the network allows.
         """
         self.abandon(connection, side)
         closes_old = t < connection.learns[side]  # A newer connection may already exist.
@@ -120,7 +121,10 @@ class Sockets:
         network, forth, back = self.network, connection.lanes[side], connection.lanes[1 - side]
         src, dst = forth.src, forth.dst
         reaches_peer = not network.unreachable[src] >> dst & 1
-        self.let_go(t, forth)
+        if connection.up[1 - side] and self._lingers(forth):
+            reaches_peer = False  # The FIN waits behind the held messages, and shares their timer.
+        else:
+            self.let_go(t, forth)
         if reaches_peer or not connection.up[1 - side]:  # Otherwise the peer keeps retransmitting.
             self.let_go(t, back)
         connection.dialing[side] = -1  # `let_go` may have restarted the connection attempt.
@@ -134,6 +138,12 @@ class Sockets:
                 network.stop(
                     Delivery(t, dst, DELIVERY, src, -self.notices, news, DISCONNECTED, t, 0), forth
                 )
+
+    def _lingers(self, lane: Lane) -> bool:
+        """Return whether `lane` holds messages between servers that outlast the sender's socket."""
+        if not (self.sends_after_close and lane.stuck):
+            return False
+        return all(message.kind >= 0 and not message.kind & CLIENT for message in lane.stuck)
 
     # ---- Sending on a connection -----------------------------------------------------------------
     def admit(self, message: Delivery, lane: Lane, connection: Connection) -> int:

@@ -45,11 +45,12 @@ class Story:
         loss: float = 0.0,
         duplication: float = 0.0,
         end: int = 2000 * S,
+        policy: str = "abd",
     ) -> None:
         link = Link(latency=Constant(MS), transport=transport, loss=loss, duplication=duplication)  # type: ignore[arg-type]
         self.queue: list[Any] = []
         scenario = Scenario(
-            policy="abd", nodes=nodes, link=link, cut_mode=cut_mode, duration_us=end
+            policy=policy, nodes=nodes, link=link, cut_mode=cut_mode, duration_us=end
         )
         self.net = Network(scenario.resolved(), 1, self.queue)
         self.net.sockets.boots = dict.fromkeys(range(nodes), 0)
@@ -398,6 +399,21 @@ def test_close_loses_what_waits_in_both_directions() -> None:
     assert [what for *_, what in arrived] == ["disconnected"] and story.net.dropped == {"closed": 2}
     # the FIN of 3 s is retransmitted at 3.2, 3.4, 3.8, 4.7 s
     assert arrived[0][:3] == (4672 * MS + MS, 1, 0)
+
+
+@pytest.mark.parametrize("closed_at", [5 * S, 22 * S], ids=["during the cut", "after the heal"])
+def test_with_sends_after_close_the_fin_follows_the_held_data(closed_at: int) -> None:
+    story = Story(policy="mysql")
+    cut = story.begin(S, shape="0|1,2")
+    story.send(S, 0, 1, "held")
+    if closed_at > 21 * S:
+        story.end(21 * S, cut)
+    story.begin(closed_at, kind="crash-process", nodes=(0,))
+    if closed_at < 21 * S:
+        story.end(21 * S, cut)
+    arrived = [(at, what) for at, dst, _, what in story.run(100 * S) if dst == 1]
+    assert [what for _, what in arrived] == ["held", "disconnected"]
+    assert all(26 * S < at < 29 * S for at, _ in arrived)  # the seventh retransmission
 
 
 def test_a_clients_closed_socket_is_given_up_by_the_retransmission_that_comes_102_2_seconds_after_the_first() -> (
