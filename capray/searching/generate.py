@@ -145,7 +145,7 @@ def _plan_for(
             "persisted",
         ),
         has_leader=policy.has_leader,
-        deletes=bool(policy.deletes(settings)),
+        deletes=bool(policy.deletes(settings)) and "transactions" not in base,
         checks="cas" in policy.answers(settings),
         patience={name: us for name, us in DRIVERS.items() if hasattr(settings, name)},
         for_good=for_good and "crash" in kinds and "members" not in kinds,
@@ -238,6 +238,8 @@ def _pick_environment(dice: Stream, plan: SearchSpace, nodes: int, length_s: int
     ]
     rate = OPERATIONS * pick_random(dice, (1, 2, 2)) / nodes / length_s
     load: Raw = {"rate": max(1, min(40, round(rate))), "keys": pick_random(dice, (1, 2, 4, 4, 12))}
+    if "transactions" in plan.base:  # A transfer needs two accounts.
+        load["keys"] = max(2, load["keys"])
     if plan.deletes and not dice.below(3):
         load["delete_share"] = 0.3
     clients: Raw = {}

@@ -94,3 +94,12 @@ def test_over_slow_links_a_policys_own_driver_waits_as_long_as_clients_do() -> N
     assert small["settings"] == {"query_timeout_us": 5} and "deadline_us" not in small["workload"]
     kept = shrink(find, lambda schedule: "link" in schedule.raw or "disk" in schedule.raw).raw
     assert "connect_timeout_us" in kept["settings"] and "deadline_us" in kept["workload"]
+
+
+@pytest.mark.parametrize("policy", ["postgres", "mysql"])
+def test_a_scenario_with_transactions_gets_only_workloads_that_transfers_can_use(policy) -> None:
+    base = {"policy": policy, "clients": [{"count": 3}], "transactions": {"style": "in_place"}}
+    plan = build_search_space(load(policy), base, ["cut"])
+    for seed in range(30):
+        scenario = parse_scenario_quietly(generate_schedule(Stream(seed, "test"), plan, 2).raw)
+        assert scenario.transactions["style"] == "in_place"
