@@ -122,7 +122,7 @@ BUGS = (
     Bug("mongodb:CountsWhatIsNotJournalled", "mongodb_power_loss", NOTHING_LOST),
     Bug("mysql:AcknowledgesAlone", "mysql_source_cut", NOTHING_LOST),
     Bug("mysql:ReadsWithoutBarrier", "mysql_primary_cut", LINEARIZABLE),
-    Bug("mysql:CommitsWithoutMajority", "mysql_primary_cut", LINEARIZABLE),
+    Bug("mysql:CommitsWithoutMajority", "mysql_group_writes", NOTHING_LOST),
     Bug("mysql:NeverSyncs", "mysql_power_loss", NOTHING_LOST),
     Bug("cassandra:QuorumOfHalf", "cassandra_quorum_cut", LINEARIZABLE),
     Bug("cassandra:RepairsNothing", "cassandra_quorum_cut", LINEARIZABLE),

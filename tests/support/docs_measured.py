@@ -268,7 +268,15 @@ def beside_mysql(name: str) -> str:
     """Return how many medians of real MySQL servers agree, and a table of the other medians."""
     compared = [one for one in answers(name) if one.within is not None]
     differences = [one for one in compared if not one.within]
-    count = f"{len(compared) - len(differences)} of {len(compared)} medians agree."
+    exact = sum(
+        round(one["least"], 1) <= one.published <= round(one["most"], 1)
+        for one in compared
+        if one.within
+    )
+    count = (
+        f"{len(compared) - len(differences)} of {len(compared)} medians agree, and {exact} of them "
+        "lie in the simulated range without the tolerance."
+    )
     return f"{count}\n\n{rows(*tabulate_comparison(differences))}" if differences else count
 
 

@@ -10,4 +10,5 @@ Start with replica.py, which describes the protocol and routes a node's events.
 | `failover.py` | The operator who promotes a replica. |
 | `group.py` | A member of a replication group: consistency levels, leaving and rejoining. |
 | `xcom.py`, `detector.py` | The group's message order, its views, suspicion and expulsion. |
+| `slots.py`, `thread.py` | The two ways in which a silent member delays the rest of the group. |
 """

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable
 
 from capray.replica import Replica
 
+SILENT_AFTER_US = 1_500_000  # A member that is silent for this long has missed a heartbeat.
 SUSPECT_AFTER_US = 5_000_000
 EXAMINATION_US = 15_000_000
 
@@ -48,9 +49,12 @@ class Detector:
         """Return whether more than half of the members are reachable."""
         return 2 * len(self.suspected_at) <= len(self.heard_at)
 
-    def longest_silence_us(self) -> int:
-        """Return how long the most silent member has been silent."""
-        return self.owner.elapsed - min(self.heard_at.values(), default=self.owner.elapsed)
+    def responsive(self, within_us: int = SILENT_AFTER_US) -> list[int]:
+        """Return this member and the members that it has heard from in the last `within_us`."""
+        since = self.owner.elapsed - within_us
+        return sorted(
+            {self.owner.node, *(peer for peer, at in self.heard_at.items() if at >= since)}
+        )
 
     def check(self) -> None:
         """Suspect the members that have been silent for too long."""

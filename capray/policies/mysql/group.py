@@ -16,10 +16,20 @@ from functools import partial
 
 from capray.policies.common.transactions.messages import MYSQL_READ_ONLY
 from capray.policies.mysql.locks import Resume
-from capray.policies.mysql.messages import Alive, Event, Install, Join, View, Xcom
+from capray.policies.mysql.messages import (
+    BARRIER,
+    RECOVERED,
+    Alive,
+    Event,
+    Install,
+    Join,
+    View,
+    Xcom,
+)
 from capray.policies.mysql.server import Server
 from capray.policies.mysql.settings import MySqlSettings
-from capray.policies.mysql.xcom import BARRIER, RECOVERED, XCOM, GroupChannel
+from capray.policies.mysql.thread import XcomThread
+from capray.policies.mysql.xcom import XCOM, GroupChannel
 from capray.replica import LONG_AGO_US, Doing, Replica, majority
 from capray.replica.status_text import node_placeholder
 
@@ -33,7 +43,6 @@ TERMINATE_US = 3_000_000  # TERMINATE_DELAY in XCom: a removed member stops this
 JOIN_ATTEMPT_US = 60_000_000  # VIEW_MODIFICATION_TIMEOUT: how long a joining server awaits a view
 REJOIN_PAUSE_US = 300_000_000  # manual 20.7.7.3
 # Measured on 8.4.2, because the model does not have the mechanisms behind these times:
-SILENT_MEMBER_US = 300_000  # a commit's wait for the Paxos slots of a silent member
 LEAVE_US = 30_000_000  # the attempt to leave a group whose majority is unreachable
 # The least, the median and the greatest measured time. A partitioned member catches up with the
 # messages that it missed before it learns of its expulsion, and recovers from joining until ONLINE.
@@ -51,10 +60,11 @@ class GroupMember(Server):
         self.waits_before = level in ("BEFORE", "BEFORE_AND_AFTER")
         self.waits_after = level in ("AFTER", "BEFORE_AND_AFTER")
         self.state, self.primary = ONLINE, -1
+        self.thread = XcomThread(owner)
         self.channel = GroupChannel(self, 0)
         self.backlog = 0  # the log position that a new primary must apply before it is writable
         self.barriers: deque[tuple[int, Resume]] = deque()  # by the number of their barrier
-        self.last_barrier = self.delayed_until = self.minority_ticks = self.tries_left = 0
+        self.last_barrier = self.minority_ticks = self.tries_left = 0
         self.held: deque[tuple[int, Resume]] = deque()  # by the log position that they wait for
         self.is_joining = False
         self.partitioned_at = LONG_AGO_US  # when this member last lacked a majority
@@ -81,7 +91,14 @@ class GroupMember(Server):
     def connected(self, peer: int, name: str) -> None:
         super().connected(peer, name)
         if name == XCOM:
-            self.channel.reconnected(peer)
+            self.thread.run(partial(self.channel.reconnected, peer))
+        elif name == self.thread.name:
+            self.thread.end_attempt(peer, is_connected=True)
+
+    def disconnected(self, peer: int, name: str) -> None:
+        super().disconnected(peer, name)
+        if name == self.thread.name:
+            self.thread.end_attempt(peer, is_connected=False)
 
     # ---- transactions ----------------------------------------------------------------------------
     def admit(self, resume: Resume, is_read: bool = True) -> None:
@@ -93,7 +110,7 @@ class GroupMember(Server):
         is_primary = self.primary == self.owner.node
         if self.state != ONLINE and (self.waits_before or self.waits_after):
             resume(NOT_ONLINE if is_read else MYSQL_READ_ONLY)
-        elif self.waits_before and is_read:
+        elif self.waits_before:
             self.last_barrier += 1
             self.barriers.append((self.last_barrier, resume))
             self.channel.propose_control(BARRIER, self.owner.node, self.last_barrier)
@@ -109,24 +126,16 @@ class GroupMember(Server):
             self.held.append((position, resume))
 
     def pass_barrier(self, number: int) -> None:
-        """Let the reads up to barrier `number` run once everything before the barrier is applied."""
+        """Admit the transactions up to barrier `number` once everything before it is applied."""
         while self.barriers and self.barriers[0][0] <= number:
             self._hold(len(self.log), self.barriers.popleft()[1])
 
     def submit(self, event: Event) -> None:
-        now = self.owner.elapsed
-        has_silent_member = self.channel.detector.longest_silence_us() > TICK_US * 3 // 2
-        if has_silent_member and not self.settings.group_replication_paxos_single_leader:
-            self.delayed_until = now + SILENT_MEMBER_US
-        if self.delayed_until < now:
-            self.channel.propose_event(event)
-        else:
-            self.delayed_until += 1  # keeps the commits in order
-            self.owner.later(self.delayed_until - now, partial(self.channel.propose_event, event))
+        self.channel.propose_event(event)
 
     def on_flushed(self) -> None:
         if self.waits_after:
-            self.channel.send_heartbeats()
+            self.thread.run(self.channel.send_heartbeats)
         self.advance()
 
     def advance(self) -> None:
@@ -154,7 +163,7 @@ class GroupMember(Server):
         else:
             self._set_state(ONLINE)
             self.channel.install(View(0, dict.fromkeys(range(self.owner.nodes), 0)))
-        self.owner.later(self.owner.stream.below(TICK_US), self._tick)
+        self.owner.later(self.owner.stream.below(TICK_US), self.thread.run, self._tick)
 
     def _set_state(self, state: str) -> None:
         self.state = state
@@ -162,7 +171,7 @@ class GroupMember(Server):
 
     def _tick(self) -> None:
         channel = self.channel
-        self.owner.later(TICK_US, self._tick)
+        self.owner.later(TICK_US, self.thread.run, self._tick)
         if self.is_joining:
             self._ask_to_join()
         elif channel.view is not None:

@@ -10,6 +10,14 @@ from capray.policies.omnipaxos import messages as paxos
 from capray.replica import ACK, WRITE, Message, messages_in
 
 GtidSet = dict[int, int]  # for each epoch, the number of its transactions that a server has
+# A Paxos entry with `reads` set is a control message. Its `key` is one of these kinds, its `value`
+# is the node concerned, and its `request` is that node's incarnation or the number of a barrier.
+JOIN, EXPEL, RECOVERED, BARRIER = "join", "expel", "recovered", "barrier"
+
+
+def is_expulsion(entry: paxos.Entry) -> bool:
+    """Return whether a Paxos entry is the control message that expels a member."""
+    return entry.reads and entry.key == EXPEL
 
 
 class Event(msgspec.Struct, frozen=True, array_like=True, gc=False):

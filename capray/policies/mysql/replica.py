@@ -11,7 +11,8 @@ semisynchronous replicas, or with single-primary Group Replication. It follows c
   source continues asynchronously and does not tell its clients.
 - With `group`, a majority orders each commit, so no acknowledged write is lost. An unreachable
   primary is replaced after 21 to 22 s. The minority keeps serving stale reads unless
-  `group_replication_consistency` is BEFORE or BEFORE_AND_AFTER.
+  `group_replication_consistency` is BEFORE or BEFORE_AND_AFTER. At those two levels, the failover
+  of a busy group can take a minute.
 
 A source and its replicas have no failover of their own. With `promote_after`, an operator promotes
 the most advanced replica, and by default nothing fences the old source.
@@ -29,10 +30,12 @@ Simplifications:
 - The simulated operator runs on the node with the highest number, and rebuilding a server takes no
   time.
 - The group orders messages with one Paxos leader, whereas XCom, MySQL's Paxos implementation, gives
-  every member its own slots. The delay that a silent member causes is therefore a measured
-  constant, and the very late failover that real groups show under load with BEFORE does not occur.
-- The times for installing a view, learning of an expulsion, leaving a group and distributed
-  recovery are taken from the measurements, as constants or as ranges to sample from.
+  every member its own slots. The leader holds messages back for as long as XCom would wait for a
+  silent member's slots. That wait begins only after 1.5 s of silence, and it does not grow with the
+  network's latency.
+- The times for learning of an expulsion, leaving a group and distributed recovery are taken from
+  the measurements, as constants or as ranges to sample from. The sizes of XCom's messages and of
+  its send buffer are measured constants too.
 - The group has no multi-primary mode, member weights or flow control. Nobody forces a new
   membership, so a group in which a majority has crashed stays unavailable.
 - Servers cannot be added, removed or wiped.
@@ -68,6 +71,7 @@ class MySql(Replica):
     )
     has_leader = True
     datagrams = False
+    sends_after_close = True
     member_changes = ()
     Settings = MySqlSettings
     MESSAGES = (Select, Update, Result, Cancel, Startup, Ready, *messages.MESSAGES)

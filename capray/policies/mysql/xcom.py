@@ -3,6 +3,7 @@
 Each view has its own instance of Sequence Paxos (capray/policies/omnipaxos), which ends with the
 first message that changes the view. A member repeats its proposals until they are delivered. A
 member that has missed a view receives that view, and the transactions before it, from any member.
+The delays that a silent member causes are in slots.py and thread.py.
 
 XCom keeps its state only in memory. A restarted server is therefore a new incarnation, which cannot
 join before its old incarnation has been expelled (manual 20.1.4.1). When the primary leaves, the
@@ -11,23 +12,37 @@ ONLINE member with the lowest UUID, here the lowest node, becomes the primary (m
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from capray.policies.mysql.detector import Detector
-from capray.policies.mysql.messages import Alive, Event, Install, Join, View, Xcom
+from capray.policies.mysql.messages import (
+    BARRIER,
+    EXPEL,
+    JOIN,
+    Alive,
+    Event,
+    Install,
+    Join,
+    View,
+    Xcom,
+    is_expulsion,
+)
+from capray.policies.mysql.slots import Slots
 from capray.policies.omnipaxos.log import Log
 from capray.policies.omnipaxos.messages import NO_BALLOT, Entry, Forward
 from capray.policies.omnipaxos.paxos import ACCEPT, LEADER, SequencePaxos
-from capray.replica import Message
+from capray.replica import Message, majority
 
 if TYPE_CHECKING:
     from capray.policies.mysql.group import GroupMember
 
 XCOM = "xcom"  # the name of the connections between members
-# A Paxos entry with `reads` set is a control message. Its `key` is one of these kinds, its `value`
-# is the node concerned, and its `request` is that node's incarnation or the number of a barrier.
-JOIN, EXPEL, RECOVERED, BARRIER = "join", "expel", "recovered", "barrier"
-EXPULSION_US = 1_000_000  # measured on 8.4.2: from the examination to the new view
+MAYBE_DEAD_US = 4_000_000  # MAX_SILENT in xcom_detector.cc
+# Measured in a packet capture of 8.4.2: the bytes that a member sends to each other member to order
+# an UPDATE of one row, to order a control message, and to fill one slot with a no-op.
+EVENT_BYTES, CONTROL_BYTES, NO_OP_BYTES = 880, 464, 440
 
 
 class GroupChannel:
@@ -35,12 +50,16 @@ class GroupChannel:
 
     def __init__(self, member: GroupMember, incarnation: int) -> None:
         self.member, self.owner, self.incarnation = member, member.owner, incarnation
+        self.thread = member.thread
+        self.has_one_leader = member.settings.group_replication_paxos_single_leader
         self.view: View | None = None
         self.has_left = False
         expel_timeout_us = member.settings.group_replication_member_expel_timeout_us
         self.detector = Detector(self.owner, expel_timeout_us, self._expel)
         self.nodes: list[int] = []  # the view's members, by their index in Paxos
         self.paxos = SequencePaxos(0, 1, Log())
+        self.slots = Slots(self.thread, self._fillers, partial(self._on_released, self.view))
+        self.expulsions: dict[Entry, int] = {}  # when each undelivered expulsion passed the slots
         self.highest_ballot = self.proposed_in = NO_BALLOT
         self.delivered = 0
         self.proposals: dict[object, Entry] = {}  # this member's undelivered messages
@@ -54,6 +73,7 @@ class GroupChannel:
         """Stop taking part in the group."""
         self.view, self.has_left = None, True
         self.detector.watch(())
+        self.thread.forget_peers()
 
     # ---- proposing -------------------------------------------------------------------------------
     def propose_event(self, event: Event) -> None:
@@ -71,21 +91,25 @@ class GroupChannel:
         self._propose((kind, node), Entry(self.owner.node, number, True, kind, node))
 
     def _propose(self, name: object, entry: Entry) -> None:
-        if self.view is not None:
-            self.proposals[name] = entry
-            if self.paxos.phase == ACCEPT:
-                self.paxos.propose((entry,))
+        def propose() -> None:
+            if self.view is not None:
+                self.proposals[name] = entry
+                self._lead_if_first()
+                if self.paxos.phase == ACCEPT:
+                    self._order((entry,))
                 self._drain()
+
+        self.thread.run(propose)
 
     def _expel(self, peer: int) -> None:
         if self.view is not None:
-            self.owner.later(
-                EXPULSION_US, self.propose_control, EXPEL, peer, self.view.members[peer]
-            )
+            self.propose_control(EXPEL, peer, self.view.members[peer])
 
     def tick(self) -> None:
         """Send heartbeats, check for silent members, and repeat what has had no response."""
         self.send_heartbeats()
+        self.thread.close_idle(self.detector.heard_at)
+        self._announce_expulsions()
         self.detector.check()
         self._lead_if_first()
         self.paxos.resend()
@@ -102,16 +126,59 @@ class GroupChannel:
         """Become the Paxos leader if this member reaches a majority and is the right member to
         lead.
 
-        That member is the primary, or the lowest reachable member if the primary is suspected.
+        That member is the primary, or the lowest reachable member if the primary is unreachable.
+        Unless XCom has a single leader, a missed heartbeat is enough for the change, because XCom's
+        members continue without waiting for a suspicion.
         """
+        paxos, reachable = self.paxos, self.detector.responsive()
+        if self.has_one_leader or len(reachable) < majority(len(self.nodes)):
+            reachable = self.detector.reachable()
         if self.view is None or not self.detector.has_majority():
             return
-        paxos, reachable = self.paxos, self.detector.reachable()
         first = self.view.primary if self.view.primary in reachable else reachable[0]
         if first == self.owner.node and (
             paxos.role != LEADER or paxos.ballot < self.highest_ballot
         ):
             paxos.lead((max(self.highest_ballot, paxos.ballot)[0] + 1, paxos.node))
+
+    # ---- ordering --------------------------------------------------------------------------------
+    def _order(self, entries: tuple[Entry, ...]) -> None:
+        """Give the messages their slots if this member leads, and otherwise forward them."""
+        if self.paxos.role == LEADER:
+            self._append(self.slots.add(entries))
+        else:
+            self.paxos.propose(entries)
+
+    def _fillers(self) -> dict[int, int]:
+        """Return how often each member waits before it fills the slots of silent members, if any.
+
+        The lowest member that is not presumed dead waits twice, and the others wait three times.
+        """
+        responsive = self.detector.responsive()
+        if self.has_one_leader or len(responsive) == len(self.nodes):
+            return {}
+        first = self.detector.responsive(MAYBE_DEAD_US)[0]
+        return {node: 2 if node == first else 3 for node in responsive}
+
+    def _append(self, entries: Iterable[Entry]) -> None:
+        """Append messages that have passed the slots, but keep expulsions for the next tick."""
+        for entry in entries:
+            if is_expulsion(entry):
+                self.expulsions.setdefault(entry, self.owner.elapsed)
+            else:
+                self.paxos.propose((entry,))
+
+    def _on_released(self, view: View | None, entries: list[Entry]) -> None:
+        """Append the messages that have waited for slots, unless their view has ended."""
+        if view is self.view:
+            self._append(entries)
+            self._drain()
+
+    def _announce_expulsions(self) -> None:
+        """Append the kept expulsions, as detector_task announces a new view once a second."""
+        for entry, since in self.expulsions.items():
+            if since < self.owner.elapsed:
+                self.paxos.propose((entry,))
 
     # ---- delivering ------------------------------------------------------------------------------
     def _drain(self) -> None:
@@ -125,7 +192,7 @@ class GroupChannel:
         if paxos.phase == ACCEPT and self.proposed_in != paxos.log.promise:
             self.proposed_in = paxos.log.promise
             if self.proposals:
-                paxos.propose(tuple(self.proposals.values()))
+                self._order(tuple(self.proposals.values()))
         for index, message in paxos.take_outgoing():
             self.send(self.nodes[index], Xcom(view.number, message))  # type: ignore[arg-type]
         paxos.log.unsaved.clear()
@@ -135,11 +202,16 @@ class GroupChannel:
 
     def _deliver(self, view: View, entry: Entry) -> None:
         member = self.member
+        if entry.node == self.owner.node:
+            size = CONTROL_BYTES if entry.reads else EVENT_BYTES
+            no_op = 0 if self.has_one_leader else NO_OP_BYTES
+            self.thread.count_sent(self.detector.heard_at, size + no_op)
         if not entry.reads:
             member.append(Event(view.epoch, entry.request, entry.key, entry.value))
             if entry.request <= member.executed.get(view.epoch, 0):
                 self.proposals.pop(entry.request, None)
             return
+        self.expulsions.pop(entry, None)
         if self.proposals.get((entry.key, entry.value)) == entry:
             del self.proposals[entry.key, entry.value]
         if entry.key != BARRIER:
@@ -172,16 +244,25 @@ class GroupChannel:
             return
         self.view, self.nodes, self.delivered = view, sorted(view.members), 0
         self.paxos = SequencePaxos(self.nodes.index(node), len(self.nodes), Log())
+        self.slots = Slots(self.thread, self._fillers, partial(self._on_released, self.view))
         self.highest_ballot = self.proposed_in = NO_BALLOT
         self.detector.watch(self.nodes)
         self.member.on_view(view)
         self.paxos.recover()
         self._lead_if_first()
+        self._announce_expulsions()
         self._drain()
 
     # ---- messages --------------------------------------------------------------------------------
     def on_message(self, src: int, message: Alive | Xcom | Join | Install) -> None:
-        """Handle a message from another server's XCom."""
+        """Note that another server's XCom is alive, and handle its message once the thread is free."""
+        number = None if self.view is None else self.view.number
+        if isinstance(message, Alive) or (isinstance(message, Xcom) and message.view == number):
+            self.detector.hear(src)
+            self.thread.hear(src)
+        self.thread.run(partial(self._handle, src, message))
+
+    def _handle(self, src: int, message: Alive | Xcom | Join | Install) -> None:
         view = self.view
         if isinstance(message, Install):
             self._on_install(message)
@@ -194,17 +275,17 @@ class GroupChannel:
                 self.flushed_by[src] = message.flushed
                 self.propose_control(JOIN, src, message.incarnation)
         elif isinstance(message, Alive):
-            self.detector.hear(src)
             self.flushed_by[src] = message.flushed
             if message.view < view.number:
                 self._send_view(src, view, message.flushed if src in view.members else view.start)
             self.member.advance()
         elif message.view == view.number:
-            self.detector.hear(src)
             body = message.body
-            if not isinstance(body, Forward):
+            if isinstance(body, Forward):
+                self._order(body.entries)
+            else:
                 self.highest_ballot = max(self.highest_ballot, body.ballot)
-            self.paxos.handlers[type(body)](self.nodes.index(src), body)
+                self.paxos.handlers[type(body)](self.nodes.index(src), body)
             self._drain()
 
     def _send_view(self, peer: int, view: View, position: int) -> None:

@@ -13,6 +13,13 @@ class Difference(NamedTuple):
     reason: str
 
 
+def _on_idle_machine(outages_s: str) -> str:
+    return (
+        "The busy machine needed this time to work off the writes that had queued up. On an idle "
+        f"machine, three real runs had outages of {outages_s} s."
+    )
+
+
 _BACKLOG = (
     "The real server probably needed this time to work off the writes that had queued up. "
     "Simulated statements take no CPU time."
@@ -32,11 +39,16 @@ DIFFERENCES = (
     ),
     Difference(
         "source restarted while partitioned for 20 s",
-        ("fresh_s", "stalest_s"),
-        "The real kernel presumably sends the killed source's FIN behind data that has waited since the start "
-        "of the partition. The simulated network counts the retransmissions from the kill, 5 s later.",
+        ("stalest_s",),
+        "The real replicas probably needed half a second to reconnect and to apply the writes that "
+        "they had missed. Simulated statements take no CPU time.",
     ),
-    Difference("no timeout", ("write_gap_s",), _BACKLOG),
+    Difference(
+        "for 30 s; AFTER_SYNC, no timeout", ("write_gap_s",), _on_idle_machine("53.7 to 55.7")
+    ),
+    Difference(
+        "for 60 s; AFTER_SYNC, no timeout", ("write_gap_s",), _on_idle_machine("61.4 to 61.5")
+    ),
     Difference(
         "no timeout",
         ("stalest_s",),
@@ -44,20 +56,20 @@ DIFFERENCES = (
         "is one step of the kernel's timer. The simulated replicas resume together.",
     ),
     Difference("source killed", ("write_gap_s",), _BACKLOG),
-    Difference("primary partitioned for 8 s", ("write_gap_s",), _BACKLOG),
-    Difference("consistency=AFTER", ("write_gap_s",), _BACKLOG),
+    Difference("consistency=AFTER", ("write_gap_s",), _on_idle_machine("21.9 to 22.0")),
     Difference(
         "consistency=BEFORE",
         ("write_gap_s", "expelled_s"),
-        "The real group asked for the expulsion after 20 s, but decided it 40 s later, presumably "
-        "behind the messages of all waiting reads. The model has no such queue.",
+        "The group stalls until the old primary is reachable again at 54 s. The real old primary "
+        "then had to catch up before it could fill its slots, which the model omits. On an idle "
+        "machine, three real runs had outages of 57.5 to 58.3 s.",
     ),
     Difference(
-        "secondary partitioned",
-        ("write_gap_s", "expelled_s"),
-        "Real XCom probably stalled while it tried to reconnect to the silent member, which can also "
-        "delay the expulsion. The attempts begin only after a socket's send buffer has filled, and "
-        "the model has no send buffers.",
+        "paxos_single_leader=ON",
+        ("write_gap_s",),
+        "The model acknowledges commits in the pause of 0.1 s between XCom's first two attempts to "
+        "reconnect. A real primary on an idle machine did not, and had an outage of 2.1 s. The "
+        "busy machine probably caused the rest.",
     ),
     Difference(
         "primary paused",

@@ -5,52 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from support.mysql_cluster import S, ask, cluster, group, seconds_until, write_seconds
 
 from capray import simulate
 from capray.choose.question import TuningQuestion, enumerate_candidates
 from capray.errors import InputError
 from capray.policies.common.render_config_files import render_config_files
 from capray.policies.mysql.receiver import STOPPED, STREAMING
-from capray.policies.mysql.replica import MySql
-from capray.replica.testing import FakeLink
-from capray.scenario.parse_settings import settings_of
 from capray.scenario.scenario import from_dict
-
-S = 1_000_000
-
-
-def cluster(replication: str, nodes: int = 3, sync_us: int = 100, **settings: Any) -> FakeLink:
-    """Return a cluster with x = 1 everywhere, whose clients use the server on their own node."""
-    given = {"replication": replication, "routing": "local", **settings}
-    link = FakeLink(MySql, nodes, settings_of(MySql, given), sync_us=sync_us)
-    link.run_for(S)
-    assert ask(link, 0, "write", 1).outcome == "ok"
-    link.run_for(S)
-    return link
-
-
-def group(nodes: int = 3, sync_us: int = 100, **settings: Any) -> FakeLink:
-    named = {f"group_replication_{name}": value for name, value in settings.items()}
-    return cluster("group", nodes, sync_us, **named)
-
-
-def ask(link: FakeLink, node: int, f: str, value: Any = None) -> Any:
-    return link.wait(link.request(node, f, "x", value), 200 * S)
-
-
-def write_seconds(link: FakeLink, value: int) -> float:
-    began = link.now
-    reply = ask(link, 0, "write", value)
-    assert reply.outcome == "ok"
-    return round((reply.at - began) / S, 1)
-
-
-def seconds_until(link: FakeLink, node: int, role: str, limit_s: int = 100) -> float:
-    began = link.now
-    while link.roles[node] != role and link.now < began + limit_s * S:
-        link.run_for(S // 10)
-    assert link.roles[node] == role
-    return (link.now - began) / S
 
 
 # ---- a source with replicas ----------------------------------------------------------------------
@@ -242,14 +204,6 @@ def test_the_exit_action_waits_until_all_attempts_to_rejoin_have_failed() -> Non
     assert seconds_until(link, 1, "offline", 500) == pytest.approx(30 + 60 + 300 + 60, abs=0.2)
 
 
-@pytest.mark.parametrize(("single_leader", "seconds"), [(False, 0.3), (True, 0)])
-def test_a_silent_secondary_slows_down_commits(single_leader: bool, seconds: float) -> None:
-    link = group(paxos_single_leader=single_leader)
-    link.cut("2|0,1")
-    link.run_for(2 * S)
-    assert write_seconds(link, 2) == seconds
-
-
 @pytest.mark.parametrize(("level", "value"), [("EVENTUAL", 1), ("BEFORE", 2), ("AFTER", 2)])
 def test_before_and_after_make_a_secondary_show_an_acknowledged_write(
     level: str, value: int
@@ -265,6 +219,12 @@ def test_with_before_a_partitioned_member_answers_no_read() -> None:
     assert ask(link, 0, "read").outcome == "fail"
     assert link.roles[0] == "error"
     assert ask(link, 0, "read").error.startswith("3796")
+
+
+def test_with_before_a_partitioned_primary_does_not_begin_a_write() -> None:
+    link = group(consistency="BEFORE", unreachable_majority_timeout="9s")
+    link.cut("0|1,2")
+    assert ask(link, 0, "write", 2).outcome == "fail"
 
 
 def test_with_after_a_write_waits_until_a_silent_secondary_is_expelled() -> None:

@@ -1,0 +1,129 @@
+"""How a silent member delays a replication group (xcom_base.cc and xcom_transport.cc)."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+import pytest
+from support.mysql_cluster import S, ask, cluster, group, seconds_until, write_seconds
+
+from capray import simulate
+from capray.policies.mysql.slots import Slots
+from capray.replica.testing import FakeLink
+from capray.scenario.scenario import from_dict
+
+MS = 1_000
+
+
+def latencies_s(link: FakeLink, node: int, f: str, count: int, apart_us: int) -> list[float]:
+    """Send requests for different keys at regular intervals, and return their latencies."""
+    sent = {}
+    for number in range(count):
+        sent[link.request(node, f, f"key {number}", number)] = link.now
+        link.run_for(apart_us)
+    return [(link.wait(request).at - at) / S for request, at in sent.items()]
+
+
+def stalls(link: FakeLink, seconds: int) -> list[float]:
+    """Write ten times a second, and return the start of each outage of about one second."""
+    took = latencies_s(link, 0, "write", 10 * seconds, 100 * MS)
+    acknowledged = sorted(number / 10 + latency for number, latency in enumerate(took))
+    return [round(at, 1) for at, following in pairwise(acknowledged) if following - at > 0.9]
+
+
+# ---- the silent member's slots -------------------------------------------------------------------
+@pytest.mark.parametrize(("single_leader", "seconds"), [(False, 0.2), (True, 0)])
+def test_a_silent_secondary_slows_down_commits(single_leader: bool, seconds: float) -> None:
+    link = group(paxos_single_leader=single_leader)
+    link.cut("2|0,1")
+    link.run_for(2 * S)
+    assert write_seconds(link, 2) == seconds
+    link.heal()
+    link.run_for(2 * S)
+    assert write_seconds(link, 3) == 0
+
+
+def test_slots_are_filled_one_wait_later_until_the_lowest_member_is_presumed_dead() -> None:
+    link = group(consistency="BEFORE")
+    ask(link, 0, "write", 2)
+    link.cut("0|1,2")
+    link.run_for(2500 * MS)
+    assert latencies_s(link, 1, "read", 1, 0) == [pytest.approx(0.1 + 0.141 + 0.2, abs=0.01)]
+    link.run_for(1500 * MS)
+    assert latencies_s(link, 1, "read", 1, 0) == [pytest.approx(0.1 + 0.141, abs=0.01)]
+
+
+@pytest.mark.parametrize(("apart_us", "in_first_wait"), [(MS, 10), (0, 30)])
+def test_only_ten_rounds_are_decided_in_each_wait_but_simultaneous_commits_share_a_slot(
+    apart_us: int, in_first_wait: int
+) -> None:
+    link = group()
+    link.cut("2|0,1")
+    link.run_for(2 * S)
+    took = latencies_s(link, 0, "write", 30, apart_us)
+    assert sum(latency < 0.3 for latency in took) == in_first_wait
+
+
+def test_a_thousand_writes_can_wait_for_their_barriers_at_once() -> None:
+    link = cluster("group", group_replication_consistency="BEFORE", max_connections=2000)
+    link.cut("2|0,1")
+    link.run_for(2 * S)
+    assert max(latencies_s(link, 0, "write", 1000, 0)) < 1
+
+
+def test_an_expulsion_waits_for_the_slots_twice(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Slots, "_timeout_us", lambda *_: 2_900 * MS)
+    link = group(member_expel_timeout="0s")
+    ask(link, 0, "write", 2)
+    link.cut("0|1,2")
+    assert 5 + 6 <= seconds_until(link, 1, "leader") <= 5 + 6 + 1.1
+
+
+@pytest.mark.parametrize(("rate", "is_late"), [(5, False), (30, True)])
+def test_with_before_a_busy_group_fails_over_much_later(rate: int, is_late: bool) -> None:
+    """Real groups took 6.7 s at 5 and at 10 requests per second, and over 60 s at 20."""
+    settings = {
+        "replication": "group",
+        "routing": "local",
+        "max_connections": 1000,
+        "group_replication_consistency": "BEFORE",
+        "group_replication_member_expel_timeout": "0s",
+    }
+    raw = {"policy": "mysql", "nodes": 3, "duration": "21s", "workload": {"rate": rate}}
+    faults = [{"shape": "0|1,2", "at": "1s", "for": "20s"}]
+    record = simulate(from_dict({**raw, "settings": settings, "faults": faults}), 0)
+    promoted_at = [at for at, node, role in record.roles if (node, role) == (1, "leader")]
+    assert promoted_at == ([] if is_late else [pytest.approx(7.5 * S, abs=S)])
+
+
+def test_two_silent_members_are_expelled_at_the_same_tick() -> None:
+    link = group(nodes=5, member_expel_timeout="0s")
+    ask(link, 0, "write", 2)
+    link.cut("0,1|2,3,4")
+    while link.replica(2).server.channel.view.number == 0:
+        link.run_for(10 * MS)
+    link.run_for(50 * MS)
+    assert link.replica(2).server.channel.nodes == [2, 3, 4]
+
+
+# ---- blocking attempts to reconnect --------------------------------------------------------------
+def test_attempts_to_reconnect_stall_commits_ten_seconds_after_the_send_buffer_is_full() -> None:
+    """Ten commits of 880 bytes per second fill the buffer of 60,000 bytes in 6.8 s."""
+    link = group(paxos_single_leader=True, member_expel_timeout="1h")
+    link.cut("2|0,1")
+    starts = stalls(link, 28)
+    assert 15.8 <= starts[0] <= 17.8
+    assert [b - a for a, b in pairwise(starts)] == pytest.approx([1.1, 2.1, 3.1, 4.1], abs=0.15)
+    link.heal()
+    assert stalls(link, 12) == []
+
+
+@pytest.mark.parametrize("host", [True, False], ids=["no response", "refused"])
+def test_attempts_to_reach_an_expelled_member_stall_commits_unless_they_are_refused(
+    host: bool,
+) -> None:
+    link = group(member_expel_timeout="0s")
+    link.crash(2, host=host)
+    link.run_for(8 * S)
+    assert link.replica(0).server.channel.nodes == [0, 1]
+    assert bool(stalls(link, 12)) == host
