@@ -16,6 +16,7 @@ from capray.guarantees.trial_levels import LEVELS
 from capray.policies.cassandra.settings import SERIAL_LEVELS
 from capray.policies.common.ring import block_for
 from capray.policies.common.transactions.settings import SessionSettings
+from capray.policies.mysql.group import GroupMember
 from capray.policies.patroni.synchronous import SETTLE_US
 from capray.replica.messages import Settings
 from capray.replica.replica import Replica, majority
@@ -259,9 +260,29 @@ def _one_timeline_twice(ended: FinishedTrial) -> bool:
     return len(set(begun)) < len(begun)
 
 
+def _only_an_outdated_primary_is_left(ended: FinishedTrial) -> bool:
+    """Return whether a MySQL group has stopped, and its only primaries have missed later commits.
+
+    A group whose majority has crashed does not restart by itself (manual 20.5.2), and an expelled
+    primary never learns of its expulsion then. The writes that such a primary lacks count as lost,
+    although they are in the binary log of the server from which an operator would restart the group.
+    """
+    servers = [getattr(node.replica, "server", None) for node in ended.trial.nodes if node.up]
+    members = [server for server in servers if isinstance(server, GroupMember)]
+    primaries = [member for member in members if member.is_writable]
+    newest = max((member.log for member in members), key=len, default=[])
+    return bool(primaries) and all(
+        not primary.channel.detector.has_majority()
+        and primary.log == newest[: len(primary.log)] != newest
+        for primary in primaries
+    )
+
+
 # For a policy and a claim, a test for trials in which the real database violates the claim too.
 EXCUSED: dict[tuple[str, str], Callable[[FinishedTrial], bool]] = {
     ("patroni", "converges"): _one_timeline_twice,
+    ("mysql", "no-lost-writes"): _only_an_outdated_primary_is_left,
+    ("mysql", "keeps-acknowledged"): _only_an_outdated_primary_is_left,
 }
 
 

@@ -88,3 +88,33 @@ def test_patroni_is_excused_from_nothing_else() -> None:
     assert patroni_says("", rewinds=True) == ("", "")
     named, promised = patroni_says("", rewinds=False)
     assert "replicas do not converge" in named and promised == named
+
+
+def mysql_says(policy: str, steps: str) -> tuple[str, str]:
+    """Return the complaints about lost writes if the claim is named, and if it is a default."""
+    settings = {"replication": "group", "group_replication_member_expel_timeout": "0s"}
+    story = story_from_dict({"policy": policy, "nodes": 3, "settings": settings, "steps": steps})
+    asked = story.scenario(), 0, "keeps-acknowledged"
+    promises = Promises(load("mysql"), settings)
+    return run_and_check_claim(*asked), run_and_check_claim(*asked, promises)
+
+
+def test_a_stopped_mysql_group_is_excused_if_only_its_expelled_primary_lacks_a_write() -> None:
+    steps = """
+        1s   pause A for 12s
+        10s  write x = 1 at B, expect ok
+        11s  crash B for 1s
+        11s  crash C for 1s
+        30s  read x at A"""
+    named, promised = mysql_says("mysql", steps)
+    assert "is lost: x = 1" in named and not promised
+
+
+def test_a_mysql_group_is_not_excused_if_its_primary_has_a_majority() -> None:
+    steps = """
+        1s   cut A|B,C for 20s
+        2s   write x = 1 at A, expect ok
+        10s  write y = 1 at B, expect ok
+        11s  crash A"""
+    named, promised = mysql_says("broken.mysql:CommitsWithoutMajority", steps)
+    assert "is lost: x = 1" in named and promised == named
