@@ -145,7 +145,7 @@ def match_points(
             us = a[place].duration_us
             near = min(same.values(), key=lambda other: abs(b[other].duration_us - us))
             apart = abs(b[near].duration_us - us)
-            if 0 < apart <= NEAR * min(b[near].duration_us, us):
+            if us > 0 and apart <= NEAR * min(b[near].duration_us, us):
                 yield place, near
 
 

@@ -47,6 +47,13 @@ def one(
     return line
 
 
+def test_equal_durations_match_although_they_are_spelled_differently() -> None:
+    seconds = rows([0.9, 0.8], duration="60s", us=60 * S)
+    minutes = rows([0.9, 0.8], duration="1min", us=60 * S)
+    line = one(seconds, minutes)
+    assert line["first"] == line["second"] == pytest.approx(0.85)
+
+
 def test_seeds_in_common_are_paired_so_that_a_small_steady_loss_is_told_apart() -> None:
     before, after = rows([0.2, 0.5, 0.8, 0.9]), rows([0.19, 0.49, 0.79, 0.89])
     line = one(before, after)
