@@ -34,7 +34,7 @@ def run_turn(host: NodeHost, orders: bytes) -> bytes:
     """Run one turn in a node actor: create new nodes, finish old ones, and run the windows."""
     opens, windows, closes = _orders(orders)
     if opens:
-        host.open(pickle.loads(opens))
+        host.open_each(pickle.loads(opens))
     left = [(slot, node, host.finish(slot, node)) for slot, node in closes]
     return encode((msgspec.Raw(host.round(windows)), left))
 

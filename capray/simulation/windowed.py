@@ -127,11 +127,20 @@ class NodeHost:
 
     def __init__(self) -> None:
         self.hosted: dict[tuple[int, int], HostedNode] = {}
+        self.failed: dict[tuple[int, int], Exception] = {}  # The errors of `open_each`.
 
     def open(self, trials: list[tuple[int, int, Scenario, int]]) -> None:
         """Create a node for each (slot, node, scenario, seed), replacing any node in that slot."""
         for slot, node, scenario, seed in trials:
             self.hosted[slot, node] = HostedNode(scenario, node, seed)
+
+    def open_each(self, trials: list[tuple[int, int, Scenario, int]]) -> None:
+        """Create the nodes like `open`, but report a constructor's error in the node's first window."""
+        for opening in trials:
+            try:
+                self.open([opening])
+            except Exception as error:  # noqa: BLE001  # A policy's error ends only its own trial.
+                self.failed[opening[:2]] = error
 
     def round(self, orders: bytes | msgspec.Raw) -> bytes:
         """Run one window on each of the hosted nodes that `orders` lists, and return their reports.
@@ -142,6 +151,9 @@ class NodeHost:
         hosted = self.hosted
         reports: list[Entry] = []
         for slot, node, until, alone_until, arrivals in _orders(orders):
+            if self.failed and (slot, node) in self.failed:
+                reports.append(_failure_report(slot, node, self.failed[slot, node]))
+                continue
             hosted_node = hosted[slot, node]
             try:
                 wake = hosted_node.run(until, alone_until, arrivals)
@@ -158,6 +170,8 @@ class NodeHost:
 
     def finish(self, slot: int, node: int) -> bytes:
         """Remove a node whose trial has ended, and return its encoded part of the record."""
+        if self.failed.pop((slot, node), None) is not None:
+            return b""  # A failed trial has no record.
         finished = self.hosted.pop((slot, node)).node
         return encode(node_record(finished, finished.scenario.end_us))
 

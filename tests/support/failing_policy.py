@@ -51,3 +51,14 @@ class Deadly(Abd):
         if request.id == 3 and os.environ.get("CAPRAY_TEST_DEADLY"):
             os.kill(os.getpid(), signal.SIGKILL)
         super().on_request(request)
+
+
+class Unconstructable(Abd):
+    """Its constructor raises on node 1, before the trial has begun."""
+
+    name = "unconstructable"
+
+    def __init__(self, node, *others):
+        if node == 1:
+            raise RuntimeError("node 1 cannot be built")
+        super().__init__(node, *others)

@@ -12,6 +12,7 @@ from capray.commands.support.sweep_options import resolve_name_and_directory
 from capray.errors import InputError, TrialsFailed, duration_us
 from capray.report.summary_by_database import pick_size_and_duration
 from capray.scenario.faults import draw_duration
+from capray.simulation.host_turn_scheduler import TrialBatch, run_turn
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import NodeHost, WindowedTrial, decode_reports, encode
 from capray.studies.partition_sweep import CORE, GRIDS, SET_UPS, build_partition_sweep
@@ -269,6 +270,21 @@ def test_in_windows_a_raising_policy_ends_its_own_trial_only(monkeypatch):
     assert "too much" in trials[0].failure
     record = trials[1].record([host.finish(1, node) for node in range(3)])
     assert record.digest() == simulate(good, 0).digest()
+
+
+def test_on_actors_a_raising_constructor_ends_its_own_trial_only(monkeypatch):
+    monkeypatch.syspath_prepend(TESTS)
+    good = scenario_of(FAILS, points(FAILS)[0], 0)
+    bad = msgspec.structs.replace(good, policy="support.failing_policy:Unconstructable")
+    host, batch, ended = NodeHost(), TrialBatch(1, 3), {}
+    batch.begin(0, bad, 0)
+    batch.begin(1, good, 0)
+    while batch.trials:
+        for trial, parts in batch.absorb(run_turn(host, batch.next_turn()[1])):
+            ended[trial.slot] = trial.failure or trial.record(parts).digest()
+    assert "node 1 cannot be built" in ended[0]
+    assert ended[1] == simulate(good, 0).digest()
+    assert not host.hosted and not host.failed
 
 
 def test_a_cluster_that_is_not_there_is_told_at_once_and_nothing_is_written(
