@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from itertools import pairwise
 
 import pytest
@@ -9,6 +10,7 @@ from support.mysql_cluster import S, ask, cluster, group, seconds_until, write_s
 
 from capray import simulate
 from capray.policies.mysql.slots import Slots
+from capray.policies.omnipaxos.messages import Entry
 from capray.replica.testing import FakeLink
 from capray.scenario.scenario import from_dict
 
@@ -64,6 +66,36 @@ def test_only_ten_rounds_are_decided_in_each_wait_but_simultaneous_commits_share
     assert sum(latency < 0.3 for latency in took) == in_first_wait
 
 
+def test_commits_that_find_all_ten_proposers_busy_share_one_slot() -> None:
+    link = group()
+    link.cut("2|0,1")
+    link.run_for(2 * S)
+    took = latencies_s(link, 0, "write", 50, MS)
+    acknowledged = Counter(round(number / 1000 + latency, 1) for number, latency in enumerate(took))
+    assert list(acknowledged.values()) == [10, 10, 30]
+
+
+@pytest.mark.parametrize(("median_s", "least_s", "most_s"), [(1, 12.3, 14.8), (25, 24.3, 29.3)])
+def test_the_timeout_follows_the_median_time_unless_that_is_over_four_seconds(
+    median_s: int, least_s: float, most_s: float
+) -> None:
+    """The first wait is 0.1 s plus five to six medians, and a median over 4 s counts as 2 s."""
+    link = group()
+    slots = link.replica(0).server.channel.slots
+    slots.times_us[0].extend([median_s * S] * 10)
+    assert all(least_s < slots._timeout_us(0, waits=2) / S < most_s for _ in range(20))
+
+
+def test_a_commit_that_was_held_when_its_primary_was_expelled_is_dropped() -> None:
+    link = group(member_expel_timeout="0s")
+    slots_of_first_view = link.replica(1).server.channel.slots
+    link.cut("0|1,2")
+    seconds_until(link, 1, "leader")
+    slots_of_first_view.release([Entry(node=0, request=1, reads=False, key="x", value=2)])
+    link.run_for(2 * S)
+    assert link.values("x") == [1, 1, 1]
+
+
 def test_a_thousand_writes_can_wait_for_their_barriers_at_once() -> None:
     link = cluster("group", group_replication_consistency="BEFORE", max_connections=2000)
     link.cut("2|0,1")
@@ -110,6 +142,7 @@ def test_two_silent_members_are_expelled_at_the_same_tick() -> None:
 def test_attempts_to_reconnect_stall_commits_ten_seconds_after_the_send_buffer_is_full() -> None:
     """Ten commits of 880 bytes per second fill the buffer of 60,000 bytes in 6.8 s."""
     link = group(paxos_single_leader=True, member_expel_timeout="1h")
+    assert stalls(link, 5) == []
     link.cut("2|0,1")
     starts = stalls(link, 28)
     assert 15.8 <= starts[0] <= 17.8
