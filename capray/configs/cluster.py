@@ -12,6 +12,32 @@ from capray.configs.entries import Entry, Section, last_value
 ASSUMED_NODES = 3
 
 
+class Place(msgspec.Struct, frozen=True):
+    """Where a key stands in a file that was read, or where a missing key would go.
+
+    Attributes:
+        file: The name of the file, without its directory.
+        form: How the file holds the key. `lines` is the product's own syntax in a file of its own,
+            `mapping` is `key: value` in YAML, `text` and `list` are lines of the product's syntax
+            in a YAML string or list, `env` and `flags` are a container's variables and command, and
+            `running` is the output of a running server.
+        path: The YAML keys from the root of the document to the parent of the key, with list
+            indexes as digits. In an option file, the path is the option group.
+        key: The key as the file spells it. In a place for any key of the form `env`, it is the
+            prefix of the variables.
+        resource: The kind of the Kubernetes resource, if the document is one.
+        values: The YAML to write for each of capray's values, if the key does not take the
+            product's own spelling.
+    """
+
+    file: str
+    form: str
+    path: tuple[str, ...] = ()
+    key: str = ""
+    resource: str = ""
+    values: dict[str, str] = {}
+
+
 class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
     """A cluster as its configuration files describe it, returned by the function `read_config`.
 
@@ -31,6 +57,16 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
         ignored: The names of the remaining configuration keys, except names that might reveal a
             secret.
         notes: The assumptions that capray made when it read the configuration files, as sentences.
+        places: For each setting that the files give, the place of the value that applies.
+        homes: Where a key that the files lack would go, by the name of its setting or else by the
+            name of the product's own file, such as `my.cnf`.
+        unsafe: The keys of `not_modelled` that can change whether writes are lost.
+        deciding: The assumptions that decide the result, as clauses that follow "Assuming that".
+        nearest: If no policy models this kind of cluster, a clause that names the nearest model and
+            its differences.
+        fixed: The settings that this kind of cluster cannot change.
+        external_nodes: The nodes that stand for a service outside the cluster, such as the
+            Kubernetes API.
 
     >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
     >>> simulate(config.scenario(duration="1s"), seed=1).nodes
@@ -45,6 +81,13 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
     unreadable: list[str] = []
     ignored: list[str] = []
     notes: list[str] = []
+    places: dict[str, Place] = {}
+    homes: dict[str, Place] = {}
+    unsafe: list[str] = []
+    deciding: list[str] = []
+    nearest: str = ""
+    fixed: list[str] = []
+    external_nodes: list[int] = []
 
     def scenario(self, **fields: Any) -> dict[str, Any]:
         """Return a scenario for this cluster, as plain data that `simulate` takes.
