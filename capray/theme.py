@@ -17,6 +17,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from capray.policies.profiles import registered_profile
+
 FONT = "system-ui, -apple-system, 'Segoe UI', 'DejaVu Sans', sans-serif"
 MONO = "ui-monospace, 'DejaVu Sans Mono', monospace"
 
@@ -171,9 +173,8 @@ def policy_name(policy: str, nodes: int, plain: bool = False) -> str:
     >>> policy_name("redis", 3), policy_name("write-all", 5, plain=True), policy_name("mine", 3)
     ('Redis Sentinel', 'A database writing to all 5 machines', 'mine')
     """
-    names = LOOK.plain_names if plain else LOOK.names
-    name = names.get(policy.replace("_", "-"))
-    return policy if name is None else name.format(nodes=nodes)
+    profile = registered_profile(policy)
+    return (profile.plain_title.format(nodes=nodes) if plain else "") or profile.title or policy
 
 
 def database_name(policy: str, settings: Mapping[str, Any], nodes: int, plain: bool = False) -> str:
@@ -184,67 +185,10 @@ def database_name(policy: str, settings: Mapping[str, Any], nodes: int, plain: b
     >>> database_name("cassandra", quorum, 5), database_name("cassandra", quorum, 5, plain=True)
     ('Cassandra QUORUM, RF=3', 'Cassandra, 2 machines must agree')
     """
-    if plain:
-        return _plain_database_name(policy, settings, nodes)
-    return f"{policy_name(policy, nodes)} {_describe_settings(policy, settings, nodes)}".strip()
-
-
-def _describe_settings(policy: str, settings: Mapping[str, Any], nodes: int) -> str:
-    """Return the settings that follow a policy's name, such as `acks=1`, or an empty string."""
-    if policy == "cassandra":
-        write, read = (settings.get(f"{kind}_consistency", "ONE") for kind in ("write", "read"))
-        levels = write if write == read else f"{write} writes, {read} reads"
-        return f"{levels}, {_describe_replication_factor(settings, nodes)}"
-    if policy == "kafka":
-        unclean = settings.get("unclean_leader_election_enable")
-        suffix = ", unclean leader election" if unclean else ""
-        return f"acks={settings.get('acks', 'all')}{suffix}"
-    if policy == "mongodb":
-        concern = settings.get("w", "default")
-        parts = [] if concern == "default" else [f"w:{concern}"]
-        if settings.get("read_concern") == "linearizable":
-            parts.append("linearizable reads" if parts else "with linearizable reads")
-        return ", ".join(parts)
-    if policy == "mysql":
-        mode = settings.get("replication", "async")
-        return {"none": "single server", "group": "Group Replication"}.get(mode, str(mode))
-    if policy == "patroni":
-        return "sync" if settings.get("synchronous_mode") else "async"
-    return ""
-
-
-def _describe_replication_factor(settings: Mapping[str, Any], nodes: int) -> str:
-    """Return Cassandra's replication factor, such as `RF=3` or `RF=3 per data centre`."""
-    per_centre = (
-        settings.get("strategy") == "network_topology" and (settings.get("datacenters") or 1) > 1
-    )
-    centre_size = -(-nodes // settings["datacenters"]) if per_centre else nodes
-    factor = settings.get("replication_factor") or min(3, centre_size)
-    return f"RF={factor} per data centre" if per_centre else f"RF={factor}"
-
-
-def _plain_database_name(policy: str, settings: Mapping[str, Any], nodes: int) -> str:
-    """Return the name of a configuration from the table `plain_names`."""
-    write, read = (settings.get(f"{kind}_consistency", "ONE") for kind in ("write", "read"))
-    copies = min(nodes, settings.get("replication_factor") or 3)
-    key = policy.replace("_", "-")
-    if policy == "cassandra":
-        exact = f"cassandra {write} {read}"
-        key = exact if exact in LOOK.plain_names else "cassandra {write} {read}"
-    if policy == "kafka":
-        any_leads = " unclean" if settings.get("unclean_leader_election_enable") else ""
-        key = f"kafka {settings.get('acks', 'all')}{any_leads}"
-    if policy == "mongodb":
-        by = {0: "alone", 1: "alone", "0": "alone", "1": "alone", "majority": "majority"}
-        confirms = by.get(settings.get("w", ""), "")
-        if settings.get("read_concern") == "linearizable" and confirms != "alone":
-            confirms = "linearizable"
-        key = f"mongodb {confirms}".strip()
-    if policy == "mysql":
-        key = f"mysql {settings.get('replication', '')}".strip()
-    return LOOK.plain_names.get(key, policy).format(
-        nodes=nodes, majority=copies // 2 + 1, write=write, read=read
-    )
+    profile = registered_profile(policy)
+    if not profile.title:
+        return policy
+    return (profile.plain_name if plain else profile.display_name)(settings, nodes)
 
 
 def format_count(count: int, noun: str) -> str:

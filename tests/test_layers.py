@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from support.layers import FILES, MAY_IMPORT, PACKAGE
+from support.layers import FILES, MAY_IMPORT, PACKAGE, PART_LAYERS
 
 # These modules and folders re-export names from every layer, so they may import any layer.
 FACADES = {"__init__", "__main__", "_compat"}
@@ -27,6 +27,7 @@ COMPUTED_IMPORTS = {
     "browser/packaging/bytecode_archives.py",  # It loads modules from outside capray.
     "checkers/specs/builtin.py",  # It loads a user's model.
     "replica/user_modules.py",  # It loads a user's module, or a policy from the table POLICIES.
+    "replica/profile.py",  # It loads the parts of a database.
     "replica/testing.py",
     "sweep/study_registry.py",
 }
@@ -47,9 +48,12 @@ def place(path: Path) -> str:
 
 
 def layer(path: Path) -> str:
-    """Return `policies` for `capray/policies/common/ring.py`, and `errors` for
-    `capray/errors.py`."""
-    return path.relative_to(PACKAGE).parts[0].removesuffix(".py")
+    """Return `policies` for `capray/policies/common/ring.py`, `errors` for `capray/errors.py`, and
+    `clients` for `capray/policies/redis/integration/client.py`."""
+    top, *rest = path.relative_to(PACKAGE).with_suffix("").parts
+    if top == "policies" and rest[1:2] == ["integration"] and rest[2] != "__init__":
+        return next((it for part, it in PART_LAYERS.items() if rest[2].startswith(part)), rest[2])
+    return top
 
 
 MODULES = {
@@ -129,12 +133,9 @@ def test_a_file_imports_only_what_its_layer_may():
             allowed = {layer(path), *MAY_IMPORT[layer(path)].split()}
             if kind == "name":
                 allowed |= MAY_LOAD_BY_NAME.get(place(path), set())
-            top, _, rest = module.partition(".")
-            if (
-                top == "capray"
-                and module not in RESULT_READERS
-                and rest.split(".")[0] not in allowed
-            ):
+            if module.partition(".")[0] != "capray" or module in RESULT_READERS:
+                continue
+            if module not in MODULES or layer(MODULES[module]) not in allowed:
                 violations.append(f"{place(path)} imports {module}")
     assert not violations, "\n".join(violations)
 
@@ -182,7 +183,11 @@ def test_replicas_see_no_clock_no_randomness_and_no_network():
         "asyncio",
     }
     for path in FILES:
-        if layer(path) == "policies" and path != PACKAGE / "policies/__init__.py":
+        if (
+            place(path).startswith("policies/")
+            and layer(path) in ("policies", "clients")
+            and path != PACKAGE / "policies/__init__.py"
+        ):
             assert not forbidden & {module.split(".")[0] for module, _ in imports_of(path)}, path
 
 

@@ -4,8 +4,7 @@ Start reading at `replica.py`, which dispatches a node's events to the parts bel
 `Partition` always means a topic partition, and ISR stands for its in-sync replicas.
 
     quorum.py           KRaft, which elects the active controller and replicates the metadata log
-    metadata_log.py     one node's copy of the metadata log
-    metadata.py         the metadata records, and the cluster state that they produce
+    metadata.py         the metadata log, its records, and the cluster state that they produce
     controller.py       the active controller: broker sessions, leaders and ISR changes
     elections.py        the rules for choosing the leader of a topic partition
     lifecycle.py        a broker's registration and heartbeats

@@ -1,4 +1,4 @@
-"""The records of Kafka's metadata log, and the state of brokers and topic partitions they produce.
+"""Kafka's metadata log, its records, and the state of brokers and topic partitions they produce.
 
 Every node builds an `Image` from the committed records, as in MetadataImage and
 PartitionRegistration.merge. `Epochs` is used by both the metadata log and the brokers' logs.
@@ -6,7 +6,11 @@ PartitionRegistration.merge. `Epochs` is used by both the metadata log and the b
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import msgspec
+
+from capray.replica import Replica
 
 NOBODY = -1
 
@@ -120,3 +124,40 @@ class Epochs:
         """
         known, end = self.end_of(epoch, log_end)
         return (known, end) if known < epoch or end < offset else None
+
+
+class MetadataLog:
+    """The entries of the KRaft metadata log on one node, after KafkaRaftLog.
+
+    The entries before offset `commit` are committed. The callback `committed` receives the offset
+    and the record of each newly committed entry.
+    """
+
+    def __init__(self, owner: Replica, committed: Callable[[int, Record], None]) -> None:
+        self.owner = owner
+        self.committed = committed
+        self.entries: list[Entry] = []
+        self.epochs = Epochs()
+        self.commit = 0
+
+    @property
+    def end(self) -> int:
+        return len(self.entries)
+
+    def take(self, offset: int, entries: tuple[Entry, ...]) -> None:
+        """Replace everything from `offset` onward with `entries`, in memory only."""
+        del self.entries[offset:]
+        self.epochs.cut(offset)
+        for entry in entries:
+            self.epochs.note(entry.epoch, self.end)
+            self.entries.append(entry)
+
+    def save(self, offset: int, entries: tuple[Entry, ...]) -> None:
+        """Replace everything from `offset` onward with `entries`, and sync the change to disk."""
+        self.take(offset, entries)
+        self.owner.persist(("metadata", offset, entries))
+
+    def commit_to(self, end: int) -> None:
+        for offset in range(self.commit, min(end, self.end)):
+            self.commit = offset + 1
+            self.committed(offset, self.entries[offset].record)

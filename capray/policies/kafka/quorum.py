@@ -27,8 +27,7 @@ from capray.policies.kafka.messages import (
     Vote,
     Voted,
 )
-from capray.policies.kafka.metadata import NOBODY, Entry, Record
-from capray.policies.kafka.metadata_log import MetadataLog
+from capray.policies.kafka.metadata import NOBODY, Entry, MetadataLog, Record
 from capray.policies.kafka.settings import KafkaSettings
 from capray.replica import Replica, majority
 

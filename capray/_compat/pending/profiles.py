@@ -1,0 +1,5 @@
+"""The old names of what has moved into the folders of the databases."""
+
+MOVED = {
+    "capray.policies.kafka.metadata_log": "capray.policies.kafka.metadata",
+}

@@ -1,0 +1,12 @@
+"""The profile of the ABD quorum register, whose parts are in `integration/`."""
+
+from __future__ import annotations
+
+from capray.replica.profile import DatabaseProfile
+
+
+class Profile(DatabaseProfile):
+    name = "abd"
+    title = "ABD quorum register"
+    plain_title = "A majority register"
+    leader = ""

@@ -1,0 +1,1 @@
+"""The parts that connect the model of the CRDT store to the rest of capray."""

@@ -1,0 +1,13 @@
+"""The profile of the CRDT store, whose parts are in `integration/`."""
+
+from __future__ import annotations
+
+from capray.replica.profile import DatabaseProfile
+
+
+class Profile(DatabaseProfile):
+    name = "crdt"
+    title = "CRDT"
+    plain_title = "Copies that merge"
+    leader = ""
+    conflict_winner = "newer"

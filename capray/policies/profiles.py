@@ -1,0 +1,80 @@
+"""Find the profile of a policy, which leads to everything else that capray knows about its database.
+
+A built-in policy has the class `Profile` in the module `profile.py` of its folder, which loads
+without the model. Any other policy names its profile in `Replica.database_profile`.
+"""
+
+from __future__ import annotations
+
+from functools import cache, lru_cache
+
+from capray.errors import InputError, invalid_value
+from capray.policies import POLICIES, entry_point_policies, load
+from capray.replica import Replica
+from capray.replica.profile import DatabaseProfile
+from capray.replica.user_modules import import_user_module
+
+NO_PROFILE = DatabaseProfile()
+
+
+def profile_of(policy: type[Replica] | str) -> DatabaseProfile:
+    """Return the profile of a policy, given its class or the name that a scenario uses.
+
+    A class that names no profile gets the profile of the built-in policy whose `name` it has, as a
+    subclass does unless it is renamed, and otherwise `NO_PROFILE`. Raises InputError if the policy
+    or its profile cannot be loaded.
+
+    >>> profile_of("redis").title
+    'Redis Sentinel'
+    """
+    if isinstance(policy, str):
+        return _built_in_profile(policy) if policy in POLICIES else profile_of(load(policy))
+    if policy.database_profile:
+        return _load_profile(policy.database_profile)
+    return _built_in_profile(policy.name) if policy.name in POLICIES else NO_PROFILE
+
+
+def registered_profile(name: str) -> DatabaseProfile:
+    """Return the profile of the database that is registered as `name`, or else `NO_PROFILE`.
+
+    Use this function for a name from stored results. It accepts any text, and it never imports a
+    module that the text names. A policy that only borrows another database's profile gets
+    `NO_PROFILE`, so that the two policies keep different display names.
+    """
+    if (built_in := name.replace("_", "-")) in POLICIES:
+        return _built_in_profile(built_in)
+    if ":" in name or name not in entry_point_policies():
+        return NO_PROFILE
+    try:
+        profile = profile_of(name)
+    except InputError:  # A broken package must not stop commands that do not run its policy.
+        return NO_PROFILE
+    return profile if profile.name == name else NO_PROFILE
+
+
+def all_profiles() -> dict[str, DatabaseProfile]:
+    """Return the profiles of the built-in databases and of installed packages, by policy name."""
+    found = {name: registered_profile(name) for name in (*POLICIES, *entry_point_policies())}
+    return {name: profile for name, profile in found.items() if profile is not NO_PROFILE}
+
+
+@cache
+def _built_in_profile(name: str) -> DatabaseProfile:
+    package = POLICIES[name].partition(":")[0].rpartition(".")[0]
+    return _load_profile(f"{package}.profile:Profile")
+
+
+@lru_cache(maxsize=64)
+def _load_profile(place: str) -> DatabaseProfile:
+    """Return the profile that a value of `Replica.database_profile` names."""
+    if place in POLICIES:
+        return _built_in_profile(place)
+    module, _, attribute = place.partition(":")
+    if not attribute:
+        accepts = f"one of {', '.join(POLICIES)}, or package.module:Class of your own"
+        raise invalid_value("database_profile", place, accepts)
+    profile = getattr(import_user_module("database_profile", place, module), attribute, None)
+    if not (isinstance(profile, type) and issubclass(profile, DatabaseProfile)):
+        accepts = "a subclass of capray.replica.profile.DatabaseProfile"
+        raise invalid_value("database_profile", place, accepts)
+    return profile()

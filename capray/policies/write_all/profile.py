@@ -1,0 +1,12 @@
+"""The profile of read-one/write-all replication, whose parts are in `integration/`."""
+
+from __future__ import annotations
+
+from capray.replica.profile import DatabaseProfile
+
+
+class Profile(DatabaseProfile):
+    name = "write-all"
+    title = "Read-one/write-all (2PC)"
+    plain_title = "A database writing to all {nodes} machines"
+    leader = ""

@@ -1,0 +1,134 @@
+"""`DatabaseProfile`, which holds everything that capray knows about a database besides its model.
+
+Shared code never compares a policy's name. It asks `capray.policies.profile_of` for the profile,
+and the profile for a fact or a part. Small facts, such as display names, are attributes and methods.
+A part is a module in the package `integration` beside the profile's module. It may import the layer
+that uses it, and it is imported on first use, so a command pays only for the parts that it needs.
+
+This interface is provisional. See docs/adding-a-database.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cache
+from importlib import import_module
+from importlib.util import find_spec
+from types import ModuleType
+from typing import Any, ClassVar, Literal, NamedTuple
+
+
+class PartitionTimeout(NamedTuple):
+    """The timeout after which a database reacts to a network partition.
+
+    `label` is the name that operators know, and `duration_us` follows from the settings.
+    """
+
+    label: str
+    duration_us: int
+
+
+class DatabaseProfile:
+    """The names, facts and parts of one database. Subclass it and override what applies.
+
+    This interface is provisional and may change in the next release. A policy names its profile in
+    `Replica.database_profile`. An instance of this base class stands for a policy without a profile.
+
+    Attributes:
+        name: The name under which the policy is registered, such as `redis`.
+        title: The display name as operators say it, such as `Redis Sentinel`.
+        plain_title: The display name in plain words, for the lesson and the `play` pages. It may
+            contain `{nodes}`. By default it is `title`.
+        leader: What the database calls its leader, such as `primary`. It is empty if the database
+            has no leader.
+        conflict_winner: Which write survives if both sides of a network partition accepted one: the
+            `newer` write or the `primary`'s write. It is empty if the database merges the writes or
+            never accepts both.
+
+    Example:
+        >>> class Profile(DatabaseProfile):
+        ...     name, title, leader = "tinykv", "TinyKV", "primary"
+        >>> Profile().display_name({}, nodes=3)
+        'TinyKV'
+    """
+
+    # The class docstring describes these attributes.
+    name: ClassVar[str] = ""
+    title: ClassVar[str] = ""
+    plain_title: ClassVar[str] = ""
+    leader: ClassVar[str] = "leader"
+    conflict_winner: ClassVar[Literal["newer", "primary", ""]] = ""
+
+    def part(self, name: str) -> ModuleType | None:
+        """Import one of the database's parts.
+
+        A profile that extends another profile inherits the parts that its own package lacks.
+
+        Args:
+            name: The name of a module in the package `integration`, such as `guarantees`.
+
+        Returns:
+            The module, or None if the database has no such part.
+        """
+        return _find_part(type(self), name)
+
+    def display_name(self, settings: Mapping[str, Any], nodes: int) -> str:
+        """Return the name of a configuration, such as `Kafka acks=1`.
+
+        Args:
+            settings: Some or all of the policy's settings. A missing setting has its default.
+            nodes: The number of nodes in the cluster.
+        """
+        return f"{self.title} {self.describe_settings(settings, nodes)}".strip()
+
+    def describe_settings(self, settings: Mapping[str, Any], nodes: int) -> str:
+        """Return the settings that an operator would mention after the title, such as `acks=1`.
+
+        Args:
+            settings: Some or all of the policy's settings. A missing setting has its default.
+            nodes: The number of nodes in the cluster.
+        """
+        return ""
+
+    def plain_name(self, settings: Mapping[str, Any], nodes: int) -> str:
+        """Return the name of a configuration in plain words, such as `Kafka, the leader confirms`.
+
+        Args:
+            settings: Some or all of the policy's settings. A missing setting has its default.
+            nodes: The number of nodes in the cluster.
+        """
+        return (self.plain_title or self.title).format(nodes=nodes)
+
+    def partition_timeout(self, settings: Any) -> PartitionTimeout | None:
+        """Return the timeout that explains how the results depend on a partition's duration.
+
+        Args:
+            settings: An instance of the policy's `Settings`.
+
+        Returns:
+            The timeout, or None if no timeout changes what the database does during a partition.
+        """
+        return None
+
+    def explain_cluster_size(self, settings: Any, nodes: int) -> str:
+        """Explain why a cluster of this size behaves differently from a small cluster.
+
+        Args:
+            settings: An instance of the policy's `Settings`.
+            nodes: The number of nodes in the cluster.
+
+        Returns:
+            A short phrase without a full stop, or "" if this size has no special effect.
+        """
+        return ""
+
+
+@cache
+def _find_part(profile: type[DatabaseProfile], name: str) -> ModuleType | None:
+    for owner in profile.__mro__[: profile.__mro__.index(DatabaseProfile)]:
+        package = owner.__module__.rpartition(".")[0]
+        parts = f"{package}.integration"
+        # Asking first keeps a failed import inside a part from looking like a missing part.
+        if package and find_spec(parts) and find_spec(f"{parts}.{name}"):
+            return import_module(f"{parts}.{name}")
+    return None
