@@ -1,21 +1,26 @@
-"""The requirements of `capray choose --require`, such as `lost_writes=0` or `availability>=0.99`.
+"""The requirements of `--require`, such as `lost_writes=0` or `availability>=0.99`.
 
-A requirement limits the mean of a metric over all trials of a configuration. This module parses
-requirements, checks them, and finds the smallest set that no configuration meets.
+In `capray run`, a requirement limits a metric in every trial. In `capray choose`, it limits the
+metric's mean over all trials of a configuration. A requirement is met only if every trial has
+measured the metric. This module parses requirements, checks them, and finds the smallest set that
+no configuration meets.
 """
 
 from __future__ import annotations
 
+import math
 import operator
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from difflib import get_close_matches
 from itertools import combinations
 from typing import NamedTuple
 
 from capray.errors import UNITS_US, duration_us, invalid_value
-from capray.measures.measure import current_name
+from capray.measures.conditions import NEVER, Metrics, missing_success, value_in_condition
+from capray.measures.measure import DEFINITIONS, current_name
 from capray.sweep.adaptive_seeds import known_measures
+from capray.sweep.stats import as_bool, summarize
 from capray.theme import format_duration
 
 FORM = re.compile(r"\s*(\w+)\s*(<=|>=|=)\s*(.+?)\s*")
@@ -30,12 +35,48 @@ Means = Mapping[str, float | None]  # The mean of each metric for one configurat
 
 
 class Constraint(NamedTuple):
-    """A requirement on a metric's mean. `text` is as typed, and `limit` is in the metric's unit."""
+    """A requirement on a metric. `text` is as typed, and `limit` is in the metric's unit."""
 
     text: str
     measure: str
     sign: str
     limit: float
+
+    def value_in(self, trial: Metrics) -> float | None:
+        """Return the number that this requirement compares in one trial, or None if it is unknown.
+
+        The number is infinite for an event that never happened.
+        """
+        value = value_in_condition(trial, self.measure)
+        if value in (0, "valid") and missing_success(trial, self.measure):
+            return None
+        number: float | None = as_bool(value)
+        return number
+
+    def mean_over(self, trials: Iterable[Metrics]) -> float | None:
+        """Return the mean of the required metric, or None if any trial's value is unknown."""
+        values = [self.value_in(trial) for trial in trials]
+        if NEVER in values:
+            return NEVER
+        return None if None in values else summarize(values).mean
+
+    def is_violated_by(self, trial: Metrics) -> bool:
+        """Return whether a trial has a value that violates this requirement.
+
+        A trial without a violation meets the requirement only if `why_unknown` returns "".
+        """
+        value = self.value_in(trial)
+        return value is not None and not HOLDS[self.sign](value, self.limit)
+
+    def why_unknown(self, trial: Metrics) -> str:
+        """Return the reason why a trial cannot decide this requirement, or "" if it can."""
+        if self.value_in(trial) is not None:
+            return ""
+        if kind := missing_success(trial, self.measure):
+            return f"no {kind} succeeded"
+        if trial.get(self.measure) == "unknown":
+            return "the checker reached no verdict"
+        return f"the trial has no value for {self.measure.removesuffix('_us')}"
 
     def granted(self, means: Means) -> bool:
         """Return whether a configuration's means meet this requirement. A missing mean does not."""
@@ -47,43 +88,56 @@ class Constraint(NamedTuple):
         1).
         """
         mean = means.get(self.measure)
-        if mean is None:
-            return 1.0
-        return 0.0 if self.granted(means) else abs(mean - self.limit) / max(mean, self.limit)
+        if self.granted(means):
+            return 0.0
+        return (
+            1.0 if mean is None or mean == NEVER else abs(mean - self.limit) / max(mean, self.limit)
+        )
 
     def shown(self, means: Means) -> str:
         """Format a configuration's mean of the required metric."""
         mean = means.get(self.measure)
         if mean is None:
-            return "not measured"
+            return "unknown in at least one trial"
+        if mean == NEVER:
+            return "longer than the trial"
         return format_duration(mean) if self.measure.endswith("_us") else f"{mean:.3g}"
 
 
-def parse_constraint(text: str) -> Constraint:
-    """Parse a requirement such as `lost_writes=0` or `gap_write<=5s`, or raise InputError."""
+def parse_constraint(text: str, custom: Collection[str] | None = ()) -> Constraint:
+    """Parse a requirement such as `lost_writes=0` or `gap_write<=5s`, or raise InputError.
+
+    `custom` lists the columns of custom metrics. Their names are known only after a trial, so None
+    accepts any name, and the caller must parse the text again when it has the names.
+    """
     match = FORM.fullmatch(text)
     if match is None:
         raise invalid_value("require", text, "METRIC=VALUE, METRIC<=VALUE or METRIC>=VALUE")
     name, sign, value = match.groups()
-    known = known_measures()
+    # Only trials with locks, logs or TTLs have some of the columns that the definitions name.
+    of_workloads = [it for metric in DEFINITIONS for it in metric.lines.values() if "*" not in it]
+    standard = {*known_measures(), *of_workloads}
+    known = sorted(standard.union(custom or ()))
     measure = next((column for column in (current_name(name), f"{name}_us") if column in known), "")
+    if not measure and custom is None:
+        measure = f"{name}_us" if value.endswith(tuple(UNITS_US)) else name
     if not measure:
         suggestions = get_close_matches(name, known, 3, 0.5) or ["availability", "lost_writes"]
         raise invalid_value(
             "require", text, f"a metric of a trial, such as {', '.join(suggestions)}"
         )
-    return Constraint(text, measure, sign, _limit(value, measure, text))
+    return Constraint(text, measure, sign, _limit(value, measure, text, measure not in standard))
 
 
-def _limit(value: str, measure: str, text: str) -> float:
+def _limit(value: str, measure: str, text: str, is_custom: bool) -> float:
     if measure.endswith("_us") and value.endswith(tuple(UNITS_US)):
         return float(duration_us(value, "require"))
     words = {"valid": 1.0, "true": 1.0, "invalid": 0.0, "false": 0.0}
     try:
         number = words[value] if value in words else float(value.removesuffix("%"))
     except ValueError:
-        number = -1.0
-    if not 0 <= number < float("inf"):
+        number = math.nan
+    if not math.isfinite(number) or (number < 0 and not is_custom):
         raise invalid_value(
             "require",
             text,

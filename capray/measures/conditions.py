@@ -1,0 +1,76 @@
+"""The value with which a metric enters a condition, such as `--require 'gap_write<=30s'`.
+
+A result row cannot be compared with a limit as it is, because null has three meanings:
+
+- The trial ended before the event that a duration waits for. The duration is then longer than any
+  limit.
+- A maximum was taken over no anomalies, as with the age of stale reads if no read was stale. The
+  maximum is then 0.
+- The metric could not be measured. No condition on it can be confirmed.
+
+`capray run --require`, `capray choose --require` and the expectations of stories share these rules.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Mapping
+from typing import Any
+
+Metrics = Mapping[str, Any]
+NEVER = math.inf
+# An outage that lasts until the trial ends is recorded with its length so far. These flags show
+# that it did not end.
+_UNFINISHED = {
+    "gap_read_us": ("failover_read_censored",),
+    "gap_write_us": ("failover_write_censored",),
+    "recovery_last_us": ("recovery_first_read_censored", "recovery_first_write_censored"),
+}
+_OF_STALE_READS = re.compile(r"(?:staleness|versions_behind)_max(\w*?)(?:_us)?")
+_BOOT = re.compile(r"boot_(read|write)_us")  # These are absent if the first request succeeded.
+# A trial has these columns only if it could measure them, so null always means 0.
+_NULL_IS_ZERO = ("gone_early_us", "there_late_us")
+# The metrics that count anomalies, by the kind of request that must succeed before one can occur.
+_NEEDS_SUCCESS = {
+    "write": re.compile(r"lost_write|never_visible|conflicts|written_twice"),
+    "read": re.compile(r"(?!\w*_final)(stale|versions_behind|read_your_writes|monotonic|writes_f)"),
+    "request": re.compile(
+        r"linearizable|gamma|lost_updates|money_|transfers_lost|overdrawn|paid_twice|anomalies"
+        r"|harmful|nobody_on_call"
+    ),
+}
+
+
+def value_in_condition(metrics: Metrics, column: str) -> Any:
+    """Return the value that a condition on `column` compares, or None if the value is unknown.
+
+    >>> value_in_condition({"convergence_us": None, "convergence_censored": True}, "convergence_us")
+    inf
+    >>> value_in_condition({"staleness_max_us": None, "stale_share": 0.0}, "staleness_max_us")
+    0
+    """
+    flags = _UNFINISHED.get(column, (column.removesuffix("_us") + "_censored",))
+    if any(metrics.get(flag) for flag in flags):
+        return NEVER
+    value = metrics.get(column)
+    if value is not None:
+        return value
+    if stale := _OF_STALE_READS.fullmatch(column):
+        return 0 if metrics.get(f"stale_share{stale[1]}") == 0 else None
+    if boot := _BOOT.fullmatch(column):
+        return 0 if metrics.get(f"availability_{boot[1]}") else None
+    return 0 if column in _NULL_IS_ZERO and column in metrics else None
+
+
+def missing_success(metrics: Metrics, column: str) -> str:
+    """Return `write`, `read` or `request` if `column` counts anomalies of such operations and none
+    of them succeeded in the whole trial. Otherwise return "".
+
+    For example, a cluster that acknowledges no write loses none, but that shows nothing.
+    """
+    for kind, pattern in _NEEDS_SUCCESS.items():
+        availability = "availability" if kind == "request" else f"availability_{kind}"
+        if pattern.match(column) and not metrics.get(availability, 1):
+            return kind
+    return ""
