@@ -25,7 +25,8 @@ Simplifications:
 - Row locks are granted in arrival order, whereas InnoDB prefers transactions that block others.
 - `wait_timeout` applies only to sessions with an open transaction, and idle pooled connections do
   not count towards `max_connections`.
-- `sync_binlog` and `innodb_flush_log_at_trx_commit` are always 1, and GTIDs are always on.
+- GTIDs are always on. The binary log and the redo log are one journal, so both lose the same commits
+  in a crash. A real binary log with `sync_binlog = 0` can lose more commits than the tables do.
 - A replica applies a transaction after one disk sync, and its applier waits for no row lock.
 - The simulated operator runs on the node with the highest number, and rebuilding a server takes no
   time.

@@ -5,6 +5,12 @@ its row locks and is acknowledged. The subclasses in source.py and group.py add 
 these steps. After a crash, recovery commits every transaction that is in the binary log, whether or
 not its client or any replica has heard of it (manual 7.4.4).
 
+A commit is durable only if both the binary log and InnoDB's redo log are synced, because recovery
+never replays the binary log, and rolls back a prepared transaction that the binary log lacks (MySQL
+bug 75519). With `sync_binlog` or `innodb_flush_log_at_trx_commit` other than 1, a commit therefore
+becomes durable with the next sync of the redo log, which InnoDB performs once a second (manual
+17.14).
+
 A write goes on waiting after its client has closed the connection, and occupies one of the
 `max_connections` until it ends (observed on 8.4.2).
 """
@@ -25,7 +31,8 @@ from capray.policies.mysql.settings import MySqlSettings
 from capray.replica import Doing, Message, Replica
 
 TOO_MANY_CONNECTIONS = "1040 too many connections"
-EVENT, TRUNCATED = "event", "truncated"  # kinds of journal records
+EVENT, TRUNCATED, REDO_SYNC = "event", "truncated", "redo sync"  # kinds of journal records
+REDO_SYNC_US = 1_000_000  # the default of innodb_flush_log_at_timeout
 
 
 @dataclass(eq=False)
@@ -43,7 +50,8 @@ class Query:
 class Server:
     """A server without replication.
 
-    `flushed` and `applied` count the transactions of `log` that are on disk and that are visible.
+    `flushed` counts the transactions of `log` that no longer wait for the disk, and `applied`
+    counts those that are visible.
     """
 
     def __init__(self, owner: Replica, settings: MySqlSettings) -> None:
@@ -53,6 +61,8 @@ class Server:
         self.log: list[Event] = []
         self.executed: GtidSet = {}
         self.written = self.flushed = self.applied = self.truncations = 0
+        self.commit_groups = 0
+        self.is_redo_sync_due = False
         self.epoch = self.last_number = 0  # the GTID of this server's latest commit
         self.values: dict[str, Any] = {}
         self.queries: dict[Query, None] = {}
@@ -168,8 +178,27 @@ class Server:
         self.written = len(self.log)
 
     def _flush(self) -> None:
-        self.write_log(sync=True)
-        self.owner.when_synced(self._on_disk, self.written, self.truncations)
+        self.commit_groups += 1
+        period = self.settings.sync_binlog
+        if self.settings.innodb_flush_log_at_trx_commit != 1:
+            self._write_without_sync()
+        elif period and self.commit_groups % period == 0:
+            self.write_log(sync=True)
+            self.owner.when_synced(self._on_disk, self.written, self.truncations)
+        else:  # The sync of the prepare phase makes only the earlier commits durable.
+            self.owner.persist((REDO_SYNC, None))
+            self.owner.when_synced(self._write_without_sync)
+
+    def _write_without_sync(self) -> None:
+        self.write_log(sync=False)
+        if not self.is_redo_sync_due:
+            self.is_redo_sync_due = True
+            self.owner.later(REDO_SYNC_US, self._sync_redo_log)
+        self._on_disk(self.written, self.truncations)
+
+    def _sync_redo_log(self) -> None:
+        self.is_redo_sync_due = False
+        self.owner.persist((REDO_SYNC, None))
 
     def _on_disk(self, position: int, truncations: int) -> None:
         if truncations == self.truncations:
@@ -222,11 +251,18 @@ class Server:
     def recover(self, journal: list[Any]) -> None:
         """Read the binary log after a crash, and commit all of its transactions."""
         log: list[Event] = []
+        synced = 0
         for kind, body in journal:
             if kind == EVENT:
                 log += body
             elif kind == TRUNCATED:
                 del log[body:]
+                synced = min(synced, body)
+            elif kind == REDO_SYNC:
+                synced = len(log)
+        if self.settings.innodb_flush_log_at_trx_commit == 0 and synced < len(log):
+            del log[synced:]  # These commits were only in the memory of the process.
+            self.owner.persist((TRUNCATED, synced), sync=False)
         self._set_log(log)
         self.flushed = len(log)
         self.apply(self.flushed)

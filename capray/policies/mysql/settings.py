@@ -45,6 +45,13 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
     max_connections: The number of connections from which the server rejects requests with error
         1040. A waiting write keeps its connection after its client has given up. The default is 151
         (manual 7.1.8).
+    sync_binlog: The number of commit groups after which the binary log is synced, or 0 for never.
+        With any other value than 1, a host crash can lose the latest commits. The default is 1
+        (sys_vars.cc).
+    innodb_flush_log_at_trx_commit: When InnoDB's redo log is synced. With 1, each commit syncs the
+        log. With 2, each commit writes the log, which is synced once a second, so a host crash
+        loses up to 1 s of commits. With 0, the log is also written only once a second, so a process
+        crash loses these commits too. The default is 1 (manual 17.14).
     rpl_semi_sync_source_timeout: How long a commit waits for replicas before the source falls back
         to asynchronous replication. The default is 10 s (manual 19.1.6.2).
     rpl_semi_sync_source_wait_for_replica_count: The number of replicas that must have received a
@@ -97,6 +104,8 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
     tcp_keepalive_intvl_us: Seconds = KEEPALIVE_INTERVAL_US
     tcp_keepalive_probes: Count = KEEPALIVE_COUNT
     max_connections: Count = 151
+    sync_binlog: Annotated[int, Meta(ge=0)] = 1
+    innodb_flush_log_at_trx_commit: Annotated[int, Meta(ge=0, le=2)] = 1
     rpl_semi_sync_source_timeout_us: Pause = 10_000_000
     rpl_semi_sync_source_wait_for_replica_count: Count = 1
     rpl_semi_sync_source_wait_point: Literal["AFTER_SYNC", "AFTER_COMMIT"] = "AFTER_SYNC"
@@ -130,6 +139,11 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
             "0s BEFORE",
         ),
     }
+
+    @property
+    def syncs_each_commit(self) -> bool:
+        """Whether a commit is on the server's disk when the server acknowledges it."""
+        return self.sync_binlog == self.innodb_flush_log_at_trx_commit == 1
 
     @property
     def default_isolation(self) -> str:

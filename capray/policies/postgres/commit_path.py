@@ -150,11 +150,11 @@ class Sessions:
 
     def _flush(self, records: int) -> None:
         """Write the last `records` WAL records to disk and sync them."""
-        log, owner = self.log, self.owner
+        log, server = self.log, self.server
         for entry in log.entries[-records:-1]:
-            owner.persist(("wal", log.timeline, entry), sync=False)
-        owner.persist(("wal", log.timeline, log.entries[-1]))
-        owner.when_synced(self.on_disk, log.timeline, log.lsn)
+            server.persist(("wal", log.timeline, entry), sync=False)
+        server.persist(("wal", log.timeline, log.entries[-1]))
+        self.owner.when_synced(self.on_disk, log.timeline, log.lsn)
 
     def write_log(self) -> None:
         """Run one cycle of the WAL writer, which flushes the asynchronous commits."""

@@ -5,7 +5,8 @@ The server has four parts: `sessions` executes queries and commits, `senders` st
 standbys, `receiver` streams WAL from the upstream server, and `replay` applies that WAL.
 
 As simplifications, LSNs count records, and `Server.rewind` takes no time and leaves idle
-connections open.
+connections open. A node has one journal, so with `fsync = off` a sync by an etcd member on the same
+node also syncs the WAL.
 Sources: PostgreSQL manual 27.2 (log shipping), 27.3 (failover), 26.3.5 (timelines), and pg_rewind.
 """
 
@@ -51,6 +52,7 @@ from capray.replica.validation import call_connection_handler
 PRIMARY, STANDBY, PROMOTING = "leader", "follower", "promoting"
 READ_WRITE = "read-write"  # the `level` of a request whose client needs a primary
 ROW = "row"  # the value of an `acquire` that uses SELECT ... FOR UPDATE and no advisory lock
+WRITEBACK_US = 30_000_000  # dirty_expire_interval in Linux's mm/page-writeback.c
 MESSAGES = (*messages_in("capray.policies.common.sql_messages"), *wal.MESSAGES)
 
 
@@ -69,6 +71,7 @@ class Server:
         self.names: Names | None = settings.names  # the configured synchronous_standby_names
         self.log = Log()
         self.flushed = 0  # the last LSN that is on disk
+        self.is_writeback_due = False
         self.is_empty = False  # the server has no data and is not running
         self.is_new = False  # no WAL has arrived since the base backup
         # the connections of client pools, as (node, name), some of which may be closed by now
@@ -136,7 +139,7 @@ class Server:
             self.receiver.stop()
             self.state, self.alone = PROMOTING, True
             timeline = self.log.fork()
-            self.owner.persist(("promoted", timeline, None))
+            self.persist(("promoted", timeline, None))
             self.owner.when_synced(self.on_disk, timeline, self.log.lsn)
 
     def _promoted(self) -> None:
@@ -158,7 +161,7 @@ class Server:
             self.owner.discarded(key, value, order)
         self.state, self.alone, self.upstream = STANDBY, False, upstream
         self._all_is_applied()
-        self.owner.persist(("follows", timeline, (forks, upstream)))
+        self.persist(("follows", timeline, (forks, upstream)))
         self.begin()
 
     def follow(self, upstream: int) -> None:
@@ -206,7 +209,7 @@ class Server:
     def _change(self, what: str, timeline: int, body: Any, sync: bool = True) -> None:
         """Apply a change of the role or the data, and write the change to the journal."""
         self.recover(what, timeline, body)
-        self.owner.persist((what, timeline, body), sync)
+        self.persist((what, timeline, body), sync)
 
     def recover(self, what: str, timeline: int, body: Any) -> None:
         """Apply one journal record to the server's state."""
@@ -215,6 +218,8 @@ class Server:
         elif what == "promoted":
             self.log.fork()
             self.state, self.alone = PRIMARY, True
+        elif what == "writeback":
+            pass
         elif what == "joined":
             self.alone = False
         elif what == "role":
@@ -293,6 +298,17 @@ class Server:
             self.sessions.note(VACUUM)
 
     # ---- the log ---------------------------------------------------------------------------------
+    def persist(self, record: tuple[str, int, Any], sync: bool = True) -> None:
+        """Write a journal record. With `fsync = off`, only the kernel's writeback syncs it."""
+        self.owner.persist(record, sync and self.settings.fsync)
+        if not (self.settings.fsync or self.is_writeback_due):
+            self.is_writeback_due = True
+            self.owner.later(WRITEBACK_US, self._write_back)
+
+    def _write_back(self) -> None:
+        self.is_writeback_due = False
+        self.owner.persist(("writeback", 0, None))
+
     def on_disk(self, timeline: int, lsn: int) -> None:
         """Continue the work that was waiting for the WAL up to `lsn` to be flushed."""
         if timeline != self.log.timeline:
@@ -331,7 +347,7 @@ class Server:
         if message.timeline > log.timeline:
             log.rewind(message.timeline, message.forks, self.replay.applied)
             forks = (message.forks, self.upstream)
-            self.owner.persist(("follows", message.timeline, forks), sync=False)
+            self.persist(("follows", message.timeline, forks), sync=False)
             had = log.lsn
         fresh = message.records[had + 1 - message.first :]
         log.entries.extend(fresh)
@@ -340,7 +356,7 @@ class Server:
             # know that we received some data").
             self.receiver.report()
         for entry in fresh:
-            self.owner.persist(("wal", log.timeline, entry), sync=entry is fresh[-1])
+            self.persist(("wal", log.timeline, entry), sync=entry is fresh[-1])
         self.owner.when_synced(self.on_disk, log.timeline, had + len(fresh))
         if self.is_new:
             self.is_new = False
