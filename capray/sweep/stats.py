@@ -2,8 +2,9 @@
 
 - Intervals are computed over seeds and not over operations, because the operations of one trial
   tend to fail together. A single trial has no interval.
-- None means that a value was not measured or was censored. Such values are excluded and counted,
-  and are never treated as 0.
+- None is never treated as 0. A trial without a value is excluded from the mean and counted, either
+  as censored (the event that the metric waits for never happened) or as omitted (any other reason).
+  Tables and figures get their means from `summarize_metric`, so that they can report both counts.
 - Samples from `BOOTSTRAP_FROM` to `BOOTSTRAP_TO` trials use the BCa bootstrap (Efron 1987) with
   9,999 resamples and a fixed seed. Smaller and larger samples use a t interval (Student 1908),
   which for large samples is close to BCa and much cheaper.
@@ -15,7 +16,7 @@ docs/measures.md explains these rules to users.
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from statistics import NormalDist
 from typing import Any, NamedTuple
@@ -35,6 +36,7 @@ AT_ONCE = 500  # the number of resamples held in memory at a time
 BOOTSTRAP_SEED = 1987  # any fixed number
 DIGITS = 9
 STEPS = 60  # the maximum number of Newton iterations
+NEVER = {"converge": "never converged", "newcomer": "never caught up"}  # by part of a column's name
 NORMAL = NormalDist()
 Floats = npt.NDArray[np.float64]
 
@@ -59,6 +61,43 @@ class Summary(NamedTuple):
     high: float | None
     trials: int
     nulls: int
+
+
+class MetricSummary(NamedTuple):
+    """The mean of one result column over the trials of a point, and the trials that it leaves out.
+
+    Attributes:
+        mean: The mean over the trials that have a value, or None if no trial has one.
+        low: The lower end of the 95% confidence interval.
+        high: The upper end of the 95% confidence interval.
+        trials: The number of trials in the mean.
+        censored: The number of trials that ended before the measured event, for example before the
+            replicas converged. These are the worst trials, so the mean is too low if there are any.
+        omitted: The number of trials that have no value for another reason, for example because
+            the metric does not apply or a verdict is unknown.
+    """
+
+    mean: float | None
+    low: float | None
+    high: float | None
+    trials: int
+    censored: int
+    omitted: int
+
+    @property
+    def total(self) -> int:
+        """The number of trials, with or without a value."""
+        return self.trials + self.censored + self.omitted
+
+    def note(self, column: str) -> str:
+        """Say how many trials the mean of `column` leaves out, or return "" if it has them all.
+
+        >>> MetricSummary(16.5, None, None, 1, 14, 0).note("convergence_us")
+        '14 of 15 trials never converged'
+        """
+        noun = "trial" if self.total == 1 else "trials"
+        counts = ((self.censored, describe_censoring(column)), (self.omitted, "had no value"))
+        return " and ".join(f"{n} of {self.total} {noun} {what}" for n, what in counts if n)
 
 
 class Difference(NamedTuple):
@@ -233,6 +272,31 @@ def summarize(values: Sequence[Any]) -> Summary:
         low, high = wilson_interval(good, len(known)) if len(known) > 1 else (None, None)
         return Summary(round_significant(good / len(known)), low, high, len(known), nulls)
     return Summary(*mean_interval([float(value) for value in known]), len(known), nulls)
+
+
+def is_censored(row: Mapping[str, Any], column: str) -> bool:
+    """Return whether a trial has no value in `column` because the measured event never happened."""
+    return row.get(column) is None and bool(row.get(column.removesuffix("_us") + "_censored"))
+
+
+def describe_censoring(column: str) -> str:
+    """Say what happened in a censored trial of `column`, such as "never converged"."""
+    return next((text for name, text in NEVER.items() if name in column), "never recovered")
+
+
+def summarize_metric(rows: Iterable[Mapping[str, Any]], column: str) -> MetricSummary:
+    """Summarize one column of a point's result rows, and count the trials without a value.
+
+    >>> rows = [{"convergence_us": 8}, {"convergence_us": None, "convergence_censored": True}]
+    >>> summarize_metric(rows, "convergence_us")
+    MetricSummary(mean=8.0, low=None, high=None, trials=1, censored=1, omitted=0)
+    """
+    values, censored = [], 0
+    for row in rows:
+        values.append(row.get(column))
+        censored += is_censored(row, column)
+    mean, low, high, trials, nulls = summarize(values)
+    return MetricSummary(mean, low, high, trials, censored, nulls - censored)
 
 
 def summary(values: Sequence[Any]) -> dict[str, Any]:

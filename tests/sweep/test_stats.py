@@ -252,3 +252,13 @@ def test_thousands_of_trials_take_little_memory_and_t_and_the_bootstrap_then_agr
         and many.high is not None
         and many.high - many.mean == pytest.approx(many.mean - many.low)
     )
+
+
+def test_a_mean_counts_the_censored_and_the_omitted_trials_separately() -> None:
+    rows = [{"convergence_us": 4, "convergence_censored": False}, {"convergence_us": None}]
+    rows += [{"convergence_us": None, "convergence_censored": True}] * 3
+    found = stats.summarize_metric(rows, "convergence_us")
+    assert (found.mean, found.trials, found.censored, found.omitted) == (4, 1, 3, 1)
+    said = "3 of 5 trials never converged and 1 of 5 trials had no value"
+    assert found.note("convergence_us") == said
+    assert stats.summarize_metric(rows[:1], "convergence_us").note("convergence_us") == ""
