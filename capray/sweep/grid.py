@@ -112,6 +112,8 @@ class Grid(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             `Sweep.base`.
         over: Additional axes. Each axis maps the name of a policy setting or scenario field to its
             values, and every combination of values is run.
+        max_seeds: The most seeds that this grid's points get, whatever `Sweep.seeds` and
+            `Sweep.until` say. The default of 0 means no limit.
 
     Example:
         >>> Grid(nodes=(3, 5), durations=("0s", "10s", "5min")).nodes
@@ -123,6 +125,7 @@ class Grid(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     labels: tuple[str, ...] = ()
     base: dict[str, Any] = {}
     over: dict[str, tuple[Any, ...]] = {}
+    max_seeds: int = 0
 
 
 class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -192,6 +195,9 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             if not grid.nodes or not grid.durations:
                 accepts = "at least one value in `nodes` and one in `durations` for each grid"
                 raise invalid_value("grids", self.name, accepts)
+            if not 0 <= grid.max_seeds <= 1_000_000:
+                accepts = "a whole number from 1 to 1000000, or 0 for no limit"
+                raise invalid_value("grids.max_seeds", grid.max_seeds, accepts)
             for label in grid.labels:
                 if label not in labels:
                     raise invalid_value(
@@ -217,6 +223,11 @@ class Point(msgspec.Struct, frozen=True):
     base: dict[str, Any]
     over: dict[str, Any] = {}
     line: str = ""  # the configuration's label without the axis values
+    max_seeds: int = 0
+
+    def has_seed(self, index: int) -> bool:
+        """Return whether this point runs the sweep's seed number `index`, counted from 0."""
+        return not self.max_seeds or index < self.max_seeds
 
 
 def inline_sweep_sample_files(sweep: Sweep) -> Sweep:
@@ -241,7 +252,7 @@ def points(sweep: Sweep) -> list[Point]:
     for grid in sweep.grids:
         for nodes, duration in product(grid.nodes, grid.durations):
             for variant, values, line in _lines(sweep, grid):
-                point = Point(variant, nodes, duration, grid.base, values, line)
+                point = Point(variant, nodes, duration, grid.base, values, line, grid.max_seeds)
                 out.setdefault((variant.label, nodes, duration), point)
     return list(out.values())
 
@@ -353,11 +364,14 @@ def extend_sweep(
 
 
 def sweep_to_dict(sweep: Sweep) -> dict[str, Any]:
-    """Convert a sweep to plain data for its manifest, omitting each empty `about`."""
+    """Convert a sweep to plain data for its manifest, omitting unused newer fields."""
     plain: dict[str, Any] = msgspec.to_builtins(sweep)
     for variant in plain["variants"]:
         if not variant["about"]:
             del variant["about"]
+    for grid in plain["grids"]:
+        if not grid["max_seeds"]:
+            del grid["max_seeds"]
     return plain
 
 

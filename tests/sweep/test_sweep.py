@@ -25,6 +25,7 @@ from capray.sweep.grid import (
     points,
     scenario_of,
     sweep_from_dict,
+    sweep_to_dict,
     variant_display_names,
 )
 from capray.sweep.results import Results
@@ -164,7 +165,7 @@ def test_what_cannot_be_swept_is_refused_with_the_field_named(change, named):
 
 
 def test_a_bad_point_names_its_variant_and_nothing_is_written(tmp_path):
-    bad = Variant(label="too many", policy="cassandra", settings={"replication_factor": 9})
+    bad = Variant(label="too many", policy="cassandra", settings={"coordinator_only": 9})
     sweep = msgspec.structs.replace(TINY, variants=(bad,))
     with pytest.raises(InputError, match="too many"):
         run_sweep(sweep, tmp_path / "a", "local")
@@ -330,3 +331,10 @@ def test_a_directory_that_is_named_after_its_request_keeps_its_name():
     variants, grids = (Variant(label="a", policy="abd"),), (Grid(nodes=(3,), durations=("0s",)),)
     sweep = Sweep(name="x", variants=variants, grids=grids)
     assert str(resolve_name_and_directory(sweep, False, None)[1]) == "results/x-3378cc7b"
+
+
+def test_a_grid_can_limit_the_seeds_of_its_points():
+    limited = msgspec.structs.replace(TINY.grids[0], max_seeds=1)
+    point = points(msgspec.structs.replace(TINY, grids=(limited,)))[0]
+    assert point.has_seed(0) and not point.has_seed(1) and points(TINY)[0].has_seed(99)
+    assert "max_seeds" not in sweep_to_dict(TINY)["grids"][0]
