@@ -156,8 +156,14 @@ class Library(Replica):
 
     def lose_locks(self, why: str) -> None:
         """Notify the application that it has lost all of its locks."""
-        self.news += [(self.now, "lost", key, why) for key in sorted(self.held)]
-        self.held.clear()
+        for key in sorted(self.held):
+            self.lose_lock(key, why)
+
+    def lose_lock(self, key: str, why: str) -> None:
+        """Notify the application that it has lost the lock `key`, if it holds that lock."""
+        if key in self.held:
+            self.held.remove(key)
+            self.news.append((self.now, "lost", key, why))
 
     def regain_locks(self, keys: Iterable[str]) -> None:
         """Notify the application that it holds the locks `keys` again."""

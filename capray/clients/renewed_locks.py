@@ -6,11 +6,13 @@ capray/policies/common/expiring_keys.py.
 - If another client holds a lock, the request is repeated after `retry`.
 - The holder renews its lock three times per TTL. It counts the TTL on its own clock from the time
   of its request, like the validity time of Redlock, and gives the lock up if no renewal succeeds.
+- Each lock is a key with its own TTL, so a client that loses one lock keeps its other locks.
 - A paused client cannot give its lock up, so it may still count as the holder after the TTL.
 """
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
@@ -93,12 +95,13 @@ class RenewedLocks(Library):
     def _renew(self, lock: str) -> None:
         if lock in self.held:
             self.later(self.settings.ttl_us // 3, self._renew, lock)
-            self.choose(Request(self.number(self._renewed), "acquire", lock, None, 0))
+            number = self.number(partial(self._renewed, lock))
+            self.choose(Request(number, "acquire", lock, None, 0))
 
-    def _renewed(self, outcome: str, value: Any, error: str | None) -> None:
+    def _renewed(self, lock: str, outcome: str, value: Any, error: str | None) -> None:
         if error == HELD:
-            self.lose_locks(TIME_IS_UP)
+            self.lose_lock(lock, TIME_IS_UP)
 
     def _give_up(self, lock: str) -> None:
         self.never(self._renew, lock)
-        self.lose_locks(TIME_IS_UP)
+        self.lose_lock(lock, TIME_IS_UP)

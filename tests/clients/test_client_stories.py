@@ -247,3 +247,14 @@ def test_who_polls_without_naming_a_log_reads_the_one_that_was_sent_to():
     ]
     with pytest.raises(InputError, match="'1s bob polls' is not accepted"):
         read_steps("1s bob polls")
+
+
+def test_a_client_that_loses_one_lock_keeps_its_other_lock():
+    steps = "3s mia locks k0\n4s mia locks k1\n6s crash A\n25s noah locks k1"
+    settings = {"replication_factor": 1, "partitioner": "key_number"}
+    story = story_from_dict(
+        {"policy": "cassandra", "nodes": 3, "settings": settings, "steps": steps}
+    )
+    history = simulate(story.scenario(), 0).history
+    assert [op.key for op in history if op.f == "lost"] == ["k0"]
+    assert [op.key for op in history if op.f == "acquire" and op.type == "ok"] == ["k0", "k1"]
