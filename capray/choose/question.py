@@ -264,18 +264,31 @@ def _accepted_values(
 ) -> tuple[str, ...]:
     """Return the values that are valid on this cluster, and append the errors to `refused`.
 
-    An invalid value that the user typed raises InputError instead.
+    An invalid value that the user typed raises InputError instead. A usual value that does not suit
+    the cluster's size, such as a replication factor above the number of nodes, is left out.
     """
-    accepted = []
+    accepted, fitting = [], []
     for value in values:
         try:
-            _scenario(asked, policy, {**fixed, **_split_joint_values(names, value)})
-            accepted.append(value)
+            scenario = _scenario(asked, policy, {**fixed, **_split_joint_values(names, value)})
         except InputError as error:
             refused.append(error)
             if asked.moves.get(names):  # The user typed this value.
                 raise
-    return tuple(accepted)
+            continue
+        accepted.append(value)
+        if not any(scenario.policy_settings.cluster_notes(scenario.nodes)):
+            fitting.append(value)
+    return tuple(accepted if asked.moves.get(names) or not _fits(asked, policy) else fitting)
+
+
+def _fits(asked: TuningQuestion, policy: str) -> bool:
+    """Return whether the user's own settings suit the size of the cluster."""
+    try:
+        scenario = _baseline_scenario(asked, policy)
+    except InputError:  # A varied setting may make the configuration valid.
+        return True
+    return not any(scenario.policy_settings.cluster_notes(scenario.nodes))
 
 
 def _split_joint_values(names: str, joined: str) -> dict[str, str]:

@@ -164,6 +164,10 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         """Return a sentence for each accepted setting that is adjusted or has no effect."""
         return ()
 
+    def cluster_notes(self, nodes: int) -> Iterable[str]:
+        """Return a sentence for each accepted setting that is suspicious with `nodes` nodes."""
+        return ()
+
     def in_regions(self, regions: int) -> Settings:
         """Adapt these settings to the network's regions, for a policy that places data by region.
 

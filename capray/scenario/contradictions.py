@@ -44,6 +44,7 @@ def find_contradictions(scenario: Scenario) -> Iterator[str]:
     yield from describe_unused_settings(scenario)
     yield from _written_twice(scenario)
     yield from settings.input_notes()
+    yield from settings.cluster_notes(scenario.nodes)
     yield from unused_transaction_settings(scenario)
     for number, fault in enumerate(scenario.faults, 1):
         for name, value in _idle(fault):

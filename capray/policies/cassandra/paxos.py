@@ -282,9 +282,14 @@ class Paxos:
     def _read_row(self, t: Transaction) -> None:
         """Read the row at QUORUM or LOCAL_QUORUM, for the condition or for a serial read's
         result.
+
+        Paxos needs a majority of the replicas that exist (ReplicaPlans.forPaxos). This read counts
+        from the replication factor, so it needs more if the factor exceeds the number of nodes.
         """
         self._next_phase(t, READING)
-        self.reads.begin(t.id, t.key, t.needs, t.started, not t.read, self.on_row)
+        level = "QUORUM" if t.needs[0][0] == EVERY else "LOCAL_QUORUM"
+        needs = max(t.needs, self.host.needs_at(level))
+        self.reads.begin(t.id, t.key, needs, t.started, not t.read, self.on_row)
 
     def on_row(self, number: int, cell: Cell, error: str = "") -> None:
         """Continue a transaction with the row that it read, or end it with the read's error."""

@@ -28,7 +28,7 @@ from capray.policies.cassandra.writes import Writes
 from capray.policies.common.expiring_keys import unexpired_value
 from capray.policies.common.lww_cells import ABSENT, Cell, digest, is_same_write, wins
 from capray.policies.common.ring import EVERY, Needs
-from capray.replica import NEVER_US, majority
+from capray.replica import NEVER_US
 
 # A read waits for digests, then for full rows after a mismatch, then for read repairs, and is then
 # done.
@@ -246,9 +246,7 @@ class Reads:
         if read.stage == DIGESTS:
             return not self.always_speculates and len(read.contacts) < len(read.candidates)
         dc, needed = read.needs[0]
-        replicas = host.replicas(read.key)
-        eligible = replicas if dc == EVERY else [n for n in replicas if host.dc_of[n] == dc]
-        return needed >= majority(len(eligible))
+        return needed >= host.needs_at("QUORUM" if dc == EVERY else "LOCAL_QUORUM")[0][1]
 
     # ---- Handling responses ----------------------------------------------------------------------
     def on_answer(self, src: int, read_id: int, its_digest: int, cell: Cell | None) -> None:

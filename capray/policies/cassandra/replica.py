@@ -86,11 +86,14 @@ class Cassandra(Server):
     @classmethod
     def needs(cls, nodes: int, settings: Any) -> tuple[int | str, int | str] | None:
         levels = settings.read_consistency, settings.write_consistency
-        return (
-            None
-            if settings.datacenters > 1 or "EACH_QUORUM" in levels or "LOCAL_SERIAL" in levels
-            else levels
-        )
+        if settings.datacenters > 1 or "EACH_QUORUM" in levels or "LOCAL_SERIAL" in levels:
+            return None
+        factors = settings.factors(nodes)
+        if factors[0] <= settings.ring_nodes(nodes):
+            return levels
+        # A level's name would be counted from the replicas that exist, and not from the factor.
+        read, write = (0 if level == "ANY" else ring.block_for(level, factors) for level in levels)
+        return read, write
 
     @classmethod
     def user_timeout_us(cls, settings: Any) -> int:
@@ -188,11 +191,6 @@ class Cassandra(Server):
     @classmethod
     def levels(cls, settings: Any) -> tuple[str, ...]:
         return tuple(level for level in get_args(ReadLevel) if level != "EACH_QUORUM")
-
-    def needs_at(self, level: str) -> ring.Needs:
-        """Return the responses that a request at the consistency level `level` needs."""
-        factors = self.settings.factors(self.nodes)
-        return ring.requirements(level, factors, self.dc_of[self.node])
 
     def on_change(self, change: Change) -> None:
         self.membership.on_change(change)

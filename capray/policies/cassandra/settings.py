@@ -5,6 +5,7 @@ The defaults come from conf/cassandra.yaml and the CQL table options of Apache C
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
@@ -42,7 +43,9 @@ class CassandraSettings(Settings, frozen=True):
         client gets a response. This setting applies only if write_consistency is SERIAL or
         LOCAL_SERIAL. The default is ONE, as in cqlsh.
     replication_factor: The number of replicas of each key in each data centre. The default of 0
-        means 3, or all nodes of a smaller data centre, and is chosen for capray.
+        means 3, or all nodes of a smaller data centre, and is chosen for capray. The factor may
+        exceed the number of nodes. Every node then stores every key, but QUORUM and ALL still count
+        from the factor (ConsistencyLevel.blockFor), so ALL always fails.
     strategy: The keyspace's replication strategy. The default, simple (SimpleStrategy), uses the
         next nodes on the ring. With network_topology (NetworkTopologyStrategy), every data centre
         has the full replication factor, spread over its racks.
@@ -317,15 +320,30 @@ class CassandraSettings(Settings, frozen=True):
                 f"past_read_timeouts: {list(past)} is not accepted with {nodes} nodes; "
                 "it takes one non-negative count per node, or an empty list"
             )
-        smallest = min(self.sizes(nodes))
-        if self.replication_factor > smallest:
-            where = (
-                ""
-                if self.strategy == "simple"
-                else f" in the smallest of {self.centres} data centres"
-            )
-            return (
-                f"replication_factor: {self.replication_factor} is not accepted with {smallest} "
-                f"nodes{where}; it takes 1 to {smallest}, or 0"
-            )
         return ""
+
+    def cluster_notes(self, nodes: int) -> Iterator[str]:
+        """Yield a note if the keyspace has more replicas than nodes, as Cassandra warns about it.
+
+        The note names the configured consistency levels that can then never be met.
+        """
+        factors, sizes = self.factors(nodes), self.sizes(nodes)
+        if self.replication_factor <= min(sizes):
+            return
+        stored = tuple(map(min, factors, sizes))
+        unmet = [
+            f"{field} {getattr(self, field)}"
+            for field in ("read_consistency", "write_consistency")
+            if any(
+                count > (sum(stored) if dc == EVERY else stored[dc])
+                for local in range(len(sizes))
+                for dc, count in requirements(getattr(self, field), factors, local)
+            )
+        ]
+        where = f" in the smallest of {len(sizes)} data centres" if len(sizes) > 1 else ""
+        fails = f", so requests at {' and '.join(unmet)} fail as UNAVAILABLE" if unmet else ""
+        yield (
+            f"replication_factor {self.replication_factor} exceeds the number of nodes "
+            f"({min(sizes)}{where}), and consistency levels still count from the replication "
+            f"factor{fails}"
+        )

@@ -110,6 +110,11 @@ class Server(Replica):
         topology.normal = places
         return topology.natural(topology.place(key))
 
+    def needs_at(self, level: str) -> ring.Needs:
+        """Return the responses that a request at the consistency level `level` needs."""
+        factors = self.settings.factors(self.nodes)
+        return ring.requirements(level, factors, self.dc_of[self.node])
+
     def pending(self, key: str) -> tuple[int, ...]:
         """Return the nodes that become replicas of `key` when a membership change completes.
 

@@ -8,6 +8,8 @@ import msgspec
 import pytest
 
 from capray.commands.policies import settings_table
+from capray.errors import InputWarning
+from capray.measures.measure import measure
 from capray.policies.cassandra.replica import Cassandra
 from capray.policies.cassandra.settings import CassandraSettings
 from capray.scenario.scenario import from_dict
@@ -17,15 +19,9 @@ from capray.simulation.trial import simulate
 @pytest.mark.parametrize(
     "settings, nodes, word",
     [
-        ({"replication_factor": 4}, 3, "replication_factor: 4"),
         ({"replication_factor": 1, "read_consistency": "TWO"}, 3, "read_consistency: TWO"),
         ({"write_consistency": "THREE"}, 2, "write_consistency: THREE"),
         ({"coordinator_only": 3}, 3, "coordinator_only: 3"),
-        (
-            {"strategy": "network_topology", "datacenters": 3, "replication_factor": 2},
-            5,
-            "smallest of 3 data centres",
-        ),
         ({"read_consistency": "SERIAL"}, 3, "SERIAL"),
         (
             {"read_consistency": "LOCAL_SERIAL", "write_consistency": "QUORUM"},
@@ -139,3 +135,37 @@ def test_defaults_are_those_of_5_0(setting: str, value: object, line: str) -> No
     """conf/cassandra.yaml, asked of config.Config of 5.0.4 where a line is a comment there; and a
     table's options."""
     assert getattr(CassandraSettings(), setting) == value, line
+
+
+@pytest.mark.parametrize(
+    "level, healthy, with_two_nodes",
+    [("ONE", 1, 1), ("TWO", 1, 1), ("QUORUM", 1, 0), ("SERIAL", 1, 0), ("ALL", 0, 0)],
+)
+def test_levels_count_from_a_replication_factor_above_the_nodes(
+    level: str, healthy: int, with_two_nodes: int
+) -> None:
+    """With a factor of 5, QUORUM needs 3 replicas and ALL needs 5 (ConsistencyLevel.blockFor)."""
+    settings = {"replication_factor": 5, "read_consistency": level, "write_consistency": level}
+    raw = {"policy": "cassandra", "nodes": 3, "settings": settings, "duration": "4s"}
+    cut = {"shape": "0,1|2", "at": "2s", "for": "2s"}
+    with pytest.warns(InputWarning, match="exceeds the number of nodes") as notes:
+        scenario = from_dict({**raw, "workload": {"rate": 3}, "faults": [cut], "quiet": "0s"})
+    assert ("UNAVAILABLE" in str(notes[0].message)) == (not healthy)
+    assert sorted(scenario.placement("k0")) == [0, 1, 2]
+    row = measure(simulate(scenario))
+    assert round(row["availability_before"]) == healthy
+    assert round(row["availability_during_majority"]) == with_two_nodes
+    needed, _ = Cassandra.needs(3, scenario.policy_settings)
+    assert (needed <= 3, needed <= 2) == (healthy, with_two_nodes)
+
+
+def test_a_small_data_centre_cannot_reach_its_local_quorum() -> None:
+    settings = CassandraSettings(
+        strategy="network_topology",
+        datacenters=3,
+        replication_factor=2,
+        write_consistency="LOCAL_QUORUM",
+    )
+    (note,) = settings.cluster_notes(5)
+    assert "1 in the smallest of 3 data centres" in note and "LOCAL_QUORUM fail" in note
+    assert len(Cassandra.placement("k0", 5, settings)) == 5 and not [*settings.cluster_notes(6)]
