@@ -287,13 +287,14 @@ def is_single_partition(row: Row) -> bool:
 def wrong_answer_share(row: Row) -> float:
     """Return the fraction of a trial's requests that were stale reads or lost writes.
 
-    With a single partition, only requests during the partition count. With transactions, the column
-    `harmful` supplies the count.
+    With a single partition, the fraction refers to the requests during the partition, but writes
+    that are lost after the partition heals count too. With transactions, the column `harmful`
+    supplies the count.
     """
     if "harmful" in row:
         return float(row["harmful"] / max(1, row["operations"]))
     phase = "_during" if is_single_partition(row) else ""
-    counts = [row.get(f"{kind}{phase}") or 0 for kind in ("stale_reads_ordered", "lost_writes")]
+    counts = [row.get(column) or 0 for column in (f"stale_reads_ordered{phase}", "lost_writes")]
     return float(sum(counts) / max(1, row[f"operations{phase}"]))
 
 
@@ -301,8 +302,8 @@ def correct_answer_share(row: Row) -> float:
     """Return the fraction of a trial's requests that succeeded and were neither stale nor lost.
 
     With a single partition, only requests during the partition count. Otherwise, if clusters are
-    compared, the availability is that of the worst node. If the faults have frequencies, the result
-    is the weighted fraction from `add_yearly_cost` instead, which ignores lost writes.
+    compared, the availability is that of the worst node. If several faults have frequencies, the
+    result is the weighted fraction from `add_yearly_cost` instead.
     """
     if WEIGHED in row:
         return float(row[WEIGHED])

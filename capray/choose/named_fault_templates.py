@@ -147,8 +147,8 @@ def default_fault_profiles(
 def apply_fault_profiles(raw: Raw, fears: Sequence[FaultProfile]) -> Raw:
     """Return a copy of the scenario data in which the named faults occur in sequence.
 
-    They replace the scenario's own faults. `slow-disk` changes the disk instead of adding a fault,
-    so the scenario keeps its own faults if `slow-disk` is the only named fault.
+    They replace the scenario's own faults and duration. `slow-disk` changes the disk instead of
+    adding a fault. The trial is extended if the scenario schedules a request after its end.
     """
     scenario = {
         name: value for name, value in raw.items() if name not in ("duration", "duration_us")
@@ -160,9 +160,17 @@ def apply_fault_profiles(raw: Raw, fears: Sequence[FaultProfile]) -> Raw:
             at += faults[-1]["for_us"] + REST_US
         else:
             scenario |= _with_stalls(scenario, fear.us)
-    return (
-        {**scenario, "faults": faults} if faults else scenario | {"duration_us": FIRST_US + MINUTE}
-    )
+    end_us = max(at if faults else FIRST_US + MINUTE, _last_request_us(raw))
+    # Without an explicit duration, a scenario ends 20 s after its last fault.
+    duration = {} if faults and end_us == at else {"duration_us": end_us}
+    return {**scenario, "faults": faults, **duration}
+
+
+def _last_request_us(raw: Raw) -> int:
+    """Return the time of the last scheduled request. Malformed requests are reported later."""
+    requests = raw.get("requests")
+    tables = [it for it in requests if isinstance(it, dict)] if isinstance(requests, list) else []
+    return max((duration_us(it.get("at", it.get("at_us", 0)), "at") for it in tables), default=0)
 
 
 def _with_stalls(raw: Raw, us: int) -> Raw:

@@ -23,7 +23,7 @@ from capray.choose.transaction_comparison_metrics import (
     add_money_wrong_column,
     select_transaction_criteria,
 )
-from capray.choose.yearly_cost import add_yearly_cost
+from capray.choose.yearly_cost import add_yearly_cost, count_lost_writes_by_fault
 from capray.engines.engine import Engine
 from capray.engines.trial_jobs import Ending, Job, attempt_trial, relax_gc
 from capray.errors import TrialFailure, TrialsFailed
@@ -39,8 +39,13 @@ Progress = Callable[[int, int, int, dict[str, Any] | None], None]
 
 
 def measure_candidate_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
-    """Return a trial's metrics, plus `copies` (the replicas per key) and any `money_wrong`."""
-    return {**add_money_wrong_column(measure(record)), "copies": len(scenario.placement("k0"))}
+    """Return a trial's metrics, plus `copies` (the replicas per key), any `money_wrong`, and the
+    lost writes of each fault if there are several faults.
+    """
+    row = {**add_money_wrong_column(measure(record)), "copies": len(scenario.placement("k0"))}
+    if len(record.faults) > 1 and row.get("lost_writes"):
+        row |= count_lost_writes_by_fault(record)
+    return row
 
 
 def _initialize_worker() -> None:

@@ -3,15 +3,25 @@
 Each fault contributes its duration, times its occurrences per year, times the fraction of requests
 that failed during it. That fraction is 1 minus the availability that `capray run` reports for the
 fault, for example as `availability_during_1` for the first of several faults.
+
+The ranking weights the faults in the same way, and counts a stale read or a lost write like a
+failed request. A write can be lost shortly before or after a fault, as when a paused leader
+resumes, so each lost write belongs to the fault that is nearest in time.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 
 from capray.choose.comparison_metrics import A_YEAR, WEIGHED, Row
 from capray.choose.named_fault_templates import FaultProfile
 from capray.errors import invalid_value
+from capray.measures.consistency.list_anomalous_operations import LOST, wrong_answers
+from capray.measures.inputs.phases import span_of
+from capray.record.record import Record
+
+LOST_NEAR = "lost_writes_near_{}"  # The column of the writes lost around a fault, counted from 1.
 
 
 def validate_frequencies(fears: Sequence[FaultProfile]) -> None:
@@ -31,11 +41,24 @@ def validate_frequencies(fears: Sequence[FaultProfile]) -> None:
         )
 
 
+def count_lost_writes_by_fault(record: Record) -> dict[str, int]:
+    """Return the `LOST_NEAR` columns of a trial, for the faults that have lost writes."""
+    spans = [span_of(fault) for fault in record.faults]
+
+    def nearest_fault(at: int) -> int:
+        distances = [max(start - at, at - end, 0) for start, end in spans]
+        return distances.index(min(distances)) + 1
+
+    lost = [i for i, answer in wrong_answers(record).items() if answer.how == LOST]
+    return Counter(LOST_NEAR.format(nearest_fault(record.history[i].invoke)) for i in lost)
+
+
 def add_yearly_cost(row: Row, fears: Sequence[FaultProfile]) -> Row:
     """Return the row with the downtime per year and the weighted fraction of correct responses.
 
     Each fault is weighted by its total duration in a year. If the faults have no frequencies, the
-    row is returned unchanged.
+    row is returned unchanged. A single fault gets no weighted fraction, because its frequency cannot
+    change which configuration is best.
     """
     if not fears or not all(fear.a_year for fear in fears):
         return row
@@ -46,7 +69,9 @@ def add_yearly_cost(row: Row, fears: Sequence[FaultProfile]) -> Row:
         answered, reads = (row[f"availability_{phase}{kind}"] or 0.0 for kind in ("", "_read"))
         read_share = row[f"operations_{phase}_read"] / max(1, row[f"operations_{phase}"])
         stale = (row.get(f"stale_share_ordered_{phase}") or 0.0) * reads * read_share
+        lost = row.get(LOST_NEAR.format(number), 0) / max(1, row[f"operations_{phase}"])
         downtime_us += weight * (1 - answered)
-        correct_us += weight * (answered - stale)
+        correct_us += weight * (answered - stale - lost)
         total_us += weight
-    return {**row, A_YEAR.column: downtime_us, WEIGHED: correct_us / total_us}
+    weighted = {WEIGHED: correct_us / total_us} if len(fears) > 1 else {}
+    return {**row, A_YEAR.column: downtime_us, **weighted}

@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from capray.choose.comparison_metrics import correct_answer_share
 from capray.choose.constraints import (
     find_conflicting_constraints,
     is_cap_tradeoff,
@@ -23,10 +24,12 @@ from capray.choose.question import (
     name_candidates,
     parse_settings_to_vary,
 )
+from capray.choose.trials import measure_candidate_trial
 from capray.choose.yearly_cost import add_yearly_cost, validate_frequencies
 from capray.errors import InputError
 from capray.policies import POLICIES
 from capray.scenario.scenario import from_dict
+from capray.simulation.trial import simulate
 
 
 def asked(store: str, fear: str = "crash", **raw: object) -> TuningQuestion:
@@ -264,3 +267,31 @@ def test_what_makes_no_sense_is_refused_in_one_line(ask, said):
     with pytest.raises(InputError) as error:
         ask()
     assert said in str(error.value) and "\n" not in str(error.value)
+
+
+@pytest.mark.parametrize("name", ["slow-disk", "pause"])
+def test_a_named_fault_replaces_the_faults_of_a_file_and_keeps_its_requests(name):
+    late = {"shape": "isolate-leader", "at": "80s", "for": "15s"}
+    raw = {"policy": "etcd", "faults": [late], "requests": [{"at": "90s"}]}
+    scenario = from_dict(apply_fault_profiles(raw, [parse_fault_profile(name)]))
+    assert "partition" not in [fault.kind for fault in scenario.faults]
+    assert scenario.load_us == 90_000_000
+
+
+def test_the_frequency_of_a_single_fault_does_not_change_the_score():
+    row = {"availability_during": 0.5, "availability_during_read": 0.5, "lost_writes": 20}
+    row |= {"operations_during": 100, "operations_during_read": 50}
+    row |= {"availability_during_minority": 1.0}
+    yearly = add_yearly_cost(row, [parse_fault_profile("leader-cut=40s/month")])
+    assert correct_answer_share(yearly) == correct_answer_share(row) == pytest.approx(0.3)
+
+
+def test_lost_writes_count_with_the_frequency_of_their_own_fault():
+    fears = [parse_fault_profile("pause=1s/day"), parse_fault_profile("leader-cut=10s/year")]
+    raw = {"policy": "redis", "nodes": 3, "settings": {"down_after": "2s"}, "workload": {"rate": 3}}
+    scenario = from_dict(apply_fault_profiles(raw, fears))
+    row = measure_candidate_trial(scenario, simulate(scenario))
+    assert row["lost_writes_near_2"] == row["lost_writes"] > 0
+    harmless = add_yearly_cost({**row, "lost_writes_near_2": 0}, fears)
+    cost = correct_answer_share(harmless) - correct_answer_share(add_yearly_cost(row, fears))
+    assert cost == pytest.approx(row["lost_writes"] / row["operations_during_2"] * 10 / 375.25)
