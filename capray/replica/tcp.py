@@ -42,6 +42,7 @@ WHEEL_US = 8**4 * JIFFY_US  # The coarsest granularity, used for delays of 129 s
 RTO_FIRST_US = 200_000
 RTO_MAX_US = 120_000_000
 GIVE_UP_US = 924_600_000
+BEYOND_ANY_TRIAL_US = 1000 * 86_400_000_000  # A scenario's load and timeout are 366 days at most.
 # The kernel drops a closed socket this long after its first retransmission. The value is (2^9 - 1)
 # x TCP_RTO_MIN.
 ORPHAN_US = 102_200_000
@@ -142,6 +143,8 @@ def abandoned_at(sent: int, timeout: int, first: int, boot: int = 0, alone: bool
     """
     first = whole_jiffies(first)
     at = begun = timer_expires_at(sent, first, boot)
+    if timeout > BEYOND_ANY_TRIAL_US:
+        return begun + timeout  # Following the retransmissions would take minutes of CPU time.
     pause = first if alone else 2 * first
     while at - begun < timeout:
         at = timer_expires_at(at, min(pause, timeout - (at - begun)), boot)

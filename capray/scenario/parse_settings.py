@@ -7,7 +7,7 @@ replicas=1,2`. Policies, client libraries and custom faults all use this module.
 from __future__ import annotations
 
 from functools import lru_cache
-from typing import Annotated, Any, cast, get_args, get_origin
+from typing import Annotated, Any, TypeVar, cast, get_args, get_origin
 
 import msgspec
 
@@ -21,6 +21,13 @@ from capray.errors import (
 from capray.replica.messages import Settings
 from capray.replica.replica import Replica
 from capray.replica.validation import describe_accepted_values
+
+# Operators write timeouts such as 10^18 ms to mean "never". A replica sees at most this duration,
+# which is 317 years. No trial reaches it, and 900 times as much still fits the 64-bit times
+# of the compiled event queue and of encoded messages.
+LONGEST_US = 10**16
+BOOLEANS = {"on": True, "yes": True, "off": False, "no": False}
+S = TypeVar("S", bound=msgspec.Struct)
 
 
 @lru_cache(maxsize=256)
@@ -37,6 +44,18 @@ def field_name(struct: type[msgspec.Struct], name: str) -> str:
 def settings_of(policy: type[Replica], given: dict[str, Any]) -> Settings:
     """Parse a policy's settings. Raises InputError for an unknown name or an invalid value."""
     return cast(Settings, parse_settings_struct(policy.Settings, policy.name, given))
+
+
+def cap_durations(settings: S) -> S:
+    """Return the settings with every duration above `LONGEST_US` replaced by that duration."""
+    endless = [
+        name
+        for name in settings.__struct_fields__
+        if name.endswith("_us")
+        and isinstance(us := getattr(settings, name), int)
+        and us > LONGEST_US
+    ]
+    return msgspec.structs.replace(settings, **dict.fromkeys(endless, LONGEST_US))
 
 
 def parse_settings_struct(
@@ -80,7 +99,11 @@ def parse_settings_struct(
 
 
 def _typed(value: Any, kind: Any) -> Any:
-    """Convert the command line's `none` to None or (), and split a list such as `1,2,3`."""
+    """Convert `none` to None or (), convert a word such as `on` to a boolean, and split a list such
+    as `1,2,3`.
+    """
+    if isinstance(value, str) and (kind is bool or bool in get_args(kind)):
+        value = BOOLEANS.get(value.lower(), value)
     many = get_origin(kind) is tuple
     if value == "none" and (many or type(None) in get_args(kind)):
         return () if many else None

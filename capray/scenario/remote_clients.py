@@ -17,7 +17,7 @@ from capray.clients import LIBRARIES, default_library, load_library
 from capray.clients.base import Library
 from capray.errors import describe_failed_checks
 from capray.replica.messages import Settings
-from capray.scenario.parse_settings import fields_of, settings_of
+from capray.scenario.parse_settings import cap_durations, fields_of, settings_of
 from capray.scenario.partition_shapes import Pairs, ResolvedPartition
 
 MOST = 1000
@@ -122,7 +122,7 @@ def build_client_hosts(
     for group in groups:
         library = library_of(group, policy)
         inherited = inherited_settings(library, scenario_settings or {})
-        settings = settings_of(library, inherited | group.settings)
+        settings = cap_durations(settings_of(library, inherited | group.settings))
         stands = OUTSIDE if group.beside is None else group.beside
         beside = SIDES[stands] if isinstance(stands, str) else stands
         servers = group.knows or members

@@ -38,7 +38,7 @@ from capray.scenario.faults import Fault
 from capray.scenario.latency.distributions import AnyDistribution
 from capray.scenario.links import Link, disk_preset, link_preset, load_files, region_names
 from capray.scenario.membership_changes import initial_non_members, unsupported_change_problems
-from capray.scenario.parse_settings import field_name, fields_of, settings_of
+from capray.scenario.parse_settings import cap_durations, field_name, fields_of, settings_of
 from capray.scenario.remote_clients import (
     ClientGroup,
     ClientHost,
@@ -64,6 +64,8 @@ MAX_OPERATIONS = 20_000_000
 MAX_COPIES = 50_000_000  # The limit for writes times replicas, for the same reason.
 MAX_US = 366 * 86_400_000_000  # Even an idle trial has to simulate heartbeats and timers.
 CUT_MODES = ("policy", "drop", "deliver", "hold", "tcp")
+# The key in a scenario's `__dict__` that marks it as validated. A modified copy does not have it.
+_VALIDATED = "_is_validated"
 
 
 class Scenario(
@@ -134,11 +136,21 @@ class Scenario(
     def resolved(self) -> Scenario:
         """Return a validated copy of the scenario, with its presets, files and settings loaded.
 
-        A setting that is accepted but has no effect causes an `InputWarning`.
+        The checks are the same as for a scenario file. A setting that is accepted but has no effect
+        causes an `InputWarning`. The returned scenario is not validated again by a second call.
 
         Raises:
             InputError: A field is invalid.
         """
+        if vars(self).get(_VALIDATED):
+            return self
+        # The constructor of a struct accepts values of any type, whereas `_convert` checks them.
+        untyped = {"settings": self.settings, "transactions": self.transactions}
+        typed = msgspec.structs.replace(self, settings={}, transactions={})
+        return _convert(msgspec.to_builtins(typed, enc_hook=_as_builtin) | untyped)
+
+    def _validated(self) -> Scenario:
+        """Resolve a scenario whose fields are known to have the declared types."""
         used = self.link_used
         link = msgspec.structs.replace(
             used,
@@ -155,6 +167,7 @@ class Scenario(
             raise InputError(message)
         for message in find_contradictions(scenario):
             warn_input(message)
+        vars(scenario)[_VALIDATED] = True
         return scenario
 
     def _settings_to_keep(self) -> dict[str, Any]:
@@ -203,7 +216,7 @@ class Scenario(
             f"a number from 0 to {nodes}",
         )
         yield from describe_failed_checks([members])
-        setting_problems = self.policy_settings.problems(nodes)
+        setting_problems = self._uncapped_settings.problems(nodes)
         # A user's policy may return a string.
         yield from [setting_problems] if isinstance(setting_problems, str) else setting_problems
         yield from transaction_problems(self)
@@ -304,7 +317,14 @@ class Scenario(
         load = f"{self.nodes} nodes x {self.workload.rate:g} per second"
         accepts = f"at most {show_us(most)} (366 days, or {MAX_OPERATIONS:,} operations: {load})"
         ends = self.load_us + self.quiet_us <= most
-        return describe_failed_checks([("duration", show_us(self.load_us), ends, accepts)])
+        deadline_us = self.workload.deadline_us
+        waits = "at most 366 days, because the trial ends one client timeout after its final reads"
+        return describe_failed_checks(
+            [
+                ("duration", show_us(self.load_us), ends, accepts),
+                ("workload.deadline", show_us(deadline_us), deadline_us <= MAX_US, waits),
+            ]
+        )
 
     def _too_many_copies(self) -> list[str]:
         """Return an error message if the trial's replicated writes would use too much memory."""
@@ -325,6 +345,11 @@ class Scenario(
     @cached_property
     def policy_settings(self) -> Settings:
         """The policy's complete settings, including defaults and the link's regions."""
+        return cap_durations(self._uncapped_settings)
+
+    @cached_property
+    def _uncapped_settings(self) -> Settings:
+        """The policy's settings with the user's own durations, which error messages must quote."""
         regions = min(self.nodes, len(self.link_used.regions))
         return settings_of(self.policy_class, self.settings).in_regions(regions)
 
@@ -520,8 +545,10 @@ def _without_defaults(value: Any) -> Any:
         return [_without_defaults(item) for item in value]
     if isinstance(value, dict):
         return {name: _without_defaults(item) for name, item in value.items()}
-    # 75 and 75.0 must give the same digest.
-    return int(value) if isinstance(value, float) and value.is_integer() else value
+    if isinstance(value, float) and value.is_integer():
+        value = int(value)  # 75 and 75.0 must give the same digest.
+    # MessagePack has no integers beyond 64 bits.
+    return str(value) if isinstance(value, int) and not -(2**63) <= value < 2**64 else value
 
 
 # ---- from TOML -----------------------------------------------------------------------------------
@@ -539,12 +566,25 @@ def from_dict(raw: dict[str, Any]) -> Scenario:
             raise invalid_value(
                 f"[{name}]", "one table", f"[[{name}]], with two brackets, above each entry"
             )
+    plain = convert_units({**raw, "transactions": {}})  # These are parsed later, as settings.
+    return _convert({**plain, "transactions": raw.get("transactions", {})})
+
+
+def _convert(plain: dict[str, Any]) -> Scenario:
+    """Build and validate a scenario from plain data whose durations are in microseconds."""
     try:
-        plain = convert_units({**raw, "transactions": {}})  # These are parsed later, as settings.
-        plain["transactions"] = raw.get("transactions", {})
-        return msgspec.convert(plain, Scenario).resolved()
+        return msgspec.convert(plain, Scenario)._validated()
     except msgspec.ValidationError as error:
         raise translate_msgspec_error("scenario", plain, str(error), _KNOWN, _CHOICES) from None
+
+
+def _as_builtin(value: Any) -> Any:
+    """Convert a numpy number or array, or a range, which Python programs often use for fields."""
+    if hasattr(value, "tolist"):
+        return value.tolist()
+    if isinstance(value, range):
+        return list(value)
+    raise invalid_value("scenario", value, "numbers, text, lists, dicts and capray's own classes")
 
 
 _PARTS: dict[str, type[msgspec.Struct]] = {
