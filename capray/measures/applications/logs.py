@@ -31,7 +31,8 @@ from itertools import accumulate, pairwise
 
 from capray.checkers.append_only_logs import LOST, TWICE, Partition
 from capray.checkers.verdict import NEVER_US, end_of
-from capray.measures.consistency.lost_writes import lost_by_side, lost_write_time_us
+from capray.measures.consistency.loss_periods import lost_write_time_us
+from capray.measures.consistency.lost_writes import lost_by_side
 from capray.measures.consistency.stale_by_write_order import stale_by_version_columns
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData

@@ -16,11 +16,13 @@ integers. Long trials use a multiple of that interval to stay within `MOST_SAMPL
 divergence_area: The fraction of pairs of live replicas that differ, integrated over the trial, in
     seconds. Writes younger than 0.2 s are ignored. It is null if replica versions are unknown or no
     key has two live replicas.
-divergence_final: The fraction of pairs of live replicas that still differ at the end of the trial.
-    It is null if replica versions are unknown or no key has two live replicas.
+divergence_final: The fraction of pairs of live replicas that still differ at the end of the trial,
+    even after any repair that the final reads triggered. It is null if replica versions are unknown
+    or no key has two live replicas.
 convergence: The time from the end of the last fault until every live replica has each key's newest
-    surviving write that was acknowledged by then, or a later write, in microseconds. It is null if
-    replica versions are unknown, a fault never ends, or the trial ends first.
+    surviving write that was acknowledged by then, or a later write, in microseconds. Only the time
+    before the final reads counts, because those reads can trigger read repair. It is null if replica
+    versions are unknown, a fault never ends, or the replicas had not converged by then.
 """
 
 from __future__ import annotations
@@ -46,7 +48,9 @@ DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("divergence_area", "V", how="count", line="divergence (fraction x seconds)"),
     Definition("divergence_final", "V"),
-    Definition("convergence", "V", how="us", line="convergence after healing"),
+    Definition(
+        "convergence", "V", how="us", line="convergence after healing", never="never converged"
+    ),
 )
 # Replication that finishes within this time does not count as divergence. The value is above the
 # round-trip times of the network presets and equals TCP's minimum retransmission timeout.
@@ -57,10 +61,11 @@ MOST_SAMPLES = 2_000
 
 def measure(seen: TrialData) -> Row:
     """Return the divergence and convergence columns of a trial."""
-    end = seen.record.end
+    end, ops = seen.record.end, seen.history
+    final_reads_us = int(ops.invoke[ops.final].min(initial=NEVER_US))
     return {
         **divergence_columns(seen.keys, seen.calendar, end),
-        **convergence_columns(seen.keys, seen.calendar, end, seen.kept),
+        **convergence_columns(seen.keys, seen.calendar, end, seen.kept, final_reads_us),
     }
 
 
@@ -235,10 +240,13 @@ def _by_cover(holdings: KeyVersions, at: list[int], up: Flags, grace_us: int) ->
 def converged_at(found: KeyVersions, kept: set[int], live: list[int], heal: int) -> int | None:
     """Return when all live replicas of a key had the newest write acknowledged before `heal`.
 
-    A write that supersedes that write also counts, and lost writes are ignored. The result is
-    `heal` if the replicas had already converged or there was no such write. It is None if they had
-    not converged by the end of the trial.
+    A write that supersedes that write also counts, unless it is lost. A replica has not converged
+    while its newest version is a lost write, as on a deposed leader. The result is `heal` if the
+    replicas had already converged, and None if they had not converged by the end of the trial.
     """
+    lost = {write for write, acked in enumerate(found.acked) if acked is not None} - kept
+    if any(lost.intersection(found.on[node].newest) for node in live if node in found.on):
+        return None
     due = [
         write
         for write, acked in enumerate(found.acked)
@@ -255,11 +263,13 @@ def converged_at(found: KeyVersions, kept: set[int], live: list[int], heal: int)
         ]
     else:
         target = max([found.rank[write] for write in due])
-        steps = [_reached(found, node, target) for node in live]
+        steps = [_reached(found, node, target, lost) for node in live]
     return _settled(steps, heal)
 
 
-def _reached(holdings: KeyVersions, node: int, target: int) -> list[tuple[int, bool]]:
+def _reached(
+    holdings: KeyVersions, node: int, target: int, lost: set[int]
+) -> list[tuple[int, bool]]:
     """Return pairs of a time and whether the replica has reached rank `target` from then on.
 
     A write that the replica purged together with a tombstone still counts as held.
@@ -267,7 +277,7 @@ def _reached(holdings: KeyVersions, node: int, target: int) -> list[tuple[int, b
     deltas: dict[int, int] = {}
     purged = holdings.purged.get(node, ())
     for write, start, end in holdings.held.get(node, ()):
-        if holdings.rank[write] >= target:
+        if holdings.rank[write] >= target and write not in lost:
             deltas[start] = deltas.get(start, 0) + 1
             if end != NEVER_US and write not in purged:
                 deltas[end] = deltas.get(end, 0) - 1
@@ -297,11 +307,13 @@ def convergence_columns(
     calendar: FaultTimeline,
     end: int,
     kept: Mapping[str, set[int]] | None = None,
+    final_reads_us: int = NEVER_US,
 ) -> Row:
     """Return the columns `convergence_us` and `convergence_censored`.
 
-    If the trial ended before the replicas converged, the time is None and the flag is true. Both
-    are None if replica versions are unknown, there is no fault, or a fault outlasts the trial.
+    If the replicas had not converged when the trial ended, or when the final reads began at
+    `final_reads_us`, the time is None and the flag is true. Both are None if replica versions are
+    unknown, there is no fault, or a fault outlasts the trial.
     `kept` gives the surviving writes of each key. By default, these are the writes that any live
     replica keeps.
     """
@@ -319,7 +331,7 @@ def convergence_columns(
         )
         for key, holdings in keys.items()
     ]
-    known = [at for at in times if at is not None]
+    known = [at for at in times if at is not None and (at == heal or at < final_reads_us)]
     censored = len(known) < len(times)
     return {
         "convergence_us": None if censored or not times else max(known) - heal,

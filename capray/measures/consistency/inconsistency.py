@@ -8,8 +8,8 @@ of the workload and would dominate a trial with many keys. `stale_reads_final` c
 reads that were still stale after the quiet period.
 
 linearizable: The verdict of the linearizability checker, which is `valid`, `invalid`, or `unknown`
-    if the search budget ran out. It is null if the operations are not those of a register, counter
-    or set. [Herlihy & Wing 1990; Gibbons & Korach 1997]
+    if the search budget ran out or no operation succeeded. It is null if the operations are not
+    those of a register, counter or set. [Herlihy & Wing 1990; Gibbons & Korach 1997]
 stale_reads: The number of successful reads that returned a value that an acknowledged write had
     overwritten before the read began. An empty read is attributed to the latest possible delete.
     The final reads are left out, and `stale_reads_final` counts those. It is null without reads or
@@ -189,14 +189,20 @@ def measure_inconsistency(
 
 
 def measure(seen: TrialData) -> Row:
-    """Return the inconsistency columns that can be computed from the client history alone.
+    """Return the inconsistency columns that can be computed from the client history alone."""
+    row = _by_search(seen) if seen.clusters is None else _by_clusters(seen)
+    if row["linearizable"] == "valid" and not seen.history.said_ok.any():
+        row["linearizable"] = "unknown"  # No response could have shown a violation.
+    return row
 
-    If written values are unique and the history is linearizable, the remaining checks are skipped
-    where possible. Every stale read, lost write or session violation would involve a read of an
-    overwritten value, which linearizability rules out.
+
+def _by_clusters(seen: TrialData) -> Row:
+    """Return the inconsistency columns of a history of reads and writes with unique values.
+
+    If the history is linearizable, the remaining checks are skipped where possible. Every stale
+    read, lost write or session violation would involve a read of an overwritten value, which
+    linearizability rules out.
     """
-    if seen.clusters is None:
-        return _by_search(seen)
     ops, gamma, stale = seen.history, seen.gamma_us, seen.stale or []
     row: Row = {
         "linearizable": "valid" if gamma == 0 else "invalid",

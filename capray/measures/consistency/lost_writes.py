@@ -2,10 +2,9 @@
 
 The metrics are computed from the versions that replicas applied, with these rules:
 
-- A write survives if a client could still read it, or a write that replaced it, from the replicas
-  that serve at the end (capray.measures.inputs.surviving_writes). Those replicas keep every version
-  that they hold, including `late` versions. They also keep every write that those versions
-  transitively replaced on a replica that did not discard the write.
+- A write survives if the cluster that serves at the end holds it, or a write that replaced it
+  (capray.measures.inputs.surviving_writes). A copy on a deposed leader does not count. The serving
+  replicas keep every version that they hold, including `late` versions.
 - A replica that received only the successor of a write has also seen that write, if the successor
   replaced it on the replica that first applied the successor.
 - Two writes conflict if each was applied somewhere before its acknowledgement, and no replica that
@@ -14,18 +13,20 @@ The metrics are computed from the versions that replicas applied, with these rul
 - Commuting updates (counter increments, set additions) are merged, so two such updates conflict
   only if exactly one was lost.
 
-lost_writes: The number of acknowledged writes that were lost, which means that neither the write
-    nor a write that replaced it could be read at the end of the trial. Deletes are not counted. For
-    a log, it is the number of acknowledged records missing at the end. It is null if the final
-    state of the replicas is unknown. [Jepsen]
+lost_writes: The number of acknowledged writes that were lost, which means that the cluster that
+    serves at the end has neither the write nor a write that replaced it. In a split brain, the
+    leader that was promoted last serves, so a copy on a deposed leader does not count. A successful
+    compare-and-set counts as a write, and a delete does not. For a log, it is the number of
+    acknowledged records missing at the end. It is null if the final state of the replicas is
+    unknown. [Jepsen]
 lost_writes_during: The number of lost writes that were scheduled during the faults, overall and by
     side. It is null if no write was scheduled there or `lost_writes` is null.
-lost_write_time: The length of time in which writes were acknowledged and then lost (the achieved
-    RPO), in microseconds. It runs from the start of the first lost write to the acknowledgement of
-    the last. The time between two lost writes is excluded if a new fault started or the affected
-    nodes stopped acknowledging writes in between. The value can exceed the length of a partition,
-    because an old leader may keep acknowledging writes after the partition heals. It is null if
-    `lost_writes` is null.
+lost_write_time: The length of time in which the writes of some client were acknowledged and then
+    lost (the achieved RPO), in microseconds. It runs from the start of the first lost write to the
+    acknowledgement of the last. A client's loss pauses if one of its own writes fails or survives,
+    but the writes of other clients never interrupt it. The time between two separate faults is
+    excluded. The value can exceed the length of a partition, because an old leader may keep
+    acknowledging writes after the partition heals. It is null if `lost_writes` is null.
 never_visible_writes: The number of acknowledged writes that were stored but could never be read,
     because they were ordered before an existing value, for example by a slow clock. It is null if
     replica versions are unknown.
@@ -36,18 +37,17 @@ conflicts: The number of pairs of acknowledged writes to one key where neither w
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import combinations_with_replacement, pairwise
 
 import numpy as np
 
-from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US
+from capray.measures.consistency.loss_periods import lost_write_time_us
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, Times
 from capray.measures.inputs.phases import FaultTimeline, metric_column_name
-from capray.measures.inputs.replica_version_intervals import KeyVersions
+from capray.measures.inputs.replica_version_intervals import WRITES, KeyVersions, written_value
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import Row
 from capray.record.record import Record
@@ -69,36 +69,6 @@ def measure(seen: TrialData) -> Row:
     lost = None if row["lost_writes"] is None else lost_operations(seen)
     time_us = None if lost is None else lost_write_time_us(seen, lost)
     return {**row, **lost_by_side(seen, lost), "lost_write_time_us": time_us}
-
-
-def lost_write_time_us(seen: TrialData, lost: Sequence[int]) -> int:
-    """Return the length of time in which writes were acknowledged and then lost.
-
-    `lost` holds the positions of the lost writes in the history. The time between two consecutive
-    lost writes counts unless a fault started or a write outage occurred in between. An outage shows
-    as an unacknowledged write to a node and key that also lost a write. Failures elsewhere, such as
-    on the other side of a partition, do not interrupt the loss.
-    """
-    if not lost:
-        return 0
-    writes = sorted((seen.history[position] for position in lost), key=lambda op: op.invoke)
-    # A remote client that reaches no server records no node.
-    targets = {(node, op.key) for op in writes for node in (op.node, None)}
-    interruptions = [fault.at for fault in seen.calendar.faults]
-    for position in np.flatnonzero(seen.history.of["write"] & ~seen.history.said_ok).tolist():
-        op = seen.history[position]
-        if (op.node, op.key) in targets:
-            interruptions.append(op.invoke)
-    interruptions.sort()
-    total = counted_until = 0
-    previous_period = -1
-    for op in writes:
-        period = bisect_right(interruptions, op.invoke)
-        start = counted_until if period == previous_period else max(op.invoke, counted_until)
-        counted_until = max(start, op.complete or op.invoke)
-        total += counted_until - start
-        previous_period = period
-    return total
 
 
 def measure_acknowledged_writes(
@@ -164,10 +134,10 @@ def lost_operations(seen: TrialData) -> list[int]:
     return [
         i
         for i, op in enumerate(seen.history)
-        if op.f == "write"
+        if op.f in WRITES
         and op.type == "ok"
         and op.key in keys
-        and (op.key, keys[op.key].number[canonical(op.value)]) in lost
+        and (op.key, keys[op.key].number[written_value(op)]) in lost
     ]
 
 

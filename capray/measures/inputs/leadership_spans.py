@@ -7,12 +7,13 @@ reach a majority.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 
 from capray.measures.inputs.phases import CRASHES, fault_spans_by_node
 from capray.record.record import Record
 
 LEADER = "leader"
+STOPPED = "down"  # the role that a policy announces while its server process is not running
 
 
 def leadership_spans(record: Record, node: int | None = None) -> Iterator[tuple[int, int, int]]:
@@ -44,3 +45,31 @@ def leaders_at(record: Record, at_us: int) -> list[int]:
     several.
     """
     return [node for begins, ends, node in leadership_spans(record) if begins <= at_us < ends]
+
+
+def promotions(record: Record) -> list[tuple[int, int]]:
+    """Return the time and the node of each promotion to leader, in order of time.
+
+    A leader that restarts and leads again without having had another role is not promoted. It may
+    have been replaced while it was down, and merely not know that.
+    """
+    previous_role: dict[int, str] = {}
+    promoted = []
+    for at, node, role in sorted(record.roles or (), key=lambda change: change[0]):
+        if role == LEADER and previous_role.get(node) != LEADER:
+            promoted.append((at, node))
+        if role != STOPPED:
+            previous_role[node] = role
+    return promoted
+
+
+def newest_leader_at(record: Record, at_us: int, among: Container[int] | None = None) -> int | None:
+    """Return the leader at `at_us` that was promoted last, or None if no node leads.
+
+    If `among` is given, only those nodes are considered.
+    """
+    leaders = [node for node in leaders_at(record, at_us) if among is None or node in among]
+    if len(leaders) < 2:
+        return next(iter(leaders), None)
+    rank = {node: i for i, (at, node) in enumerate(promotions(record)) if at <= at_us}
+    return max(leaders, key=rank.__getitem__)

@@ -1,21 +1,21 @@
-"""Determine which writes survive a trial, from the replicas that still serve reads at its end.
+"""Determine which writes the cluster that serves at the end of a trial still has.
 
-- If there are live leaders at the end, those leaders serve. Another replica also serves a key if a
-  last read of the key returned that replica's newest value, as with a standby that answers reads.
-- If there is no leader, as in a leaderless database, every live replica serves.
+- If a leader is up at the end, its data is the cluster's data. In a split brain, this is the leader
+  that was promoted last, because the other leaders were deposed and an operator must rebuild them.
+- If the database has no leaders, every live replica serves.
+- If the database has leaders but none is up, any live replica may become the next leader. A write
+  still counts as lost if the last leader accepted writes without ever having had that write.
 
-A live replica that serves no client may hold a diverged branch that a deposed leader wrote. A write
-that exists only in such a branch is lost, although a replica still stores it.
+A write that exists only on a deposed leader, or on the replicas that still follow it, is therefore
+lost, although those nodes store it and may even return it to their clients.
 """
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Mapping
 
-from capray.checkers.value_equality import canonical
-from capray.measures.consistency.staleness import last_reads
 from capray.measures.inputs.history_columns import HistoryColumns
-from capray.measures.inputs.leadership_spans import leaders_at
+from capray.measures.inputs.leadership_spans import newest_leader_at, promotions
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.record.record import Record
@@ -31,33 +31,40 @@ def surviving_writes(
     replaced at the end of the trial.
     """
     up = calendar.up_at(record.end)
-    leaders = up.intersection(leaders_at(record, record.end - 1))
-    if not leaders:
-        return {key: holdings.kept(up) for key, holdings in keys.items()}
-    answers = _last_answers(history)
+    leader = newest_leader_at(record, record.end - 1, among=up)
+    if leader is not None:
+        return {key: _kept_by(holdings, leader, up) for key, holdings in keys.items()}
+    last = _last_writing_leader(record, keys)
     return {
-        key: holdings.kept(leaders | _shown_by(holdings, up - leaders, answers.get(key, set())))
+        key: holdings.kept(up) & holdings.ever_had(last)
+        if last is not None and last in holdings.replicas
+        else holdings.kept(up)
         for key, holdings in keys.items()
     }
 
 
-def _last_answers(history: HistoryColumns) -> dict[str | None, set[Hashable]]:
-    """Return the values that the last reads of each key returned."""
-    answers: dict[str | None, set[Hashable]] = {}
-    for position in last_reads(history):
-        read = history[position]
-        siblings = read.result if isinstance(read.result, (list, tuple)) else [read.result]
-        answers.setdefault(read.key, set()).update(map(canonical, siblings))
-    return answers
+def _kept_by(holdings: KeyVersions, leader: int, up: frozenset[int]) -> set[int]:
+    """Return the surviving writes of a key. The leader decides only if it is one of its replicas."""
+    is_replica = leader in holdings.replicas or leader in holdings.on
+    return holdings.kept_by_leader(leader) if is_replica else holdings.kept(up)
 
 
-def _shown_by(
-    holdings: KeyVersions, replicas: frozenset[int], answers: set[Hashable]
-) -> frozenset[int]:
-    """Return those `replicas` that have one of the values in `answers` as a newest version."""
-    shown = {holdings.number[value] for value in answers if value in holdings.number}
-    return frozenset(
-        node
-        for node in replicas
-        if node in holdings.on and not shown.isdisjoint(holdings.on[node].newest)
+def _last_writing_leader(record: Record, keys: Mapping[str, KeyVersions]) -> int | None:
+    """Return the last leader that was the first to apply a write after its promotion, or None.
+
+    A new leader of a consensus protocol may not have applied its predecessor's last writes yet. It
+    has done so when it applies a write of its own, so only then does its data prove a loss.
+    """
+    promoted = promotions(record)
+    if len({node for _, node in promoted}) < 2:
+        return None
+    last_write_us: dict[int, int] = {}
+    for holdings in keys.values():
+        nodes = list(holdings.on)
+        for write, column in holdings.origins:
+            if holdings.acked[write] is not None:
+                node = nodes[column]
+                last_write_us[node] = max(last_write_us.get(node, -1), holdings.born[write])
+    return next(
+        (node for at, node in reversed(promoted) if last_write_us.get(node, -1) >= at), None
     )

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from capray.measures.inputs.leadership_spans import leaders_at, leadership_spans
+from capray.measures.inputs.leadership_spans import leadership_spans, newest_leader_at
 from capray.measures.inputs.replica_version_intervals import restarts_of
 from capray.record.record import Operation, Record, Version
 
@@ -73,13 +73,13 @@ def ledger_at(record: Record, node: int, at_us: int) -> ServerLedger:
 def primary_at(record: Record, at_us: int) -> int:
     """Return the server whose ledger is authoritative at time `at_us`.
 
-    Among the current primaries, this is the server that was promoted for the first time most
-    recently. Without a current primary, it is the last server that was promoted, or node 0 if no
+    Among the current primaries, this is the server that was promoted last, as for lost writes.
+    Without a current primary, it is the last server that was promoted, or node 0 if no
     server has been a primary yet.
     """
     led = [node for begins, _, node in sorted(leadership_spans(record)) if begins <= at_us]
-    now = leaders_at(record, min(at_us, record.end - 1))
-    return max(now, key=led.index) if now else led[-1] if led else 0
+    now = newest_leader_at(record, min(at_us, record.end - 1))
+    return now if now is not None else led[-1] if led else 0
 
 
 def final_ledger(record: Record) -> ServerLedger:

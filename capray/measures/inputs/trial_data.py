@@ -84,7 +84,8 @@ class TrialData:
         asked = functions if self.from_boot else functions & {"poll"}
         if not asked or not functions <= LOG:
             return None  # a list-append workload, for example, is not a log
-        was_read = self.history.final.any()
+        final = self.history.final
+        was_read = final.any() and self.history.said_ok[final].all()
         known = self._record is not None and self._record.versions and not was_read
         return partitions(self.history, logs_at_end(self.record) if known else {})
 

@@ -29,6 +29,7 @@ from capray.checkers.verdict import NEVER_US
 from capray.measures.consistency.lost_writes import lost_operations
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.phases import FAILED_KINDS, Span, fault_spans_by_node
+from capray.measures.inputs.replica_version_intervals import written_value
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import Row
 from capray.record.record import Record
@@ -37,7 +38,9 @@ DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("spare_members", "C", how="count", line="further failures tolerated"),
     Definition("no_quorum", "C", how="us", line="time without a quorum"),
-    Definition("newcomer", "C", how="us", line="catch-up time of a joining node"),
+    Definition(
+        "newcomer", "C", how="us", line="catch-up time of a joining node", never="never caught up"
+    ),
     Definition("moved_bytes", "C", how="count", line="bytes streamed to joining nodes"),
     Definition(
         "forgotten_writes", "C", how="count", line="acknowledged writes lost with a wiped disk"
@@ -97,7 +100,7 @@ def forgotten_writes(seen: TrialData) -> int | None:
         if version.at <= wiped.get(version.node, -1)
     }
     lost = (seen.history[i] for i in lost_operations(seen))
-    return sum((op.key, canonical(op.value)) in held for op in lost)
+    return sum((op.key, written_value(op)) in held for op in lost)
 
 
 def membership_timeline(record: Record) -> list[MembershipState]:

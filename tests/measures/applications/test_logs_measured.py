@@ -73,8 +73,14 @@ def test_a_poll_that_returns_an_already_replaced_record_is_a_stale_read() -> Non
 
 
 def test_the_time_between_two_faults_does_not_count_as_seconds_of_writes_lost() -> None:
+    first = FaultWindow(kind="partition", at=CUT.at, until=int(3.2 * S), groups=CUT.groups)
     second = FaultWindow(kind="partition", at=int(3.5 * S), until=8 * S, groups=CUT.groups)
-    assert measure_history(history(), [CUT, second])["lost_write_time_us"] == 2000
+    assert measure_history(history(), [first, second])["lost_write_time_us"] == 2000
+
+
+def test_a_further_fault_does_not_interrupt_a_loss_that_continues() -> None:
+    second = FaultWindow(kind="partition", at=int(3.5 * S), until=8 * S, groups=CUT.groups)
+    assert measure_history(history(), [CUT, second])["lost_write_time_us"] == S + 1000
 
 
 @pytest.mark.parametrize(("node", "expected_us"), [(0, 2000), (1, S + 1000)])

@@ -1,4 +1,4 @@
-"""Which writes are kept: those that a client could still read from who serves at the end."""
+"""A write is kept only if the cluster that serves at the end of the trial has it."""
 
 from __future__ import annotations
 
@@ -38,13 +38,31 @@ def last(result: Any, node: int) -> Operation:
     [
         ("a store without leaders: everybody", None, [last(4, 0)], 0),
         ("the second leader", [FIRST_LED, (5 * S, 0, "down"), (6 * S, 1, "leader")], [], 2),
-        ("both leaders, each its side", [FIRST_LED, (6 * S, 1, "leader")], [], 0),
+        ("the newer of two leaders", [FIRST_LED, (6 * S, 1, "leader")], [], 2),
+        (
+            "the newer leader, although the deposed leader restarted later",
+            [FIRST_LED, (2 * S, 0, "down"), (3 * S, 1, "leader"), (9 * S, 0, "leader")],
+            [],
+            2,
+        ),
+        (
+            "the first leader, which was elected again",
+            [FIRST_LED, (3 * S, 1, "leader"), (5 * S, 0, "follower"), (6 * S, 0, "leader")],
+            [],
+            1,
+        ),
+        (
+            "nobody, after the second leader has written without the first leader's branch",
+            [FIRST_LED, (3 * S, 1, "leader"), (5 * S, 0, "down"), (9 * S, 1, "follower")],
+            [],
+            2,
+        ),
         ("nobody leads: what is up may be read again", [FIRST_LED, (5 * S, 0, "down")], [], 0),
         (
             "a leader, and a standby that shows its branch",
             [FIRST_LED, (5 * S, 0, "follower"), (6 * S, 1, "leader")],
             [last(3, 0), last(4, 1)],
-            0,
+            2,
         ),
         (
             "a leader, whom the branch's clients ask too",
@@ -54,7 +72,7 @@ def last(result: Any, node: int) -> Operation:
         ),
     ],
 )
-def test_a_write_is_kept_where_somebody_could_read_it(
+def test_a_write_is_lost_unless_the_serving_cluster_has_it(
     who_serves: str, roles: list[Any] | None, reads: list[Operation], lost: int
 ) -> None:
     trial = record([*STORY, *reads], BRANCH + OTHERS)

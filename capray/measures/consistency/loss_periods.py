@@ -1,0 +1,101 @@
+"""Find the periods in which writes were acknowledged and then lost, whose length is the RPO.
+
+The time between two consecutive lost writes belongs to such a period unless the history shows that
+the loss paused. The lost writes are examined in three sequences, and the periods are united:
+
+- The writes of each client. No failure of another client can interrupt this sequence.
+- The writes of each client to one shard, which is a log or a set of keys with the same replicas. A
+  client can lose all writes to one shard while its writes to other shards fail or survive.
+- The writes of all clients together, because many slow clients may each lose only a single write.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Hashable, Iterable, Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+import numpy as np
+
+from capray.measures.inputs.phases import Span
+from capray.measures.inputs.trial_data import TrialData
+from capray.record.record import Operation
+
+Route = tuple[Hashable, Hashable]  # a client, and the shard to which it writes
+
+
+class LostWrite(NamedTuple):
+    """An acknowledged write that was lost, with its times in microseconds."""
+
+    invoked_us: int
+    acknowledged_us: int
+    route: Route
+
+
+def lost_write_time_us(seen: TrialData, lost: Sequence[int]) -> int:
+    """Return the length of time in which the writes of some client were being lost.
+
+    `lost` holds the positions of the lost writes in the history.
+    """
+    if not lost:
+        return 0
+    lost_positions = set(lost)
+    writes: list[LostWrite] = []
+    not_lost_us: dict[Route, list[int]] = defaultdict(list)
+    for position in np.flatnonzero(seen.history.of["write"]).tolist():
+        op = seen.history[position]
+        if position in lost_positions:
+            writes.append(LostWrite(op.invoke, op.complete or op.invoke, _route_of(op, seen)))
+        elif op.f != "delete" or op.type != "ok":  # Whether a delete was lost is not known.
+            not_lost_us[_route_of(op, seen)].append(op.invoke)
+    writes.sort(key=lambda write: write.invoked_us)
+    for times in not_lost_us.values():
+        times.sort()
+    starts = sorted(fault.at for fault in seen.calendar.faults)
+    ends = sorted(fault.until for fault in seen.calendar.faults if fault.until is not None)
+
+    def paused(first: LostWrite, second: LostWrite) -> bool:
+        between = first.invoked_us, second.invoked_us
+        if _any_within(starts, between) and _any_within(ends, between):
+            return True  # The two writes were lost to different faults.
+        return any(_any_within(not_lost_us[write.route], between) for write in (first, second))
+
+    periods = [(write.invoked_us, write.acknowledged_us) for write in writes]
+    for sequence in _sequences(writes):
+        periods += [(a.invoked_us, b.invoked_us) for a, b in pairwise(sequence) if not paused(a, b)]
+    return _covered_us(periods)
+
+
+def _route_of(op: Operation, seen: TrialData) -> Route:
+    """Return the client that sent a write, and the shard that the write's key belongs to."""
+    # A remote client keeps its session when it moves to another server.
+    client = ("node", op.node) if op.session is None else ("session", op.session)
+    is_log = seen.logs is not None
+    return client, op.key if is_log else seen.record.placement.get(op.key or "")
+
+
+def _sequences(writes: list[LostWrite]) -> list[list[LostWrite]]:
+    """Return all lost writes, those of each client, and those of each client to each shard."""
+    by_client: dict[Hashable, list[LostWrite]] = defaultdict(list)
+    by_route: dict[Route, list[LostWrite]] = defaultdict(list)
+    for write in writes:
+        by_client[write.route[0]].append(write)
+        by_route[write.route].append(write)
+    return [writes, *by_client.values(), *by_route.values()]
+
+
+def _any_within(times: Sequence[int], span: Span) -> bool:
+    """Return whether any of the sorted `times` lies strictly inside `span`."""
+    return bisect_right(times, span[0]) < bisect_left(times, span[1])
+
+
+def _covered_us(periods: Iterable[Span]) -> int:
+    """Return the total length of the union of `periods`."""
+    total, counted_until = 0, None
+    for start, end in sorted(periods):
+        start = start if counted_until is None else max(start, counted_until)
+        counted_until = max(start, end)
+        total += counted_until - start
+    return total
