@@ -15,8 +15,8 @@ from capray.configs.parsing.embedded import parse_client_code
 from capray.configs.parsing.line_files import parse_lines
 from capray.configs.parsing.loader import Loader
 from capray.configs.parsing.yaml_files import InvalidYaml, load_documents, looks_like_yaml, scalars
-from capray.configs.products import product_by_name, product_of_file
-from capray.policies.common.render_config_files import FILES, config_keys
+from capray.configs.products import PRODUCTS, product_by_name, product_of_file
+from capray.policies.common.render_config_files import config_keys
 
 _YAML_NAME = re.compile(r"(?i)\.ya?ml\b")
 _CODE_NAME = re.compile(r"(?i)\.(?:js|cql)\b")
@@ -82,7 +82,7 @@ def _match_whole_lines(text: str) -> list[Entry]:
     policy as its parent.
     """
     entries = []
-    for policy in FILES:
+    for policy in PRODUCTS:
         for key in config_keys(policy):
             if not key.name:
                 pattern = r"(\w+)".join(map(re.escape, re.split(r"\{\w*\}", key.line.template)))

@@ -1,0 +1,37 @@
+"""The configuration lines of Cassandra for each of the policy's settings."""
+
+from __future__ import annotations
+
+from capray.policies.common.render_config_files import Files, Line
+
+
+def _cassandra_duration(name: str) -> Line:
+    """Return the line of a duration whose name ended in `_in_ms` before Cassandra 4.1."""
+    return Line(f"{name}: {{ms}}ms", (f"{name}_in_ms",))
+
+
+FILES: Files = {
+    "cassandra.yaml": {
+        "hinted_handoff": "hinted_handoff_enabled: {}",
+        "max_hint_window": _cassandra_duration("max_hint_window"),
+        "read_request_timeout": _cassandra_duration("read_request_timeout"),
+        "write_request_timeout": _cassandra_duration("write_request_timeout"),
+        "cas_contention_timeout": _cassandra_duration("cas_contention_timeout"),
+        "hints_flush_period": _cassandra_duration("hints_flush_period"),
+        "internode_timeout": Line("internode_timeout: {}", ("cross_node_timeout",)),
+        "endpoint_snitch=simple": Line("endpoint_snitch: SimpleSnitch", ("snitch",)),
+        "endpoint_snitch=gossiping_property_file": ("endpoint_snitch: GossipingPropertyFileSnitch"),
+        "dynamic_snitch": "dynamic_snitch: {}",
+        "phi_convict_threshold": "phi_convict_threshold: {}",
+        "commitlog_sync": "commitlog_sync: {}",
+        "commitlog_sync_period": _cassandra_duration("commitlog_sync_period"),
+    },
+    "cqlsh": {
+        "replication_factor": "-- in ALTER KEYSPACE, for each data centre:\n"
+        "'replication_factor': {}",
+        "gc_grace": "ALTER TABLE t WITH gc_grace_seconds = {s};",
+        "write_consistency=SERIAL": "UPDATE ... IF ...;  -- for writes",
+        "write_consistency": "CONSISTENCY {};  -- for writes",
+        "read_consistency": "CONSISTENCY {};  -- for reads",
+    },
+}

@@ -1,0 +1,28 @@
+"""The configuration lines of Redis and Sentinel for each of the policy's settings."""
+
+from __future__ import annotations
+
+from capray.policies.common.render_config_files import Files, Line
+
+FILES: Files = {
+    "redis.conf": {
+        "min_replicas_to_write": Line("min-replicas-to-write {}", ("min-slaves-to-write",)),
+        "min_replicas_max_lag": Line("min-replicas-max-lag {s}", ("min-slaves-max-lag",)),
+        "repl_timeout": "repl-timeout {s}",
+        "repl_backlog_size": "repl-backlog-size {}",
+        "repl_ping_replica_period": Line(
+            "repl-ping-replica-period {s}", ("repl-ping-slave-period",)
+        ),
+        "repl_diskless_sync_delay": "repl-diskless-sync-delay {s}",
+        "appendonly=no": Line("appendonly no", ("aof_enabled",), {"true": "everysec"}),
+        "appendonly": Line("appendonly yes\nappendfsync {}", needs="appendonly"),
+    },
+    "sentinel.conf": {
+        "quorum": Line("sentinel monitor mymaster HOST 6379 {}", ("quorum",)),
+        "down_after": Line(
+            "sentinel down-after-milliseconds mymaster {ms}", ("SENTINEL_DOWN_AFTER",)
+        ),
+        "failover_timeout": Line("sentinel failover-timeout mymaster {ms}", ("SENTINEL_FAILOVER",)),
+        "parallel_syncs": "sentinel parallel-syncs mymaster {}",
+    },
+}

@@ -1,0 +1,19 @@
+"""The configuration lines of ZooKeeper for each of the policy's settings."""
+
+from __future__ import annotations
+
+from capray.policies.common.render_config_files import Files
+
+FILES: Files = {
+    "zoo.cfg": {
+        "tick_time": "tickTime={ms}",
+        "init_limit": "initLimit={}",
+        "sync_limit": "syncLimit={}",
+        "reconfig_enabled": "reconfigEnabled={}",
+        "connection_timeout": "cnxTimeout={ms}",
+    },
+    "your program": {
+        "read_mode=sync": "sync(path) before each read",
+        "session_timeout": "sessionTimeout = {ms}",
+    },
+}
