@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.clients import LIBRARIES, default_library, load_library
+from capray.clients import default_library, load_library
 from capray.clients.base import Library
 from capray.errors import describe_failed_checks
 from capray.replica.messages import Settings
@@ -96,7 +96,7 @@ def inherited_settings(library: type[Library], given: Mapping[str, Any]) -> dict
     library also does not inherit the names in NOT_INHERITED.
     """
     fields = fields_of(library.Settings)
-    is_built_in = f"{library.__module__}:{library.__name__}" in LIBRARIES.values()
+    is_built_in = library.__module__.startswith("capray.")
     inherited = {}
     for name, value in given.items():
         is_homonym = is_built_in and name in NOT_INHERITED

@@ -91,6 +91,8 @@ class Scenario(
             all nodes are members except those that a fault adds later.
         link: The network latency, as the name of a preset or a `Link`.
         disk: The duration of a disk sync, as the name of a preset or a distribution.
+        torn_writes: Whether a host crash keeps a random number of the oldest records that are not
+            yet synced, instead of none of them. The records of one sync can then survive in part.
         workload: The requests that the clients generate.
         faults: The fault schedule.
         requests: Additional requests at fixed times.
@@ -132,6 +134,7 @@ class Scenario(
     clients: tuple[ClientGroup, ...] = ()
     # capray/clients/transactions/settings.py defines these settings.
     transactions: dict[str, Any] = {}
+    torn_writes: bool = False
 
     def resolved(self) -> Scenario:
         """Return a validated copy of the scenario, with its presets, files and settings loaded.
