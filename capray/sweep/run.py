@@ -279,6 +279,8 @@ class Stage:
         scenarios = [scenario_of(sweep, point, first) for point in chosen]
         for seed in range(first, first + seeds):
             for point, scenario in zip(chosen, scenarios):
+                if not point.has_seed(seed - sweep.first_seed):
+                    continue
                 if point.duration in FIELD_DURATIONS:
                     scenario = scenario_of(sweep, point, seed)
                 number = numbers.setdefault((scenario.digest(), seed), len(self.jobs))
@@ -324,7 +326,8 @@ class _Run:
         while True:
             self.stage(stage, engine)
             seeds = stage.first + stage.seeds - first
-            left = [point for point in stage.points if until and not self.narrow(point, seeds)]
+            growing = [point for point in stage.points if until and point.has_seed(seeds)]
+            left = [point for point in growing if not self.narrow(point, seeds)]
             if not left or not until or self.failed:
                 break
             stage = Stage(self.sweep, left, stage.first + stage.seeds, until.more(seeds))
