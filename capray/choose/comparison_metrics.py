@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from capray.measures.conditions import NEVER, value_in_condition
 from capray.theme import format_duration, percent
 
 Row = Mapping[str, Any]
@@ -48,8 +49,13 @@ class Criterion(NamedTuple):
     gives_up: Callable[[float, Row], str]
 
     def value(self, row: Row) -> float | None:
-        """Return this metric's value in a row. A valid verdict is 1, and an invalid one is 0."""
+        """Return this metric's value in a row. A valid verdict is 1, and an invalid one is 0.
+
+        The time until an event that never happened is infinite.
+        """
         value = row.get(self.column)
+        if value is None:
+            value = value_in_condition(row, self.column)
         if isinstance(value, str):
             return {"valid": 1.0, "invalid": 0.0}.get(value)
         return None if value is None else float(value)
@@ -59,9 +65,10 @@ class Criterion(NamedTuple):
 
         The result is also 0 if either value is missing.
         """
-        if one is None or other is None:
+        if one is None or other is None or one == other:
             return 0
-        if abs(one - other) <= max(self.slack, self.part * max(abs(one), abs(other))):
+        larger = max(abs(one), abs(other))
+        if larger != NEVER and abs(one - other) <= max(self.slack, self.part * larger):
             return 0
         return self.better if one > other else -self.better
 

@@ -57,8 +57,14 @@ class Standing(NamedTuple):
 
 
 def beats(one: Row, other: Row, counts: Sequence[Criterion]) -> bool:
-    """Return whether the first trial is better on at least one criterion and worse on none."""
-    signs = [count.apart(count.value(one), count.value(other)) for count in counts]
+    """Return whether the first trial is better on at least one criterion and worse on none.
+
+    The first trial does not win if it lacks a value that the other trial has.
+    """
+    values = [(count.value(one), count.value(other)) for count in counts]
+    if any(ours is None and theirs is not None for ours, theirs in values):
+        return False
+    signs = [count.apart(*both) for count, both in zip(counts, values)]
     return min(signs, default=0) >= 0 and max(signs, default=0) > 0
 
 

@@ -174,7 +174,7 @@ class RecommendationText:
             if all(map(findings.grants, range(len(self.settings)))):
                 return f"Every configuration meets {wished}. {_capitalize(self._advice(first))}."
             return f"To meet {wished}, {self._advice(first, findings.deciding(first))}."
-        means = findings.means[first]
+        means = findings.required[first]
         nearest = join_names([f"{wish.measure} is {wish.shown(means)}" for wish in conflicting])
         texts = join_names([wish.text for wish in conflicting])
         near = f"To come closest, {self._advice(first)}. With that, {nearest}."

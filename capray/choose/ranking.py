@@ -14,7 +14,7 @@ from capray.choose.comparison_metrics import ALL, CUT_OFF, OTHERS, TRUTH, Criter
 from capray.choose.constraints import Constraint, find_conflicting_constraints
 from capray.choose.elimination_race import Standing, ranking_key
 from capray.choose.trials import CandidateTrials
-from capray.sweep.stats import paired_difference
+from capray.sweep.stats import paired_difference, summarize_metric
 
 
 class Findings:
@@ -26,10 +26,15 @@ class Findings:
 
     def __init__(self, trials: CandidateTrials, standing: Standing) -> None:
         self.trials, self.wishes, self.counts = trials, trials.asked.wishes, trials.counts
-        columns = [count.column for count in self.counts] + [wish.measure for wish in self.wishes]
-        self.means = [
-            {column: trials.summary(candidate, column).mean for column in columns}
-            for candidate in range(len(trials.settings))
+        self.summaries = [
+            {count.column: summarize_metric(rows.values(), count.column) for count in self.counts}
+            for rows in trials.rows.values()
+        ]
+        self.means = [{column: own[column].mean for column in own} for own in self.summaries]
+        # Unlike `means`, these means are None or infinite if any trial lacks the metric.
+        self.required = [
+            {wish.measure: wish.mean_over(rows.values()) for wish in self.wishes}
+            for rows in trials.rows.values()
         ]
         self.known: dict[tuple[int, int, str], int] = {}
         self.than = dict(standing.beaten_by)
@@ -64,7 +69,24 @@ class Findings:
         return never[0] != never[1] or paired_difference(ours, theirs).apart is not False
 
     def _as_good(self, candidate: int, other: int) -> bool:
-        return all(self.apart(candidate, other, count) >= 0 for count in self.counts)
+        """Return whether a candidate is known to be no worse than `other` on every criterion.
+
+        That is not known if a larger fraction of the candidate's trials have no value.
+        """
+        ours, theirs = self.summaries[candidate], self.summaries[other]
+        return all(
+            self.apart(candidate, other, count) >= 0
+            and ours[count.column].trials * theirs[count.column].total
+            >= theirs[count.column].trials * ours[count.column].total
+            for count in self.counts
+        )
+
+    def describe_left_out(self, one: int) -> str:
+        """Say which of a candidate's means leave out trials, or return "" if none does."""
+        notes = {column: own.note(column) for column, own in self.summaries[one].items()}
+        return " ".join(
+            f"For {column.removesuffix('_us')}, {note}." for column, note in notes.items() if note
+        )
 
     def _best(self, left: Sequence[int]) -> list[int]:
         """Return the Pareto front of the remaining candidates, and record the rest in `than`.
@@ -73,7 +95,7 @@ class Findings:
         the requirements, the front contains only such candidates.
         """
         short = {
-            candidate: sum(wish.short_by(self.means[candidate]) for wish in self.wishes)
+            candidate: sum(wish.short_by(self.required[candidate]) for wish in self.wishes)
             for candidate in left
         }
         ordered = sorted(left, key=short.__getitem__)
@@ -142,13 +164,13 @@ class Findings:
         return all((self.means[one][count.column] or 0.0) >= ALL for count in (CUT_OFF, OTHERS))
 
     def tells_truth(self, one: int) -> bool:
-        """Return whether a candidate was linearizable in every trial that has a verdict."""
-        return self.means[one].get(TRUTH.column) == 1
+        """Return whether a candidate was linearizable in every trial. An unknown verdict is not."""
+        return all(TRUTH.value(row) == 1 for row in self.trials.rows[one].values())
 
     # ---- requirements----------------------------------------------------------------------------
     def grants(self, one: int) -> bool:
         """Return whether a candidate meets all requirements."""
-        return all(wish.granted(self.means[one]) for wish in self.wishes)
+        return all(wish.granted(self.required[one]) for wish in self.wishes)
 
     def excluded(self) -> tuple[Constraint, ...]:
         """Return the smallest set of requirements that no remaining candidate meets at once.
@@ -156,7 +178,7 @@ class Findings:
         Eliminated candidates can be ignored, because the race also compares the required metrics.
         """
         return find_conflicting_constraints(
-            self.wishes, [self.means[candidate] for candidate in self.left]
+            self.wishes, [self.required[candidate] for candidate in self.left]
         )
 
     def deciding(self, one: int) -> tuple[str, ...]:

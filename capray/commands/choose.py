@@ -406,11 +406,14 @@ def _footer(answer: Recommendation, page: Path | None) -> str:
 
 def _print_json(answer: Recommendation, trials: CandidateTrials) -> None:
     """Print one JSON line for each configuration, best first, and one for the recommendation."""
+    from capray.sweep.stats import summarize_metric
+
     for line in answer.lines:
         setting = trials.settings[line.number]
-        summaries = {
-            count.column: trials.summary(line.number, count.column) for count in trials.counts
-        }
+        rows, summaries = trials.rows[line.number].values(), {}
+        for count in trials.counts:
+            summary = summarize_metric(rows, count.column)
+            summaries[count.column] = {**summary.as_json(), "nulls": summary.total - summary.trials}
         fields = {
             "setting": line.name,
             "policy": setting.policy,
@@ -421,11 +424,7 @@ def _print_json(answer: Recommendation, trials: CandidateTrials) -> None:
             "run": line.command,
             "runs": line.runs,
         }
-        print(
-            json.dumps(
-                {**fields, **{name: summary._asdict() for name, summary in summaries.items()}}
-            )
-        )
+        print(json.dumps({**fields, **summaries}))
     whole = {"said": f"{answer.about}. {answer.said}", "remark": answer.remark}
     more = {"wish": answer.wish, "why": answer.why, "certain": answer.certain}
     lines = {

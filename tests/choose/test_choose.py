@@ -161,3 +161,19 @@ def test_the_page_shows_what_is_answered(answer, capsys):
 def test_it_advises_on_regions_and_on_sizes(asked, said, monkeypatch, capsys):
     _, out, _ = call(monkeypatch, capsys, "choose", *shlex.split(asked))
     assert said in " ".join(out.split())
+
+
+def test_a_requirement_is_not_met_by_leaving_out_the_trials_that_never_converged(paused):
+    trials, standing = paused
+    wish = parse_constraint("convergence<=20s")
+    trials = CandidateTrials(trials.asked._replace(wishes=(wish,)), trials.settings)
+    never = {"convergence_us": None, "convergence_censored": True, "lost_writes": None}
+    trials.rows = {
+        number: {seed: {**row, "convergence_us": 1} for seed, row in rows.items()}
+        for number, rows in paused[0].rows.items()
+    }
+    trials.rows[0][0] |= never
+    found = Findings(trials, standing)
+    assert not found.grants(0) and found.grants(1)
+    assert found.describe_left_out(0).startswith("For lost_writes, 1 of ")
+    assert found.describe_left_out(1) == ""

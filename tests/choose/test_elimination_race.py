@@ -82,9 +82,15 @@ def test_what_was_answered_wrongly_is_not_right():
     assert correct_answer_share(row(0.9, old=0.2, lost=50)) == 0.9 - 0.1 - 0.05
     cut = {"availability_during_minority": 0.0, "availability_during": 0.6, "operations_during": 10}
     assert correct_answer_share({**row(0.9), **cut, "stale_reads_ordered_during": 1}) == 0.5
-    assert (
-        wrong_answer_share({**row(0.9, lost=50), **cut}) == 0
-    )  # before and after the cut is not counted
+    # Stale reads count only during the partition, but a write that is lost after it counts too.
+    assert wrong_answer_share({**row(0.9, old=0.2, lost=5), **cut}) == 0.5
+
+
+def test_a_trial_without_a_value_does_not_win_and_one_that_never_converged_loses():
+    assert not beats(row(0.9, lost_writes=None), row(0.8), COUNTS)
+    time = [LOST._replace(column="convergence_us")]
+    never = {"convergence_us": None, "convergence_censored": True}
+    assert beats({"convergence_us": 9}, never, time) and not beats(never, never, time)
 
 
 def test_waits_for_a_leader_count_only_where_there_is_one():
