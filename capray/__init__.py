@@ -50,6 +50,8 @@ if TYPE_CHECKING:
     from capray.studies.framework.page import Page as Page
     from capray.studies.framework.page import Part as Part
     from capray.studies.framework.study import Study as Study
+    from capray.sweep.compare import Comparison as Comparison
+    from capray.sweep.compare import compare_results as compare_results
     from capray.sweep.grid import Grid as Grid
     from capray.sweep.grid import Sweep as Sweep
     from capray.sweep.grid import Variant as Variant
@@ -61,6 +63,7 @@ _FACE = {
     "Answer": "studies.framework.measured_vs_published",
     "Cluster": "engines.interactive_cluster",
     "ClusterConfig": "configs.cluster",
+    "Comparison": "sweep.compare",
     "Grid": "sweep.grid",
     "InputError": "errors",
     "Operation": "record.record",
@@ -74,6 +77,7 @@ _FACE = {
     "Variant": "sweep.grid",
     "answer_from": "studies.framework.measured_vs_published",
     "check": "checkers.check",
+    "compare_results": "sweep.compare",
     "draw": "rendering.results_directory",
     "measure": "measures.measure",
     "plot_curves": "rendering.curves_file",

@@ -257,14 +257,14 @@ def point_table(rows: Iterable[Row]) -> Iterator[dict[str, Any]]:
 
 def point_of(group: list[Row]) -> dict[str, Any]:
     """Summarize the rows of one point as its coordinates and each metric's mean, 95% confidence
-    interval and number of trials.
+    interval and number of trials. A mean that leaves out trials also has the counts `censored` and
+    `omitted`.
     """
-    from capray.sweep.stats import summary
+    from capray.sweep.stats import summarize_metric
 
     first = group[0]
     point: dict[str, Any] = {name: first[name] for name in PLACE}
     for name in first:
         if name not in COORDINATES and not name.startswith("wall_"):
-            statistics = summary([row.get(name) for row in group])
-            point[name] = {part: statistics[part] for part in ("mean", "low", "high", "trials")}
+            point[name] = summarize_metric(group, name).as_json()
     return point

@@ -264,6 +264,13 @@ class Record(msgspec.Struct, kw_only=True):
     regions: tuple[str, ...] = ()
     real: RealRun | None = None  # This is None for a simulated trial. The digest leaves it out.
 
+    def __repr__(self) -> str:
+        """Summarize the record in one line, because its fields can fill a million characters."""
+        return (
+            f"<Record policy={self.policy!r} nodes={self.nodes} seed={self.seed} "
+            f"operations={len(self.history)} faults={len(self.faults)} end={self.end / 1e6:g}s>"
+        )
+
     def digest(self) -> str:
         """Return a hash of the record, which is the same on every simulation engine and machine.
 

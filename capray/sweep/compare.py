@@ -1,6 +1,6 @@
 """Statistical comparison of two result tables, point by point.
 
-`capray compare` uses this module. A point is a combination of a label, a cluster size and a
+`compare_results` is the entry point, which `capray compare` also uses. A point is a combination of a label, a cluster size and a
 partition duration. docs/measures.md explains the statistics to users.
 
 - Two labels match if they are equal, if the user pairs them, or if each table has only one label.
@@ -14,18 +14,39 @@ partition duration. docs/measures.md explains the statistics to users.
   threshold, in either direction.
 - A single trial has no interval. If both trials have the same seed, any difference beyond the
   threshold is significant, because trials are deterministic. Otherwise `told_apart` is None.
+- A mean leaves out the trials without a value, which are often the worst trials. If the results
+  differ in how many trials never converged or never recovered, that difference decides which result
+  is worse. If the second result lacks more values for another reason, it is never called equal or
+  better, and `told_apart` is None unless the remaining trials already show a regression.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from itertools import product
-from typing import Any, NamedTuple
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from capray.errors import UNITS_US, InputError, duration_us, invalid_value
-from capray.sweep.results import Row
-from capray.sweep.stats import Difference, difference, independent_difference, summarize
+from capray.measures.conditions import value_in_condition
+from capray.real.stored_records import is_real
+from capray.sweep.adaptive_seeds import known_measures
+from capray.sweep.comparable_spec import describe_spec_differences
+from capray.sweep.results import Results, Row, require_coordinates, resolve_column
+from capray.sweep.stats import (
+    Difference,
+    MetricSummary,
+    as_bool,
+    difference,
+    independent_difference,
+    is_censored,
+    summarize,
+)
 from capray.sweep.user_measures import GRID, PLACES, is_user_measure
+
+if TYPE_CHECKING:
+    import polars
 
 DEFAULT_MEASURES = (
     *("availability", "availability_during"),
@@ -52,15 +73,23 @@ LOWER_IS_BETTER = (
 )
 NULL_IS_BEST = ("staleness_max", "versions_behind_max")  # these are null if no read was stale
 NEAR = 0.05
+SIDES = ("first", "second")
 Line = dict[str, Any]
 Place = tuple[str, int, str]  # label, nodes, duration
 
 
 class PointValues(NamedTuple):
-    """The mean partition duration of one point, and each metric's non-null values by seed."""
+    """The trials of one point.
+
+    Attributes:
+        duration_us: The mean partition duration.
+        values: Each metric's non-null values by seed.
+        censored: For each metric and every seed, whether the measured event never happened.
+    """
 
     duration_us: float
     values: dict[str, dict[int, Any]]
+    censored: Mapping[str, Mapping[int, bool]] = {}
 
 
 class Thresholds(NamedTuple):
@@ -96,8 +125,9 @@ def parse_thresholds(texts: Sequence[str]) -> Thresholds:
 
 
 def _number(text: str, measure: str) -> float:
+    is_duration = measure.endswith("_us") or f"{measure}_us" in known_measures()
     try:
-        if measure.endswith("_us") and text.strip().endswith(tuple(UNITS_US)):
+        if is_duration and text.strip().endswith(tuple(UNITS_US)):
             return float(duration_us(text, "threshold"))
         number = float(text)
     except (InputError, ValueError):
@@ -111,14 +141,30 @@ def points_of(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, Point
     """
     lengths: dict[Place, list[float]] = {}
     values: dict[Place, dict[str, dict[int, Any]]] = {}
+    censored: dict[Place, dict[str, dict[int, bool]]] = {}
     for row in sorted(rows, key=lambda row: str(row["key"])):
         place = (str(row["label"]), int(row["nodes"]), str(row["duration"]))
         lengths.setdefault(place, []).append(row.get("duration_us") or 0)
-        known = values.setdefault(place, {})
+        known, never = values.setdefault(place, {}), censored.setdefault(place, {})
         for measure in measures:
-            if row.get(measure) is not None:
-                known.setdefault(measure, {})[row["seed"]] = row[measure]
-    return {place: PointValues(sum(us) / len(us), values[place]) for place, us in lengths.items()}
+            never.setdefault(measure, {})[row["seed"]] = is_censored(row, measure)
+            if (value := _compared_value(row, measure)) is not None:
+                known.setdefault(measure, {})[row["seed"]] = value
+    return {
+        place: PointValues(sum(us) / len(us), values[place], censored[place])
+        for place, us in lengths.items()
+    }
+
+
+def _compared_value(row: Row, measure: str) -> Any:
+    """Return a trial's value of a metric, or None if the value is unknown or censored.
+
+    A maximum over no anomalies, such as the age of stale reads if no read was stale, counts as 0.
+    """
+    value = row.get(measure)
+    if value is None and not is_censored(row, measure) and value_in_condition(row, measure) == 0:
+        return 0
+    return None if as_bool(value) is None else value
 
 
 def match_points(
@@ -163,7 +209,7 @@ def find_missing_measures(
 ) -> list[tuple[Place, str]]:
     """Return each matched point and metric that has values only in the first table.
 
-    This happens, for example, if a failover never completed. The metrics in NULL_IS_BEST are left
+    This happens, for example, if no request succeeded and so no latency is known. The metrics in NULL_IS_BEST are left
     out, because they have no value if no read was stale.
     """
     first, second = points_of(a, measures), points_of(b, measures)
@@ -192,12 +238,15 @@ def compare_rows(
 ) -> list[Line]:
     """Compare two result tables, and return one dictionary for each common point and metric.
 
-    A metric is skipped at a point unless both tables have a value for it there.
+    A metric is skipped at a point unless both tables have a value for it there, or one table has a
+    value and the other has only censored trials.
 
     The keys are `label`, `nodes`, `duration`, `measure`, `first`, `second`, `difference`, `low`,
     `high`, `trials`, `paired`, `told_apart` and `worse`. The difference is second minus first.
     `worse` says whether the second table is worse, and is None if there is no difference or the
-    metric has no preferred direction.
+    metric has no preferred direction. For each table, `first_total` or `second_total` counts the
+    trials, and the keys that end in `_censored` and `_omitted` count those that its mean leaves
+    out, as in `MetricSummary`. The mean of a table without any value is None.
 
     `same_requests` says whether trials with the same seed received the same requests and can be
     paired. Raises InputError if the tables have no point in common.
@@ -212,26 +261,76 @@ def compare_rows(
             "use --pair FIRST=SECOND to match different labels"
         )
     out = []
-    for (first_place, second_place), measure in product(both, measures):
-        old, new = first[first_place].values.get(measure), second[second_place].values.get(measure)
-        if not (old and new):
-            continue
-        if same_requests:
-            change = difference(old, new)
-            if len(old) == 1 and old.keys() == new.keys():
-                change = change._replace(paired=True)
-        else:
-            change = independent_difference(list(old.values()), list(new.values()))
-        out.append(
-            {
-                **_place(first_place, second_place),
-                "measure": measure,
-                "first": _mean(old, new, change.paired),
-                "second": _mean(new, old, change.paired),
-                **_line_of(measure, change, limits.of(measure)),
-            }
+    for (here, there), measure in product(both, measures):
+        line = _compare_point(
+            first[here], second[there], measure, limits.of(measure), same_requests
         )
+        if line is not None:
+            out.append({**_place(here, there), "measure": measure, **line})
     return out
+
+
+def _compare_point(
+    first: PointValues, second: PointValues, measure: str, limit: float, same_requests: bool
+) -> Line | None:
+    """Compare one metric at one point, or return None if there is nothing to compare."""
+    old, new = (point.values.get(measure, {}) for point in (first, second))
+    never = first.censored[measure], second.censored[measure]
+    if not (old or new) or not all(known or any(n.values()) for known, n in zip((old, new), never)):
+        return None
+    change = _difference(old, new, same_requests)
+    line = {"first": _mean(old, new, change.paired), "second": _mean(new, old, change.paired)}
+    line |= _line_of(measure, change, limit)
+    for side, known, flags in zip(SIDES, (old, new), never):
+        total, censored = len(flags), sum(flags.values())
+        line |= {f"{side}_total": total, f"{side}_censored": censored}
+        line[f"{side}_omitted"] = total - censored - len(known)
+    if more := _excess(line, "censored"):
+        # A censored trial is worse than any trial with a value, whatever the means say.
+        agrees = line["told_apart"] and line["worse"] is (more > 0)
+        rate = _line_of("", _difference(*never, same_requests), 0)
+        line |= {"told_apart": agrees or rate["told_apart"] or None, "worse": more > 0}
+    if _excess(line, "omitted") > 0 and not (line["told_apart"] and line["worse"] is not False):
+        line |= {"told_apart": None, "worse": line["worse"] or None}
+    return line
+
+
+def _difference(old: Mapping[int, Any], new: Mapping[int, Any], same_requests: bool) -> Difference:
+    if not same_requests:
+        return independent_difference(list(old.values()), list(new.values()))
+    change = difference(old, new)
+    return change._replace(paired=True) if len(old) == 1 and old.keys() == new.keys() else change
+
+
+def _excess(line: Mapping[str, Any], kind: str) -> float:
+    """Return how much larger the fraction of `censored` or `omitted` trials is in the second table
+    than in the first.
+    """
+    first, second = (line.get(f"{side}_{kind}", 0) / line.get(f"{side}_total", 1) for side in SIDES)
+    return float(second - first)
+
+
+def is_undecided(line: Mapping[str, Any]) -> bool:
+    """Return whether trials without a value keep a compared metric from counting as unchanged."""
+    return line["told_apart"] is None and (
+        bool(_excess(line, "censored")) or _excess(line, "omitted") > 0
+    )
+
+
+def describe_left_out(line: Mapping[str, Any], names: Sequence[str] = SIDES) -> str:
+    """Say how many trials each mean of a compared metric leaves out, or return "" if none.
+
+    `names` are the names of the two results.
+    """
+    notes = []
+    for side, name in zip(SIDES, names):
+        total, never, omitted = (
+            line.get(f"{side}_{n}", 0) for n in ("total", "censored", "omitted")
+        )
+        counts = MetricSummary(None, None, None, total - never - omitted, never, omitted)
+        if note := counts.note(line["measure"]):
+            notes.append(f"{name}: {note}")
+    return "; ".join(notes)
 
 
 def _mean(values: Mapping[int, Any], others: Mapping[int, Any], paired: bool) -> float | None:
@@ -269,11 +368,10 @@ def default_measures(a: Sequence[Row], b: Sequence[Row]) -> list[str]:
 
 
 def _line_of(measure: str, change: Difference, limit: float) -> Line:
-    assert change.mean is not None
     apart: bool | None = None
     if change.low is not None and change.high is not None:
         apart = change.low > limit or change.high < -limit
-    elif change.paired:
+    elif change.paired and change.mean is not None:
         apart = abs(change.mean) > limit
     return {
         "difference": change.mean,
@@ -282,7 +380,7 @@ def _line_of(measure: str, change: Difference, limit: float) -> Line:
         "trials": change.trials,
         "paired": change.paired,
         "told_apart": apart,
-        "worse": is_regression(measure, change.mean),
+        "worse": is_regression(measure, change.mean or 0),
     }
 
 
@@ -295,3 +393,145 @@ def is_regression(measure: str, change: float) -> bool | None:
     if measure.startswith(HIGHER_IS_BETTER):
         return change < 0
     return change > 0 if measure.startswith(LOWER_IS_BETTER) else None
+
+
+# ---- whole results -------------------------------------------------------------------------------
+@dataclass(frozen=True, repr=False)
+class Comparison:
+    """The outcome of `compare_results`.
+
+    Attributes:
+        values: One dictionary for each common point and metric, with the fields that
+            `capray compare --json` prints. `difference` is the second mean minus the first,
+            `told_apart` says whether it is significant, and `worse` whether it is a regression.
+        spec_differences: A phrase for each parameter in which the specifications of the two results
+            differ, such as the time after the heal. Any of them can explain a difference.
+        caveats: The reasons why the comparison cannot rule out a regression, such as missing trials.
+        is_paired: Whether trials with the same seed received the same requests.
+    """
+
+    values: list[Line]
+    spec_differences: list[str]
+    caveats: list[str]
+    is_paired: bool
+
+    @property
+    def significant(self) -> list[Line]:
+        """The entries of `values` whose difference is statistically significant."""
+        return [line for line in self.values if line["told_apart"]]
+
+    @property
+    def passed(self) -> bool:
+        """Whether no metric got significantly worse and there is no caveat, as `--worse` tests."""
+        return not self.caveats and not any(line["worse"] for line in self.significant)
+
+    def frame(self) -> polars.DataFrame:
+        """Return `values` as a Polars data frame."""
+        import polars
+
+        return polars.DataFrame(self.values, infer_schema_length=None)
+
+    def __repr__(self) -> str:
+        worse = sum(line["worse"] is True for line in self.significant)
+        counts = (
+            f"{len(self.significant)} of {len(self.values)} values differ, {worse} for the worse"
+        )
+        specs = ["the specifications differ in " + "; ".join(self.spec_differences[:3])]
+        return f"<Comparison: {'; '.join([counts, *specs[: len(self.spec_differences)], *self.caveats])}>"
+
+
+def compare_results(
+    first: str | Path | Results,
+    second: str | Path | Results,
+    metrics: Sequence[str] = (),
+    threshold: float | Mapping[str, float] | Thresholds = 0.0,
+    pairs: Mapping[str, str] | None = None,
+) -> Comparison:
+    """Compare two results directories at every point that they share, as `capray compare` does.
+
+    Args:
+        first: The baseline, as a directory or a `Results` object.
+        second: The results to compare with the baseline.
+        metrics: The metrics to compare. By default, the most common metrics are compared.
+        threshold: The largest difference that is tolerated, either for all metrics or by metric.
+            Durations are in microseconds.
+        pairs: For each label that differs between the results, its label in the second results.
+
+    Returns:
+        A `Comparison` with the differences and their 95% confidence intervals. It also lists how
+        the specifications of the two results differ.
+
+    Raises:
+        InputError: A directory has no results, a metric is unknown, or the results have no point or
+            no metric in common.
+
+    Example:
+        >>> same = compare_results("results/mine", "results/mine", ["availability"])
+        >>> same.passed, same.spec_differences
+        (True, [])
+    """
+    results = [side if isinstance(side, Results) else Results(side) for side in (first, second)]
+    manifests = [side.manifest() for side in results]
+    a, b = (require_coordinates(side.ordered(), side.path) for side in results)
+    if not isinstance(threshold, Thresholds):
+        threshold = (
+            Thresholds(0, threshold) if isinstance(threshold, Mapping) else Thresholds(threshold)
+        )
+    named, limits = resolve_metrics(a, b, metrics, threshold)
+    wanted = list(dict.fromkeys([*(named or default_measures(a, b)), *limits.own]))
+    # Real servers are not deterministic, so two trials with the same seed do not form a pair.
+    is_paired = not any(side["kind"] == "recorded" or is_real(side) for side in manifests)
+    pairs = pairs or {}
+    table = compare_rows(a, b, wanted, limits, pairs, is_paired)
+    if not table:
+        accepts = "a metric that both results have values for, at one point or more"
+        raise invalid_value("measure", " ".join(wanted[:6]), accepts)
+    lacking = [("trials", place) for place in find_unmatched_points(a, b, pairs)]
+    lacking += [(what, place) for place, what in find_missing_measures(a, b, wanted, pairs)]
+    caveats = _list_caveats(table, lacking, bool(manifests[1].get("digest")))
+    return Comparison(
+        table, describe_spec_differences(manifests[0], manifests[1], pairs), caveats, is_paired
+    )
+
+
+def resolve_metrics(
+    a: Sequence[Row], b: Sequence[Row], metrics: Sequence[str], limits: Thresholds
+) -> tuple[list[str], Thresholds]:
+    """Replace the metric names that a user typed with the names of the tables' columns."""
+    if not metrics and not limits.own:
+        return [], limits
+    columns = {name for rows in (a, b) for row in rows for name in row}
+    own = {resolve_column(name, columns): limit for name, limit in limits.own.items()}
+    names = [metrics] if isinstance(metrics, str) else metrics
+    return [resolve_column(name, columns) for name in names], limits._replace(own=own)
+
+
+def _list_caveats(table: list[Line], lacking: list[tuple[str, Place]], complete: bool) -> list[str]:
+    """List the reasons why the comparison cannot rule out a regression.
+
+    `lacking` pairs each thing that the second result is missing (trials or a metric) with its
+    point.
+    """
+    reasons = []
+    if not complete:
+        reasons.append(
+            "the second result is incomplete, because trials failed or it was interrupted"
+        )
+    if lacking:
+        what, (label, nodes, duration) = lacking[0]
+        more = f" and {len(lacking) - 1} more" if len(lacking) > 1 else ""
+        reasons.append(
+            f"the second result has no {what} for {label}, {nodes} nodes, {duration}{more}, "
+            "although the first result has"
+        )
+    unknown = [line for line in table if line["told_apart"] is None]
+    if fewer := [it for it in unknown if max(_excess(it, "censored"), _excess(it, "omitted")) > 0]:
+        line = fewer[0]
+        more = f", and likewise for {len(fewer) - 1} more" if len(fewer) > 1 else ""
+        reasons.append(
+            f"more trials of the second result lack {line['measure']} for {line['label']}, "
+            f"{line['nodes']} nodes, {line['duration']} ({describe_left_out(line)}){more}"
+        )
+    if len(unknown) == len(table) and not any(map(is_undecided, table)):
+        reasons.append("single trials with different seeds cannot be compared, so run more seeds")
+    return reasons

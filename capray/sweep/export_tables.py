@@ -1,45 +1,118 @@
 """Export the rows of a results directory as table.csv and table.parquet.
 
 A sweep calls `write_tables` when it is complete. The rows are converted in batches, so that memory
-does not grow with the number of trials.
+does not grow with the number of trials. The tables and `Results.frame` have the same layout. Their
+first columns identify a trial, and the most common metrics follow.
 """
 
 from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from capray.atomic_write import temporary_folder
+from capray.replica import majority
+from capray.sweep.user_measures import GRID
 from capray.text_files import FORMULA_START, escape_formula
 
 BATCH = 500  # the number of rows held in memory at a time
 TABLES = ("table.csv", "table.parquet")
+# The first columns of a table are a trial's coordinates, followed by the most common metrics.
+PLACE = ("label", "nodes", "duration", "duration_us", "seed")
+DESCRIBING = ("policy", "shape")
+USUAL = (
+    "availability_during",
+    "availability_during_minority",
+    "availability_during_majority",
+    "stale_share_ordered",
+    "stale_share",
+    "lost_writes",
+    "linearizable",
+    "latency_p50_us",
+    "latency_p99_us",
+    "convergence_us",
+)
+DISPLAY_NAME = "display_name"  # the name of a trial's configuration in figures and reports
 Row = dict[str, Any]
+NameOf = Callable[[Row], str | None]
 
 
-def write_tables(rows: Sequence[Row], directory: Path, wanted: Sequence[str] = TABLES) -> None:
-    """Write the tables named in `wanted` atomically. Raise OSError if that fails."""
+def fill_display_name(name: str, nodes: int) -> str:
+    """Replace `{nodes}` and `{majority}` in a configuration's name for a cluster size."""
+    return name.replace("{nodes}", str(nodes)).replace("{majority}", str(majority(nodes)))
+
+
+def display_name_in(manifest: Mapping[str, Any]) -> NameOf:
+    """Return a function that gives the display name of a result row of this manifest.
+
+    The name is the row's label if the manifest has no name for that configuration.
+    """
+    variants = manifest["spec"].get("variants", ()) if manifest.get("kind") == "sweep" else ()
+    names = {variant["label"]: variant.get("name") for variant in variants}
+
+    def name_of(row: Row) -> str | None:
+        label = row.get("label")
+        line = row.get(f"{GRID}label") or label  # The label without the values of further axes.
+        if not (name := names.get(line)):
+            return label
+        return fill_display_name(name, row["nodes"]) + str(label).removeprefix(str(line))
+
+    return name_of
+
+
+def natural_order(rows: Iterable[Row]) -> list[int]:
+    """Return the positions of the rows, sorted by configuration, cluster size, duration and seed.
+
+    The rows' keys sort as text, which puts 10s before 2s and 25 nodes before 3.
+    """
+    keys = []
+    # A duration that is sampled from a distribution differs between the seeds of a point.
+    shortest: dict[tuple[Any, ...], float] = {}
+    for row in rows:
+        label, nodes, duration = (
+            str(row.get("label")),
+            row.get("nodes") or 0,
+            str(row.get("duration")),
+        )
+        axes = [v for k, v in row.items() if k.startswith(GRID) and isinstance(v, int | float)]
+        point = (str(row.get(f"{GRID}label") or label), nodes, tuple(axes), label)
+        us = row.get("duration_us") or 0
+        shortest[point, duration] = min(us, shortest.get((point, duration), us))
+        keys.append((point, duration, row.get("seed") or 0))
+    return sorted(range(len(keys)), key=lambda i: (keys[i][0], shortest[keys[i][:2]], *keys[i][1:]))
+
+
+def write_tables(
+    rows: Sequence[Row],
+    directory: Path,
+    wanted: Sequence[str] = TABLES,
+    manifest: Mapping[str, Any] = {},
+) -> None:
+    """Write the tables named in `wanted` atomically. Raise OSError if that fails.
+
+    `manifest` supplies the display names of the configurations.
+    """
     import polars
 
     try:
         with temporary_folder(directory) as parts:
-            _write_both_tables(rows, parts)
+            _write_both_tables(rows, parts, display_name_in(manifest))
             for name in wanted:
                 os.replace(parts / name, directory / name)
     except polars.exceptions.PolarsError as error:  # This is how polars reports a full disk.
         raise OSError(errno.EIO, str(error).splitlines()[0]) from None
 
 
-def _write_both_tables(rows: Sequence[Row], folder: Path) -> None:
+def _write_both_tables(rows: Sequence[Row], folder: Path, name_of: NameOf) -> None:
     import polars
 
-    schema = schema_of(rows)
+    schema = schema_of(rows, has_names=True)
     for number, start in enumerate(range(0, len(rows), BATCH)):
         frame = polars.DataFrame(
-            [{name: row.get(name) for name in schema} for row in rows[start : start + BATCH]],
+            [table_row(row, schema, name_of) for row in rows[start : start + BATCH]],
             schema=schema,
             strict=False,
         )
@@ -53,10 +126,16 @@ def _write_both_tables(rows: Sequence[Row], folder: Path) -> None:
     table.sink_parquet(folder / "table.parquet")
 
 
-def schema_of(rows: Sequence[Row]) -> dict[str, Any]:
-    """Return the columns in order of first appearance, each with a type that fits its values.
+def table_row(row: Row, columns: Iterable[str], name_of: NameOf) -> Row:
+    """Return the cells of a result row in the given columns."""
+    return {name: name_of(row) if name == DISPLAY_NAME else row.get(name) for name in columns}
 
-    Lists and dictionaries are ignored, so a column that has no other values is omitted.
+
+def schema_of(rows: Sequence[Row], has_names: bool = False) -> dict[str, Any]:
+    """Return the columns in the order of a table, each with a type that fits its values.
+
+    Lists and dictionaries are ignored, so a column that has no other values is omitted. With
+    `has_names`, rows that have a label also get the column `DISPLAY_NAME`.
     """
     import polars
 
@@ -65,6 +144,11 @@ def schema_of(rows: Sequence[Row]) -> dict[str, Any]:
         for name, value in row.items():
             if not isinstance(value, (dict, list)):
                 kinds.setdefault(name, set()).add(type(value))
+    if has_names and "label" in kinds:
+        kinds[DISPLAY_NAME] = {str}
+    axes = [name for name in kinds if name.startswith(GRID)]
+    first = [name for name in (*PLACE, *axes, DISPLAY_NAME, *DESCRIBING, *USUAL) if name in kinds]
+    kinds = {name: kinds[name] for name in (*first, *kinds)}
     types: tuple[tuple[set[type], Any], ...] = (
         (set(), polars.Null),
         ({bool}, polars.Boolean),

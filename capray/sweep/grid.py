@@ -22,7 +22,6 @@ from capray.errors import (
     warn_input,
     warn_unitless_duration,
 )
-from capray.replica import majority
 from capray.scenario.faults import FIELD_DURATIONS, draw_duration
 from capray.scenario.links import inline_sample_files
 from capray.scenario.scenario import Scenario, from_dict
@@ -35,6 +34,7 @@ from capray.sweep.axes import (
     format_label_suffix,
     validate_axis,
 )
+from capray.sweep.export_tables import fill_display_name
 from capray.sweep.results import VERSION, Row
 from capray.sweep.study_registry import load_study
 from capray.sweep.user_measures import load_user_measure
@@ -92,11 +92,7 @@ class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
             The configuration's field `name` with its placeholders replaced, or the configuration's
             label if the name is empty.
         """
-        numbers = {"{nodes}": nodes, "{majority}": majority(nodes)}
-        name = self.name
-        for placeholder, number in numbers.items():
-            name = name.replace(placeholder, str(number))
-        return name or self.label
+        return fill_display_name(self.name, nodes) or self.label
 
 
 class Grid(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -146,6 +142,9 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         study: The name of a study that measures the trials and renders the report. By default, the
             standard metrics and report are used.
         measures: Custom metrics, each named as `module:function`.
+        at: The value of `at_us` as a duration with a unit, such as `"5s"`, as in a TOML file.
+        after: The value of `after_us` as a duration with a unit. The constructor converts `at` and
+            `after`, so read the fields `at_us` and `after_us`.
 
     Example:
         >>> variants = (Variant(label="etcd", policy="etcd"), Variant(label="Redis", policy="redis"))
@@ -165,6 +164,16 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     until: SeedStoppingRule | None = None
     study: str = ""
     measures: tuple[str, ...] = ()
+    at: str | msgspec.UnsetType = msgspec.UNSET
+    after: str | msgspec.UnsetType = msgspec.UNSET
+
+    def __post_init__(self) -> None:
+        for name in ("at", "after"):
+            if (value := getattr(self, name)) is not msgspec.UNSET:
+                if isinstance(value, int):
+                    warn_unitless_duration(name, value)
+                msgspec.structs.force_setattr(self, f"{name}_us", duration_us(value, name))
+                msgspec.structs.force_setattr(self, name, msgspec.UNSET)
 
     def validate(self) -> None:
         """Check the specification without running any trial.
@@ -414,7 +423,7 @@ def sweep_from_dict(raw: dict[str, Any], name: str) -> Sweep:
         sweep = msgspec.convert(plain, Sweep)
     except msgspec.ValidationError as error:
         known = {
-            part: [field.removesuffix("_us") for field in struct.__struct_fields__]
+            part: [*dict.fromkeys(field.removesuffix("_us") for field in struct.__struct_fields__)]
             for part, struct in (("", Sweep), ("grids", Grid), ("variants", Variant))
         }
         raise translate_msgspec_error("sweep", plain, str(error), known) from None

@@ -34,8 +34,9 @@ import hashlib
 import json
 import os
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from copy import copy
 from difflib import get_close_matches
 from itertools import islice
 from pathlib import Path
@@ -50,7 +51,16 @@ from capray.measures.measure import current_name, downgrade_row, upgrade_column_
 from capray.real.stored_records import is_real
 from capray.scenario.links import inline_sample_files
 from capray.sweep.comparable_spec import deciding
-from capray.sweep.export_tables import TABLES, schema_of, write_tables
+from capray.sweep.export_tables import (
+    PLACE,
+    TABLES,
+    USUAL,
+    display_name_in,
+    natural_order,
+    schema_of,
+    table_row,
+    write_tables,
+)
 from capray.sweep.extend_seeds import with_more_seeds
 from capray.sweep.provenance import (
     changed_sources,
@@ -68,20 +78,6 @@ FORMAT = 1
 VERSION = "0.2.0"  # The version of capray, as in pyproject.toml. Each manifest records it.
 SYNC_EVERY_S = 1.0
 FIRST = 500  # the number of trials whose labels are read along with the manifest
-# The first columns of a data frame are a trial's coordinates, followed by the most common metrics.
-PLACE = ("label", "nodes", "duration", "duration_us", "seed")
-USUAL = (
-    "availability_during",
-    "availability_during_minority",
-    "availability_during_majority",
-    "stale_share_ordered",
-    "stale_share",
-    "lost_writes",
-    "linearizable",
-    "latency_p50_us",
-    "latency_p99_us",
-    "convergence_us",
-)
 SOURCES = "sources"
 # The files that `fresh` removes. Files that capray did not write are left alone.
 WRITTEN = (
@@ -129,32 +125,47 @@ class LazyRows(Sequence[Row]):
             return list(_read_at(self.path, self.offsets[at]))
         return next(_read_at(self.path, [self.offsets[at]]))
 
+    def __repr__(self) -> str:
+        return f"<{len(self):,} result rows of {str(self.path.parent)!r}>"
+
+    def in_table_order(self) -> LazyRows:
+        """Return the same rows sorted by configuration, cluster size, duration and seed."""
+        rows = copy(self)
+        rows.offsets = [self.offsets[at] for at in natural_order(self)]
+        return rows
+
     def frame(self, *measures: str) -> polars.DataFrame:
         """Return the rows as a Polars data frame, as described in `Results.frame`."""
         import polars
 
-        schema = schema_of(self)
-        now = {name: current_name(name) for name in (*schema, *measures)}
-        for name in measures:
-            if now[name] not in schema:
-                near = get_close_matches(name, schema, 5, 0.5) or list(USUAL)
-                raise invalid_value(
-                    "measure", name, "a column of the table, such as " + ", ".join(near)
-                )
-        usual = [name for name in USUAL if name in schema]
-        grid = [name for name in schema if name.startswith(GRID)]
-        names = [*PLACE, *grid, *(measures or dict.fromkeys([*usual, *schema]))]
-        chosen = {name: schema[now[name]] for name in names if now.get(name) in schema}
-        frame = polars.DataFrame(
-            [{name: row.get(name) for name in chosen} for row in self], schema=chosen, strict=False
-        )
-        if not {*PLACE} <= chosen.keys():
-            return frame
-        # A duration that is sampled from a distribution differs between seeds.
-        length = polars.col("duration_us").min().over("label", "nodes", "duration")
-        numbers = [name for name in grid if chosen[name].is_numeric()]
-        line = f"{GRID}label" if grid else "label"
-        return frame.sort(line, "nodes", *numbers, "label", length, "duration", "seed")
+        results = Results(self.path.parent)
+        name_of = display_name_in(results.manifest() if results.manifest_path.exists() else {})
+        rows = self.in_table_order()
+        schema = schema_of(rows, has_names=True)
+        if measures:
+            places = [*PLACE, *(name for name in schema if name.startswith(GRID))]
+            columns = {name: name for name in places if name in schema}
+            for name in measures:  # A metric's former name stays the name of its column.
+                column = resolve_column(name, schema)
+                columns[name if current_name(name) == column else column] = column
+            schema = {name: schema[column] for name, column in columns.items()}
+        cells = [table_row(row, schema, name_of) for row in rows]
+        return polars.DataFrame(cells, schema=schema, strict=False)
+
+
+def resolve_column(name: str, columns: Collection[str]) -> str:
+    """Return the column that a user's name for a metric denotes, or raise InputError.
+
+    The name can be a former name, and the name of a duration can leave out the suffix `_us`.
+
+    >>> resolve_column("convergence", ["seed", "convergence_us"])
+    'convergence_us'
+    """
+    for column in (current_name(name), current_name(f"{name}_us")):
+        if column in columns:
+            return column
+    near = get_close_matches(name, sorted(columns), 5, 0.5) or USUAL[:4]
+    raise invalid_value("measure", name, "a column of the table, such as " + ", ".join(near))
 
 
 def _read_at(path: Path, offsets: list[int]) -> Iterator[Row]:
@@ -182,8 +193,7 @@ class Results:
     """A results directory, as written by `run_sweep` or `capray sweep`.
 
     Use the methods `frame`, `rows` and `manifest` to read results. Each trial is one row, with a
-    unique identifier in the column `key`. The methods that write to the directory are used by
-    `run_sweep`.
+    unique identifier in the column `key`.
 
     Args:
         directory: The path of the results directory, which is not accessed until a method is
@@ -195,6 +205,13 @@ class Results:
         ['label', 'nodes', 'duration', 'duration_us', 'seed', 'availability_during']
     """
 
+    # The methods that only `run_sweep` needs, which the API reference leaves out.
+    _INTERNAL = (
+        *("index", "writing", "opened", "refuse_other", "refuse_changed", "write_manifest"),
+        *("append", "remove_rows", "fail", "forget_failures", "renew_manifest", "digest_as_it_is"),
+        "finish",
+    )
+
     def __init__(self, directory: str | Path) -> None:
         self.path = Path(directory)
         self.manifest_path = self.path / "manifest.json"
@@ -202,6 +219,14 @@ class Results:
         self.failures_path = self.path / "failures.jsonl"
         self.file: int | None = None  # the descriptor of trials.jsonl while it is open for writing
         self.synced = time.monotonic()
+
+    def __repr__(self) -> str:
+        try:
+            manifest, trials = self.manifest(), len(self.index())
+        except InputError:
+            return f"<Results {str(self.path)!r}: no readable results>"
+        state = "" if manifest.get("digest") else ", incomplete"
+        return f"<Results {str(self.path)!r}: {manifest['kind']}, {trials:,} trials{state}>"
 
     # ---- reading ---------------------------------------------------------------------------------
     def manifest(self) -> dict[str, Any]:
@@ -269,8 +294,8 @@ class Results:
         """Return all finished trials as a Polars data frame.
 
         Args:
-            *measures: The metric columns to include. By default all columns are included, with the
-                most common metrics first.
+            *measures: The metric columns to include. The suffix `_us` is optional. By default all
+                columns are included, with `display_name` and the most common metrics first.
 
         Returns:
             A data frame with one row per trial. The data frame starts with the columns `label`,
@@ -574,7 +599,7 @@ class Results:
             return ""
         missing = [name for name in TABLES if not (self.path / name).exists()]
         if missing:
-            write_tables(self.ordered(), self.path, missing)
+            write_tables(self.ordered().in_table_order(), self.path, missing, stored)
         return str(stored["digest"])
 
     def finish(self, manifest: dict[str, Any], rows: Iterable[Row] | None = None) -> str:
@@ -586,7 +611,11 @@ class Results:
         ordered: Sequence[Row] = self.ordered() if rows is None else sort_rows_by_key(list(rows))
         if self.file is not None:
             os.fsync(self.file)
-        write_tables(ordered, self.path)
+        if isinstance(ordered, LazyRows):
+            table: Sequence[Row] = ordered.in_table_order()
+        else:
+            table = [ordered[at] for at in natural_order(ordered)]
+        write_tables(table, self.path, TABLES, manifest)
         manifest = {**manifest, "digest": digest(ordered), "trials": len(ordered)}
         self.write_manifest(manifest)
         return str(manifest["digest"])

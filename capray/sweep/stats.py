@@ -24,6 +24,8 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from capray.measures.measure import censoring_of
+
 CONFIDENCE = 0.95
 Z = 1.959963984540054  # the standard normal's 97.5 % point
 # The coverage of BCa is too low for fewer than about 20 trials.
@@ -36,7 +38,6 @@ AT_ONCE = 500  # the number of resamples held in memory at a time
 BOOTSTRAP_SEED = 1987  # any fixed number
 DIGITS = 9
 STEPS = 60  # the maximum number of Newton iterations
-NEVER = {"converge": "never converged", "newcomer": "never caught up"}  # by part of a column's name
 NORMAL = NormalDist()
 Floats = npt.NDArray[np.float64]
 
@@ -88,6 +89,13 @@ class MetricSummary(NamedTuple):
     def total(self) -> int:
         """The number of trials, with or without a value."""
         return self.trials + self.censored + self.omitted
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the fields by name, with `censored` and `omitted` only if a trial is left out."""
+        fields = self._asdict()
+        if self.trials == self.total:
+            del fields["censored"], fields["omitted"]
+        return fields
 
     def note(self, column: str) -> str:
         """Say how many trials the mean of `column` leaves out, or return "" if it has them all.
@@ -275,13 +283,17 @@ def summarize(values: Sequence[Any]) -> Summary:
 
 
 def is_censored(row: Mapping[str, Any], column: str) -> bool:
-    """Return whether a trial has no value in `column` because the measured event never happened."""
+    """Return whether a trial has no value in `column` because the measured event never happened.
+
+    A custom metric `NAME_us` can report this in a column `NAME_censored`, as standard metrics do.
+    """
     return row.get(column) is None and bool(row.get(column.removesuffix("_us") + "_censored"))
 
 
 def describe_censoring(column: str) -> str:
     """Say what happened in a censored trial of `column`, such as "never converged"."""
-    return next((text for name, text in NEVER.items() if name in column), "never recovered")
+    censoring = censoring_of(column)
+    return "never finished" if censoring is None else censoring.outcome
 
 
 def summarize_metric(rows: Iterable[Mapping[str, Any]], column: str) -> MetricSummary:

@@ -12,8 +12,15 @@ from typing import Any
 import pytest
 
 from capray.commands import cli
+from capray.commands.compare import compare_directories
 from capray.errors import InputError
-from capray.sweep.compare import Thresholds, compare_rows, default_measures, parse_thresholds
+from capray.sweep.compare import (
+    Thresholds,
+    compare_results,
+    compare_rows,
+    default_measures,
+    parse_thresholds,
+)
 from capray.sweep.results import Results, new_manifest
 
 S = 1_000_000
@@ -193,14 +200,23 @@ def test_the_command_prints_a_table_and_serves_as_a_gate(
     assert (status, out.splitlines()[0]) == (0, "No value differs significantly (1 compared).")
     status, out, err = call(monkeypatch, capsys, "compare", *two)
     assert (status, err) == (1, "")
-    assert out.startswith("With b instead of a, availability fell from 87% to 47%.\n")
+    assert out.startswith(
+        "With b instead of a, availability over the whole trial fell from 87% to 47%.\n"
+    )
     assert call(monkeypatch, capsys, "compare", *two, "--threshold", "availability=0.9")[0] == 0
     assert call(monkeypatch, capsys, "compare", *two, "--worse")[0] == 1
     assert call(monkeypatch, capsys, "compare", *two[::-1], "--worse")[0] == 0  # better is fine
     status, out, _ = call(monkeypatch, capsys, "compare", *two, "--json")
     [line] = map(json.loads, out.splitlines())
     numbers = "first second difference low high trials paired told_apart worse"
-    assert status == 1 and [*line] == ["label", "nodes", "duration", "measure", *numbers.split()]
+    assert line["first_censored"] == line["second_omitted"] == 0
+    assert status == 1 and [*line][:13] == [
+        "label",
+        "nodes",
+        "duration",
+        "measure",
+        *numbers.split(),
+    ]
 
 
 @pytest.mark.parametrize(
@@ -277,3 +293,64 @@ def test_a_store_that_never_comes_back_is_worse_than_a_slow_one(
     )
     two = directory(tmp_path / "a", came), directory(tmp_path / "b", never)
     assert call(monkeypatch, capsys, "compare", *two, "--worse")[0] == 1
+
+
+def converging(times: Sequence[int | None]) -> list[dict[str, Any]]:
+    table = rows(times, measure="convergence_us")
+    return [{**row, "convergence_censored": row["convergence_us"] is None} for row in table]
+
+
+def store(directory: Path, table: Sequence[dict[str, Any]], **spec: Any) -> Path:
+    sweep = {"name": "a", "variants": [{"label": "store", "policy": "etcd"}], "grids": [], **spec}
+    results, manifest = Results(directory), new_manifest("sweep", "a", "local", "", sweep)
+    with results.writing(manifest):
+        for row in table:
+            results.append(row)
+        results.finish(manifest)
+    return directory
+
+
+@pytest.mark.parametrize(
+    "times, told_apart",
+    [([None] * 4, True), ([S, S, S, None], None), ([9 * S, 9 * S, 9 * S, None], True)],
+)
+def test_trials_that_never_converged_are_never_equal_or_better(
+    times: list[int | None], told_apart: bool | None
+) -> None:
+    before, after = converging([5 * S] * 4), converging(times)
+    line = one(before, after, "convergence_us")
+    assert (line["told_apart"], line["worse"]) == (told_apart, True)
+    assert (line["first_censored"], line["second_censored"]) == (0, times.count(None))
+    assert one(after, before, "convergence_us")["worse"] is False
+
+
+def test_unknown_verdicts_leave_a_comparison_undecided(tmp_path: Path) -> None:
+    first = store(tmp_path / "a", rows(["valid"] * 4, measure="linearizable"))
+    second = store(tmp_path / "b", rows(["valid"] * 3 + ["unknown"], measure="linearizable"))
+    comparison = compare_results(first, second)
+    assert comparison.values[0]["told_apart"] is None and not comparison.passed
+    assert "second: 1 of 4 trials had no value" in comparison.caveats[0]
+    assert compare_results(second, first).passed
+
+
+def test_trials_without_stale_reads_count_as_no_staleness() -> None:
+    def table(ages: list[int | None]) -> list[dict[str, Any]]:
+        aged = rows(ages, measure="staleness_max_us")
+        return [{**row, "stale_share": 0.1 if row["staleness_max_us"] else 0.0} for row in aged]
+
+    line = one(table([4 * S, None, None, None]), table([3 * S] * 4), "staleness_max_us")
+    assert (line["first"], line["second"], line["worse"]) == (S, 3 * S, True)
+
+
+def test_the_summary_counts_censored_trials_and_names_the_changed_parameter(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    first = store(tmp_path / "a", converging([5 * S] * 4), after_us=60 * S, seeds=4)
+    second = store(tmp_path / "b", converging([S, None, None, None]), after_us=20 * S, seeds=9)
+    code = compare_directories(
+        first, second, ["convergence"], ["convergence=1s"], [], True, None, False
+    )
+    said = " ".join(capsys.readouterr().out.split())
+    assert code == 1 and "3 of 4 trials never converged instead of 0 of 4" in said
+    assert "The specifications differ in after (1min and 20s)." in said
+    assert "after (1min and 20s)" in repr(compare_results(first, Results(second)))

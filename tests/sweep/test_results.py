@@ -309,8 +309,15 @@ def test_a_data_frame_begins_with_where_a_trial_stands_and_what_is_looked_at_fir
             row = {"key": f"k{seed}", "conflicts": 0, "stale_share": share, "seed": seed, **place}
             results.append(row)
     whole = results.frame()
-    assert whole.columns[:5] == ["label", "nodes", "duration", "seed", "stale_share"]
-    assert set(whole.columns[5:]) == {"conflicts", "key"}
+    assert whole.columns[:6] == [
+        "label",
+        "nodes",
+        "duration",
+        "seed",
+        "display_name",
+        "stale_share",
+    ]
+    assert set(whole.columns[6:]) == {"conflicts", "key"}
     assert whole["seed"].to_list() == [0, 1] and whole["stale_share"].to_list() == [None, 0.25]
     assert results.frame("conflicts").columns == ["label", "nodes", "duration", "seed", "conflicts"]
     with pytest.raises(InputError, match="measure: 'stale' is not accepted; .*stale_share"):
@@ -326,3 +333,26 @@ def test_text_that_looks_like_a_formula_stays_text_in_the_csv_table(tmp_path):
     assert table["label"].to_list() == ["'=A1*2", "'+1", "'-x", "'@cell", "a=b", None]
     assert table["'=own"].to_list() == [-1] * 6
     assert polars.read_parquet(tmp_path / "table.parquet")["label"].to_list() == labels
+
+
+def test_tables_begin_with_the_trial_and_its_display_name_in_natural_order(tmp_path):
+    import polars
+
+    variant = {"label": "k", "policy": "kafka", "name": "Kafka, RF={nodes}"}
+    grid = {"nodes": [3, 25], "durations": ["2s", "10s"]}
+    spec = {"name": "a", "variants": [variant], "grids": [grid]}
+    results, stored = Results(tmp_path), store.new_manifest("sweep", "a", "local", "", spec)
+    with results.writing(stored):
+        for nodes, seconds in ((25, 2), (3, 10), (3, 2)):
+            place = {"label": "k", "nodes": nodes, "duration": f"{seconds}s", "seed": 0}
+            row = {"key": f"k|{nodes}|{seconds}s", "aborted": 0, "convergence_us": 7, **place}
+            results.append({**row, "duration_us": seconds * 10**6})
+        results.finish(stored)
+    first = ["label", "nodes", "duration", "duration_us", "seed", "display_name", "convergence_us"]
+    for table in (polars.read_csv(tmp_path / "table.csv"), results.frame()):
+        assert table.columns[:7] == first and table["duration"].to_list() == ["2s", "10s", "2s"]
+        assert table["display_name"].to_list() == ["Kafka, RF=3", "Kafka, RF=3", "Kafka, RF=25"]
+    assert results.frame("convergence")["convergence_us"].to_list() == [7] * 3
+    assert repr(results) == f"<Results {str(tmp_path)!r}: sweep, 3 trials>"
+    assert repr(results.ordered()) == f"<3 result rows of {str(tmp_path)!r}>"
+    assert repr(Results(tmp_path / "none")).endswith("no readable results>")

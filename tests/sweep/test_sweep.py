@@ -338,3 +338,17 @@ def test_a_grid_can_limit_the_seeds_of_its_points():
     point = points(msgspec.structs.replace(TINY, grids=(limited,)))[0]
     assert point.has_seed(0) and not point.has_seed(1) and points(TINY)[0].has_seed(99)
     assert "max_seeds" not in sweep_to_dict(TINY)["grids"][0]
+
+
+def test_a_sweep_takes_its_times_with_units_as_a_file_does():
+    fields = {"name": "a", "variants": TINY.variants, "grids": TINY.grids}
+    with_units = Sweep(**fields, at="2s", after="1min")
+    assert with_units == Sweep(**fields, at_us=2_000_000, after_us=60_000_000)
+    assert "after" not in sweep_to_dict(with_units)
+    with pytest.raises(InputError, match="after: 'soon'"):
+        Sweep(**fields, after="soon")
+
+
+def test_a_record_prints_as_one_line():
+    shown = repr(simulate({"policy": "abd", "nodes": 3, "duration": "1s"}))
+    assert shown.startswith("<Record policy='abd' nodes=3 seed=0 operations=") and len(shown) < 100

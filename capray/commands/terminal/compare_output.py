@@ -27,9 +27,13 @@ def print_versus(told: NarratedComparison, page: Path | None = None) -> None:
     lines = [Text(line, TERMINAL["answer"]) for line in wrap_line(told.said, width)]
     if told.cut is not None:
         table = _stores(told.cut.stores, ascii, KINDS)
-        lines += [Text(), *(table if len(table[0]) <= width else _stores(told.cut.stores, ascii))]
+        table = table if len(table[0]) <= width else _stores(told.cut.stores, ascii)
+        phase = "During the partition:" if told.cut.length else "Over the whole trial:"
+        lines += [Text(), Text(phase, TERMINAL["faint"]), *table]
     if told.changes:
         lines += [Text(), *_changes(told, width)]
+    if told.notes:
+        lines += [Text(), *(Text(line) for note in told.notes for line in wrap_line(note, width))]
     unchanged = f" {_count_unchanged(told.same)}" if told.same else ""
     ends = [
         *wrap_line(told.ran + unchanged, width),

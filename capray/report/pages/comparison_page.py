@@ -16,11 +16,12 @@ from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.pages.trial_table import trials_table
 from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, Row, normalize_rows, sort_rows
 from capray.report.prose.comparison import NarratedComparison
+from capray.sweep.compare import describe_left_out
 
 MOST_DIFFERENCES = 500
 COLUMNS = (
     *("label", "nodes", "duration", "measure", "first", "second", "difference", "low", "high"),
-    *("trials", "paired", "told_apart", "worse"),
+    *("trials", "paired", "told_apart", "worse", "left_out"),
 )
 ANSWER = """
 <section id=answer><p class=lead>{said}</p>{apart}</section>"""
@@ -29,7 +30,7 @@ ALL = """
 95% confidence interval. The comparison is paired if both results used the same seeds, and otherwise
 it uses Welch's interval. A difference is significant if its whole interval lies beyond the
 threshold, which is 0 by default. Durations are in microseconds.{more}</p>"""
-HEADINGS = {"told_apart": "significant", "measure": "metric"}
+HEADINGS = {"told_apart": "significant", "measure": "metric", "left_out": "trials left out"}
 
 
 def write_comparison(
@@ -125,7 +126,8 @@ def comparison_section(told: NarratedComparison) -> str:
         if body
         else ""
     )
-    return f"<section id=answer>{drawn}{table}</section>"
+    notes = "".join(f"<p>{html.escape(note)}</p>" for note in told.notes)
+    return f"<section id=answer>{drawn}{table}{notes}</section>"
 
 
 def _heading(table: Sequence[Mapping[str, Any]], apart: Sequence[Mapping[str, Any]]) -> str:
@@ -155,7 +157,7 @@ def _lines(lines: Sequence[Mapping[str, Any]]) -> str:
     head = "".join(f"<th>{HEADINGS.get(name, name)}</th>" for name in COLUMNS)
     body = "".join(
         f"<tr>{''.join(_cell(line.get(name)) for name in COLUMNS)}</tr>"
-        for line in lines[:MOST_DIFFERENCES]
+        for line in ({**it, "left_out": describe_left_out(it)} for it in lines[:MOST_DIFFERENCES])
     )
     return (
         "<div "

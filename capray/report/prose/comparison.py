@@ -18,9 +18,10 @@ from capray.report.summary_by_database import (
     default_size_and_duration,
     summarize_partition,
 )
-from capray.sweep.compare import Line, Place
+from capray.sweep.compare import Line, Place, describe_left_out, is_undecided
 from capray.sweep.grid import variant_display_names
-from capray.theme import LOOK, format_duration, percent
+from capray.sweep.stats import describe_censoring
+from capray.theme import LOOK, format_duration, join_names, percent
 
 Both = tuple[Sequence[Row], Sequence[Row]]  # the rows of the first result, and of the second
 MINUS, DASH = "\u2212", "\u2013"
@@ -28,14 +29,16 @@ MINUS, DASH = "\u2212", "\u2013"
 TOLD: Mapping[str, str] = {
     "stale_share_ordered_during": "stale reads",
     "lost_writes_during": "lost writes",
+    "lost_writes": "lost writes over the whole trial",
     "availability_during_minority": "availability, minority",
     "availability_during_majority": "availability, majority",
     "availability_during": "availability during the partition",
-    "availability": "availability",
+    "availability": "availability over the whole trial",
     "recovery_first_write_us": "time to first write after healing",
     "convergence_us": "time to converge",
     "latency_p99_us": "p99 latency",
 }
+MOST_NAMED = 3
 _SIDES = ("availability_during_minority", "availability_during_majority")
 
 
@@ -57,7 +60,8 @@ class NarratedComparison(NamedTuple):
 
     `names` names the two results, and `said` is the summary sentence. `cut` holds both results for
     the dot figure, or is None if there is no figure. `same` counts the unchanged metrics, and `ran`
-    says what was compared.
+    says what was compared. `notes` has a sentence for each metric whose means leave out trials, and
+    for differences between the specifications.
     """
 
     names: tuple[str, str]
@@ -66,6 +70,7 @@ class NarratedComparison(NamedTuple):
     changes: list[Change]
     same: int
     ran: str
+    notes: tuple[str, ...] = ()
 
 
 def narrate_comparison(
@@ -73,11 +78,14 @@ def narrate_comparison(
     manifests: tuple[Mapping[str, Any], Mapping[str, Any]],
     folders: tuple[str, str],
     table: Sequence[Line],
+    spec_differences: Sequence[str] = (),
 ) -> NarratedComparison:
     """Describe how two results differ. `table` is the output of `compare_rows` for them."""
     names = name_compared_results(manifests, folders)
+    specs = [describe_changed_specs(spec_differences)] if spec_differences else []
     if not any(map(_is_visible_change, table)):
-        return _describe_no_difference(rows, names, table)
+        same = _describe_no_difference(rows, names, table)
+        return same._replace(notes=(*specs, *_left_out_notes(table, names)))
     place = _choose_point(table, default_size_and_duration(manifests[0], rows[0]))
     point_lines = [line for line in table if _place_of(line) == place]
     cut = _summarize_both(rows, place, names)
@@ -86,8 +94,8 @@ def narrate_comparison(
     if len({line["label"] for line in table}) > 1:
         display_names = variant_display_names({"kind": "", **manifests[0]}, place[1])
         subject = display_names.get(place[0], place[0])
-    summary = _sentence(significant, names, subject)
-    changes = [_change(line) for line in significant if not _is_part(line, significant)]
+    shown = [line for line in significant if not _is_part(line, significant)]
+    summary, changes = _sentence(shown, names, subject), list(map(_change, shown))
     return NarratedComparison(
         names,
         summary,
@@ -95,13 +103,51 @@ def narrate_comparison(
         changes,
         len(point_lines) - len(significant),
         _describe_scope(rows, place, table, point_lines),
+        (*specs, *_left_out_notes(point_lines, names)),
     )
 
 
+def describe_changed_specs(differences: Sequence[str]) -> str:
+    """Return a sentence that names the first few differences between two specifications."""
+    more = len(differences) - MOST_NAMED
+    rest = [_count(more, "more parameter")] if more > 0 else []
+    return f"The specifications differ in {join_names([*differences[:MOST_NAMED], *rest])}."
+
+
+def _left_out_notes(lines: Sequence[Line], names: tuple[str, str]) -> list[str]:
+    """Return a sentence for each metric whose means leave out trials, summed over `lines`."""
+    counts: dict[str, Counter[str]] = {}
+    for line in lines:
+        totals = {
+            key: line[key] for key in line if key.endswith(("_total", "_censored", "_omitted"))
+        }
+        counts.setdefault(line["measure"], Counter()).update(totals)
+    notes = {name: describe_left_out({**n, "measure": name}, names) for name, n in counts.items()}
+    return [
+        f"The means of {_SUBJECTS.get(measure) or _name(measure)} leave out trials ({note})."
+        for measure, note in notes.items()
+        if note
+    ]
+
+
 def _is_visible_change(line: Line) -> bool:
-    """Return whether a difference is significant and still visible after rounding for display."""
+    """Return whether a difference is significant and still visible after rounding for display.
+
+    A metric that is undecided because trials lack a value is always shown.
+    """
+    if is_undecided(line) or _censoring_decides(line):
+        return True
     first, second = (_value(line[which], line["measure"]) for which in ("first", "second"))
     return bool(line["told_apart"]) and first != second
+
+
+def _censoring_decides(line: Line) -> bool:
+    """Return whether the results differ in the fraction of trials whose event never happened."""
+    first, second = (
+        line.get(f"{side}_censored", 0) / line.get(f"{side}_total", 1)
+        for side in ("first", "second")
+    )
+    return bool(first != second)
 
 
 def _describe_no_difference(
@@ -217,11 +263,14 @@ def _sentence(apart: Sequence[Line], names: tuple[str, str], subject: str) -> st
     changed = {line["measure"]: line for line in apart}
     sides = [changed[name] for name in _SIDES if name in changed]
     if sides:  # Only the side that changed most is named.
-        most = max(sides, key=lambda line: abs(line["difference"]))
+        most = max(sides, key=lambda line: abs(line["difference"] or 0))
         named = [name for name in changed if not name.startswith("availability")]
         changed = {name: changed[name] for name in (*named, most["measure"])}
     known = [name for name in changed if name in _SUBJECTS]
-    named = [name for name in known if not name.endswith("_us")] or known or list(changed)
+    first = [
+        name for name in known if not name.endswith("_us") or _censoring_decides(changed[name])
+    ]
+    named = first or known or list(changed)
     better, worse, others = (
         [_describe_change(changed[name]) for name in named[:4] if changed[name]["worse"] is kind]
         for kind in (False, True, None)
@@ -234,10 +283,11 @@ def _sentence(apart: Sequence[Line], names: tuple[str, str], subject: str) -> st
 _SUBJECTS = {  # the metrics that the summary prefers, as subjects of a sentence
     "stale_share_ordered_during": "stale reads",
     "lost_writes_during": "lost writes",
+    "lost_writes": "lost writes over the whole trial",
     "availability_during_minority": "availability on the minority side",
     "availability_during_majority": "availability on the majority side",
-    "availability_during": "availability",
-    "availability": "availability",
+    "availability_during": "availability during the partition",
+    "availability": "availability over the whole trial",
     "recovery_first_write_us": "the time to the first write after healing",
     "convergence_us": "the time to converge",
     "latency_p99_us": "p99 latency",
@@ -247,15 +297,26 @@ _SUBJECTS = {  # the metrics that the summary prefers, as subjects of a sentence
 def _describe_change(line: Line) -> str:
     """Return for example `stale reads fell from 40% to 0%`."""
     measure = line["measure"]
+    subject = _SUBJECTS.get(measure) or _name(measure)
+    if _censoring_decides(line) or is_undecided(line):
+        kind = "censored" if _censoring_decides(line) else "omitted"
+        what = describe_censoring(measure) if kind == "censored" else f"had no value for {subject}"
+        before, now = (
+            f"{line[f'{s}_{kind}']} of {line[f'{s}_total']}" for s in ("first", "second")
+        )
+        return f"{now} trials {what} instead of {before}"
     verb = "rose" if line["second"] > line["first"] else "fell"
     first, second = (_value(line[which], measure) for which in ("first", "second"))
-    return f"{_SUBJECTS.get(measure) or _name(measure)} {verb} from {first} to {second}"
+    return f"{subject} {verb} from {first} to {second}"
 
 
 # ---- the table -----------------------------------------------------------------------------------
 def _is_part(line: Line, apart: Sequence[Line]) -> bool:
-    """Return whether `line` is overall availability and a per-side change makes it redundant."""
-    sided = any(changed["measure"] in _SIDES for changed in apart)
+    """Return whether `line` is a total that a change of a side or a phase makes redundant."""
+    changed = {other["measure"]: other["difference"] for other in apart}
+    if line["measure"] == "lost_writes":
+        return bool(changed.get("lost_writes_during") == line["difference"])
+    sided = not changed.keys().isdisjoint(_SIDES)
     return sided and line["measure"] in ("availability", "availability_during")
 
 
@@ -265,7 +326,15 @@ def _change(line: Line) -> Change:
     low, high = (
         None if line[end] is None else _value(line[end], measure, True) for end in ("low", "high")
     )
-    first, second = (_value(line[which], measure) for which in ("first", "second"))
+    first, second = (
+        "never" if line[side] is None else _value(line[side], measure)
+        for side in ("first", "second")
+    )
+    if _censoring_decides(line) or is_undecided(line):  # The means cover different trials.
+        verdict = (
+            {True: "worse", False: "better"}[line["worse"]] if line["told_apart"] else "undecided"
+        )
+        return Change(_name(measure), first, second, verdict, "")
     return Change(_name(measure), first, second, change, f"{low} to {high}" if low else "")
 
 
