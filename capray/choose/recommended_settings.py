@@ -7,8 +7,10 @@ means, so that `capray run` reproduces its numbers exactly.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
+
+import msgspec
 
 from capray.choose.comparison_metrics import (
     ANSWERED,
@@ -29,7 +31,9 @@ from capray.choose.question import (
 )
 from capray.choose.ranking import Findings
 from capray.choose.trials import CandidateTrials
-from capray.policies.common.render_config_files import render_config_files
+from capray.errors import show_us
+from capray.policies.common.render_config_files import format_value, render_config_files
+from capray.scenario.scenario import Scenario
 from capray.theme import join_names, percent
 
 DASH = "\u2013"
@@ -88,6 +92,7 @@ class Recommendation(NamedTuple):
         shared: A sentence on the varied settings that are the same in all rows.
         to_copy: The configuration file lines for the recommended configurations.
         jitter: A description of how jitter changes the result, if that was tested.
+        advised: The recommended configurations, from which `to_copy` was built.
         every: Whether all configurations and their confidence intervals were requested.
     """
 
@@ -106,6 +111,7 @@ class Recommendation(NamedTuple):
     to_copy: tuple[ConfigSnippet, ...] = ()
     jitter: str = ""
     every: bool = False
+    advised: tuple[Candidate, ...] = ()
 
 
 def build_recommendation(
@@ -118,6 +124,7 @@ def build_recommendation(
     numbers = [*findings.best, *findings.others] if every or few else findings.best
     settings = [trials.settings[number] for number in numbers]
     table = _Table(findings, numbers)
+    advised = tuple(trials.settings[number] for number in text.advised)
     wish, why = text.impossible()
     return Recommendation(
         about=text.about(),
@@ -133,7 +140,8 @@ def build_recommendation(
         seed=findings.seed,
         every=every,
         shared="" if text.stores else _shared(settings, trials.settings),
-        to_copy=_to_copy([trials.settings[number] for number in text.advised]),
+        to_copy=build_snippets(advised, lambda it, values: render_config_files(it.policy, values)),
+        advised=advised,
     )
 
 
@@ -148,27 +156,50 @@ def _shared(shown: Sequence[Candidate], tried: Sequence[Candidate]) -> str:
     return f"All rows have {format_setting_values(shown[0], names)}." if names and apart else ""
 
 
-def _to_copy(advised: Sequence[Candidate]) -> tuple[ConfigSnippet, ...]:
-    """Render the configuration file lines of the first candidate, and the changes for a second."""
-    first, *others = (
-        render_config_files(candidate.policy, dict(pair.split("=", 1) for pair in candidate.typed))
-        for candidate in advised
-    )
-    snippets = [
-        ConfigSnippet("Configuration for the first option:" if others else "Configuration:", first)
+def typed_settings(candidate: Candidate) -> dict[str, str]:
+    """Return the varied and the fixed settings of a candidate, as `--set` takes them."""
+    return dict(pair.split("=", 1) for pair in candidate.typed)
+
+
+def build_snippets(
+    advised: Sequence[Candidate],
+    write: Callable[[Candidate, Mapping[str, str]], Mapping[str, Sequence[str]]],
+    current: Candidate | None = None,
+) -> tuple[ConfigSnippet, ...]:
+    """Return the configuration lines of the first candidate, and the changes for a second.
+
+    `write` turns some of a candidate's settings into lines by file. The settings that the `current`
+    configuration already has are left out for the first candidate.
+    """
+    first, *others = advised
+    title = "Configuration for the first option:" if others else "Configuration:"
+    snippets = [ConfigSnippet(title, write(first, changed_settings(first, current)))]
+    snippets += [
+        ConfigSnippet("Changes for the second option:", write(it, changed_settings(it, first)))
+        for it in others
     ]
-    for files in others:
-        new_lines = {
-            file: [line for line in lines if line not in first.get(file, ())]
-            for file, lines in files.items()
-        }
-        snippets.append(
-            ConfigSnippet(
-                "Changes for the second option:",
-                {file: new_lines[file] for file in new_lines if new_lines[file]},
-            )
-        )
     return tuple(snippet for snippet in snippets if snippet.files)
+
+
+def changed_settings(candidate: Candidate, base: Candidate | None) -> dict[str, str]:
+    """Return the settings in which a candidate differs from `base`, or all its typed settings."""
+    if base is None or base.policy != candidate.policy:
+        return typed_settings(candidate)
+    own, other = setting_values(candidate.scenario), setting_values(base.scenario)
+    typed = typed_settings(candidate)
+    # The table of keys knows only the policy's settings, so a client's settings can be left out.
+    names = [name.removesuffix("_us") for name in (*typed, *typed_settings(base))]
+    return {name: typed.get(name, own[name]) for name in names if own.get(name) != other.get(name)}
+
+
+def setting_values(scenario: Scenario) -> dict[str, str]:
+    """Return every setting of a scenario, including the defaults, as `--set` takes it."""
+    return {
+        name.removesuffix("_us"): show_us(value)
+        if name.endswith("_us") and value
+        else format_value(value)
+        for name, value in msgspec.structs.asdict(scenario.policy_settings).items()
+    }
 
 
 class _Table:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import sys
+from collections.abc import Sequence
 from typing import Any
 
 from capray.atomic_write import replace_file
@@ -23,7 +24,7 @@ def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, A
     """Simulate the usual faults on the scenario `raw`, print the table, and write its page if
     `--out` was given.
 
-    Raises TrialsFailed after printing if a trial violates a condition of `--require`.
+    Raises TrialsFailed after printing if a condition of `--require` is violated or unconfirmed.
     """
     out, where, constraints = request.out, request.where, request.constraints
     files = {"history": request.history, "shiviz": request.shiviz, "figure": request.figure}
@@ -34,7 +35,7 @@ def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, A
         raise invalid_value("out", str(out), "a directory")
     where.validate()
     with Engine(where, "config") as engine:
-        table = build_fault_table(raw, request.seed, engine, _show_progress)
+        table = build_fault_table(raw, request.seed, engine, _show_progress, config)
     violations = table.violations(constraints)
     if out is not None:
         from capray.configs.page import render_page
@@ -67,25 +68,38 @@ def _wrap(text: str) -> list[str]:
     return wrap_line(text, min(WIDTH, columns())) if text else []
 
 
+def _bullets(heading: str, sentences: Sequence[str]) -> list[str]:
+    lines = [heading] if sentences else []
+    for sentence in sentences:
+        first, *rest = _wrap(f"    {sentence}")
+        lines += [f"  - {first.lstrip()}", *rest]
+    return lines
+
+
 def _summary(config: ClusterConfig, table: FaultTable) -> list[str]:
-    lines = [*_wrap(describe.headline(table)), *_wrap(describe.fix_sentence(table))]
+    lines = _wrap(" ".join([describe.headline(table), *describe.caveats(table)]))
+    if sentence := describe.fix_sentence(table):
+        lines += ["", *_wrap(sentence)]
     if table.fix:
         lines += ["", *(f"  {line}" for line in describe.fix_lines(table.fix))]
+        details = _bullets("To apply the change:", describe.fix_steps(table))
+        details += _bullets("Price of the change:", describe.fix_prices(table))
+        lines += ["", *details] if details else []
     return [*lines, "", describe.title(config)]
 
 
 def _table(table: FaultTable) -> list[str]:
-    """Return the lines of the table, with one group of columns for each consistency level."""
+    """Return the lines of the table, with one part for each consistency level."""
     levels, by_fault = describe.grid(table.rows)
-    headings = describe.HEADINGS if levels == [""] else [("Outage",), ("Lost",), ("Stale",)]
-    rows = [["", *(words for _ in levels for words in line)] for line in zip(*headings)]
-    if levels != [""]:
-        rows.insert(0, ["", *(level for level in levels for _ in headings)])
-    for label, own in by_fault.items():
-        rows.append([label, *(cell for row in own for cell in describe.cells(row))])
+    first, second = zip(*describe.HEADINGS)
+    rows: list[Sequence[str]] = []
+    for at, level in enumerate(levels):
+        rows += [("",) * 4] if at else []
+        rows += [("", *first), (level and f"Consistency level {level}", *second)]
+        rows += [(label, *describe.cells(own[at], table.config)) for label, own in by_fault.items()]
     widths = [max(map(len, column)) for column in zip(*rows)]
     return [
-        "  ".join([label.ljust(widths[0]), *map(str.rjust, cells, widths[1:])])
+        "  ".join([label.ljust(widths[0]), *map(str.rjust, cells, widths[1:])]).rstrip()
         for label, *cells in rows
     ]
 
@@ -101,11 +115,7 @@ def _inputs(config: ClusterConfig, show_all: bool) -> list[str]:
             "Keys that matter but are not modelled:",
             *_wrap("  " + ", ".join(config.not_modelled)),
         ]
-    if config.notes:
-        lines.append("Assumptions:")
-        for note in config.notes:
-            first, *rest = _wrap(f"    {note}")
-            lines += [f"  - {first.lstrip()}", *rest]
+    lines += _bullets("Assumptions:", config.notes)
     if config.ignored and show_all:
         lines += ["Ignored keys:", *_wrap("  " + ", ".join(config.ignored))]
     elif config.ignored:

@@ -9,11 +9,15 @@ from capray.choose.constraints import parse_constraint
 from capray.configs.cluster import ClusterConfig
 from capray.configs.describe import as_json
 from capray.configs.fault_table import build_fault_table
+from capray.configs.requirements import accept_unmodelled_keys
 from capray.engines.engine import Engine, EngineConfig
 
 
 def simulate_faults(
-    config: ClusterConfig, require: Sequence[str] = (), seed: int = 0
+    config: ClusterConfig,
+    require: Sequence[str] = (),
+    seed: int = 0,
+    accept_unmodelled: Sequence[str] = (),
 ) -> dict[str, Any]:
     """Simulate the usual faults on a cluster, as `capray run --config FILE --json` does.
 
@@ -24,12 +28,14 @@ def simulate_faults(
         config: The cluster, as `read_config` returns it.
         require: Conditions that every trial must meet, such as `"lost_writes=0"`.
         seed: The first of the seeds with which each fault is simulated.
+        accept_unmodelled: The keys of `config.unsafe` whose risk you accept. No condition passes
+            while another unsafe key remains.
 
     Returns:
-        A dict with the fields of the given `ClusterConfig` and four more entries. The entry
-        `faults` has one dict per row of the table of faults that the command prints, and `summary`
-        is a sentence about the worst row. The entry `fix` is a verified change of settings, or
-        None. The entry `violations` has one sentence per violated condition.
+        A dict with the fields of the given `ClusterConfig` and further entries. The entry `faults`
+        has one dict per row of the table of faults that the command prints, and `summary` describes
+        the worst row. The entry `fix` is a verified change of settings, or None. The entry
+        `violations` has one sentence per condition that is violated or cannot be confirmed.
 
     Raises:
         InputError: A condition or a setting is not valid.
@@ -41,6 +47,7 @@ def simulate_faults(
     {'redis.conf': ['appendonly yes', 'appendfsync always']}
     """
     constraints = [parse_constraint(text) for text in require]
+    config = accept_unmodelled_keys(config, accept_unmodelled)
     with Engine(EngineConfig(engine="local"), "config") as engine:
-        table = build_fault_table(config.scenario(), seed, engine, lambda *_: None)
+        table = build_fault_table(config.scenario(), seed, engine, lambda *_: None, config)
     return as_json(config, table, constraints)

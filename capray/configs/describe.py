@@ -8,11 +8,15 @@ from typing import Any
 import msgspec
 
 from capray.choose.constraints import Constraint
+from capray.configs.advice import advice_of
+from capray.configs.advice.find_fix import IMPROVEMENT, Fix
 from capray.configs.cluster import ClusterConfig
-from capray.configs.fault_table import FaultRow, FaultTable, Fix, worst_row
-from capray.configs.products import PRODUCTS
+from capray.configs.fault_table import FaultTable
+from capray.configs.fault_trials import LEAST_OUTAGE_US, MEASURED_BY, FaultRow, worst_row
+from capray.configs.requirements import describe_unsafe_keys
+from capray.configs.usual_faults import leader_word
 from capray.policies.common.render_config_files import format_value
-from capray.theme import format_duration, policy_name
+from capray.theme import format_duration, join_names, policy_name
 
 HEADINGS = (("Write outage", "(RTO)"), ("Writes lost", "(RPO)"), ("Stale", "reads"))
 WHOLE_FAULT = "until it ends"
@@ -20,33 +24,90 @@ WHOLE_FAULT = "until it ends"
 
 def title(config: ClusterConfig) -> str:
     """Return the product and the size of the cluster, such as `etcd, 3 nodes`."""
-    nodes = "1 node" if config.nodes == 1 else f"{config.nodes} nodes"
-    return f"{policy_name(config.policy, config.nodes)}, {nodes}"
+    count = config.nodes - len(config.external_nodes)
+    return f"{policy_name(config.policy, count)}, {count} {'node' if count == 1 else 'nodes'}"
 
 
+# ---- the summary ---------------------------------------------------------------------------------
 def headline(table: FaultTable) -> str:
-    """Return one sentence that names the most harmful fault and its effect, or says that none
-    harms.
-    """
-    worst = table.worst
-    if not any(worst.outcome):
-        return "None of these faults loses a write, interrupts writes or causes a stale read."
-    level = f" at consistency level {worst.level}" if worst.level else ""
-    return f"If {worst.fault.name}{level}, {_harm(worst)}."
+    """Return one sentence on the most harmful fault, with the assumptions that decide the result."""
+    worst, config, is_safe = table.worst, table.config, not _why_loss_is_unknown(table, table.rows)
+    if any(worst.outcome):
+        level = f" at consistency level {worst.level}" if worst.level else ""
+        result = f"if {worst.fault.name}{level}, {_harm(worst, is_safe)}"
+    else:
+        harms = ["loses a write"] if is_safe else []
+        harms += ["interrupts writes"]
+        if not any(row.count_unmeasured("stale_share_ordered") for row in table.rows):
+            harms.append("causes a stale read")
+        result = f"none of these faults {join_names(harms, 'or')}"
+    if config and config.deciding:
+        result = f"assuming that {join_names(config.deciding, 'and that')}: {result}"
+    if config and config.nearest:
+        return f"{config.nearest}; {result}."
+    return f"{_capitalize(result)}."
 
 
-def _harm(row: FaultRow) -> str:
+def _harm(row: FaultRow, is_safe: bool) -> str:
     lost_us, outage_us, stale_share = row.outcome
     parts = [f"{_format_loss(lost_us)} of acknowledged writes are lost"] if lost_us else []
-    if row.lasts_whole_fault:
-        parts.append("writes fail until the fault ends")
-    elif outage_us:
-        parts.append(f"writes fail for {format_duration(outage_us)}")
-    if parts:
-        return " and ".join(parts) if lost_us else f"{parts[0]}, but no acknowledged write is lost"
-    return f"{_format_share(stale_share)} of reads are stale" if stale_share else "nothing fails"
+    parts += [f"writes fail {_describe_outage(row)}"] if outage_us else []
+    if not parts:
+        return f"{_format_share(stale_share)} of reads are stale"
+    if is_safe and not lost_us:
+        return f"{parts[0]}, but no acknowledged write is lost"
+    return " and ".join(parts)
 
 
+def _describe_outage(row: FaultRow) -> str:
+    duration = format_duration(row.outcome.outage_us)
+    if row.outlasts_trial:
+        return f"for over {duration} (until the trial ends)"
+    return "until the fault ends" if row.lasts_whole_fault else f"for {duration}"
+
+
+def _why_loss_is_unknown(table: FaultTable, rows: Sequence[FaultRow]) -> str:
+    """Return why the absence of lost writes in `rows` proves nothing, or "" if it is reliable."""
+    names = dict.fromkeys(row.fault.name for row in rows if row.count_unmeasured("lost_writes"))
+    unread = f"the final state could not be read if {' or '.join(names)}" if names else ""
+    return ", and because ".join(filter(None, [describe_unsafe_keys(table.config), unread]))
+
+
+def caveats(table: FaultTable) -> list[str]:
+    """Return the sentences that belong after the headline, because it would mislead without them."""
+    sentences = []
+    if reason := _why_loss_is_unknown(table, table.rows):
+        more = "more " if table.worst.outcome.lost_us else ""
+        sentences.append(f"Whether {more}writes are lost is unknown, because {reason}.")
+    both = [row for row in table.rows if row.has("both_sides_acknowledge")]
+    if both:
+        names = dict.fromkeys(row.fault.name for row in both if not row.fault.is_short)
+        is_split = leader_word(table.scenario) and any(row.is_split_brain for row in both)
+        levels = join_names([*dict.fromkeys(row.level for row in both)])
+        sentences.append(
+            f"Both sides acknowledge writes{' (split brain)' if is_split else ''} if "
+            f"{' or '.join(names) or both[0].fault.name}{levels and f' at {levels}'}."
+        )
+    return [*sentences, *filter(None, [_describe_manual_promotion(table)])]
+
+
+def _describe_manual_promotion(table: FaultTable) -> str:
+    lost_us = table.manual_promotion_loss_us
+    if lost_us is None or (not lost_us and describe_unsafe_keys(table.config)):
+        return ""
+    leader, follower = leader_word(table.scenario), advice_of(table.scenario.policy).follower
+    if not lost_us:
+        return (
+            f"No failover happens. An isolated {leader} acknowledges no write, so you can promote "
+            f"the most advanced {follower} by hand without a loss."
+        )
+    return (
+        f"No failover happens. If you promote a {follower} by hand, you lose the "
+        f"{format_duration(lost_us)} of writes that the isolated {leader} has acknowledged."
+    )
+
+
+# ---- the recommended change ----------------------------------------------------------------------
 def fix_sentence(table: FaultTable) -> str:
     """Describe what the recommended change of settings achieved when the faults were rerun with it.
 
@@ -55,23 +116,26 @@ def fix_sentence(table: FaultTable) -> str:
     if table.fix is None:
         if not any(table.worst.outcome):
             return ""
-        return "None of the usual changes of settings improved this result."
+        return "None of the usual changes of settings improved this result without a worse harm."
     mended = next(row for row in table.fix.rows if row.fault == table.worst.fault)
     remaining = worst_row(table.fix.rows)
-    if remaining.outcome.lost_us:
-        effect = f"reduces the loss to at most {_format_loss(remaining.outcome.lost_us)} of writes"
+    loss = "simulated loss" if describe_unsafe_keys(table.config) else "loss"
+    if lost_us := remaining.outcome.lost_us:
+        limit = f"at most {_format_loss(lost_us)}" if lost_us >= 1_000_000 else "under 1 s"
+        effect = f"reduces the {loss} to {limit} of writes"
     elif table.worst.outcome.lost_us:
-        effect = "prevents the loss"
+        effect = f"prevents the {loss}"
     elif not table.worst.outcome.outage_us:
-        effect = f"reduces stale reads to {_format_share(mended.outcome.stale_share)}"
+        share = mended.outcome.stale_share
+        effect = f"reduces stale reads to {_format_share(share)}" if share else "prevents them"
     elif mended.outcome.outage_us:
         effect = f"shortens that outage to {format_duration(mended.outcome.outage_us)}"
     else:
         effect = "prevents that outage"
     longest = max(table.fix.rows, key=lambda row: row.outcome.outage_us)
     cost = ""
-    if longest.lasts_whole_fault:
-        cost = f" If {longest.fault.name}, writes then fail until the fault ends."
+    if longest.lasts_whole_fault or longest.outlasts_trial:
+        cost = f" If {longest.fault.name}, writes then fail {_describe_outage(longest)}."
     elif longest.outcome.outage_us and (longest is not mended or table.worst.outcome.lost_us):
         cost = f" The longest write outage is then {format_duration(longest.outcome.outage_us)}."
     return f"The change below {effect}, as a rerun of every fault confirmed.{cost}"
@@ -82,6 +146,37 @@ def fix_lines(fix: Fix) -> list[str]:
     return [line for file, lines in fix.lines.items() for line in (f"# {file}", *lines)]
 
 
+def fix_prices(table: FaultTable) -> list[str]:
+    """Return a sentence for each fault that the fix makes worse, and for its unsimulated costs."""
+    if table.fix is None:
+        return []
+    before = [row for row in table.rows if row.level == table.worst.level]
+    simulated = map(_describe_worsening, before, table.fix.rows)
+    prices = advice_of(table.scenario.policy).prices
+    return [*filter(None, dict.fromkeys([*simulated, *map(prices.get, table.fix.settings)]))]
+
+
+def fix_steps(table: FaultTable) -> list[str]:
+    """Return what the user must do besides pasting the lines to change an existing cluster."""
+    steps = advice_of(table.scenario.policy).steps
+    return [*filter(None, dict.fromkeys(map(steps.get, table.fix.settings if table.fix else ())))]
+
+
+def _describe_worsening(before: FaultRow, after: FaultRow) -> str:
+    """Return a sentence on the columns of a row that a change makes clearly worse, or ""."""
+    old, new = before.outcome, after.outcome
+    changes = []
+    if IMPROVEMENT * new.lost_us > old.lost_us:
+        changes.append(f"{_format_loss(new.lost_us)} of writes are lost")
+    if IMPROVEMENT * new.outage_us > old.outage_us <= new.outage_us - LEAST_OUTAGE_US:
+        earlier = f" instead of {format_duration(old.outage_us)}" if old.outage_us else ""
+        changes.append(f"writes fail {_describe_outage(after)}{earlier}")
+    if IMPROVEMENT * new.stale_share > old.stale_share and new.stale_share >= 0.01:
+        changes.append(f"{_format_share(new.stale_share)} of reads are stale")
+    return f"If {after.fault.name}, {join_names(changes)}." if changes else ""
+
+
+# ---- the table -----------------------------------------------------------------------------------
 def _format_loss(lost_us: int) -> str:
     return format_duration(lost_us) if lost_us >= 1_000_000 else "under 1 s"
 
@@ -90,24 +185,35 @@ def _format_share(share: float) -> str:
     return "under 1%" if 0 < share < 0.01 else f"{share:.0%}"
 
 
-def cells(row: FaultRow) -> tuple[str, str, str]:
-    """Return the write outage, the lost writes and the stale reads of a row as text."""
+def _capitalize(text: str) -> str:
+    return text[0].upper() + text[1:]
+
+
+def cells(row: FaultRow, config: ClusterConfig | None = None) -> tuple[str, str, str]:
+    """Return the write outage, the lost writes and the stale reads of a row as text.
+
+    A cell says "none" only if every trial has measured it and no unmodelled key could change it.
+    """
     lost_us, outage_us, stale_share = row.outcome
-    outage = format_duration(outage_us) if outage_us else "none"
-    is_measured = any(trial.get("stale_share_ordered") is not None for trial in row.trials.values())
-    stale = _format_share(stale_share) if stale_share else "none"
-    return (
-        WHOLE_FAULT if row.lasts_whole_fault else outage,
-        _format_loss(lost_us) if lost_us else "none",
-        stale if is_measured else "n/a",
+    outage = format_duration(outage_us)
+    if row.outlasts_trial or row.lasts_whole_fault:
+        outage = f"over {outage}" if row.outlasts_trial else WHOLE_FAULT
+    harmless = ("unknown" if describe_unsafe_keys(config) else "none", "none", "none")
+    texts = (_format_loss(lost_us), outage, _format_share(stale_share))
+    lost, outage, stale = (
+        (text if value else "unknown") + "*"
+        if row.count_unmeasured(metric)
+        else (text if value else otherwise)
+        for value, text, otherwise, metric in zip(row.outcome, texts, harmless, MEASURED_BY)
     )
+    return outage, lost, stale
 
 
 def grid(rows: Sequence[FaultRow]) -> tuple[list[str], dict[str, list[FaultRow]]]:
     """Return the consistency levels, and for each fault's label its row at each level."""
     by_fault: dict[str, list[FaultRow]] = {}
     for row in rows:
-        by_fault.setdefault(row.fault.name[0].upper() + row.fault.name[1:], []).append(row)
+        by_fault.setdefault(_capitalize(row.fault.name), []).append(row)
     return list(dict.fromkeys(row.level for row in rows)), by_fault
 
 
@@ -117,15 +223,20 @@ def footnotes(table: FaultTable) -> list[str]:
     length = format_duration(first.fault.fault["for_us"])
     count = len(first.trials)
     basis = f"its worst value in {count} trials" if count > 1 else "the result of one trial"
-    notes = [f"Crashes (of the whole host) and partitions last {length}. Each cell shows {basis}."]
-    if any(row.lasts_whole_fault for row in table.rows):
+    notes = [
+        f"Crashes (of the whole host) and partitions last {length} unless the row gives a time.",
+        f"Each cell shows {basis}.",
+    ]
+    if any(row.lasts_whole_fault and not row.outlasts_trial for row in table.rows):
         notes.append(f'"{WHOLE_FAULT.capitalize()}" means that writes resume only after the fault.')
-    split = dict.fromkeys(
-        row.fault.name for row in table.rows if row.is_split_brain and row.outcome.lost_us
-    )
-    if split and PRODUCTS[table.scenario.policy].leader:
-        notes.append(f"Both sides accept writes (split brain) if {' or '.join(split)}.")
-    return notes
+    if any(row.outlasts_trial for row in table.rows):
+        notes.append('"Over" means that writes still failed when the trial ended.')
+    rows = [*table.rows, *(table.fix.rows if table.fix else ())]
+    if missing := [n for row in rows for n in map(row.count_unmeasured, MEASURED_BY) if n]:
+        some = str(max(missing)) if min(missing) == max(missing) else f"up to {max(missing)}"
+        notes.append(f"A star marks a cell for which {some} of {count} trials gave no value.")
+    advice = advice_of(table.scenario.policy)
+    return [*notes, *filter(None, [advice.describe_disabled_syncs(table.scenario.policy_settings)])]
 
 
 def used_settings(config: ClusterConfig) -> list[tuple[str, str]]:
@@ -145,27 +256,38 @@ def as_json(
     fix = table.fix and {
         "settings": table.fix.settings,
         "lines": table.fix.lines,
+        "prices": fix_prices(table),
+        "steps": fix_steps(table),
         "faults": list(map(_row_as_json, table.fix.rows)),
     }
     return {
-        **msgspec.structs.asdict(config),
+        **msgspec.json.decode(msgspec.json.encode(config)),
         "faults": list(map(_row_as_json, table.rows)),
-        "summary": headline(table),
+        "manual_promotion_loss_us": table.manual_promotion_loss_us,
+        "summary": " ".join([headline(table), *caveats(table)]),
         "fix": fix,
         "violations": table.violations(constraints),
     }
 
 
 def _row_as_json(row: FaultRow) -> dict[str, Any]:
+    def worst(value: float, metric: str) -> float | None:
+        return None if row.count_unmeasured(metric) and not value else value
+
+    lost_writes = max(trial.get("lost_writes") or 0 for trial in row.trials.values())
     return {
         "name": row.fault.name,
         "consistency": row.level or None,
         "fault": row.fault.fault,
         "write_outage_us": row.outcome.outage_us,
         "outage_lasts_whole_fault": row.lasts_whole_fault,
-        "lost_write_time_us": row.outcome.lost_us,
-        "lost_writes": max(trial.get("lost_writes") or 0 for trial in row.trials.values()),
-        "stale_share": row.outcome.stale_share,
+        "outage_outlasts_trial": row.outlasts_trial,
+        "lost_write_time_us": worst(row.outcome.lost_us, "lost_writes"),
+        "lost_writes": worst(lost_writes, "lost_writes"),
+        "stale_share": worst(row.outcome.stale_share, "stale_share_ordered"),
         "both_sides_write": row.is_split_brain,
+        "both_sides_acknowledge": row.has("both_sides_acknowledge"),
         "worst_seed": row.worst_seed,
+        "trials": len(row.trials),
+        "trials_without_value": {name: row.count_unmeasured(name) for name in MEASURED_BY},
     }

@@ -7,7 +7,8 @@ from html import escape
 
 from capray.configs import describe
 from capray.configs.cluster import ClusterConfig
-from capray.configs.fault_table import FaultRow, FaultTable
+from capray.configs.fault_table import FaultTable
+from capray.configs.fault_trials import FaultRow
 from capray.play.site.story_page import static_page
 from capray.theme import make_units_nonbreaking
 
@@ -27,8 +28,9 @@ def render_page(config: ClusterConfig, table: FaultTable, violations: Sequence[s
     parts = [
         f'<p class="faint">{escape(describe.title(config))}</p>',
         f"<h1>{_text(describe.headline(table))}</h1>",
+        *(f"<p>{_text(sentence)}</p>" for sentence in describe.caveats(table)),
         *(f"<p><b>The requirement {_text(violation)}.</b></p>" for violation in violations),
-        _table(table.rows, table.worst),
+        _table(table.rows, table.worst, config),
         f'<p class="faint">{_text(" ".join(describe.footnotes(table)))}</p>',
     ]
     if sentence := describe.fix_sentence(table):
@@ -37,17 +39,17 @@ def render_page(config: ClusterConfig, table: FaultTable, violations: Sequence[s
         lines = "\n".join(describe.fix_lines(table.fix))
         parts += [
             f"<pre>{escape(lines)}</pre>",
+            _list("<h3>To apply the change</h3>", describe.fix_steps(table)),
+            _list("<h3>Price of the change</h3>", describe.fix_prices(table)),
             "<p>With this change, the same faults have these results:</p>",
-            _table(table.fix.rows, None),
+            _table(table.fix.rows, None, config),
         ]
     lists = {
         "Settings used": [f"{pair} ({source})" for pair, source in describe.used_settings(config)],
         "Keys that matter but are not modelled": config.not_modelled,
         "Assumptions": config.notes,
     }
-    for heading, items in lists.items():
-        if items:
-            parts.append(f"<h2>{heading}</h2><ul>{''.join(f'<li>{escape(i)}' for i in items)}</ul>")
+    parts += [_list(f"<h2>{heading}</h2>", items) for heading, items in lists.items()]
     if config.ignored:
         summary = f"<summary>Ignored keys ({len(config.ignored)})</summary>"
         parts.append(f"<details>{summary}<p>{escape(', '.join(config.ignored))}</p></details>")
@@ -58,20 +60,26 @@ def _text(sentence: str) -> str:
     return escape(make_units_nonbreaking(sentence))
 
 
-def _table(rows: Sequence[FaultRow], worst: FaultRow | None) -> str:
+def _list(heading_html: str, items: Sequence[str]) -> str:
+    body = "".join(f"<li>{_text(item)}" for item in items)
+    return body and f"{heading_html}<ul>{body}</ul>"
+
+
+def _table(rows: Sequence[FaultRow], worst: FaultRow | None, config: ClusterConfig) -> str:
     levels, by_fault = describe.grid(rows)
     groups = "".join(f'<th colspan="3">Consistency level {escape(level)}' for level in levels)
     headings = "".join(f"<th>{' '.join(words)}" for _ in levels for words in describe.HEADINGS)
     head = f"<tr><td>{groups}</tr>" if levels != [""] else ""
     body = "".join(
-        f'<tr><th scope="row">{escape(label)}{"".join(_cells(row, row is worst) for row in own)}'
+        f'<tr><th scope="row">{_text(label)}'
+        + "".join(_cells(row, row is worst, config) for row in own)
         for label, own in by_fault.items()
     )
     head += f"<tr><th>Fault{headings}"
     return f'<div class="scroll"><table><thead>{head}</thead><tbody>{body}</tbody></table></div>'
 
 
-def _cells(row: FaultRow, is_worst: bool) -> str:
+def _cells(row: FaultRow, is_worst: bool, config: ClusterConfig) -> str:
     """Return the HTML cells of a row. A value above zero gets a bar whose length shows the
     value.
     """
@@ -79,11 +87,11 @@ def _cells(row: FaultRow, is_worst: bool) -> str:
     length_us = max(row.fault.fault["for_us"], 90_000_000)
     html = ""
     for text, share in zip(
-        describe.cells(row), (outage_us / length_us, lost_us / length_us, stale_share)
+        describe.cells(row, config), (outage_us / length_us, lost_us / length_us, stale_share)
     ):
         bar = (
             f'<i class="bar" style="width:{min(share, 1) * BAR_WIDTH:.0f}px"></i>' if share else ""
         )
-        style = "harmless" if not share else "worst" if is_worst else ""
+        style = "harmless" if text == "none" else "worst" if is_worst and share else ""
         html += f'<td class="{style}">{_text(text)}{bar}'
     return html

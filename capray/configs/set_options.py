@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from capray.configs.entries import Entry, unquote
 from capray.configs.values import (
@@ -15,9 +15,10 @@ from capray.configs.values import (
 )
 from capray.errors import UNITS_US, invalid_value, warn_input
 from capray.policies import load
-from capray.policies.common.render_config_files import FILES, ConfigKey, format_value
+from capray.policies.common.render_config_files import ConfigKey, config_files, format_value
 from capray.scenario.parse_settings import fields_of
 
+ROUND_US = 100_000
 _NUMBERED_STANDBYS = re.compile(r"(?i)(?:first|any)?[0-9(),* ]*")
 
 
@@ -31,7 +32,7 @@ def translate_set_options(policy: object, pairs: Sequence[str]) -> list[str]:
     >>> translate_set_options("zookeeper", ["tickTime=500", "read_mode=sync"])
     ['tick_time=500ms', 'read_mode=sync']
     """
-    if not isinstance(policy, str) or policy not in FILES:
+    if not isinstance(policy, str) or not config_files(policy):
         return list(pairs)
     index = keys_by_name(policy)
     translated, dependent = [], []
@@ -47,6 +48,47 @@ def translate_set_options(policy: object, pairs: Sequence[str]) -> list[str]:
         else:  # This pair refines another pair, so it must come last.
             dependent.append(_translate(policy, keys, name, unquote(value)) or pair)
     return translated + dependent
+
+
+def translate_moves(
+    policy: str, moves: Mapping[str, tuple[str, ...]]
+) -> dict[str, tuple[str, ...]]:
+    """Give each bare number of `capray choose --move` the unit that it has in `--set`.
+
+    >>> translate_moves("mysql", {"max_connections wait_timeout": ("10 1h",)})
+    {'max_connections wait_timeout': ('10 1h',)}
+    """
+
+    def translate(name: str, value: str) -> str:
+        pairs = translate_set_options(policy, [f"{name}={value}"] if value.isdecimal() else [])
+        return next((pair[len(name) + 1 :] for pair in pairs if pair.startswith(f"{name}=")), value)
+
+    return {
+        names: tuple(
+            " ".join(map(translate, names.split(), joined.split()))
+            if len(joined.split()) == len(names.split())
+            else joined
+            for joined in values
+        )
+        for names, values in moves.items()
+    }
+
+
+def scenario_settings_as_pairs(policy: str, settings: Mapping[str, object]) -> list[str]:
+    """Return a scenario's settings as `KEY=VALUE` pairs in which microseconds keep their unit.
+
+    A duration below 1 ms is implausible, so such a number gets the product's unit as in `--set`.
+
+    >>> scenario_settings_as_pairs("postgres", {"lock_timeout": 2_000_000, "fsync": False})
+    ['lock_timeout=2000000us', 'fsync=false']
+    """
+    fields = fields_of(load(policy).Settings)
+    return [
+        f"{name}={value}us"
+        if f"{name}_us" in fields and isinstance(value, int) and value >= UNITS_US["ms"]
+        else f"{name}={format_value(value)}"
+        for name, value in settings.items()
+    ]
 
 
 def _switches_off(pair: str, key: str) -> bool:
@@ -71,9 +113,15 @@ def _translate(policy: str, keys: list[ConfigKey], name: str, value: str) -> str
         accepts = accepts or f"a value that `capray policies {policy}` lists for {keys[0].setting}"
         raise invalid_value(f"setting {name}", value, accepts) from None
     if is_own_name and unit and value.isdecimal() and int(value):
-        # Under capray's own name, a bare number is in microseconds unless that is implausible.
-        # Hyphens are the product's spelling, so there only a second or more stays microseconds.
-        if int(value) >= UNITS_US["s" if "-" in name else unit]:
+        # The product spells its key like this, so a line from its file must keep its meaning.
+        is_shared = "-" in name or any(
+            key.name == name and key.line.template.endswith("}") for key in keys
+        )
+        if not is_shared and int(value) >= UNITS_US[unit]:
+            return ""
+        # A round number such as ttl=40000000 is not meant as more than a year in seconds.
+        if unit == "s" and int(value) >= UNITS_US["s"] and int(value) % ROUND_US == 0:
+            warn_input(f"{name}={value} is read as microseconds. Write {value}s for seconds")
             return ""
         warn_input(f"{name}={value} is read as {converted}, because that is its unit in {policy}")
     return f"{setting}={format_value(converted)}"

@@ -13,11 +13,19 @@ from collections.abc import Collection, Mapping, Sequence
 import msgspec
 
 from capray.choose.question import Candidate, TuningQuestion, default_settings_to_vary
-from capray.choose.recommended_settings import Recommendation
-from capray.configs.products import PRODUCTS
-from capray.errors import InputWarning, show_us
-from capray.policies.common.render_config_files import format_value, render_config_files
+from capray.choose.recommended_settings import (
+    Recommendation,
+    build_snippets,
+    changed_settings,
+    setting_values,
+)
+from capray.configs.advice import advice_of
+from capray.configs.advice.placed_lines import write_settings
+from capray.configs.cluster import ClusterConfig
+from capray.configs.requirements import describe_unsafe_keys, why_requirements_cannot_pass
+from capray.errors import InputError, InputWarning
 from capray.scenario.scenario import Scenario, from_dict
+from capray.theme import join_names
 
 CURRENT = " (current)"
 
@@ -25,16 +33,23 @@ CURRENT = " (current)"
 def start_from_config(question: TuningQuestion, overridden: Collection[str]) -> TuningQuestion:
     """Return the question so that it also varies settings that the files give.
 
-    The settings in `overridden`, which the user gave with `--set`, stay fixed.
+    The settings in `overridden`, which the user gave with `--set`, stay fixed, and so do those that
+    the cluster cannot change. Raises InputError if unmodelled keys make requirements undecidable.
     """
+    config = getattr(question, "config", None)
+    if question.wishes and (reason := why_requirements_cannot_pass(config)):
+        raise InputError(
+            f"require: {question.wishes[0].text} cannot be confirmed, because {reason}"
+        )
     policy = question.stores[0]
-    usual, values = default_settings_to_vary(policy), _values_of(_current_scenario(question))
+    overridden = {*overridden, *(config.fixed if config else ())}
+    usual, values = default_settings_to_vary(policy), setting_values(_current_scenario(question))
     varied = {
         names.split()[0]: ()
         for names, choices in usual.items()
         if len(choices) > 1 and {*names.split()}.isdisjoint(overridden)
     }
-    extra = PRODUCTS[policy].also_varied
+    extra = advice_of(policy).also_varied
     moves = question.moves or varied | {n: v for n, v in extra.items() if n not in overridden}
     # Without these values, `choose` would assume what most installations use.
     pinned = {name: values[name] for name, choices in usual.items() if len(choices) == 1}
@@ -55,7 +70,7 @@ def with_current_candidate(
     if same:
         return [same[0], *(candidate for candidate in candidates if candidate is not same[0])]
     first = candidates[0]
-    values = {"nodes": str(current.nodes), **_values_of(current)}
+    values = {"nodes": str(current.nodes), **setting_values(current)}
     if not first.moved.keys() <= values.keys() or first.scenario.nodes != current.nodes:
         return candidates  # The links or the disks vary, and the files say nothing about them.
     moved = {name: values[name] for name in first.moved}
@@ -85,25 +100,40 @@ def relative_to_current(
         else line
         for line in answer.lines
     )
-    present = render_config_files(current.policy, _values_of(current))
-    snippets = [
-        snippet._replace(files=_changed_lines(snippet.files, present)) for snippet in answer.to_copy
+    baseline = Candidate(current.policy, {}, (), current)
+    return with_pasteable_lines(answer._replace(lines=marked), question, baseline)
+
+
+def with_pasteable_lines(
+    answer: Recommendation, question: TuningQuestion, current: Candidate | None = None
+) -> Recommendation:
+    """Return the answer with its lines in the form that changes an existing cluster.
+
+    Only the settings that differ from `current` have lines. With `--config`, the advice also states
+    its assumptions.
+    """
+    config: ClusterConfig | None = getattr(question, "config", None)
+
+    def write(candidate: Candidate, settings: Mapping[str, str]) -> dict[str, list[str]]:
+        cluster = config or ClusterConfig(policy=candidate.policy, nodes=candidate.scenario.nodes)
+        after = msgspec.structs.replace(cluster, settings=setting_values(candidate.scenario))
+        return write_settings(after, settings)
+
+    if config is None:
+        return answer._replace(to_copy=build_snippets(answer.advised, write, current))
+    steps = map(advice_of(config.policy).steps.get, changed_settings(answer.advised[0], current))
+    unsafe = describe_unsafe_keys(config)
+    sentences = [
+        config.nearest and f"{config.nearest}.",
+        answer.said,
+        f"This assumes that {join_names(config.deciding, 'and that')}." if config.deciding else "",
+        unsafe and f"Whether writes are lost is unknown, because {unsafe}.",
     ]
     return answer._replace(
-        lines=marked, to_copy=tuple(snippet for snippet in snippets if snippet.files)
+        said=" ".join(filter(None, sentences)),
+        remark=" ".join(filter(None, dict.fromkeys([answer.remark, *steps]))),
+        to_copy=build_snippets(answer.advised, write, current),
     )
-
-
-def _changed_lines(
-    files: Mapping[str, Sequence[str]], present: Mapping[str, Sequence[str]]
-) -> dict[str, list[str]]:
-    """Remove the lines that are already present, but keep a heading above a remaining line."""
-    changed = {}
-    for file, lines in files.items():
-        kept = [line for line in lines if line.endswith(":") or line not in present.get(file, ())]
-        if kept := kept[:-1] if kept and kept[-1].endswith(":") else kept:
-            changed[file] = kept
-    return changed
 
 
 def _current_scenario(question: TuningQuestion) -> Scenario:
@@ -114,13 +144,3 @@ def _current_scenario(question: TuningQuestion) -> Scenario:
 
 def _is_same_cluster(scenario: Scenario, other: Scenario) -> bool:
     return (scenario.nodes, scenario.policy_settings) == (other.nodes, other.policy_settings)
-
-
-def _values_of(scenario: Scenario) -> dict[str, str]:
-    """Return every setting of a scenario, including the defaults, as `--set` takes it."""
-    return {
-        name.removesuffix("_us"): show_us(value)
-        if name.endswith("_us") and value
-        else format_value(value)
-        for name, value in msgspec.structs.asdict(scenario.policy_settings).items()
-    }

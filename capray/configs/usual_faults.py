@@ -2,28 +2,44 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Iterable, Sequence
 from math import prod
 from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.configs.products import PRODUCTS
+from capray.configs.advice import advice_of
+from capray.policies import load
+from capray.policies.profiles import profile_of
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import simulate
 
 SECOND_US = 1_000_000
 START_US = 10 * SECOND_US
 PAUSE_US = 10 * SECOND_US
+# A glitch outlasts the timeouts of 5 s that fixes propose, but not the usual defaults of 10 s or
+# more. It ends just before TCP's fifth retransmission at 6.2 s, because the next is at 12.6 s.
+GLITCH_US = 6 * SECOND_US
+LEADER_ALONE = "leader|rest"
+LAST_WRITE_US = 20_000  # This leaves time for a commit on a LAN.
 USUAL_LENGTH_US, MAX_LENGTH_US = 90 * SECOND_US, 600 * SECOND_US
 AFTER_DETECTION_US = 30 * SECOND_US
 
 
 class UsualFault(NamedTuple):
-    """A fault with its description, such as "the leader crashes", and its fields in a scenario."""
+    """One row of the table, before its trials have run.
+
+    Attributes:
+        name: A description such as "the leader crashes".
+        fault: The fault's fields in a scenario.
+        is_short: Whether the fault has a short duration of its own, which its name gives.
+        requests: The requests that the scenario schedules in addition to its workload.
+    """
 
     name: str
     fault: dict[str, Any]
+    is_short: bool = False
+    requests: tuple[dict[str, Any], ...] = ()
 
 
 def fault_length_us(scenario: Scenario) -> int:
@@ -32,35 +48,72 @@ def fault_length_us(scenario: Scenario) -> int:
     They last 30 s longer than the cluster needs to detect a failure if that sum is between 90 s and
     600 s. Otherwise they last 90 s.
     """
-    fields = PRODUCTS[scenario.policy].detection
+    fields = advice_of(scenario.policy).detection
     detection_us: int = prod(getattr(scenario.policy_settings, name) for name in fields)
     needed_us = detection_us + AFTER_DETECTION_US
     return needed_us if USUAL_LENGTH_US < needed_us <= MAX_LENGTH_US else USUAL_LENGTH_US
 
 
-def usual_faults(scenario: Scenario) -> list[UsualFault]:
+def usual_faults(scenario: Scenario, external_nodes: Collection[int] = ()) -> list[UsualFault]:
     """Return the usual faults that can happen to a cluster, which `scenario` gives without faults.
 
     For example, a cluster that keeps a single copy of the data has no follower that could crash.
+    `external_nodes` stand for a service outside the cluster, and never crash.
     """
-    product, holders = PRODUCTS[scenario.policy], scenario.placement("k0")
-    roles = {name: getattr(scenario.policy_settings, name) for name in product.roles}
-    first = f"the {product.leader}" if product.leader else f"a {product.follower}"
-    target: int | str = "leader" if product.leader else holders[0]
-    faults: dict[str, dict[str, Any]] = {}
-    faults[f"{first} crashes"] = {"kind": "crash-host", "nodes": [target]}
-    if product.leader and len(holders) > 1:
-        faults[f"a {product.follower} crashes"] = {"kind": "crash-host", "nodes": ["follower"]}
+    advice, holders = advice_of(scenario.policy), scenario.placement("k0")
+    settings, leader = scenario.policy_settings, leader_word(scenario)
+    roles = {name: getattr(settings, name) for name in advice.roles}
+    first = f"the {leader}" if leader else f"a {advice.follower}"
+    target: int | str = "leader" if leader else holders[0]
+    faults = {f"{first} crashes": _crash([target])}
+    if leader and len(holders) > 1:
+        faults[f"a {advice.follower} crashes"] = _crash(["follower"])
     if scenario.nodes > 1:
         faults[f"{first} is isolated"] = {"shape": f"{target}|rest"}
         faults |= _minority_partitions(scenario, [holders, *filter(None, roles.values())])
-    pause = {"kind": "pause", "nodes": [target], "for_us": PAUSE_US}
-    faults[f"{first} pauses for {PAUSE_US // SECOND_US} s"] = pause
     for name, nodes in roles.items():
-        if nodes:
-            faults[f"{product.roles[name]} crashes"] = {"kind": "crash-host", "nodes": [nodes[-1]]}
+        if own := [node for node in nodes if node not in external_nodes]:
+            faults[f"{advice.roles[name]} crashes"] = _crash(own[-1:])
+    datacenters = advice.datacenters(settings, scenario.nodes)
+    if len(datacenters) > 1:
+        largest = max(datacenters, key=len)
+        faults["a data center is lost"] = _crash(largest)
+    pause = {"kind": "pause", "nodes": [target], "for_us": PAUSE_US}
+    short = {f"{first} pauses for {PAUSE_US // SECOND_US} s": pause}
+    if scenario.nodes > 1:
+        glitch = {"shape": f"{target}|rest", "for_us": GLITCH_US}
+        short[f"{first} is isolated for {GLITCH_US // SECOND_US} s"] = glitch
+    cluster = [node for node in range(scenario.nodes) if node not in external_nodes]
+    if len(cluster) > 1 and advice.describe_disabled_syncs(settings):
+        power_failure = _crash(cluster) | {"for_us": PAUSE_US}
+        short[f"all nodes lose power for {PAUSE_US // SECOND_US} s"] = power_failure
     timing = {"at_us": START_US, "for_us": fault_length_us(scenario)}
-    return [UsualFault(name, timing | fault) for name, fault in faults.items()]
+    return [
+        UsualFault(name, timing | fault, name in short, _last_write(scenario, holders[0], fault))
+        for name, fault in (faults | short).items()
+    ]
+
+
+def leader_word(scenario: Scenario) -> str:
+    """Return what a cluster calls the node that accepts writes, or "" if any node does."""
+    return profile_of(scenario.policy).leader if load(scenario.policy).has_leader else ""
+
+
+def _crash(nodes: Iterable[int | str]) -> dict[str, Any]:
+    return {"kind": "crash-host", "nodes": list(nodes)}
+
+
+def _last_write(scenario: Scenario, node: int, fault: dict[str, Any]) -> tuple[dict[str, Any], ...]:
+    """Return a write just before a crash, or nothing for another fault or a log.
+
+    A server that syncs only now and then may have synced every random write by chance, and the row
+    would then show no loss.
+    """
+    is_log = load(scenario.policy).keeps_logs(scenario.policy_settings)
+    if is_log or fault.get("kind") != "crash-host":
+        return ()
+    at_us = START_US - LAST_WRITE_US
+    return ({"at_us": at_us, "node": node, "f": "write", "key": "k0", "value": -1},)
 
 
 def _minority_partitions(
@@ -72,22 +125,20 @@ def _minority_partitions(
     cluster of six. A node therefore joins the first isolated node only if they remain a minority of
     each role of the joining node. The result is empty for fewer than three nodes.
     """
-    product, holders = PRODUCTS[scenario.policy], groups[0]
-    if product.leader and all(len(group) == scenario.nodes for group in groups):
+    word, follower, holders = leader_word(scenario), advice_of(scenario.policy).follower, groups[0]
+    if word and all(len(group) == scenario.nodes for group in groups):
         size = (scenario.nodes - 1) // 2
         shapes = ["leader-minority" if size > 1 else "", "majority"]
     else:
-        leader = _first_leader(scenario) if product.leader else holders[0]
+        leader = _first_leader(scenario) if word else holders[0]
         followers = [node for node in holders if node != leader]
         with_leader = _grow_minority(leader, groups, scenario.nodes, avoid=leader)
         shapes = [_isolate(with_leader) if len(with_leader) > 1 else "", ""]
-        if followers and product.leader:
+        if followers and word:
             shapes[1] = _isolate(_grow_minority(followers[-1], groups, scenario.nodes, leader))
-    with_name = f"a minority with the {product.leader}" if product.leader else "a minority"
+    with_name = f"a minority with the {word}" if word else "a minority"
     is_single = not shapes[0] and "," not in shapes[1]
-    without_name = (
-        f"a {product.follower}" if is_single else f"a minority without the {product.leader}"
-    )
+    without_name = f"a {follower}" if is_single else f"a minority without the {word}"
     named = {f"{with_name} is isolated": shapes[0], f"{without_name} is isolated": shapes[1]}
     # With two nodes, isolating the follower is the same partition as isolating the leader.
     return {name: {"shape": shape} for name, shape in named.items() if shape and scenario.nodes > 2}

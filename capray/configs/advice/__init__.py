@@ -1,0 +1,100 @@
+"""The changes of settings that `capray run --config` recommends.
+
+A database describes its faults and fixes with a subclass of `Advice`, whose instance is `ADVICE` in
+the database's `integration/advice.py`. `find_fix.py` tries the fixes in simulations, and
+`placed_lines.py` writes a change in the form of the files that were read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, ClassVar, NamedTuple
+
+from capray.configs.cluster import ClusterConfig, Place
+from capray.policies.profiles import profile_of
+
+Settings = Mapping[str, str]  # settings by name, with their values as `--set` takes them
+
+
+class Change(NamedTuple):
+    """A new value of one setting, on its way to becoming lines that the user can paste.
+
+    Attributes:
+        setting: The name of capray's setting.
+        value: The value as `--set` takes it.
+        file: The product's usual file or command for the setting, such as `my.cnf`.
+        lines: The lines for that file.
+        place: Where the change belongs in the files that were read, or None for the usual file.
+    """
+
+    setting: str
+    value: str
+    file: str
+    lines: tuple[str, ...]
+    place: Place | None
+
+    @property
+    def is_for_running_server(self) -> bool:
+        """Whether the setting was read from a server's output, which the user cannot edit."""
+        return self.place is not None and self.place.form == "running"
+
+
+class Advice:
+    """Which faults matter for one database, and which changes of settings reduce their harm.
+
+    This interface is provisional. The defaults give a table of faults without a recommendation.
+
+    Attributes:
+        follower: What the database calls a node that holds another copy of the data.
+        roles: The settings that list the nodes of a role, each with the name of such a node.
+        detection: The settings whose values, multiplied, give the time to detect a failure.
+        keys: The number of keys that the clients use. With one key, the faults can target exactly
+            the nodes that hold the data. A database with row locks needs more keys, or else the
+            table measures the queue for one row.
+        has_manual_promotion: Whether an operator can promote a follower if no failover happens.
+        prices: For each setting in the fixes, a sentence on the costs that the table does not show.
+        steps: For a setting, what the user must also do to change an existing cluster.
+        also_varied: The settings that `capray choose --config` varies besides the policy's usual
+            ones, each with its values. An empty tuple means all values.
+        flag: The form of a setting on the server's command line.
+    """
+
+    follower: ClassVar[str] = "follower"
+    roles: ClassVar[Mapping[str, str]] = {}
+    detection: ClassVar[tuple[str, ...]] = ()
+    keys: ClassVar[int] = 1
+    has_manual_promotion: ClassVar[bool] = False
+    prices: ClassVar[Mapping[str, str]] = {}
+    steps: ClassVar[Mapping[str, str]] = {}
+    also_varied: ClassVar[Mapping[str, tuple[str, ...]]] = {}
+    flag: ClassVar[str] = "--{key}={value}"
+
+    def fixes(self, settings: Any) -> Sequence[Settings]:
+        """Return the changes to try against the worst fault, with the smallest change first."""
+        return ()
+
+    def levels(self, settings: Any) -> Mapping[str, Settings]:
+        """Return client settings that the table compares side by side unless the user gives them."""
+        return {}
+
+    def describe_disabled_syncs(self, settings: Any) -> str:
+        """Return a sentence on the settings that switch off the database's default disk syncs.
+
+        If the result is not empty, the table has a row in which all nodes lose power.
+        """
+        return ""
+
+    def datacenters(self, settings: Any, nodes: int) -> Sequence[Sequence[int]]:
+        """Return the nodes of each data center."""
+        return (range(nodes),)
+
+    def adapt(self, change: Change, config: ClusterConfig) -> Change:
+        """Return a change with other lines or another place, if pasting it would have no effect."""
+        return change
+
+
+def advice_of(policy: str) -> Advice:
+    """Return the advice of a policy's database, or the defaults if the database has none."""
+    part = profile_of(policy).part("advice")
+    advice: Advice = part.ADVICE if part else Advice()
+    return advice

@@ -1,0 +1,93 @@
+"""Find a change of settings that reduces the harm of a cluster's worst fault.
+
+Each of the database's fixes is first tried on the worst row only. Up to two of the best candidates
+then run through every fault. The first candidate that still reduces the harm, and that causes no
+harm of a worse kind in any row, is recommended.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from capray.configs.advice import advice_of
+from capray.configs.advice.placed_lines import write_settings
+from capray.configs.cluster import ClusterConfig
+from capray.configs.fault_trials import FaultRow, FaultRunner, Outcome, worst_row
+from capray.configs.usual_faults import SECOND_US
+from capray.errors import InputError
+
+IMPROVEMENT = 0.8  # A fix must reduce the problem to this fraction or less.
+
+
+class Fix(NamedTuple):
+    """A change of settings, its lines by file, and the rows of the table after the change."""
+
+    settings: dict[str, str]
+    lines: dict[str, list[str]]
+    rows: list[FaultRow]
+
+
+def candidate_fixes(runner: FaultRunner, config: ClusterConfig) -> list[dict[str, str]]:
+    """Return the database's fixes that this cluster can apply, without the values that it has."""
+    candidates: list[dict[str, str]] = []
+    current = runner.scenario({}).policy_settings
+    for fix in advice_of(config.policy).fixes(current):
+        try:
+            whole = runner.scenario(fix).policy_settings
+        except InputError:
+            continue
+        if any(whole.cluster_notes(config.nodes)) and not any(current.cluster_notes(config.nodes)):
+            continue  # The change is valid, but it is meant for a larger cluster.
+        changes = dict(fix)
+        for name in fix:
+            smaller = {other: value for other, value in changes.items() if other != name}
+            try:
+                changes = smaller if runner.scenario(smaller).policy_settings == whole else changes
+            except InputError:
+                continue  # The other changes are valid only together with this change.
+        if changes and changes not in candidates and changes.keys().isdisjoint(config.fixed):
+            candidates.append(changes)
+    return candidates
+
+
+def find_fix(runner: FaultRunner, config: ClusterConfig, rows: list[FaultRow]) -> Fix | None:
+    """Return a change of settings that clearly reduces the harm of the worst fault, or None."""
+    worst = worst_row(rows)
+    column = next((index for index, value in enumerate(worst.outcome) if value), None)
+    candidates = candidate_fixes(runner, config)
+    if column is None or not candidates:
+        return None
+    tried = runner.run("Trying fixes", [(worst, fix, [worst.worst_seed]) for fix in candidates])
+    helping = [pair for pair in zip(candidates, tried) if mends(worst, pair[1], [pair[1]], column)]
+    # The sort is stable, so the smaller change wins among fixes with about the same result.
+    helping.sort(key=lambda pair: _rank(pair[1].outcome, column))
+    same_level = [row for row in rows if row.level == worst.level]
+    for settings, _ in helping[:2]:
+        wanted = [(row, settings, list(row.trials)) for row in same_level]
+        verified = runner.run("Verifying the fix", wanted)
+        if mends(worst, verified[same_level.index(worst)], verified, column):
+            return Fix(settings, write_settings(config, settings), verified)
+    return None
+
+
+def mends(worst: FaultRow, mended: FaultRow, rows: Sequence[FaultRow], column: int) -> bool:
+    """Return whether a change reduces the worst row's harm without causing a worse harm.
+
+    `mended` and `rows` are the worst row and all rows after the change. `column` is the index of
+    the worst kind of harm in `Outcome`, so no row had a harm of an earlier kind before the change.
+    """
+    trials = [trial for row in rows for trial in row.trials.values()]
+    # A change that rejects every write loses no write, but is not a fix.
+    if not all(trial["writes_before"] and trial["lost_writes"] is not None for trial in trials):
+        return False
+    before, after = worst.outcome[column], max(row.outcome[column] for row in rows)
+    # Two faults often cause the same outage, and shortening one of them is still worth having.
+    reduced = after if column == 0 else mended.outcome[column]
+    is_harmless = not any(any(row.outcome[:column]) for row in rows)
+    return is_harmless and after <= before and reduced <= IMPROVEMENT * before
+
+
+def _rank(outcome: Outcome, column: int) -> float:
+    """Return the sort key for a column: the fraction of stale reads, or a duration in 5 s steps."""
+    return outcome.stale_share if column == 2 else -(-outcome[column] // (5 * SECOND_US))

@@ -1,0 +1,140 @@
+"""Write a change of settings in the form of the files that were read.
+
+The table of a database's keys gives the lines for the product's own files. Users of an operator, a
+chart or a container edit other files, so this module moves each line to the `Place` that the reader
+has reported. The result maps a heading, which names the file and the path in it, to the lines.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+from capray.configs.advice import Change, Settings, advice_of
+from capray.configs.cluster import ClusterConfig, Place
+from capray.configs.entries import normalize, unquote
+from capray.policies.common.render_config_files import config_keys, render_config_files
+
+_LAST_VALUE = re.compile(r"""('[^']*'|[^\s=]+?);?$""")
+_FIRST_KEY = re.compile(r"\s*([A-Za-z][\w.-]*)")
+# YAML 1.1, which Kubernetes and Helm use, reads these words as booleans.
+_YAML_BOOLEAN = re.compile(r"(?i)on|off|yes|no")
+
+
+def write_settings(config: ClusterConfig, settings: Settings) -> dict[str, list[str]]:
+    """Return the lines that give a cluster these settings, under headings that say where they go.
+
+    >>> place = Place("kafka.yaml", "mapping", ("spec", "kafka", "config"))
+    >>> config = ClusterConfig(policy="kafka", nodes=3, homes={"server.properties": place})
+    >>> write_settings(config, {"min_insync_replicas": "2"})
+    {'kafka.yaml, under spec.kafka.config': ['min.insync.replicas: 2']}
+    """
+    blocks: dict[str, list[str]] = {}
+    for change in place_changes(config, settings):
+        heading = describe_place(change.place) if change.place else change.file
+        blocks.setdefault(heading, []).extend(format_change(config.policy, change))
+    # Lines under the same YAML key or option group share that key or group.
+    return {heading: list(dict.fromkeys(lines)) for heading, lines in blocks.items()}
+
+
+def place_changes(config: ClusterConfig, settings: Settings) -> list[Change]:
+    """Return a change for each setting that has a line, in the order of the table of keys."""
+    order = [key.setting for key in config_keys(config.policy)]
+    changes = []
+    for setting in sorted(filter(order.__contains__, settings), key=order.index):
+        value = settings[setting]
+        for file, lines in render_config_files(config.policy, {setting: value}).items():
+            homes = config.homes
+            place = config.places.get(setting) or homes.get(setting)
+            change = Change(setting, value, file, tuple(lines), place)
+            if place is None or not _can_hold(place, config.policy, change):
+                change = change._replace(place=homes.get(file))
+            change = advice_of(config.policy).adapt(change, config)
+            changes.append(change._replace(place=None) if change.is_for_running_server else change)
+    return changes
+
+
+def _can_hold(place: Place, policy: str, change: Change) -> bool:
+    """Return whether the key at `place` can express a change, which may need several keys."""
+    if place.values or place.form not in ("mapping", "env"):
+        return not place.values or change.value in place.values
+    pairs = key_value_pairs(policy, change)
+    return len(pairs) == 1 or any(_is_named(place, key) for key, _ in pairs)
+
+
+def _is_named(place: Place, key: str) -> bool:
+    return normalize(place.key).endswith(normalize(key))
+
+
+def describe_place(place: Place) -> str:
+    """Return a heading such as `kafka.yaml (Kafka), under spec.kafka.config`."""
+    file = f"{place.file} ({place.resource})" if place.resource else place.file
+    if place.form == "lines":
+        return file
+    where = f"{file}, under {'.'.join(place.path)}" if place.path else file
+    # Containers repeat their settings, and the reader reports only one of the places.
+    return f"{where}, and for each other server" if place.form in ("env", "flags") else where
+
+
+def key_value_pairs(policy: str, change: Change) -> list[tuple[str, str]]:
+    """Return the product's keys and values in the lines of a change, without headings."""
+    lines = [line for line in change.lines if not line.endswith(":")]
+    names = [key.name for key in config_keys(policy) if key.setting == change.setting]
+    pairs = []
+    for line in lines:
+        key, value = _FIRST_KEY.match(line), _LAST_VALUE.search(line)
+        known = (name for name in names if name and re.search(rf"\b{re.escape(name)}\b", line))
+        if key and value:
+            pairs.append((next(known, key[1]), value[1]))
+    return pairs
+
+
+def format_change(policy: str, change: Change) -> list[str]:
+    """Return the lines of a change in the form of its place."""
+    place = change.place
+    if place is None:
+        return list(change.lines)
+    if place.values:
+        pairs = [(place.key, place.values[change.value])]
+    else:
+        pairs = _spell_keys(place, key_value_pairs(policy, change))
+    if place.form == "mapping":
+        return [f"{key}: {value if place.values else yaml_scalar(value)}" for key, value in pairs]
+    if place.form == "env":
+        return [line for key, value in pairs for line in _variable(place, key, unquote(value))]
+    if place.form == "flags":
+        return [advice_of(policy).flag.format(key=key, value=value) for key, value in pairs]
+    lines: Iterable[str] = change.lines
+    if len(pairs) == len(change.lines):  # The file may know a key by an older name.
+        usual = key_value_pairs(policy, change)
+        lines = (line.replace(old, new, 1) for line, (old, _), (new, _) in zip(lines, usual, pairs))
+    if place.form == "list":
+        return [f'- "{line}"' for line in lines]
+    return [*(f"[{group}]" for group in place.path[:1] if place.form == "lines"), *lines]
+
+
+def _spell_keys(place: Place, pairs: list[tuple[str, str]]) -> list[tuple[str, str]]:
+    """Return the pairs with their keys spelled as the file at `place` spells keys."""
+    is_prefix = not place.key or place.key.endswith("_")
+    if not is_prefix and len(pairs) == 1:
+        return [(place.key, pairs[0][1])]
+    if place.form != "env":
+        return pairs
+    variables = [(re.sub(r"[.-]", "_", key).upper(), value) for key, value in pairs]
+    prefix = place.key
+    for name, _ in variables:
+        prefix = prefix.removesuffix(name)
+    return [(prefix + name, value) for name, value in variables]
+
+
+def _variable(place: Place, name: str, value: str) -> list[str]:
+    if not place.path:  # The place is an environment file.
+        return [f"{name}={value}"]
+    if place.path[-1] == "environment":
+        return [f'{name}: "{value}"']
+    return [f"- name: {name}", f'  value: "{value}"']
+
+
+def yaml_scalar(value: str) -> str:
+    """Return a value for a YAML file, with quotes if YAML would take the word for a boolean."""
+    return f'"{value}"' if _YAML_BOOLEAN.fullmatch(value) else value

@@ -1,0 +1,71 @@
+"""The faults and fixes that `capray run --config` tries for Cassandra."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, ClassVar
+
+from capray.configs.advice import Advice, Change, Settings
+from capray.configs.cluster import ClusterConfig
+from capray.policies.common.ring import datacenter
+
+LEVELS = ("write_consistency", "read_consistency")
+DRIVER_KEY = "datastax-java-driver.basic.request.consistency"
+
+
+def at_level(level: str) -> dict[str, str]:
+    """Return the settings of clients that read and write at one consistency level."""
+    return dict.fromkeys(LEVELS, level)
+
+
+class CassandraAdvice(Advice):
+    follower = "replica"
+    prices: ClassVar = {
+        **dict.fromkeys(LEVELS, "Each request waits for a majority of the replicas."),
+        "replication_factor": "Each further replica needs the disk space of another copy.",
+        "commitlog_sync": "Writes wait for the disk, which lowers the write throughput.",
+    }
+    steps: ClassVar = {
+        **dict.fromkeys(LEVELS, "Set the level in every application, because clients choose it."),
+        "replication_factor": (
+            "Run `nodetool repair --full` on every node afterwards. Until then, reads can miss "
+            "data, because the new replicas are empty."
+        ),
+        "commitlog_sync": "Remove commitlog_sync_period, and restart the nodes one at a time.",
+    }
+
+    def levels(self, settings: Any) -> Mapping[str, Settings]:
+        local = ["LOCAL_QUORUM"] if settings.centres > 1 and settings.strategy != "simple" else []
+        return {level: at_level(level) for level in ("ONE", *local, "QUORUM")}
+
+    def fixes(self, settings: Any) -> Sequence[Settings]:
+        quorums = [at_level(level) for level in self.levels(settings) if level != "ONE"]
+        # A factor of 0 stands for 3, or for all nodes of a smaller data center.
+        copies = {"replication_factor": "3"} if 0 < settings.replication_factor < 3 else {}
+        return copies, *quorums, {**copies, **quorums[0]}, {"commitlog_sync": "batch"}
+
+    def datacenters(self, settings: Any, nodes: int) -> Sequence[Sequence[int]]:
+        count = settings.centres
+        return [[n for n in range(nodes) if datacenter(n, count) == dc] for dc in range(count)]
+
+    def adapt(self, change: Change, config: ClusterConfig) -> Change:
+        """Name the driver's setting and ALTER KEYSPACE, because neither is part of a file."""
+        if change.setting in LEVELS and change.value != "SERIAL":
+            # cqlsh's CONSISTENCY changes only one session.
+            requests = "writes" if change.setting == "write_consistency" else "reads"
+            heading = f"the driver's settings for {requests} (here, Java's application.conf)"
+            return change._replace(
+                file=heading, lines=(f"{DRIVER_KEY} = {change.value}",), place=None
+            )
+        if change.setting == "replication_factor":
+            is_simple = config.settings.get("strategy", "simple") == "simple"
+            strategy = "SimpleStrategy" if is_simple else "NetworkTopologyStrategy"
+            lines = (
+                "ALTER KEYSPACE my_keyspace WITH replication =",
+                f"  {{'class': '{strategy}', 'replication_factor': {change.value}}};",
+            )
+            return change._replace(file="cqlsh", lines=lines, place=None)
+        return change
+
+
+ADVICE = CassandraAdvice()

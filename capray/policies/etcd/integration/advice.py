@@ -1,0 +1,25 @@
+"""The faults and fixes that `capray run --config` tries for etcd."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, ClassVar
+
+from capray.configs.advice import Advice, Settings
+
+DEFAULT_TIMEOUTS = {"heartbeat_interval": "100ms", "election_timeout": "1s"}
+
+
+class EtcdAdvice(Advice):
+    detection = ("election_timeout_us",)
+    prices: ClassVar = {
+        "pre_vote": "An election takes one more round trip.",
+        **dict.fromkeys(DEFAULT_TIMEOUTS, "A disk or network stall of 1 s can cause an election."),
+    }
+    steps: ClassVar = dict.fromkeys(prices, "Change every member, and restart them one at a time.")
+
+    def fixes(self, settings: Any) -> Sequence[Settings]:
+        return {"pre_vote": "true"}, DEFAULT_TIMEOUTS
+
+
+ADVICE = EtcdAdvice()

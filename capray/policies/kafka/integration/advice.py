@@ -1,0 +1,54 @@
+"""The faults and fixes that `capray run --config` tries for Kafka."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, ClassVar
+
+from capray.configs.advice import Advice, Change, Settings
+from capray.configs.cluster import ClusterConfig
+
+SAFE = {"acks": "all", "unclean_leader_election_enable": "false"}
+TOPIC_SETTINGS = ("min_insync_replicas", "unclean_leader_election_enable")
+
+
+class KafkaAdvice(Advice):
+    roles: ClassVar = {"controllers": "the active controller"}
+    detection = ("broker_session_timeout_us",)
+    also_varied: ClassVar = {"default_replication_factor": ("1", "3")}
+    flag = "--override {key}={value}"
+    prices: ClassVar = {
+        "acks": "Each produce request waits for all in-sync replicas.",
+        "unclean_leader_election_enable": (
+            "A topic partition stays offline until one of its in-sync replicas returns."
+        ),
+        "default_replication_factor": "Three replicas need three times the disk space of one.",
+        "min_insync_replicas": "Writes are rejected while only one replica is in sync.",
+        "replica_lag_time_max": "A follower that stalls for 10 s leaves the in-sync replicas.",
+        "request_timeout": "Producers retry sooner, which adds load to a slow broker.",
+    }
+    steps: ClassVar = {
+        "default_replication_factor": (
+            "An existing topic keeps its replicas until you reassign its partitions, with "
+            "kafka-reassign-partitions.sh or with Cruise Control."
+        ),
+        "min_insync_replicas": (
+            "Raise min.insync.replicas only after every topic has enough replicas."
+        ),
+    }
+
+    def fixes(self, settings: Any) -> Sequence[Settings]:
+        replicated = {**SAFE, "default_replication_factor": "3", "min_insync_replicas": "2"}
+        # A request that times out before a slow follower has left the ISR is retried in vain.
+        return SAFE, replicated, {"replica_lag_time_max": "10s", "request_timeout": "15s"}
+
+    def adapt(self, change: Change, config: ClusterConfig) -> Change:
+        """Change a running topic with kafka-configs.sh, because it overrides the brokers' files."""
+        if not (change.is_for_running_server and change.setting in TOPIC_SETTINGS):
+            return change
+        command = "kafka-configs.sh --bootstrap-server HOST:9092 --alter --topic TOPIC --add-config"
+        lines = tuple(f"{command} {line}" for line in change.lines)
+        return change._replace(file="for each topic", lines=lines)
+
+
+ADVICE = KafkaAdvice()

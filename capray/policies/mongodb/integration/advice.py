@@ -1,0 +1,38 @@
+"""The faults and fixes that `capray run --config` tries for MongoDB."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, ClassVar
+
+from capray.configs.advice import Advice, Change, Settings
+from capray.configs.cluster import ClusterConfig
+
+
+class MongoDbAdvice(Advice):
+    follower = "secondary"
+    roles: ClassVar = {"arbiters": "an arbiter"}
+    has_manual_promotion = True
+    detection = ("election_timeout_us",)
+    prices: ClassVar = {
+        "w": "Each write waits for a majority of the members, and an arbiter does not count.",
+        "catch_up_timeout": (
+            "A new primary stops catching up sooner, so more writes with w=1 can be rolled back."
+        ),
+        "election_timeout": "A pause or a partition of 5 s causes an election.",
+    }
+    steps: ClassVar = {"w": "Change the connection string of every application."}
+
+    def fixes(self, settings: Any) -> Sequence[Settings]:
+        catch_up = {"catch_up_timeout": "2s"}
+        return {"w": "majority"}, catch_up, {"election_timeout": "5s", **catch_up}
+
+    def adapt(self, change: Change, config: ClusterConfig) -> Change:
+        """Use rs.reconfig() unless an operator does, because rs.initiate() runs only once."""
+        if change.file == "the connection string":
+            return change._replace(place=None)
+        is_managed = change.place is not None and change.place.resource
+        return change if is_managed else change._replace(place=None)
+
+
+ADVICE = MongoDbAdvice()

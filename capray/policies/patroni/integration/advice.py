@@ -1,0 +1,53 @@
+"""The faults and fixes that `capray run --config` tries for PostgreSQL with Patroni."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, ClassVar
+
+from capray.configs.advice import Change, Settings
+from capray.configs.advice.placed_lines import key_value_pairs, yaml_scalar
+from capray.configs.cluster import ClusterConfig
+from capray.policies.postgres.integration.advice import STANDBY_PRICE, SYNCED, PostgresAdvice
+
+EDIT_CONFIG = "patronictl edit-config"
+SYNCHRONOUS = {**SYNCED, "synchronous_mode": "true"}
+FAST = {"ttl": "20s", "loop_wait": "5s", "retry_timeout": "5s"}
+
+
+class PatroniAdvice(PostgresAdvice):
+    roles: ClassVar = {"etcd": "an etcd member"}
+    detection = ("ttl_us",)
+    also_varied: ClassVar = {}
+    prices: ClassVar = {
+        **PostgresAdvice.prices,
+        "synchronous_mode": f"{STANDBY_PRICE} Only the synchronous standby can be promoted.",
+        "synchronous_mode_strict": "Commits hang while no standby is available.",
+        "failsafe_mode": "While the store is down, the primary must reach every member.",
+        **dict.fromkeys(FAST, "The primary is demoted if the store is unreachable for 5 to 10 s."),
+    }
+    steps: ClassVar = {}
+
+    def fixes(self, settings: Any) -> Sequence[Settings]:
+        strict = {**SYNCHRONOUS, "synchronous_mode_strict": "true"}
+        return {"fsync": "true"}, SYNCED, SYNCHRONOUS, strict, {"failsafe_mode": "true"}, FAST
+
+    def adapt(self, change: Change, config: ClusterConfig) -> Change:
+        """Move a change to the dynamic configuration, unless a place overrides or manages that.
+
+        Patroni rewrites postgresql.conf, and it reads `bootstrap` only when it creates a cluster.
+        """
+        place = change.place
+        if place is not None and place.file.endswith(".auto.conf"):
+            return super().adapt(change, config)
+        if place and place.form not in ("lines", "running") and "bootstrap" not in place.path:
+            return change
+        lines = change.lines
+        if change.file != EDIT_CONFIG:
+            pairs = key_value_pairs(config.policy, change)
+            parameters = (f"    {key}: {yaml_scalar(value)}" for key, value in pairs)
+            lines = ("postgresql:", "  parameters:", *parameters)
+        return change._replace(file=EDIT_CONFIG, lines=lines, place=None)
+
+
+ADVICE = PatroniAdvice()

@@ -1,0 +1,66 @@
+"""The faults and fixes that `capray run --config` tries for PostgreSQL with repmgr."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, ClassVar
+
+from capray.configs.advice import Advice, Change, Settings
+from capray.configs.cluster import ClusterConfig
+
+SYNCED = {"fsync": "true", "synchronous_commit": "on"}
+FAST_REPMGR = {"promotion": "automatic", "reconnect_attempts": "3", "reconnect_interval": "5s"}
+STANDBY_PRICE = "Each commit waits for a round trip to a standby."
+# repmgrd refuses to start with failover=automatic unless both commands are set.
+REPMGR_COMMANDS = (
+    "promote_command='repmgr standby promote -f /etc/repmgr.conf'",
+    "follow_command='repmgr standby follow -f /etc/repmgr.conf --upstream-node-id=%n'",
+)
+
+
+class PostgresAdvice(Advice):
+    follower = "standby"
+    keys = 5
+    has_manual_promotion = True
+    detection: ClassVar[tuple[str, ...]] = ("reconnect_attempts", "reconnect_interval_us")
+    also_varied: ClassVar[Mapping[str, tuple[str, ...]]] = {"promotion": ()}
+    flag = "-c {key}={value}"
+    prices: ClassVar[Mapping[str, str]] = {
+        **dict.fromkeys(SYNCED, "Commits wait for the disk, which lowers the write throughput."),
+        "synchronous": f"{STANDBY_PRICE} Commits hang while no standby is connected.",
+        **dict.fromkeys(FAST_REPMGR, "A pause or a partition of about 15 s causes a failover."),
+    }
+    steps: ClassVar[Mapping[str, str]] = {
+        "synchronous": "Change every server, so that a promoted standby has the setting too.",
+        "promotion": (
+            "Install repmgr, register every server and start repmgrd, unless you have done so. "
+            "Both commands need the path of your repmgr.conf."
+        ),
+    }
+
+    def fixes(self, settings: Any) -> Sequence[Settings]:
+        synchronous = SYNCED if settings.names else {**SYNCED, "synchronous": "true"}
+        return {"fsync": "true"}, SYNCED, synchronous, {**synchronous, **FAST_REPMGR}
+
+    def describe_disabled_syncs(self, settings: Any) -> str:
+        if not settings.fsync:
+            return "With fsync = off, a real crash can also corrupt the database beyond repair."
+        if settings.synchronous_commit == "off":
+            return "With synchronous_commit = off, commits do not wait for the disk."
+        return ""
+
+    def adapt(self, change: Change, config: ClusterConfig) -> Change:
+        """Add the commands that repmgr needs, and use ALTER SYSTEM instead of editing its file."""
+        place = change.place
+        is_own_file = place is None or place.form == "lines"
+        if (change.setting, change.value) == ("promotion", "automatic") and is_own_file:
+            return change._replace(lines=(*change.lines, *REPMGR_COMMANDS))
+        is_altered = place is not None and place.file.endswith(".auto.conf")
+        if change.file == "postgresql.conf" and (is_altered or change.is_for_running_server):
+            lines = tuple(f"ALTER SYSTEM SET {line};" for line in change.lines)
+            heading = "psql on every server, followed by SELECT pg_reload_conf();"
+            return change._replace(file=heading, lines=lines, place=None)
+        return change
+
+
+ADVICE = PostgresAdvice()

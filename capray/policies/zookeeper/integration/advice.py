@@ -1,0 +1,23 @@
+"""The faults and fixes that `capray run --config` tries for ZooKeeper."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, ClassVar
+
+from capray.configs.advice import Advice, Settings
+
+
+class ZooKeeperAdvice(Advice):
+    detection = ("tick_time_us", "sync_limit")
+    prices: ClassVar = {
+        "sync_limit": "A garbage collection or a disk stall of two ticks causes an election.",
+        "tick_time": "A shorter tick also shortens initLimit and the limits of session timeouts.",
+    }
+    steps: ClassVar = dict.fromkeys(prices, "Change every server, and restart them one at a time.")
+
+    def fixes(self, settings: Any) -> Sequence[Settings]:
+        return {"sync_limit": "2"}, {"tick_time": "1s", "sync_limit": "2"}
+
+
+ADVICE = ZooKeeperAdvice()
