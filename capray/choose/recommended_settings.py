@@ -54,6 +54,7 @@ class SettingRow(NamedTuple):
         command: The `capray run` command that reproduces the cells.
         runs: The number of trials that the candidate had.
         than: The name of the preferred configuration, or "" if this one is recommended.
+        left_out: Sentences that say which of the candidate's means leave out trials, or "".
     """
 
     number: int
@@ -65,6 +66,7 @@ class SettingRow(NamedTuple):
     command: str
     runs: int
     than: str
+    left_out: str = ""
 
 
 class ConfigSnippet(NamedTuple):
@@ -232,6 +234,7 @@ class _Table:
             ),
             runs=len(self.trials.rows[candidate]),
             than="" if than == candidate else self.names[than],
+            left_out=findings.describe_left_out(candidate),
         )
 
     def _range(self, candidate: int, count: Criterion) -> str:
