@@ -16,7 +16,7 @@ counts as lost only if it is absent and a consumer has read past its offset:
     consumer read   0:a  1:b        the outcome of c is unknown
 
 A consumer may lag, read a record again, or leave records to other consumers. None of these is an
-anomaly.
+anomaly. However, the verdict is unknown while an acknowledged record has not been read by anybody.
 """
 
 from __future__ import annotations
@@ -340,6 +340,10 @@ _DESCRIPTIONS = {  # The description of each anomaly, in the singular and the pl
     MOVED: ("two records were told one place", "{} records were told a place that another has"),
     ORDER: ("a record is out of order", "{} records are out of order"),
 }
+_UNREAD = (
+    "No anomaly was found, but no poll returned {:,} of the {:,} acknowledged records, so they may "
+    "be lost. End the test with polls that read every log to its end."
+)
 
 
 class LogViolation(NamedTuple):
@@ -371,8 +375,13 @@ def find_worst_violation(parts: Iterable[Partition]) -> LogViolation | None:
 
 def judge_log(ops: Ops, initial: Any = None, consistency: str = "") -> Verdict:
     """Check a history of appends and polls. The verdict does not depend on `consistency`."""
-    judged = find_worst_violation(partitions(ops).values())
+    logs = partitions(ops).values()
+    judged = find_worst_violation(logs)
     if judged is None:
+        acknowledged = [(log, i) for log in logs for i in log.appends if ops[i].type == "ok"]
+        if unread := sum(not log.was_read(i) for log, i in acknowledged):
+            note = _UNREAD.format(unread, len(acknowledged))
+            return verdict_on(ops, ONE_LOG, OFFSETS, status="unknown", note=note)
         return verdict_on(ops, ONE_LOG, OFFSETS)
     proof = evidence_of(ops, judged.partition.proof(judged.fault), judged.problem)
     return verdict_on(ops, ONE_LOG, OFFSETS, proof)

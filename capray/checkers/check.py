@@ -13,10 +13,10 @@ from typing import Any
 from msgspec.structs import replace
 
 from capray.checkers import CHECKERS, DEFAULT_BUDGET
-from capray.checkers.consistency_levels import Ladder, check_all_levels, strongest_valid_level
+from capray.checkers.consistency_levels import Ladder, check_all_levels, enforce_program_order
 from capray.checkers.linearizability.evidence import explain
 from capray.checkers.specs.base import REGISTERS, Model, reject_every_call
-from capray.checkers.specs.builtin import model_named
+from capray.checkers.specs.builtin import MODELS, model_named
 from capray.checkers.specs.infer import infer_model
 from capray.checkers.specs.interpret_update_results import (
     describe_error_results,
@@ -26,8 +26,9 @@ from capray.checkers.specs.interpret_update_results import (
     model_with_totals,
 )
 from capray.checkers.transactions import ALL_LEVELS, LEVELS, isolation
+from capray.checkers.transactions.level_names import translate_level_name
 from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import PROGRAM_ORDER, Verdict
+from capray.checkers.verdict import Verdict
 from capray.checkers.weak.sequential import check_sequential, ties_in_a_process
 from capray.errors import invalid_value
 from capray.record.importers.operation_aliases import normalize_operation_names, rename_for_model
@@ -37,6 +38,17 @@ LADDER = "ladder"
 CONSISTENCIES = (*CHECKERS, LADDER)
 TRANSACTION_MODELS = ("transactions", "rw-register")  # rw-register is Elle's name.
 _AS_LEVEL = {"linearizable": LEVELS[0], LADDER: LEVELS[0], "sequential": LEVELS[1]}
+# These updates are legal in every state, so a history that has nothing else is always valid.
+BLIND_UPDATES = frozenset(
+    ("write", "delete", "put", "append", "enqueue", "add", "remove", "increment", "decrement")
+)
+ONLY_UPDATES = (
+    "Only updates succeeded, and without a successful read no result can contradict them."
+)
+_TIES_UNCHECKED = (
+    "Some operations begin at the instant at which the same process's previous operation ends. "
+    "They were taken as concurrent, because the check of their order reached the search's limit."
+)
 
 
 def _ask(
@@ -54,15 +66,15 @@ def _ask(
     if model.step is reject_every_call and model.judge is not None:
         return model.judge(ops, initial, consistency)
     if consistency == LADDER:
-        answer = check_all_levels(ops, model, initial, budget, order)
-        if _enforce_program_order(answer.levels[0], answer.levels[1]):
-            answer.strongest = strongest_valid_level(answer.levels)
-        return answer
+        return check_all_levels(ops, model, initial, budget, order)
     if consistency == "sequential" and order is not None:
         return check_sequential(ops, model, initial, budget, order)
     verdict = CHECKERS[consistency](ops, model, initial, budget)
     if consistency == "linearizable" and verdict.status == "valid" and ties_in_a_process(ops):
-        _enforce_program_order(verdict, check_sequential(ops, model, initial, budget // 4))
+        in_turn = check_sequential(ops, model, initial, budget // 4)
+        enforce_program_order(verdict, in_turn)
+        if in_turn.status == "unknown":
+            verdict.note = _TIES_UNCHECKED
     if (
         verdict.status != "valid"
         and consistency != "linearizable"
@@ -80,20 +92,6 @@ def _rewrites_initial(ops: Sequence[Operation], initial: Any) -> bool:
     return initial is not None and any(
         op.f == "write" and canonical(op.value) == canonical(initial) for op in ops
     )
-
-
-def _enforce_program_order(whole: Verdict, in_turn: Verdict) -> bool:
-    """Mark a linearizable verdict (`whole`) invalid if the sequential verdict (`in_turn`) is
-    invalid.
-
-    The linearizability checker treats two operations as concurrent if one begins at the instant at
-    which the other completes, even within one process. Coarse clocks make such ties common, and
-    they can hide a violation of program order. Return whether `whole` was changed.
-    """
-    if whole.status != "valid" or in_turn.status != "invalid":
-        return False
-    whole.status, whole.algorithm, whole.evidence = "invalid", PROGRAM_ORDER, in_turn.evidence
-    return True
 
 
 def _summary(answer: Ladder) -> Verdict:
@@ -228,7 +226,8 @@ def check(
             `monotonic-reads`, `monotonic-writes` or `writes-follow-reads`. For transactions the
             level is `strict-serializable`, `strong-session-serializable`, `serializable`,
             `strong-session-snapshot-isolation`, `snapshot-isolation`, `read-committed` or
-            `read-uncommitted`.
+            `read-uncommitted`. Elle's names for these levels, such as `strong-serializable`, are
+            accepted too.
         model: The data type of each key, such as `register`, `counter`, `set` or `queue`, or
             `package.module:name` for a model of your own. By default the data type is inferred from
             the operations, and common synonyms such as `GET` and `Put` are recognized.
@@ -239,7 +238,8 @@ def check(
     Returns:
         A `Verdict` whose `status` is `valid`, `invalid` or `unknown`. An invalid verdict shows the
         violation in its field `evidence`. The status is `unknown` if the search reached its limit
-        of states or if the consistency level cannot be decided for this kind of history.
+        of states or if the consistency level cannot be decided for this kind of history. A history
+        in which nothing succeeded is formally valid, and the verdict's `note` then says so.
 
     Raises:
         InputError: The consistency level or the data type is unknown, no data type fits the
@@ -251,12 +251,14 @@ def check(
         >>> check(history).status, check(history, "causal").status
         ('valid', 'valid')
     """
+    consistency = translate_level_name(consistency)
     validate_consistency_level(consistency, CHECKERS)
     if are_transactions(history, model, consistency):
         level = level_for(consistency)
         ops = interpret_transaction_results(history)
         result = isolation(ops, initial, budget, session_snapshot=level not in LEVELS)
-        return _with_notes(result.verdict(level), describe_error_results(ops))
+        judged = result.verdict(level)
+        return _with_notes(judged, [describe_vacuity(ops, judged), *describe_error_results(ops)])
     chosen = model_named(
         infer_model(normalize_operation_names(history)) if model is None else model
     )
@@ -266,7 +268,27 @@ def check(
     verdict = _ask(ops, spec, start, consistency, budget, None)
     assert isinstance(verdict, Verdict)
     explain(ops, spec, start, verdict)
-    return _with_notes(verdict, describe_update_results(history, spec, verdict.status))
+    notes = describe_update_results(history, spec, verdict.status)
+    return _with_notes(verdict, [describe_vacuity(history, verdict, spec), *notes])
+
+
+def describe_vacuity(ops: Sequence[Operation], verdict: Verdict, model: Model | None = None) -> str:
+    """Return a sentence if a history is valid only because its operations failed, or else "".
+
+    `model` is None for transactions.
+    """
+    if verdict.status != "valid":
+        return ""
+    if not any(op.type == "ok" for op in ops):
+        what = "transactions committed" if model is None else "operations succeeded"
+        return f"None of the {len(ops)} {what}, so there was nothing to check."
+    # Other models check the results of updates too, such as a counter's totals.
+    if model is None or MODELS.get(model.name) is not model or model.name == "versioned-register":
+        return ""
+    reads = [op for op in ops if op.f not in BLIND_UPDATES]
+    if reads and not any(op.type == "ok" for op in reads):
+        return ONLY_UPDATES
+    return ""
 
 
 def _with_notes(verdict: Verdict, notes: Sequence[str]) -> Verdict:

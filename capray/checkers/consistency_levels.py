@@ -15,7 +15,7 @@ import msgspec
 
 from capray.checkers.linearizability.check import DEFAULT_BUDGET, by_key, check_linearizable
 from capray.checkers.specs.base import REGISTERS, Model
-from capray.checkers.verdict import Verdict
+from capray.checkers.verdict import PROGRAM_ORDER, Verdict
 from capray.checkers.weak.causal import check_causal_levels
 from capray.checkers.weak.sequential import check_sequential
 from capray.checkers.weak.sessions import sessions_verdicts
@@ -52,6 +52,7 @@ def check_all_levels(
     """
     levels = [check_linearizable(ops, model, initial, budget)]
     whole = check_sequential(ops, model, initial, budget, order)
+    enforce_program_order(levels[0], whole)
     levels.append(whole)
     if whole.status == "unknown" and len({op.key for op in ops}) > 1:
         levels.append(_sequential_by_key(ops, model, initial, budget))
@@ -60,6 +61,18 @@ def check_all_levels(
         levels += sessions_verdicts(ops, initial)
     _imply(levels)
     return Ladder(strongest_valid_level(levels), levels)
+
+
+def enforce_program_order(whole: Verdict, in_turn: Verdict) -> None:
+    """Mark a linearizable verdict (`whole`) invalid if the sequential verdict (`in_turn`) is
+    invalid.
+
+    The linearizability checker treats two operations as concurrent if one begins at the instant at
+    which the other completes, even within one process. Coarse clocks make such ties common, and
+    they can hide a violation of program order.
+    """
+    if whole.status == "valid" and in_turn.status == "invalid":
+        whole.status, whole.algorithm, whole.evidence = "invalid", PROGRAM_ORDER, in_turn.evidence
 
 
 def _sequential_by_key(
@@ -90,8 +103,9 @@ def _sequential_by_key(
 def _imply(levels: list[Verdict]) -> None:
     """Mark undecided levels as valid if a stronger level is valid.
 
-    A valid level in `_CHAIN` implies the later levels of that chain. Levels outside the chain are
-    marked only if the history is linearizable or sequentially consistent.
+    A valid level in `_CHAIN` implies the later levels of that chain, and sequential consistency
+    also implies causal convergence. The session guarantees are judged in real time, so only
+    linearizability implies them.
     """
     held = ""
     for name in _CHAIN:
@@ -101,11 +115,10 @@ def _imply(levels: list[Verdict]) -> None:
                     verdict.status, verdict.note = "valid", f"implied by {held}"
                 held = held or (name if verdict.status == "valid" else "")
     for verdict in levels:
-        if (
-            verdict.status == "unknown"
-            and held in ("linearizable", "sequential")
-            and verdict.consistency not in _CHAIN
-        ):
+        is_implied = held == "linearizable" or (
+            held == "sequential" and verdict.consistency == "causal-convergence"
+        )
+        if verdict.status == "unknown" and is_implied:
             verdict.status, verdict.note = "valid", f"implied by {held}"
 
 

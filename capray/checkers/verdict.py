@@ -23,6 +23,7 @@ OFFSETS = "offsets"
 LONG_AGO_US, NEVER_US = -(1 << 62), 1 << 62
 # These algorithms produce complete evidence, so `explain` need not search for a failing window.
 EXPLAINED = (DISTINCT_ANSWERS, PROGRAM_ORDER, PAIRS)
+NOTHING_SUCCEEDED = "no operation succeeded"
 
 
 class Link(NamedTuple):
@@ -125,6 +126,17 @@ def verdict_on(
         note=note,
         evidence=evidence,
     )
+
+
+def require_success(verdict: Verdict, ops: Sequence[Operation]) -> Verdict:
+    """Return `verdict`, or an unknown verdict if it is valid although no operation succeeded.
+
+    Such a history formally satisfies every level, but it shows nothing about the database.
+    """
+    if verdict.status != "valid" or any(op.type == "ok" for op in ops):
+        return verdict
+    note = f"There was nothing to check, because {NOTHING_SUCCEEDED}."
+    return msgspec.structs.replace(verdict, status="unknown", note=note)
 
 
 def end_of(op: Operation) -> int:

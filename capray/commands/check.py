@@ -6,7 +6,8 @@ verdict is invalid or unknown, and 2 if an option or a file is invalid.
 
 A file without operations is rejected. An empty history is formally linearizable, as Porcupine and
 Knossos also report, but it almost always means that the recording was lost, and it must not pass a
-CI check.
+CI check. For the same reason, the exit code is 1 if a history is valid only because its operations
+or all of its reads failed. Its verdict stays `valid`, as in those checkers.
 """
 
 from __future__ import annotations
@@ -25,12 +26,15 @@ import msgspec
 
 from capray.checkers.append_only_logs import ONE_LOG
 from capray.checkers.check import (
+    BLIND_UPDATES,
     CONSISTENCIES,
     LADDER,
+    ONLY_UPDATES,
     TRANSACTION_MODELS,
     _ask,
     _summary,
     are_transactions,
+    describe_vacuity,
     initial_for,
     level_for,
     validate_consistency_level,
@@ -54,6 +58,7 @@ from capray.checkers.suggest_history_fixes import (
     without_nil,
 )
 from capray.checkers.transactions import LEVELS, isolation
+from capray.checkers.transactions.level_names import translate_level_name
 from capray.checkers.transactions.micro_ops import BadStep
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Verdict
@@ -72,12 +77,9 @@ from capray.text_files import read_text
 # The state budget of each additional check that helps to explain an invalid history.
 _EXCUSE_BUDGET = 20_000
 Answer = TypeVar("Answer")
+_VACUOUS = "without anything to check"
 _PICTURES = (".svg", ".png", ".pdf")
 _MOST_LOGGED = 100_000  # larger files are not tested for being one client's part of a run
-# These updates are legal in every state, so a history that has nothing else is always valid.
-_BLIND = frozenset(
-    ("write", "delete", "put", "append", "enqueue", "add", "remove", "increment", "decrement")
-)
 
 
 class CheckReport(msgspec.Struct, kw_only=True):
@@ -106,6 +108,8 @@ class CheckReport(msgspec.Struct, kw_only=True):
     evidence: Evidence | None = None
     valid_if: list[str] = []
     anomalies: dict[str, int] | None = None
+    vacuous: bool | None = None  # True if the history is valid only because operations failed.
+    final_reads: int | None = None  # `ops` includes these, which `capray run` does not count.
 
 
 class CheckOptions(msgspec.Struct, kw_only=True, frozen=True):
@@ -165,6 +169,7 @@ def check(
     """
     out, err = out or sys.stdout, err or sys.stderr
     try:
+        consistency = translate_level_name(consistency)
         _accepted(consistency, budget, model)
         request = CheckOptions(
             model=model,
@@ -183,7 +188,7 @@ def check(
     except InputError as error:
         print(error, file=err)
         return 2
-    return 2 if counts["refused"] else int(counts["invalid"] + counts["unknown"] > 0)
+    return 2 if counts["refused"] else int(sum(counts.values()) > counts["valid"])
 
 
 def _check_each(
@@ -199,7 +204,7 @@ def _check_each(
     """
     (out, err), logs = streams, SplitHistoryDetector()
     beside, wants_figure = err if json else out, figure is not None
-    counts = {"valid": 0, "invalid": 0, "unknown": 0, "refused": 0}
+    counts = {"valid": 0, "invalid": 0, "unknown": 0, _VACUOUS: 0, "refused": 0}
     for group in groups:
         name = " ".join(map(str, group))
         try:
@@ -211,7 +216,7 @@ def _check_each(
             counts["refused"] += 1
             print(_refusal(name, error), file=err)
             continue
-        counts[checked.verdict] += 1
+        counts[_VACUOUS if checked.vacuous else checked.verdict] += 1
         if json:
             print(as_json(checked, out), file=out)
         else:
@@ -319,7 +324,7 @@ def check_file(
     request = CheckOptions(
         model=model,
         initial=initial,
-        consistency=consistency,
+        consistency=translate_level_name(consistency),
         budget=budget,
         witness=witness,
         nil_unknown=nil_unknown,
@@ -353,7 +358,8 @@ def check_loaded_history(
     verdict = _summary(answer) if isinstance(answer, Ladder) else answer
     if verdict.status == "invalid" and verdict.consistency == "linearizable":
         explain(ops, model, start, verdict)
-    remark = _remark(ops, verdict, model, start, sources)
+    vacuity = describe_vacuity(recorded, verdict, model)
+    remark = vacuity or _remark(ops, verdict, model, start, sources)
     notes = describe_update_results(recorded, model, verdict.status)
     checked = CheckReport(
         file=file,
@@ -364,6 +370,8 @@ def check_loaded_history(
         sources=sources,
         ops=len(ops),
         keys=len({op.key for op in ops}),
+        vacuous=bool(vacuity) or None,
+        final_reads=sum(op.final for op in ops) or None,
         states=verdict.states,
         check_ms=round(elapsed / 1e6, 4),
         algorithm=verdict.algorithm,
@@ -400,11 +408,7 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
         return answer.verdict(level).status == "valid"
 
     verdict, notes = analysis.verdict(level), describe_error_results(ops)
-    evidence = verdict.evidence
-    if not any(op.type == "ok" for op in ops):
-        notes.append(
-            f"None of the {len(ops)} transactions committed, so there was nothing to check."
-        )
+    evidence, vacuity = verdict.evidence, describe_vacuity(ops, verdict)
     if analysis.initial:
         held = ", ".join(f"{key} = {value!r}" for key, value in list(analysis.initial.items())[:3])
         notes.append(
@@ -427,7 +431,8 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
         states=verdict.states,
         check_ms=round(elapsed / 1e6, 4),
         algorithm=verdict.algorithm,
-        note="\n".join(filter(None, (verdict.note, *notes))),
+        note="\n".join(filter(None, (verdict.note, vacuity, *notes))),
+        vacuous=bool(vacuity) or None,
         strongest=analysis.strongest,
         levels=dict(levels) if request.consistency == LADDER else None,
         evidence=evidence,
@@ -489,15 +494,11 @@ def _timed(ask: Callable[[], Answer]) -> tuple[Answer, int]:
 def _remark(
     ops: Sequence[Operation], verdict: Verdict, model: Model, start: Any, sources: dict[str, str]
 ) -> str:
-    """Return a caveat if a valid verdict is vacuous or depends on an inferred initial value."""
+    """Return a caveat if a valid verdict rests on no read or on an inferred initial value."""
     if verdict.status != "valid":
         return ""
-    if not any(op.type == "ok" for op in ops):
-        return f"None of the {len(ops)} operations succeeded, so there was nothing to check."
-    if all(op.f in _BLIND for op in ops if op.type == "ok"):
-        return (
-            "Only updates succeeded, and without a successful read no result can contradict them."
-        )
+    if all(op.f in BLIND_UPDATES for op in ops):
+        return ONLY_UPDATES
     if sources["initial"] == "inferred" and start != model.initial:
         return (
             f"The value {json_module.dumps(start)} was read before any operation wrote it, so "

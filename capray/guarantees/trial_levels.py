@@ -11,9 +11,8 @@
 - The session guarantees (Terry 1994) are defined in docs/measures.md. Real time decides which write
   overwrites another, which is stricter than the database's write order that the papers use. Only
   linearizability therefore implies the session guarantees.
-- `eventual` means that the final reads of a key return the same value at every node (Vogels,
-  "Eventually consistent", CACM 2009). For a counter or a set, that value must include every
-  acknowledged update and no update that was never requested (Shapiro et al., SSS 2011).
+- `eventual` means that the final reads of a key return the same value at every node
+  (capray.checkers.weak.eventual).
 - Counters and sets have their own checker (capray.checkers.weak.commuting), because their updates
   overwrite nothing.
 
@@ -35,11 +34,10 @@ from typing import Any
 import msgspec
 
 from capray.checkers.linearizability.check import check_linearizable
-from capray.checkers.linearizability.counter_total_bounds import is_update
 from capray.checkers.specs.builtin import model_named
-from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import Evidence, Verdict, end_of
+from capray.checkers.verdict import Evidence, Verdict, require_success
 from capray.checkers.weak.causal import check_causal_levels, check_pram
+from capray.checkers.weak.eventual import check_eventual as check_eventual  # noqa: PLC0414
 from capray.checkers.weak.sequential import check_sequential, version_order
 from capray.checkers.weak.sessions import sessions_verdicts
 from capray.measures.consistency.commuting import check_commuting_trial, infer_set_or_counter
@@ -58,6 +56,11 @@ IMPLIES = {"linearizable": LEVELS[:-1], "sequential": ("causal", *BESIDE), "caus
 
 def check_trial_levels(record: Record) -> dict[str, Verdict]:
     """Check a trial's history at every consistency level, and return the verdicts by level."""
+    verdicts = _check_levels(record)
+    return {name: require_success(verdicts[name], record.history) for name in verdicts}
+
+
+def _check_levels(record: Record) -> dict[str, Verdict]:
     history, register = record.history, model_named("register")
     if has_merge_versions(record):
         return {
@@ -155,82 +158,6 @@ def check_no_stale_reads(history: Sequence[Operation]) -> Verdict:
         problem = f"{len(stale)} stale reads, the first: process {op.process} read {op.result!r}, overwritten {stale[0].age_us} us before it asked"
         verdict.evidence = _broken(history, problem, [read.position for read in stale])
     return verdict
-
-
-def check_eventual(history: Sequence[Operation], kind: str = "register") -> Verdict:
-    """Check that the final reads of each key agree at all nodes that responded.
-
-    A counter or a set must also contain the acknowledged updates. Without a violation, the verdict
-    is unknown if no final read succeeded, or if only one succeeded for some key.
-    """
-    last: dict[str | None, list[int]] = {}
-    for i, op in enumerate(history):
-        if op.final and op.f == "read" and op.type == "ok":
-            last.setdefault(op.key, []).append(i)
-    enough = last and all(len(reads) > 1 for reads in last.values())
-    verdict = Verdict(
-        status="valid" if enough else "unknown",
-        consistency="eventual",
-        algorithm="last reads",
-        ops=len(history),
-        keys=len(last),
-    )
-    for key, reads in last.items():
-        if problem := _disagree([history[i] for i in reads], kind) or _lacks(
-            history, key, history[reads[0]].result, kind
-        ):
-            verdict.status = "invalid"
-            verdict.evidence = Evidence(
-                problem=f"last reads: {problem}"[:400],
-                key=key,
-                operations=reads,
-                offending=reads,
-                start_us=min(history[i].invoke for i in reads),
-                end_us=max(end_of(history[i]) for i in reads),
-            )
-            break
-    return verdict
-
-
-def _disagree(reads: Sequence[Operation], kind: str) -> str:
-    """Describe the final reads of a key if their results differ, or return an empty string.
-
-    The order of a set's elements is ignored.
-    """
-    answers = [sorted(op.result) if kind == "set" and op.result else op.result for op in reads]
-    if len(set(map(canonical, answers))) == 1:
-        return ""
-    return "; ".join(f"node {op.node} answered {op.result!r}" for op in reads)
-
-
-def _lacks(history: Sequence[Operation], key: str | None, answer: Any, kind: str) -> str:
-    """Describe how the final value of a counter or a set contradicts its updates.
-
-    Return an empty string if the value is possible. Any value of a register is accepted.
-    """
-    if kind == "register":
-        return ""
-    key_ops = [op for op in history if op.key == key]
-    # An element is added only once, so it may be absent if a remove may have succeeded.
-    removed = {canonical(op.value) for op in key_ops if op.f == "remove" and op.type != "fail"}
-    updates = [op for op in key_ops if is_update(op) and op.f != "remove"]
-    required = [
-        op.value for op in updates if op.type == "ok" and canonical(op.value) not in removed
-    ]
-    optional = [op.value for op in updates if op.type == "info" or canonical(op.value) in removed]
-    if kind == "set":
-        present = {canonical(value) for value in answer or ()}
-        missing = [value for value in required if canonical(value) not in present]
-        extra = present - {canonical(value) for value in (*required, *optional)}
-        problem = f"without {missing[:3]} of {len(required)} acknowledged, with {len(extra)} that nobody added"
-        return problem if missing or extra else ""
-    low = sum(required) + sum(value for value in optional if value < 0)
-    high = sum(required) + sum(value for value in optional if value > 0)
-    if low <= (answer or 0) <= high:
-        return ""
-    return (
-        f"{answer!r}, where what was acknowledged, with what may have been, gives {low} to {high}"
-    )
 
 
 def store_write_order(record: Record) -> dict[tuple[str | None, Any], Any]:

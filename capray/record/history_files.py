@@ -56,6 +56,10 @@ from capray.record.importers.sql_statements import (
     join_statements,
 )
 from capray.record.importers.timestamps import detect_epoch_unit
+from capray.record.importers.transaction_layouts import (
+    name_unreadable_layout,
+    require_transaction_steps,
+)
 from capray.record.memory_guard import BYTES_A_FOREIGN_LINE, require_enough_memory
 from capray.record.record import Operation
 from capray.text_files import coerce_integer, file_extension, read_text
@@ -271,10 +275,15 @@ def _read(path: str | Path, columns: Mapping[str, str]) -> HistoryFile:
         require_enough_memory(text, path, BYTES_A_FOREIGN_LINE)
         with warnings.catch_warnings(record=True) as notes:  # Notes are dropped if reading fails.
             warnings.simplefilter("always")
-            history = _read_foreign(text, str(path), columns)
+            try:
+                history = _read_foreign(text, str(path), columns)
+            except InputError as error:
+                raise name_unreadable_layout(error, text, str(path)) from None
+            require_transaction_steps(history.operations, text, str(path))
         for note in notes:
             warnings.warn(note.message, stacklevel=2)
         return history
+    require_transaction_steps(ops, text, str(path))
     convert_epoch_times_to_us(ops)
     for op in ops:
         if op.type == "info":

@@ -18,6 +18,7 @@ from capray.record.record import Operation
 from capray.replica.random_streams import Stream
 
 MEASURED = Path(__file__).parents[3] / "shared" / "reference" / "kafka"
+UNREAD = "no poll returned 1 of the 2 acknowledged records"
 
 
 def log(*rows: tuple[str, int, int | None]) -> list[Operation]:
@@ -50,7 +51,7 @@ def _one(client: int, what: str, begin: int, end: int | None) -> Operation:
     [
         ([("+a@0", 0, 1), ("+b@1", 2, 3), ("=0a 1b", 4, 5)], ""),
         ([("+a@0", 0, 1), ("+b@1", 2, 3), ("=0a", 4, 5)], "an acknowledged record was lost"),
-        ([("+a@0", 0, 1), ("+b@1", 2, 4), ("=0a", 4, 5)], ""),  # acknowledged while it was read
+        ([("+a@0", 0, 1), ("+b@1", 2, 4), ("=0a", 4, 5)], UNREAD),  # acknowledged while it was read
         ([("+a", 0, 1), ("=", 4, 5)], "an acknowledged record was lost"),
         ([("+a", 0, None), ("=", 4, 5)], ""),
         ([("+a@0", 0, 1), ("0a", 2, 3), ("=", 4, 5)], "lost, after somebody had read it"),
@@ -66,17 +67,17 @@ def _one(client: int, what: str, begin: int, end: int | None) -> Operation:
         ([("+a", 0, 2), ("+b", 2, 3), ("=0b 1a", 4, 5)], ""),
         ([("+a", 0, None), ("+b", 0, None), ("1a 0b", 4, 5)], "a record is out of order"),
         # without a last reading
-        ([("+a@0", 0, 1), ("+b@1", 2, 3), ("0a", 4, 5)], ""),
+        ([("+a@0", 0, 1), ("+b@1", 2, 3), ("0a", 4, 5)], UNREAD),
         ([("+a@0", 0, 1), ("+b@1", 0, 3), ("+c@2", 0, 3), ("0a 2c", 4, 5)], "record was lost"),
-        ([("+a@0", 0, 1), ("+b@1", 0, 3), ("1b", 4, 5)], ""),
+        ([("+a@0", 0, 1), ("+b@1", 0, 3), ("1b", 4, 5)], UNREAD),
         ([("+a@0", 0, 1), ("+b@1", 0, 3), ("0>1b", 4, 5)], "an acknowledged record was lost"),
         ([("+a@0", 0, 1), ("+b@0", 2, 9), ("0a", 4, 5), ("0b", 8, 9)], "lost, after somebody"),
     ],
 )
 def test_what_a_log_must_not_do(rows: list[Any], says: str) -> None:
     verdict = judge_log(log(*rows))
-    assert verdict.status == ("invalid" if says else "valid")
-    assert says in (verdict.evidence.problem if verdict.evidence else "")
+    assert verdict.status == {"": "valid", UNREAD: "unknown"}.get(says, "invalid")
+    assert says in (verdict.evidence.problem if verdict.evidence else verdict.note)
 
 
 def test_what_others_read_is_not_lost() -> None:

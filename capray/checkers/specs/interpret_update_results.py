@@ -207,7 +207,7 @@ def describe_error_results(ops: Sequence[Operation]) -> list[str]:
 def describe_update_results(ops: Sequence[Operation], model: Model, status: str) -> list[str]:
     """Return notes on the results of updates that could have changed the verdict `status`."""
     notes = describe_error_results(ops) if model.name in MODELS else []
-    ignored = updates_with_ignored_results(ops, model) if status == "valid" else []
+    ignored = updates_with_ignored_results(ops, model) if status != "invalid" else []
     if ignored:
         example = ", such as whether an element was new," if model.name == "set" else ""
         notes.append(

@@ -80,7 +80,8 @@ def by_key(ops: Sequence[Operation]) -> dict[Hashable, list[Use]]:
         if not isinstance(steps, (list, tuple)):
             if not is_answered:
                 continue
-            raise BadStep(at, f"value: {steps!r} is not accepted; it takes a list of steps")
+            takes = 'a list of steps such as [["r", "x", 0]], and no other layout of a transaction'
+            raise BadStep(at, f"value: {steps!r} is not accepted; it takes {takes}")
         for step in steps:
             verb = verb_of(step)
             if not verb:

@@ -34,7 +34,8 @@ Consistency = Annotated[
     typer.Option(
         help=(
             "The consistency or isolation level to check, such as linearizable, causal, "
-            "serializable or snapshot-isolation. The value ladder checks every level."
+            "serializable or snapshot-isolation. Elle's names are accepted too. The value ladder "
+            "checks every level."
         )
     ),
 ]

@@ -116,6 +116,8 @@ def _answer(checked: Any, violation: NarratedRequest | None) -> list[str]:
     valid`.
     """
     level = "linearizable" if checked.consistency == "ladder" else checked.consistency
+    if checked.vacuous:  # The note gives the reason.
+        return [f"{checked.file}: valid ({level}), but only formally, so the exit code is 1."]
     if checked.verdict == "valid":
         return [f"{checked.file}: valid ({level}).{_VALID.get(level, '')}"]
     if checked.verdict == "unknown" and checked.anomalies is not None and checked.note:
@@ -161,7 +163,10 @@ def _size(checked: Any) -> str:
     held = json.dumps(checked.initial, ensure_ascii=False)
     at_first = "" if checked.initial is None else f", initial value {held}"
     keys = _count(checked.keys, "key")
-    size = f"{_count(checked.ops, 'operation')} on {keys} (model {checked.model}{at_first})"
+    final = (
+        f", including {_count(checked.final_reads, 'final read')}," if checked.final_reads else ""
+    )
+    size = f"{_count(checked.ops, 'operation')}{final} on {keys} (model {checked.model}{at_first})"
     if checked.anomalies is not None:
         initial = f" (initial value {held})" if at_first else ""
         size = f"{_count(checked.ops, 'transaction')} on {keys}{initial}"
