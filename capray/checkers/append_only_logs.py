@@ -341,8 +341,8 @@ _DESCRIPTIONS = {  # The description of each anomaly, in the singular and the pl
     ORDER: ("a record is out of order", "{} records are out of order"),
 }
 _UNREAD = (
-    "No anomaly was found, but no poll returned {:,} of the {:,} acknowledged records, so they may "
-    "be lost. End the test with polls that read every log to its end."
+    "No poll returned {:,} of the {:,} acknowledged records. They may be lost, although no anomaly "
+    "was found. End the test with polls that read every log to its end."
 )
 
 

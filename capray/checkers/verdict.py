@@ -135,8 +135,14 @@ def require_success(verdict: Verdict, ops: Sequence[Operation]) -> Verdict:
     """
     if verdict.status != "valid" or any(op.type == "ok" for op in ops):
         return verdict
-    note = f"There was nothing to check, because {NOTHING_SUCCEEDED}."
+    note = f"{NOTHING_SUCCEEDED.capitalize()}."
     return msgspec.structs.replace(verdict, status="unknown", note=note)
+
+
+def describe_unknown(verdict: Verdict) -> str:
+    """Return the reason for an unknown verdict as a clause that can follow "because"."""
+    reason = verdict.note.partition("\n")[0].partition(". ")[0].removesuffix(".")
+    return reason[:1].lower() + reason[1:] or "the checker reached its search budget"
 
 
 def end_of(op: Operation) -> int:

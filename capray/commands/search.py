@@ -107,6 +107,9 @@ def search_and_print(
         print(f"{policy}: no violation was found in {tried}.")
         if not claims and line.state is not None and line.state.judged:
             print(_describe_checked_claims(line.state.judged, line.tried))
+        for claim in (*claims, *asked.get("also", ())):
+            if line.state is not None and (decided := line.state.judged[claim]) < line.tried:
+                print(f"Only {decided} of the {tried} had the evidence to check {claim}.")
 
 
 def _has_explainable_failure(find: Counterexample) -> bool:

@@ -2,8 +2,8 @@
 
 An expectation is a short sentence about a trial, such as `linearizable`, `A leads` or `lost_writes
 = 0`. `FORMS` pairs the pattern of each kind of expectation with the function that evaluates it, and
-`judge` is the entry point. A duration that has not ended when the trial ends counts as longer than
-any limit.
+`judge` is the entry point. An expectation holds only if the trial has evidence for it, so an unknown
+verdict satisfies neither `linearizable` nor `not linearizable`.
 """
 
 from __future__ import annotations
@@ -21,8 +21,14 @@ import msgspec
 
 from capray.checkers import CHECKERS
 from capray.checkers.check import check
+from capray.checkers.verdict import describe_unknown, require_success
+from capray.checkers.weak.eventual import DOWN, check_eventual
 from capray.errors import duration_us, invalid_value, show_us
+from capray.measures.conditions import NEVER, value_in_condition
+from capray.measures.consistency.commuting import infer_set_or_counter
+from capray.measures.inputs.final_reads import mark_final_reads
 from capray.measures.inputs.leadership_spans import leaders_at, leadership_spans
+from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.replica_values import replica_values_at
 from capray.measures.measure import current_name
 from capray.measures.service.leaders import leaderless_spans
@@ -37,7 +43,7 @@ COMPARED = {
     ">=": operator.ge,
 }
 NOTHING = "nothing"
-DOWN = ("connection refused", "host down")  # the errors of a client whose node is down
+UNKNOWN = "unknown, because "  # This begins the observation if the trial lacks the evidence.
 UNSENT = "timeout expired"  # no host accepted the connection, so the request had no effect
 # For each operation that returns values, a function that extracts the values from its result. The
 # result of a poll pairs each value with an offset.
@@ -46,6 +52,7 @@ READS: dict[str, Callable[[Any], Any]] = {
     "poll": lambda result: [value for _, value in result],
 }
 OF_SESSIONS = ("read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads")
+LEVELS = (*CHECKERS, "eventual")
 SENTENCES = (
     "linearizable (or another consistency, or not linearizable), no acknowledged write is lost, "
     "the last read of x at A is 1, A holds x = 1, A leads, a leader within 3s, "
@@ -146,15 +153,18 @@ Answer = tuple[bool, str]
 
 
 def _consistency(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
-    history: Sequence[Operation] = seen.record.history
-    if parts["level"] in OF_SESSIONS:
-        history = regroup_by_session(history)
-    verdict = check(history, parts["level"])
-    level, status = parts["level"], verdict.status
-    observed = {"valid": level, "invalid": f"not {level}"}.get(
-        status, "unknown, because the checker reached its search budget"
-    )
-    holds = status == ("invalid" if parts["not"] else "valid")
+    level, record = parts["level"], seen.record
+    if level == "eventual":
+        merges = any(version.kind == "merge" for version in record.versions or ())
+        kind = infer_set_or_counter(record.history) if merges else "register"
+        verdict = check_eventual(mark_final_reads(record).history, kind)
+    else:
+        history = regroup_by_session(record.history) if level in OF_SESSIONS else record.history
+        verdict = require_success(check(history, level), history)
+    if verdict.status == "unknown":
+        return False, UNKNOWN + describe_unknown(verdict)
+    observed = level if verdict.status == "valid" else f"not {level}"
+    holds = verdict.status == ("invalid" if parts["not"] else "valid")
     if not holds and verdict.evidence is not None:
         observed += f": {verdict.evidence.problem}"
     return holds, observed
@@ -182,8 +192,9 @@ def regroup_by_session(history: Sequence[Operation]) -> Sequence[Operation]:
 
 def _lost(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
     lost = seen.measurement.get("lost_writes")
-    some = parts["no"] is None
-    return lost is not None and (lost > 0) == some, f"{'unknown' if lost is None else lost} lost"
+    if lost is None:
+        return False, UNKNOWN + "the trial does not record which writes the replicas hold"
+    return (lost > 0) == (parts["no"] is None), f"{lost} lost"
 
 
 def _last(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
@@ -242,13 +253,20 @@ def _all_answer(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -
     final reads.
 
     Nodes that are down are ignored. A node that reset the connection counts as having answered.
+    A request from before the last fault began shows nothing about the end.
     """
-    history = seen.record.history
-    asked = [op for op in history if op.final] or {op.node: op for op in history}.values()
+    record = seen.record
+    since = max((fault.at for fault in record.faults), default=0)
+    late = [op for op in record.history if op.invoke >= since]
+    asked = [op for op in late if op.final] or {op.node: op for op in late}.values()
     live = {op.node for op in asked if op.node is not None and op.error not in DOWN}
     answered = {op.node for op in asked if op.type == "ok" or "reset" in (op.error or "")}
-    silent = [seen.names[node] for node in sorted(live - answered)]
-    return not silent, f"{', '.join(silent)} did not answer" if silent else "every node answered"
+    if silent := [seen.names[node] for node in sorted(live - answered)]:
+        return False, f"{', '.join(silent)} did not answer"
+    running = FaultTimeline(record.faults, record.nodes).up_at(record.end)
+    if unasked := [seen.names[node] for node in sorted(running - {op.node for op in asked})]:
+        return False, f"{UNKNOWN}no request was sent to {', '.join(unasked)} at the end"
+    return bool(live), "every node answered" if live else "every node is down"
 
 
 def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
@@ -260,13 +278,17 @@ def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> A
         known = [column_name.removesuffix("_us") for column_name in seen.measurement]
         close = ", ".join(get_close_matches(name, known, 3)) or "availability, lost_writes"
         raise invalid_value("expect", name, f"a metric, such as {close}")
-    value = seen.measurement[column]
-    if value is None and seen.measurement.get(column.removesuffix("_us") + "_censored"):
+    if text == "null":
+        recorded = seen.measurement[column]
+        holds = {"=": recorded is None, "!=": recorded is not None}.get(compared, False)
+        return holds, show_measure(column, recorded)
+    value = value_in_condition(seen.measurement, column)
+    if value == NEVER:
         return compared in (">", ">=", "!="), "did not happen before the trial ended"
-    if value is None or text == "null":
-        same = value is None and text == "null"
-        holds = {"=": same, "!=": not same}.get(compared, False)
-        return holds, show_measure(column, value)
+    if value is None:
+        return False, show_measure(column, value)
+    if value == "unknown" != text:
+        return False, UNKNOWN + "the checker reached no verdict"
     wanted = _wanted(text, value, column)
     return bool(COMPARED[compared](value, wanted)), show_measure(column, value)
 
@@ -319,7 +341,7 @@ def node_number(name: str, names: Sequence[str]) -> int:
 FORMS: tuple[
     tuple[re.Pattern[str], Callable[[re.Match[str], MeasuredRecord, int | None], Answer]], ...
 ] = (
-    (re.compile(rf"(?P<not>not )?(?P<level>{'|'.join(map(re.escape, CHECKERS))})"), _consistency),
+    (re.compile(rf"(?P<not>not )?(?P<level>{'|'.join(map(re.escape, LEVELS))})"), _consistency),
     (re.compile(r"(?P<no>no )?acknowledged writes? (?:is|are) lost"), _lost),
     (_LAST, _last),
     (_HOLDS, _holds),

@@ -1,8 +1,9 @@
 """The named properties (claims) that `capray search` checks on a trial.
 
-A claim returns a description of the violation, or "" if the property holds. `CLAIMS` are checked on
-the finished trial, and `INVARIANTS` on the replicas while the trial runs. A story expectation is a
-claim too, and so is a custom function. The name of its parameter says what it receives:
+A claim returns a description of the violation, "" if the property holds, or `Undecided` if the
+trial lacks the evidence. `CLAIMS` are checked on the finished trial, and `INVARIANTS` on the
+replicas while the trial runs. A story expectation is a claim too, and so is a custom function. The
+name of its parameter says what it receives:
 
     def two_leaders(replicas):  # After each event. A replica that is down is None.
     def odd_totals(record):     # Once, after the trial.
@@ -26,37 +27,42 @@ from capray.checkers.check import check
 from capray.checkers.linearizability.check import check_linearizable, linearizable_register
 from capray.checkers.specs.builtin import MODELS
 from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import Verdict
+from capray.checkers.verdict import Verdict, describe_unknown, require_success
+from capray.checkers.weak.eventual import check_eventual, describe_missing_final_reads
 from capray.checkers.weak.sequential import check_sequential, version_order
 from capray.errors import InputError, invalid_value, show_us
 from capray.guarantees.trial_levels import (
     LEVELS,
-    check_eventual,
     check_no_stale_reads,
     check_trial_levels,
     has_merge_versions,
+    split_sibling_reads,
     store_write_order,
 )
 from capray.measures import story_expectations
 from capray.measures.applications.logs import lost_records
-from capray.measures.consistency.staleness import stale_reads
-from capray.measures.inputs.phases import FaultTimeline, is_unanswered
+from capray.measures.consistency.staleness import lost_writes_provable, stale_reads
+from capray.measures.inputs.phases import FaultTimeline, is_unanswered, kind_of
 from capray.measures.inputs.replica_version_intervals import KeyVersions, Tombstone
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.measure import measure
 from capray.record.record import Operation, Record
 from capray.replica.replica import Replica
 from capray.replica.user_modules import import_user_module, name_functions
+from capray.report.prose.trial_violation import describe_level_violation, describe_trial_violation
 from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import Scenario
 from capray.scenario.transaction_clients import weakest_isolation
 from capray.searching import application_claims
-from capray.searching.finished_trial import FinishedTrial
+from capray.searching.finished_trial import FinishedTrial, Undecided
 from capray.simulation.trial import Trial
 
 FUNCTIONS = {"read", "write", "delete"}  # The operations that every key-value policy supports.
 BUDGET = 20_000  # The most states that a checker explores before its verdict is "unknown".
+# The checkers of these levels see a read of siblings as several reads.
+OF_SINGLE_VALUES = ("causal", "causal-consistency", "causal-convergence", "PRAM")
+NO_VERSIONS = "the trial does not record which writes the replicas hold"
 
 
 class MissingMeasureError(InputError):
@@ -68,49 +74,21 @@ def _consistency(name: str) -> Callable[[FinishedTrial], str]:
     """Build the claim that the clients' history satisfies the consistency level `name`."""
 
     def complaint(ended: FinishedTrial) -> str:
-        verdict = check_consistency_level(ended, name)
-        if verdict.status != "invalid":
+        verdict = require_success(check_consistency_level(ended, name), ended.record.history)
+        if verdict.status == "valid":
             return ""
-        history, evidence = checkable_history(ended), verdict.evidence
+        if verdict.status == "unknown":
+            return Undecided(describe_unknown(verdict))
         if ended.trial.scenario.keeps_logs and (lost := _keeps_acknowledged(ended)):
             return f"not {name}: {lost}"
-        by_time = name in ("linearizable", "regular") and not has_merge_versions(ended.record)
-        stale = stale_reads(history) if by_time else None
-        if stale:
-            return f"not {name}: {_stale(history[stale[0].position], stale[0].age_us)}"
-        if evidence is None:
-            return f"not {name}"
-        last = max(
-            (history[at] for at in evidence.offending),
-            key=lambda op: (op.f == "read", op.invoke),
-            default=None,
-        )
-        problem = _name_nodes_and_times(evidence.problem, history)
-        if by_time and last is not None and last.f == "read" and " at node " not in problem:
-            problem = f"{_read(last)}, which a linearizable store could not have returned"
-        return f"not {name}: {problem}"
+        if name == "linearizable":
+            return f"not {name}: {describe_trial_violation(ended.record)}"
+        history = checkable_history(ended)
+        if name in OF_SINGLE_VALUES and not has_merge_versions(ended.record):
+            history = split_sibling_reads(history)  # The evidence refers to this history.
+        return f"not {name}: {describe_level_violation(history, name, verdict.evidence)}"
 
     return complaint
-
-
-def _read(read: Operation) -> str:
-    value = "nothing" if read.result is None else read.result
-    return f"node {read.node} reads {read.key} = {value} at {show_us(read.invoke)}"
-
-
-def _stale(read: Operation, age_us: int) -> str:
-    """Describe a stale read, with the time since a newer write was acknowledged."""
-    return f"{_read(read)}, {show_us(age_us)} after a newer write was acknowledged"
-
-
-def _name_nodes_and_times(problem: str, history: Sequence[Operation]) -> str:
-    """Reword a checker's message to name nodes and times instead of processes and microseconds."""
-    nodes = {str(op.process): op.node for op in history}
-    return re.sub(
-        r"by process (\d+) (?:\[|at )(\d+)(?:, [^]]*\])?",
-        lambda match: f"at node {nodes.get(match[1])} at {show_us(int(match[2]))}",
-        problem.replace(" None ", " nothing "),
-    )
 
 
 def checkable_history(ended: FinishedTrial) -> list[Operation]:
@@ -122,21 +100,22 @@ def checkable_history(ended: FinishedTrial) -> list[Operation]:
 
 def check_consistency_level(ended: FinishedTrial, name: str) -> Verdict:
     """Check a finished trial against a consistency level, with the fastest checker that applies."""
+    note = f"No checker decides {name} for the operations of this trial."
+    unknown = Verdict(status="unknown", consistency=name, note=note)
     # Logs have their own checker.
     if any(op.f in ("append", "poll") for op in ended.record.history):
-        unknown = Verdict(status="unknown", consistency=name)
         return check(ended.record.history) if name == "linearizable" else unknown
-    if has_merge_versions(ended.record):
-        return check_trial_levels(ended.record)[name]
     history = checkable_history(ended)
+    if has_merge_versions(ended.record):
+        return check_trial_levels(replace(ended.record, history=history))[name]
     functions = {op.f for op in history}
     plain = functions <= FUNCTIONS
     if plain and name in ("eventual", "regular"):
         return check_eventual(history) if name == "eventual" else check_no_stale_reads(history)
     if plain and name not in ("linearizable", "sequential"):
-        return check_trial_levels(ended.record)[name]
+        return check_trial_levels(replace(ended.record, history=history))[name]
     if not functions <= {*FUNCTIONS, "cas"} or name not in ("linearizable", "sequential"):
-        return Verdict(status="unknown", consistency=name)
+        return unknown
     model = MODELS["register" if plain else "cas-register"]
     if functions <= {"read", "write"}:
         verdict = linearizable_register(history)
@@ -168,6 +147,10 @@ def _keeps_acknowledged(ended: FinishedTrial) -> str:
 
 
 def _lost(seen: TrialData, was: str) -> str:
+    if not any(op.type == "ok" and kind_of(op) == "write" for op in seen.history):
+        return Undecided(f"no write was {was}", is_vacuous=True)
+    if seen.logs is None and seen.keys is None:
+        return _lost_by_final_reads(seen.history, was)
     if seen.logs is not None:
         lost = [
             f"record {op.value} of {op.key}"
@@ -184,10 +167,22 @@ def _lost(seen: TrialData, was: str) -> str:
     return f"a write that was {was} is lost: {lost[0]}{more}" if lost else ""
 
 
+def _lost_by_final_reads(history: Sequence[Operation], was: str) -> str:
+    """Check for lost writes in a trial that does not record the replicas' versions."""
+    count = lost_writes_provable(history)
+    if count:
+        return f"a write that was {was} is lost: the final reads miss {count} of them"
+    missing = NO_VERSIONS if count is None else describe_missing_final_reads(history, 1)
+    return Undecided(missing) if missing else ""
+
+
 def _fresh_in_the_end(ended: FinishedTrial) -> str:
     """Check that no final read returns a value that was overwritten or deleted."""
     history = ended.record.history
-    for stale in () if has_merge_versions(ended.record) else stale_reads(history) or ():
+    found = None if has_merge_versions(ended.record) else stale_reads(history)
+    if found is None:
+        return Undecided("the values that were read do not identify their writes")
+    for stale in found:
         op = history[stale.position]
         if op.final:
             age = show_us(stale.age_us)
@@ -195,18 +190,23 @@ def _fresh_in_the_end(ended: FinishedTrial) -> str:
                 f"node {op.node} reads {op.key} = {op.result} in its final read, "
                 f"although that value was overwritten {age} earlier"
             )
-    return ""
+    missing = describe_missing_final_reads(history, 1)
+    return Undecided(missing) if missing else ""
 
 
 def _converges(ended: FinishedTrial) -> str:
     """Check that all running replicas of each key hold the same values at the end."""
-    for key, held in (ended.seen.keys or {}).items():
+    if ended.seen.keys is None:
+        return Undecided(NO_VERSIONS)
+    compared = False
+    for key, held in ended.seen.keys.items():
         up = [node for node in held.replicas if ended.trial.nodes[node].up]
         shown = {node: _join_values(_live_values(held, node)) for node in up}
+        compared = compared or len(up) > 1
         if len(set(shown.values())) > 1:
             listing = ", ".join(f"{values} on node {node}" for node, values in shown.items())
             return f"the replicas do not converge: {key} is {listing}"
-    return ""
+    return "" if compared else Undecided("no key has two running replicas", is_vacuous=True)
 
 
 def _live_values(held: KeyVersions, node: int) -> list[Any]:
@@ -221,6 +221,11 @@ def _join_values(values: Sequence[Any]) -> str:
 def _one_order(ended: FinishedTrial) -> str:
     """Check that no two replicas ever apply different writes at the same log position."""
     versions = [entry for entry in ended.record.versions or () if entry.key and entry.order]
+    if not versions:
+        has_written = any(op.type == "ok" and kind_of(op) == "write" for op in ended.record.history)
+        if has_written:
+            return Undecided("the policy does not report the order of its writes")
+        return Undecided("no write was committed", is_vacuous=True)
     # Some policies have a separate order for each key.
     places = {(entry.node, entry.order): entry.key for entry in versions}
     by_key = any(places[entry.node, entry.order] != entry.key for entry in versions)
@@ -246,8 +251,10 @@ def _tells_the_record(ended: FinishedTrial) -> str:
     """
     nodes = ended.trial.nodes[: ended.record.nodes]
     if ended.trial.scenario.policy_class.peek is Replica.peek:
-        return ""
-    for key, held in (ended.seen.keys or {}).items():
+        return Undecided("the policy has no method peek")
+    if ended.seen.keys is None:
+        return Undecided(NO_VERSIONS)
+    for key, held in ended.seen.keys.items():
         for node in nodes:
             if node.up and node.id in held.replicas and not held.merges:
                 shown, reported = (
@@ -298,18 +305,20 @@ def _answers(ended: FinishedTrial) -> str:
     Before the first fault, a node is checked only after its first successful response, and only
     with the default links and disk. The check at the end is skipped if some fault never ends.
     """
-    if not any(fault.until is None for fault in ended.record.faults) and (
-        description := _find_unresponsive_node(ended)
-    ):
-        return description
+    at_the_end: str = Undecided("a fault never ends, and no request preceded the faults")
+    if not any(fault.until is None for fault in ended.record.faults):
+        at_the_end = _find_unresponsive_node(ended)
     scenario = ended.trial.scenario
-    if (scenario.link_used, scenario.storage) != (link_preset("lan"), disk_preset("ssd")):
-        return ""  # Slow links or disks may exceed the policy's own timeouts.
-    for op in _undisturbed(scenario, ended.record):
+    # Slow links or disks may exceed the policy's own timeouts.
+    is_quick = (scenario.link_used, scenario.storage) == (link_preset("lan"), disk_preset("ssd"))
+    if at_the_end or not is_quick:
+        return at_the_end
+    early = list(_undisturbed(scenario, ended.record))
+    for op in early:
         if is_unanswered(op) and op.error in (None, "timeout"):
             description = f"{op.f} {op.key} at {show_us(op.invoke)}"
             return f"node {op.node} does not respond although no fault has occurred: {description}"
-    return ""
+    return "" if early else at_the_end
 
 
 def _clocks_end_nothing(ended: FinishedTrial) -> str:
@@ -320,7 +329,9 @@ def _clocks_end_nothing(ended: FinishedTrial) -> str:
     scenario = ended.trial.scenario
     others = tuple(fault for fault in scenario.faults if fault.kind != "skew")
     failed = [op for op in _undisturbed(scenario, ended.record) if is_unanswered(op)]
-    if not failed or len(others) == len(scenario.faults):
+    if len(others) == len(scenario.faults):
+        return Undecided("no clock jumped", is_vacuous=True)
+    if not failed:
         return ""
     trial = Trial(replace(scenario, faults=others), ended.trial.seed)
     trial.advance(scenario.load_us)
@@ -353,7 +364,10 @@ def _find_unresponsive_node(ended: FinishedTrial) -> str:
 
     A read that failed because its connection was reset counts as a response.
     """
-    answered = {op.node for op in ended.last if op.type == "ok"} | excluded_nodes(ended.trial)
+    excluded = excluded_nodes(ended.trial)
+    if all(op.node in excluded for op in ended.last):
+        return Undecided("no running node was asked for a final read")
+    answered = {op.node for op in ended.last if op.type == "ok"} | excluded
     for op in ended.last:  # A single read may fail because it conflicts with another.
         if op.error and "reset" in op.error:
             answered.add(op.node)  # A stale connection was reset, and the next request reconnects.
@@ -511,4 +525,6 @@ def check_expectation(record: Record, sentence: str) -> str:
         raise MissingMeasureError(
             str(invalid_value("claim", sentence, "a metric that these trials have"))
         )
+    if not judged.holds and judged.found.startswith(story_expectations.UNKNOWN):
+        return Undecided(judged.found.removeprefix(story_expectations.UNKNOWN))
     return "" if judged.holds else f"{sentence} does not hold: {judged.found}"

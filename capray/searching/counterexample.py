@@ -19,6 +19,7 @@ from capray.atomic_write import replace_file
 from capray.errors import InputError, show_us
 from capray.guarantees.trial_levels import LEVELS
 from capray.measures.story_expectations import ExpectationResult
+from capray.report.prose.trial_violation import name_nodes
 from capray.scenario.stories.story import LETTERS, Story, read_story, story_toml
 from capray.searching.claims import (
     CLAIMS,
@@ -31,7 +32,7 @@ from capray.searching.claims import (
     needs_quiescence,
 )
 from capray.searching.evaluate import REST_US, RUNS, ClaimChecker, run, run_and_check_claim
-from capray.searching.finished_trial import SETTLED_US, FinishedTrial
+from capray.searching.finished_trial import SETTLED_US, FinishedTrial, Undecided
 from capray.searching.generate import EVENT, MS, SECOND, Raw, Schedule
 from capray.searching.generate import parse_scenario_quietly as parse_scenario_quietly  # noqa: PLC0414 (others take it from here)
 from capray.searching.shrink import shrink
@@ -319,18 +320,20 @@ def judge_story_claim(story: Story, seed: int) -> ExpectationResult:
     violation = claim(
         run(story.scenario(), seed, {} if invariant is None else {story.claim: invariant})
     )
-    names = story.node_names()
-    named_violation = re.sub(r"(?<=node )\d+", lambda number: names[int(number[0])], violation)
-    return ExpectationResult(
-        expect=story.claim, holds=not violation, found=named_violation or "kept"
-    )
+    if isinstance(violation, Undecided):
+        found = f"{'kept' if violation.is_vacuous else 'unknown'}, because {violation.reason}"
+        holds = violation.is_vacuous
+    else:
+        found, holds = violation or "kept", not violation
+    found = name_nodes(found, story.node_names())
+    return ExpectationResult(expect=story.claim, holds=holds, found=found)
 
 
 def recheck_counterexamples(folder: Path) -> Iterator[tuple[Path, str]]:
     """Rerun the counterexamples saved in a directory, and yield each file with its status.
 
-    The status says whether the counterexample still fails, passes or raises an error. Files that
-    are not valid stories or that have an unknown claim are skipped.
+    The status says whether the counterexample still fails, passes, is undecided or raises an error.
+    Files that are not valid stories or that have an unknown claim are skipped.
     """
     claims = {_as_file_name(claim): claim for claim in (*CLAIMS, *INVARIANTS, RUNS)}
     for file in sorted(folder.glob("*-*.toml")):
@@ -344,8 +347,12 @@ def recheck_counterexamples(folder: Path) -> Iterator[tuple[Path, str]]:
             continue
         if claim != RUNS and (raised := run_and_check_claim(*asked, RUNS)):
             yield file, f"now raises an error: {raised}"
+            continue
+        violation = run_and_check_claim(*asked, claim)
+        if isinstance(violation, Undecided) and not violation.is_vacuous:
+            yield file, f"is now undecided, because {violation.reason}."
         else:
-            yield file, "still fails." if run_and_check_claim(*asked, claim) else "now passes."
+            yield file, "still fails." if violation else "now passes."
 
 
 def _as_file_name(claim: str) -> str:

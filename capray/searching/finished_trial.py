@@ -9,17 +9,35 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cached_property
+from typing import Self
 
 from msgspec.structs import replace
 
 from capray.checkers.value_equality import canonical
 from capray.guarantees.trial_levels import has_merge_versions
-from capray.measures.inputs.phases import FaultTimeline, kind_of
+from capray.measures.inputs.final_reads import SETTLED_US as SETTLED_US  # noqa: PLC0414
+from capray.measures.inputs.final_reads import mark_final_reads
+from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import TrialData
-from capray.record.record import Operation, Record
+from capray.record.record import Operation
 from capray.simulation.trial import Trial
 
-SETTLED_US = 30_000_000  # After this quiet period, eventual properties are expected to hold.
+
+class Undecided(str):
+    """The result of a claim that a trial neither violates nor confirms.
+
+    It equals "", like the result of a claim that holds, because there is no violation to describe.
+    `reason` is a clause such as "no node answered a final read of x". `is_vacuous` means that the
+    claim is true, but only because the trial never put it to the test.
+    """
+
+    reason: str
+    is_vacuous: bool
+
+    def __new__(cls, reason: str, is_vacuous: bool = False) -> Self:
+        result = super().__new__(cls)
+        result.reason, result.is_vacuous = reason, is_vacuous
+        return result
 
 
 class FinishedTrial:
@@ -44,26 +62,6 @@ class FinishedTrial:
     def last(self) -> list[Operation]:
         """The last final read of each key on each node."""
         return list({(op.node, op.key): op for op in self.record.history if op.final}.values())
-
-
-def mark_final_reads(record: Record) -> Record:
-    """Return a record in which the reads after a long quiet period are marked as final reads.
-
-    A read is final if it starts at least `SETTLED_US` after the start of the last request that is
-    not a read, and after the end of the last fault (or its start, if it never ends). A poll of a
-    log counts only if it starts at offset 0. A record that already has final reads, which a
-    workload adds, is returned unchanged.
-    """
-    history = record.history
-    if any(op.final for op in history):
-        return record
-    changes = [op.invoke for op in history if kind_of(op) != "read"]
-    since = SETTLED_US + max([*changes, *(it.until or it.at for it in record.faults)], default=0)
-    marked = [
-        replace(op, final=True) if op.invoke >= since and (op.f != "poll" or op.value == 0) else op
-        for op in history
-    ]
-    return replace(record, history=marked)
 
 
 def confirm_observed_writes(history: Sequence[Operation]) -> list[Operation]:

@@ -18,7 +18,7 @@ from capray.record.record import Operation
 from capray.replica.random_streams import Stream
 
 MEASURED = Path(__file__).parents[3] / "shared" / "reference" / "kafka"
-UNREAD = "no poll returned 1 of the 2 acknowledged records"
+UNREAD = "No poll returned 1 of the 2 acknowledged records"
 
 
 def log(*rows: tuple[str, int, int | None]) -> list[Operation]:
