@@ -85,6 +85,7 @@ def explain(
     from capray.rendering.results_directory import WHY
     from capray.sweep.results import Results
     from capray.why import why as why_of
+    from capray.why.bad_outcomes import MANY
     from capray.why.describe_findings import explain_bad_outcome
 
     request = RunRequest(
@@ -110,6 +111,8 @@ def explain(
             print(f"This trial does not have the failure that --end {end} asks about.")
         else:
             print("This trial has no failure to explain.")
+        if end in ("", "unanswered"):
+            print(f"Failed requests count only above {MANY:.0%}, and not at nodes that are down.")
         if figure or out:
             print("No figure or report was written.")
     else:

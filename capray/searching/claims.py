@@ -141,7 +141,7 @@ def _keeps_acknowledged(ended: FinishedTrial) -> str:
     """Check that no acknowledged write or transaction was lost."""
     record = ended.record
     if ended.trial.scenario.transactions:
-        return application_claims.check_lost_transactions(record)
+        return _after_success("txn", application_claims.check_lost_transactions)(ended)
     calendar = FaultTimeline(record.faults, record.nodes)
     return _lost(TrialData(record.history, calendar, record=record), "acknowledged")
 
@@ -298,6 +298,26 @@ def _one_leader_a_term(replicas: Sequence[Any]) -> str:
     return ""
 
 
+# ---- locks and transactions ----------------------------------------------------------------------
+def _after_success(f: str, check_record: Callable[[Record], str]) -> Callable[[FinishedTrial], str]:
+    """Build a claim that a trial puts to the test only if an operation `f` succeeded."""
+
+    def complaint(ended: FinishedTrial) -> str:
+        if any(op.f == f and op.type == "ok" for op in ended.record.history):
+            return check_record(ended.record)
+        what = "no lock was granted" if f == "acquire" else "no transaction committed"
+        return Undecided(what, is_vacuous=True)
+
+    return complaint
+
+
+def _isolated(ended: FinishedTrial) -> str:
+    level = weakest_isolation(ended.trial.scenario)
+    return _after_success("txn", partial(application_claims.check_isolation_level, level=level))(
+        ended
+    )
+
+
 # ---- answers -------------------------------------------------------------------------------------
 def _answers(ended: FinishedTrial) -> str:
     """Check that every node responds after all faults have ended, and before the first fault.
@@ -406,12 +426,10 @@ CLAIMS: dict[str, Claim] = {
     "converges": _converges,
     "one-order": _one_order,
     "tells-the-record": _tells_the_record,
-    "one-holder": lambda ended: application_claims.check_mutual_exclusion(ended.record),
-    "fenced": lambda ended: application_claims.check_fencing_tokens(ended.record),
-    "keeps-the-money": lambda ended: application_claims.check_total_balance(ended.record),
-    "isolated": lambda ended: application_claims.check_isolation_level(
-        ended.record, weakest_isolation(ended.trial.scenario)
-    ),
+    "one-holder": _after_success("acquire", application_claims.check_mutual_exclusion),
+    "fenced": _after_success("acquire", application_claims.check_fencing_tokens),
+    "keeps-the-money": _after_success("txn", application_claims.check_total_balance),
+    "isolated": _isolated,
     "answers": _answers,
     "clocks-end-nothing": _clocks_end_nothing,
     "answers-with-a-majority": _answers_with_a_majority,

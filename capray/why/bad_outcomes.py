@@ -15,9 +15,16 @@ from capray.measures.consistency.list_anomalous_operations import (
     stale_read_ages,
 )
 from capray.measures.consistency.lost_writes import lost_operations
-from capray.measures.inputs.phases import FAILED_KINDS, FaultTimeline, intended_start_us, is_ok
+from capray.measures.inputs.phases import (
+    FAILED_KINDS,
+    FaultTimeline,
+    fault_spans_by_node,
+    intended_start_us,
+    is_ok,
+)
 from capray.measures.inputs.trial_data import LOCKS, TrialData
-from capray.record.record import Record
+from capray.measures.service.availability import drop_boot_operations, find_boot_ends
+from capray.record.record import Operation, Record
 
 DOWN = (*FAILED_KINDS, "disk-full")  # A node with one of these faults is not expected to respond.
 MANY = 0.05  # Failed requests count as a failure only above this fraction of all requests.
@@ -71,20 +78,27 @@ def _count_overlapping_locks(record: Record) -> int:
     )
 
 
+def _find_failed_requests(record: Record) -> list[Operation]:
+    """Return the failed requests that `capray run` counts, which leaves out final reads, lock
+    requests and the requests that were scheduled while the cluster was booting.
+    """
+    seen = _observed(record)
+    booted = drop_boot_operations(seen.history, find_boot_ends(seen.history, seen.calendar))
+    return [op for op in booted if not (op.final or is_ok(op) or op.f in LOCKS)]
+
+
+def count_requests_to_failed_nodes(record: Record) -> int:
+    """Count the requests that failed at a node that was not expected to respond."""
+    return len(_find_failed_requests(record)) - _count_failed_requests(record)
+
+
 def _count_failed_requests(record: Record) -> int:
-    """Count the failed requests, except lock requests, final reads and requests to failed nodes."""
-    down: dict[int, list[tuple[int, int]]] = {}
-    for fault in record.faults:
-        if fault.kind in DOWN:
-            for node in fault.nodes:
-                until = record.end if fault.until is None else fault.until
-                down.setdefault(node, []).append((fault.at, until))
+    """Count the failed requests, except those that were sent to a failed node."""
+    down = fault_spans_by_node(record.faults, DOWN)
     return sum(
-        not (op.final or is_ok(op) or op.f in LOCKS)
-        and not any(
-            since <= intended_start_us(op) < until for since, until in down.get(op.node or 0, ())
-        )
-        for op in record.history
+        op.node is None
+        or not any(since <= intended_start_us(op) < until for since, until in down.get(op.node, ()))
+        for op in _find_failed_requests(record)
     )
 
 

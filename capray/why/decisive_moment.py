@@ -27,11 +27,12 @@ from msgspec.structs import replace
 
 from capray.errors import invalid_value
 from capray.record.record import Record
+from capray.report.prose.trial_violation import describe_trial_violation, name_nodes
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial, resolve_scenario
 from capray.sweep.stats import wilson_interval
-from capray.why.bad_outcomes import ENDS, count_bad_outcomes
+from capray.why.bad_outcomes import ENDS, count_bad_outcomes, count_requests_to_failed_nodes
 from capray.why.narrate_events import (
     FAULT,
     NarratedEvent,
@@ -95,6 +96,9 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
         needed: The faults without which the failure does not occur, if the scenario has 2 to 12
             faults. Otherwise the list is empty.
         kinds: The kinds of all faults in the trial.
+        violation: If `end` is `truth`, a description of one violation.
+        uncounted: If `end` is `unanswered`, the number of failed requests that `count` leaves out,
+            because their node was crashed, paused or out of disk space.
     """
 
     record: str
@@ -108,6 +112,8 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     events: list[NarratedEvent]
     needed: list[NarratedEvent] = []
     kinds: tuple[str, ...] = ()
+    violation: str = ""
+    uncounted: int = 0
 
 
 class DecisiveMomentSearch:
@@ -275,6 +281,8 @@ def why(
         events=[] if turn is None else _events(Trial(scenario, seed), turn, record, names),
         needed=list(_needed(search, seeds, names)),
         kinds=tuple(fault.kind for fault in record.faults),
+        violation=name_nodes(describe_trial_violation(record), names) if end == "truth" else "",
+        uncounted=count_requests_to_failed_nodes(record) if end == "unanswered" else 0,
     )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capray.theme import percent
+from capray.theme import format_count, percent
 from capray.why.bad_outcomes import ENDS
 from capray.why.decisive_moment import LUCK, BranchPoint, Why
 from capray.why.narrate_events import FAULT
@@ -30,13 +30,24 @@ def explain_bad_outcome(why: Why) -> list[str]:
 def _describe_failure(why: Why) -> str:
     end, seeds = ENDS[why.end], why.seeds
     again = f"{seeds.ended} of {seeds.runs} trials with other seeds {end.did}"
-    failure = end.said(why.count)
+    failure = f"{end.said(why.count)}.{_describe_details(why)}"
     if why.by_luck:
-        return f"{failure}. The cause was random timing: with the same faults, {again}."
+        return f"{failure} The cause was random timing: with the same faults, {again}."
     if why.turn is None:
-        return f"{failure}. The failure is systematic: {again} too."
+        return f"{failure} The failure is systematic: {again} too."
     cause = FAULTS.get(why.kinds[0], "fault") if len(why.kinds) == 1 else "faults"
-    return f"{failure}. The {cause} caused the failure: {again} too."
+    return f"{failure} The {cause} caused the failure: {again} too."
+
+
+def _describe_details(why: Why) -> str:
+    """Name one violation of linearizability, or the failed requests that were not counted."""
+    if why.violation:
+        return f" For example, {why.violation}."
+    if why.uncounted:
+        more = format_count(why.uncounted, "failed request")
+        total = why.count + why.uncounted
+        return f" This does not count {more} at nodes that were down ({total:,} in all)."
+    return ""
 
 
 def _describe_necessary_faults(why: Why) -> list[str]:

@@ -29,6 +29,7 @@ from capray.measures.inputs.transaction_ledger import original_request
 from capray.measures.inputs.trial_data import LOCKS
 from capray.measures.story_expectations import (
     READS,
+    ExpectationResult,
     MeasuredRecord,
     classify_response,
     format_stored_value,
@@ -45,6 +46,7 @@ from capray.report.prose.story_formatting import (
     format_partition,
     format_story_time,
 )
+from capray.report.prose.trial_violation import describe_trial_violation, name_nodes
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.partition_shapes import SHAPES
 from capray.scenario.scenario import Scenario
@@ -108,7 +110,7 @@ def narrate_story(story: Story, record: Record, measurement: Mapping[str, Any]) 
     lines += _clients(_unscripted_operations(story, record, scripted), record)
     lines.sort(key=lambda line: (line.at_us, ORDER[line.kind]))
     verdict = verdict_of(record, anomalies, seen.names)
-    expect = [judge(sentence, seen) for sentence in story.expect]
+    expect = [_judge_and_explain(sentence, seen) for sentence in story.expect]
     if story.claim:
         from capray.searching.counterexample import judge_story_claim
 
@@ -119,9 +121,22 @@ def narrate_story(story: Story, record: Record, measurement: Mapping[str, Any]) 
         truth=verdict.truth,
         wrong=verdict.wrong,
         verdict=verdict.line,
-        violation=describe_violation(record, anomalies, verdict),
+        violation=name_nodes(describe_violation(record, anomalies, verdict), machines),
         summary=summarize_verdict(record, anomalies, verdict, machines),
     )
+
+
+def _judge_and_explain(
+    sentence: str, seen: MeasuredRecord, at_us: int | None = None
+) -> ExpectationResult:
+    """Evaluate an expectation, and describe an unexpected violation of linearizability by its
+    nodes and times instead of in the checker's terms.
+    """
+    judged = judge(sentence, seen, at_us)
+    if not judged.found.startswith("not linearizable: "):
+        return judged
+    violation = name_nodes(describe_trial_violation(seen.record), seen.names)
+    return msgspec.structs.replace(judged, found=f"not linearizable: {violation}")
 
 
 def simulate_in_process(scenario: Scenario, seed: int) -> Record:
@@ -179,7 +194,7 @@ def _request(step: Step, operation: Operation, seen: MeasuredRecord, wrong: str)
 
 
 def _instant(step: Step, seen: MeasuredRecord) -> StoryLine:
-    judged = judge(step.expect, seen, step.at_us)
+    judged = _judge_and_explain(step.expect, seen, step.at_us)
     return StoryLine(at_us=step.at_us, kind="instant", said=format_step_action(step), judged=judged)
 
 

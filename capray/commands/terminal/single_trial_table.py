@@ -13,6 +13,7 @@ from typing import Any
 from rich.text import Text
 
 from capray.commands.terminal.trial_text import (
+    describe_disk_stalls,
     label_rows,
     list_key_metrics,
     list_setup,
@@ -51,7 +52,7 @@ def format_trial_table(
 
     `name` is the configuration's display name, `notes` are caveats about the trial's faults, and
     `page` is the last line. Without `scenario`, the settings and the workload are left out."""
-    outcome = describe_trial_outcome(trial, name, record)
+    outcome = describe_trial_outcome(trial, name, record, bool(describe_disk_stalls(scenario)))
     above = [Text(line, TERMINAL["answer"]) for line in wrap_line(outcome, width)]
     above += [Text(), *_format_pairs(list_setup(record, scenario), width), Text()]
     below = _format_pairs(list_key_metrics(trial, record, measurement), width)

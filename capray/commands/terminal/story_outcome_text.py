@@ -21,6 +21,7 @@ from capray.play.films.remote_clients import without_lock_notifications
 from capray.play.films.verdict import HARMLESS_ANOMALY, NO, NOBODY_ASKED, OPEN, Verdict
 from capray.play.films.write_outcomes import is_complete_partition
 from capray.record.record import Operation, Record
+from capray.report.prose.trial_violation import describe_trial_violation, name_nodes
 from capray.theme import format_duration, join_names
 
 REJECTED, TIMED_OUT, UNKNOWN = "rejected", "timed out", "outcome unknown"
@@ -88,7 +89,7 @@ def _violations(record: Record, anomalies: TrialAnomalies) -> Iterator[str]:
         yield "a read returned conflicting versions (siblings)"
     if any(op.f == "txn" for op in record.history):
         yield "a reader saw a state that no serial order of the transactions gives"
-    yield "no sequential order of the requests explains their results"
+    yield describe_trial_violation(without_lock_notifications(record))
 
 
 def _count_with_verb(count: int, noun: str) -> str:
@@ -107,9 +108,11 @@ def summarize_verdict(
     status = anomalies.judged.linearizable if is_key_value else "unknown"
     if violation := describe_violation(record, anomalies, verdict):
         heading = "Not linearizable" if status == "invalid" else "Consistency violation"
-        return f"{heading}: {violation}."
+        return f"{heading}: {name_nodes(violation, names)}."
     if verdict.answer == NOBODY_ASKED:
         return f"Undecided: {CONFLICTING_WRITES}, and no read shows which of them survives."
+    if record.history and not any(op.type == "ok" for op in record.history):
+        return f"Undecided: no request succeeded. {_describe_failures(record)}".strip()
     if verdict.truth == OPEN:
         return "Undecided: the linearizability checker could not reach a verdict."
     if HARMLESS_ANOMALY in verdict.reach:

@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from capray.commands.terminal.single_trial_table import NO_PAGE, format_trial_table
-from capray.commands.terminal.trial_text import list_setup, rejected_share
+from capray.commands.terminal.trial_text import describe_disk_stalls, list_setup, rejected_share
 from capray.commands.terminal.wrap_and_progress import columns
 from capray.errors import show_us
 from capray.measures.definition import Definition
 from capray.measures.inputs.phases import metric_column_name
-from capray.measures.measure import DEFINED, DEFINITIONS
+from capray.measures.measure import DEFINED, DEFINITIONS, censoring_of
 from capray.play.prose.transaction_outcomes import summarize_transactions
 from capray.record.record import Record
 from capray.rendering.fault_caveats import (
@@ -31,7 +31,7 @@ from capray.rendering.fault_caveats import (
 )
 from capray.report.prose.trial import summarize_trial
 from capray.report.prose.trial_faults import FaultDetails
-from capray.report.prose.trial_headline import describe_trial_outcome
+from capray.report.prose.trial_headline import describe_trial_outcome, list_verdicts
 from capray.scenario.scenario import Scenario
 from capray.theme import can_encode, database_name, policy_name, terminal_symbol
 
@@ -119,7 +119,10 @@ def _whole(
     if len(record.history) <= MOST_TOLD:
         asked = FaultDetails() if scenario is None else extract_fault_details(scenario, record)
         trial, name = summarize_trial(record, asked), _display_name(record, scenario)
-        console.print(describe_trial_outcome(trial, name, record), style="bold", markup=False)
+        outcome = describe_trial_outcome(trial, name, record, bool(describe_disk_stalls(scenario)))
+        console.print(outcome, style="bold", markup=False)
+        for label, text in list_verdicts(trial, record, answer["measurement"]):
+            console.print(f"  {label}: {text}", markup=False)
     measurement: Measurement = answer["measurement"]
     _by_heading(console, measurement, record)
     table = Table("result column", "value")
@@ -207,8 +210,8 @@ def format_whole_trial_rows(measurement: Measurement) -> Iterator[tuple[str, str
     """
     for heading in VERDICTS_FIRST:
         for label, name in _lines(DEFINED[heading], measurement):
-            if "*" not in name and censored(measurement, name):
-                yield label, "did not happen before the trial ended"
+            if (censoring := censoring_of(name)) and censored(measurement, name):
+                yield label, censoring.outcome
             elif "*" not in name and measurement.get(name) is not None:
                 yield label, format_measure_value(name, measurement[name])
 

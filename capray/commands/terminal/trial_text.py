@@ -6,9 +6,8 @@ the key metrics.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import groupby
-from typing import Any
 
 from capray.errors import show_us
 from capray.measures.inputs.leadership_spans import leaders_at
@@ -17,16 +16,23 @@ from capray.rendering.fault_caveats import extract_fault_details
 from capray.report.prose.outage import describe_outage
 from capray.report.prose.trial import TrialSummary
 from capray.report.prose.trial_faults import FaultDetails
-from capray.report.prose.trial_headline import is_partial_partition, name_fault
+from capray.report.prose.trial_headline import (
+    Measurement,
+    Pair,
+    is_partial_partition,
+    list_recovery,
+    list_verdicts,
+    name_fault,
+)
 from capray.report.prose.workload import describe_workload
 from capray.report.request_tallies import OutcomeRow
+from capray.scenario.latency.distributions import Constant, Mixture
 from capray.scenario.scenario import Scenario
 from capray.sweep.planned_faults import summarize_load
 from capray.theme import format_count, format_duration
 
-Pair = tuple[str, str]  # A label and its text.
-Measurement = Mapping[str, Any]
 LONG_US = 1_000_000  # A shorter outage or lag is not worth a line.
+RARE = 10  # A constant delay of at most one fsync in this many is a stall.
 MOST_FAULTS = 3  # Further faults are only counted, and --all lists them.
 MOST_SIDES = 4  # The sides of a partition into more parts are only counted.
 # The policies whose leader is called a primary.
@@ -49,12 +55,27 @@ def list_setup(record: Record, scenario: Scenario | None) -> list[Pair]:
         pairs.append((label, _describe_fault(fault, record, _details(record, scenario))))
     if len(record.faults) > MOST_FAULTS:
         pairs.append(("", f"and {format_count(len(record.faults) - MOST_FAULTS, 'more fault')}"))
+    if stalls := describe_disk_stalls(scenario):
+        pairs.append(("Disk", stalls))
     if scenario is not None:
         is_log = any(op.f in ("append", "poll") for op in record.history[:1])
         noun = "topic partition" if is_log else "key"
         load = summarize_load(scenario.workload, scenario.clients, bool(scenario.transactions))
         pairs.append(("Workload", describe_workload(load, noun)))
     return pairs
+
+
+def describe_disk_stalls(scenario: Scenario | None) -> str:
+    """Describe the rare stalls that `--fear slow-disk` adds to the disks, or return ""."""
+    disk = None if scenario is None else scenario.storage
+    if not isinstance(disk, Mixture):
+        return ""
+    rare = min(disk.parts, key=lambda part: part.weight)
+    if not (isinstance(rare.of, Constant) and rare.weight):
+        return ""
+    one_in = round(sum(part.weight for part in disk.parts) / rare.weight)
+    length = format_duration(rare.of.value_us + rare.plus_us)
+    return f"1 fsync in {one_in:,} stalls for {length}" if one_in >= RARE else ""
 
 
 def _list_settings(scenario: Scenario) -> list[str]:
@@ -152,25 +173,11 @@ def _name_sides(groups: Sequence[Sequence[int]]) -> list[str]:
 def list_key_metrics(trial: TrialSummary, record: Record, measurement: Measurement) -> list[Pair]:
     """Return the lines below the table. A metric appears only if it has something to report."""
     pairs = list(_list_failures(measurement))
-    verdict = {"valid": "yes", "invalid": "no"}.get(measurement.get("linearizable") or "")
-    if measurement.get("linearizable") and trial.requests:
-        pairs.append(("Linearizable", verdict or "unknown, because the check did not finish"))
-    if lost := measurement.get("lost_writes"):
-        text = f"{lost:,} {'write was' if lost == 1 else 'writes were'} lost in all"
-        if time_us := measurement.get("lost_write_time_us"):
-            text += f", which is {format_duration(time_us)} of writes"
-        pairs.append(("Data loss", text))
+    pairs += list_verdicts(trial, record, measurement)
     if unread := sum(request.unread for request in trial.requests):
         pairs.append(("Lost updates", f"{unread:,} overwritten by clients that had not read them"))
     pairs += _list_outages(trial, record, measurement)
-    if trial.wrong and measurement.get("convergence_us") is not None:
-        only_partition = [fault.kind for fault in record.faults] == ["partition"]
-        event = "the partition healed" if only_partition else "the last fault ended"
-        delay_us = measurement["convergence_us"]
-        delay = f"{format_duration(delay_us)} after" if delay_us >= 50 else "as soon as"
-        pairs.append(("Convergence", f"{delay} {event}"))
-    elif trial.wrong and measurement.get("convergence_censored"):
-        pairs.append(("Convergence", "the replicas still differed at the end of the trial"))
+    pairs += list_recovery(trial, record, measurement)
     return pairs
 
 

@@ -1,6 +1,6 @@
 """Write the HTML report of a single trial for `capray run`.
 
-The report has the terminal's headline, the timeline of a story if there is one, a figure of the
+The report has the terminal's headline and verdicts, the timeline of a story if any, a figure of the
 requests over time, a table of the metrics that have values, and the command that reproduces the
 trial.
 """
@@ -12,6 +12,7 @@ from html import escape
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from capray.measures.measure import censoring_of
 from capray.record.record import Record
 from capray.report.figures.interactive.style import show_value
 from capray.report.pages.html import LESSON, collapsible_section, write_page
@@ -21,7 +22,7 @@ from capray.report.pages.trial_section import trial_section
 from capray.report.plot_series import Row
 from capray.report.prose.trial import summarize_trial
 from capray.report.prose.trial_faults import UNASKED, FaultDetails
-from capray.report.prose.trial_headline import describe_trial_outcome
+from capray.report.prose.trial_headline import describe_trial_outcome, list_recovery, list_verdicts
 from capray.theme import make_units_nonbreaking
 
 KICKER = "{title}. <a href={lesson}>New to the CAP theorem? Play the lesson</a>"
@@ -55,8 +56,12 @@ def write_run(
     of a failure.
     """
     name, record = trial
-    outcome = make_units_nonbreaking(
-        describe_trial_outcome(summarize_trial(record, asked), name, record)
+    summary = summarize_trial(record, asked)
+    outcome = make_units_nonbreaking(describe_trial_outcome(summary, name, record))
+    verdicts = "".join(
+        f"<dt>{label}</dt><dd>{escape(make_units_nonbreaking(text))}</dd>"
+        for list_lines in (list_verdicts, list_recovery)
+        for label, text in list_lines(summary, record, row)
     )
     title, heading, first = f"One trial, seed {row['seed']}", outcome, ""
     if record.real is not None:
@@ -67,6 +72,7 @@ def write_run(
         first = f"<section id=story><p>{escape(outcome)}</p>{story.steps}</section>"
     sections = [
         first,
+        verdicts and f"<section id=verdicts><dl class=run>{verdicts}</dl></section>",
         trial_section([trial], notes=notes, asked=[asked], alone=True),
         why,
         collapsible_section("measures", "All metrics", _measures(row), "with their definitions"),
@@ -81,6 +87,8 @@ def _measures(row: Row) -> str:
     lines, previous_metric = [], ""
     for column in sorted(row):
         definition, value = definition_of(column), row[column]
+        if (censoring := censoring_of(column)) and row.get(censoring.flag):
+            value = censoring.outcome
         if definition is None or value is None:
             continue
         shown = str(value)

@@ -1,14 +1,26 @@
-"""The headline of a trial under load, which `capray run` and the trial's HTML report share."""
+"""The headline and the verdicts of a trial, which `capray run` and its HTML report share.
+
+A verdict that the trial cannot give is reported as unknown, and is never left out.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from capray.measures.inputs.phases import FaultTimeline
 from capray.record.record import FaultWindow, Record
+from capray.report.prose.outage import describe_writes_on_both_sides
 from capray.report.prose.story_formatting import is_partial
 from capray.report.prose.trial import TrialSummary
 from capray.report.prose.trial_faults import describe_server_stop
+from capray.report.prose.trial_violation import describe_trial_violation
 from capray.report.request_tallies import OutcomeRow
 from capray.theme import format_count, format_duration, percent, with_article
 
+Pair = tuple[str, str]  # A label and its text.
+Measurement = Mapping[str, Any]
+NO_VERSIONS = "the trial does not record which writes the replicas hold"
 FAULT_NOUNS = {
     "partition": "network partition",
     "crash-process": "process crash",
@@ -26,10 +38,15 @@ FAULT_NOUNS = {
 }
 
 
-def describe_trial_outcome(trial: TrialSummary, name: str, record: Record) -> str:
-    """Return the headline of a trial, which reports the worst thing that happened."""
+def describe_trial_outcome(
+    trial: TrialSummary, name: str, record: Record, has_stalls: bool = False
+) -> str:
+    """Return the headline of a trial, which reports the worst thing that happened.
+
+    `has_stalls` says that the disks stall at times, which the record does not list as a fault.
+    """
     before, main, _, after = trial.rows
-    when = _describe_period(record)
+    when = "with stalling disks" if has_stalls and not record.faults else _describe_period(record)
     if not main.asked:  # The fault was instantaneous.
         main = after if after.asked else before
     if not main.asked:
@@ -48,7 +65,9 @@ def describe_trial_outcome(trial: TrialSummary, name: str, record: Record) -> st
         return f"{name} broke an invariant {when}: {trial.harm}."
     if trial.truth is False:
         return f"{name} was not consistent {when}, and {succeeded}."
-    verdict = "stayed consistent" if trial.truth else "showed no stale read or lost write"
+    if not any(op.type == "ok" for op in record.history):
+        return f"{name} answered no request successfully {when}, so its consistency is unknown."
+    verdict = "stayed consistent" if trial.truth else "showed no anomaly"
     if not main.answered:
         return f"{name} {verdict} {when}, but no request succeeded."
     link = "and" if (main.share or 0) >= 0.95 else "but only"
@@ -75,6 +94,70 @@ def _describe_period(record: Record) -> str:
         return f"after {with_article(name_fault(fault))}"
     length = format_duration(fault.until - fault.at)
     return f"during {with_article(f'{length} {name_fault(fault)}')}"
+
+
+def list_verdicts(trial: TrialSummary, record: Record, measurement: Measurement) -> Iterator[Pair]:
+    """Yield the lines on linearizability, on data loss and on writes on both sides of a partition."""
+    if not trial.requests:
+        return
+    yield from _judge_consistency(trial, record, measurement.get("linearizable"))
+    lost = measurement.get("lost_writes")
+    if lost:
+        text = f"{lost:,} {'write was' if lost == 1 else 'writes were'} lost in all"
+        if time_us := measurement.get("lost_write_time_us"):
+            text += f", which is {format_duration(time_us)} of writes"
+        yield "Data loss", text
+    elif lost is None and measurement.get("transfers_lost") is None and _has_written(trial):
+        provable = measurement.get("lost_writes_provable")
+        at_least = f"at least {format_count(provable or 0, 'write')}, as the final reads show"
+        yield "Data loss", at_least if provable else f"unknown, because {NO_VERSIONS}"
+    if both := describe_writes_on_both_sides(record):
+        yield "Both sides", both
+
+
+def _has_written(trial: TrialSummary) -> bool:
+    return any(request.kind == "write" and request.mark != "missing" for request in trial.requests)
+
+
+def _judge_consistency(trial: TrialSummary, record: Record, status: str | None) -> Iterator[Pair]:
+    """Yield the verdict of the column `linearizable` with its evidence.
+
+    Logs and transactions have no such verdict, because they are judged by their anomalies.
+    """
+    if status == "valid":
+        yield "Linearizable", "yes"
+    elif status == "invalid":
+        yield "Linearizable", f"no: {describe_trial_violation(record)}"
+    elif trial.truth is False and not (status or trial.wrong or trial.harm):
+        yield "Consistent", f"no: {describe_trial_violation(record)}"
+    elif status or trial.truth is None:
+        reason = "the check did not finish" if status else "no checker covers these operations"
+        if not any(op.type == "ok" for op in record.history):
+            reason = "no request succeeded"
+        yield "Linearizable", f"unknown, because {reason}"
+
+
+def list_recovery(trial: TrialSummary, record: Record, measurement: Measurement) -> Iterator[Pair]:
+    """Yield the lines on what happened after the faults.
+
+    The time to converge is left out only if there was no anomaly and the replicas are not known to
+    have stayed apart.
+    """
+    only_partition = [fault.kind for fault in record.faults] == ["partition"]
+    event = "the partition healed" if only_partition else "the last fault ended"
+    kinds = [it for it in ("write", "read") if measurement.get(f"recovery_first_{it}_censored")]
+    if kinds:
+        yield "Recovery", f"never recovered: a node served no {' or '.join(kinds)} after {event}"
+    delay_us = measurement.get("convergence_us")
+    if measurement.get("convergence_censored"):
+        yield "Convergence", "never converged: the replicas still differed when the workload ended"
+    elif trial.wrong and delay_us is not None:
+        delay = f"{format_duration(delay_us)} after" if delay_us >= 50 else "as soon as"
+        yield "Convergence", f"{delay} {event}"
+    elif trial.wrong and record.faults:
+        has_healed = FaultTimeline(record.faults, record.nodes).heals is not None
+        reason = "capray cannot compare these replicas" if has_healed else "a fault never ended"
+        yield "Convergence", f"unknown, because {reason}"
 
 
 def name_fault(fault: FaultWindow) -> str:

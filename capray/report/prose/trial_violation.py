@@ -32,7 +32,7 @@ from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import REGISTER, TrialData
 from capray.record.record import Operation, Record
 from capray.report.prose.log_violation import describe_log_problem
-from capray.report.prose.requests import describe_invocation, describe_value, format_request_times
+from capray.report.prose.requests import describe_invocation, describe_value
 from capray.report.prose.weak_violation import describe_weak_violation
 from capray.theme import format_count, format_duration, join_names
 
@@ -78,8 +78,9 @@ def describe_level_violation(ops: Ops, level: str, evidence: Evidence | None) ->
 
 
 def name_nodes(clause: str, names: Sequence[str]) -> str:
-    """Replace the number in each "node 3" of a clause with that node's name."""
-    return re.sub(r"(?<=node )\d+", lambda number: names[int(number[0])], clause)
+    """Replace the number in each "node 3" of a clause with that node's name, if it has one."""
+    by_number = {str(number): name for number, name in enumerate(names)}
+    return re.sub(r"(?<=node )\d+", lambda number: by_number.get(number[0], number[0]), clause)
 
 
 def _as_clause(sentences: str) -> str:
@@ -93,8 +94,17 @@ def _describe_operations(ops: Ops) -> list[str]:
     return [
         f"{'a client' if op.node is None else f'node {op.node}'} {_action(op)} at {time}"
         + (" in a final read" if op.final else "")
-        for op, time in zip(ops, format_request_times(times, 0, True))
+        for op, time in zip(ops, _format_times(times))
     ]
+
+
+def _format_times(times_us: Sequence[int]) -> list[str]:
+    """Format times in seconds, with as many decimals as are needed to tell them apart."""
+    for digits in range(1, 7):
+        texts = [f"{time_us / 1e6:.{digits}f}".removesuffix(".0") + " s" for time_us in times_us]
+        if len(set(texts)) == len(set(times_us)):
+            break
+    return texts
 
 
 def _action(op: Operation) -> str:

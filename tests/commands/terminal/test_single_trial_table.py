@@ -133,7 +133,10 @@ LEADER_CUT = {"shape": "leader-minority", "at": "3s", "for": "6s"}
             {"policy": "rdbms", "nodes": 5, "faults": [{"shape": "0|1,2|3,4", **WINDOW}]},
             "on nodes 1,2,3,4",
         ),
-        ({"policy": "etcd"}, "on every node, ended by a failover"),
+        (
+            {"policy": "rdbms", "faults": [{"kind": "pause", "nodes": [4], **WINDOW}]},
+            "on every node",
+        ),
     ],
 )
 def test_an_outage_is_said_of_those_who_had_it(

@@ -1,0 +1,107 @@
+"""The summary of a trial gives the evidence for its verdicts, and says what it does not know."""
+
+from __future__ import annotations
+
+import json
+from functools import cache
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+from support.command_line import call
+
+from capray.commands.terminal.trial_text import list_key_metrics
+from capray.measures.measure import measure
+from capray.record.record import Record
+from capray.report.prose.trial import summarize_trial
+from capray.report.prose.trial_headline import describe_trial_outcome
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import simulate
+from capray.why.bad_outcomes import ENDS, count_requests_to_failed_nodes
+
+CUT = {"shape": "leader-minority", "at": "3s", "for": "6s"}
+
+
+@cache
+def _simulated(given: str) -> Record:
+    usual = {"nodes": 3, "faults": [CUT], "duration": "14s", "workload": {"rate": 5}}
+    return simulate(from_dict(usual | json.loads(given)), 0)
+
+
+def trial(**given: Any) -> Record:
+    return _simulated(json.dumps(given))
+
+
+def lines(record: Record) -> dict[str, str]:
+    return dict(list_key_metrics(summarize_trial(record), record, measure(record)))
+
+
+def test_writes_on_both_sides_are_reported_without_any_loss() -> None:
+    said = lines(trial(policy="crdt"))
+    assert "Data loss" not in said and "split brain" not in said["Both sides"]
+    assert "on the minority side and" in said["Both sides"]
+
+
+def test_split_brain_is_named() -> None:
+    said = lines(trial(policy="redis", settings={"down_after": "2s"}))
+    assert said["Both sides"].startswith("acknowledged writes (split brain): ")
+    assert said["Linearizable"].endswith("after a newer write was acknowledged")
+
+
+def test_writes_between_flaps_are_not_writes_on_both_sides() -> None:
+    assert "Both sides" not in lines(trial(policy="etcd"))
+    record = trial(policy="abd", faults=[{**CUT, "shape": "flapping"}])
+    assert record.whole and "Both sides" not in lines(record)
+
+
+def test_longer_outage_of_the_isolated_node_is_reported() -> None:
+    outage = lines(trial(policy="etcd"))["Write outage"]
+    assert "on the majority side, ended by a failover; " in outage
+    assert outage.endswith(" s on the minority side")
+
+
+def test_outage_that_never_ended_is_not_given_as_its_length() -> None:
+    crash = {"kind": "crash-host", "nodes": [0, 1], "at": "3s"}
+    outage = lines(trial(policy="abd", faults=[crash]))["Write outage"]
+    assert outage.startswith("at least 11 s") and outage.endswith("(never ended)")
+
+
+def test_null_metrics_are_not_left_out() -> None:
+    unhealed = trial(policy="cassandra", faults=[{"shape": "0|1,2", "at": "3s"}])
+    assert lines(unhealed)["Convergence"] == "unknown, because a fault never ended"
+    record = trial(policy="etcd")
+    assert lines(replace(record, versions=None))["Data loss"].startswith("unknown, because")
+    metrics = measure(record) | {"convergence_us": None, "convergence_censored": True}
+    said = dict(list_key_metrics(summarize_trial(record), record, metrics))
+    assert said["Convergence"].startswith("never converged")
+
+
+def test_trial_in_which_nothing_succeeded_is_not_called_consistent() -> None:
+    record = trial(policy="abd", faults=[{"shape": "0|1|2", "at": "0s"}])
+    assert lines(record)["Linearizable"] == "unknown, because no request succeeded"
+    assert "consistency is unknown" in describe_trial_outcome(
+        summarize_trial(record), "ABD", record
+    )
+
+
+def test_why_and_run_agree_on_the_failed_requests() -> None:
+    record = trial(
+        policy="etcd", faults=[{"kind": "crash-host", "nodes": "leader", "at": "3s", "for": "6s"}]
+    )
+    counted, others = ENDS["unanswered"].count(record), count_requests_to_failed_nodes(record)
+    metrics = measure(record)
+    assert counted and others
+    assert counted + others == round((1 - metrics["availability"]) * metrics["operations"])
+
+
+def test_stalling_disks_are_named(monkeypatch: pytest.MonkeyPatch, capsys) -> None:
+    options = ("--policy", "abd", "--nodes", "3", "--rate", "0.5", "--fear", "slow-disk")
+    said = call(monkeypatch, capsys, "run", *options)[1]
+    assert "1 fsync in 500 stalls for 3 s" in said and "without faults" not in said
+
+
+def test_unacknowledged_write_that_disappears_is_explained(monkeypatch, capsys) -> None:
+    options = ("--policy", "patroni", "--set", "synchronous_mode=true", "--rate", "5")
+    fault = ("--partition", "leader,2|rest", "--at", "5s", "--for", "35s")
+    said = " ".join(call(monkeypatch, capsys, "run", *options, *fault)[1].split())
+    assert "from a write that was never acknowledged, and that value later disappeared" in said
