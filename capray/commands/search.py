@@ -17,6 +17,7 @@ import msgspec
 from capray.commands.terminal.wrap_and_progress import show_progress_line
 from capray.engines.engine import EngineConfig
 from capray.errors import TrialsFailed
+from capray.policies import load
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.story import story_from_dict
 from capray.searching.api import search
@@ -93,7 +94,7 @@ def search_and_print(
         print(f"{find}{late}\n{files}", flush=True)
 
     for name in claims:  # Reject an unknown claim before any trial runs.
-        claim_named(name)
+        claim_named(name, load(policy))
     for file, status in () if as_json else recheck_counterexamples(out):
         print(f"The earlier counterexample {file} {status}", flush=True)
     finds = search(

@@ -1,9 +1,10 @@
 """The named properties (claims) that `capray search` checks on a trial.
 
 A claim returns a description of the violation, "" if the property holds, or `Undecided` if the
-trial lacks the evidence. `CLAIMS` are checked on the finished trial, and `INVARIANTS` on the
-replicas while the trial runs. A story expectation is a claim too, and so is a custom function. The
-name of its parameter says what it receives:
+trial lacks the evidence. `CLAIMS` are checked on the finished trial. `INVARIANTS`, which suit any
+policy, and the policy's own invariants are checked while the trial runs (`invariant_monitor.py`). A
+story expectation is a claim too, and so is a custom function. The name of its parameter says what
+it receives:
 
     def two_leaders(replicas):  # After each event. A replica that is down is None.
     def odd_totals(record):     # Once, after the trial.
@@ -56,6 +57,7 @@ from capray.scenario.scenario import Scenario
 from capray.scenario.transaction_clients import weakest_isolation
 from capray.searching import application_claims
 from capray.searching.finished_trial import FinishedTrial, Undecided
+from capray.searching.invariant_monitor import Checkable, invariants_of
 from capray.simulation.trial import Trial
 
 FUNCTIONS = {"read", "write", "delete"}  # The operations that every key-value policy supports.
@@ -298,6 +300,15 @@ def _one_leader_a_term(replicas: Sequence[Any]) -> str:
     return ""
 
 
+def _one_leader_result(name: str, ended: FinishedTrial) -> str:
+    """Return the result of `_one_leader_a_term`, which says nothing about a policy without terms."""
+    replicas = [getattr(node.replica, "replica", node.replica) for node in ended.trial.nodes]
+    states = [getattr(replica, "raft", replica) for replica in replicas]
+    if name in ended.noticed or any(hasattr(it, "state") and hasattr(it, "term") for it in states):
+        return ended.noticed.get(name, "")
+    return Undecided("the policy's replicas have no attributes `state` and `term`")
+
+
 # ---- locks and transactions ----------------------------------------------------------------------
 def _after_success(f: str, check_record: Callable[[Record], str]) -> Callable[[FinishedTrial], str]:
     """Build a claim that a trial puts to the test only if an operation `f` succeeded."""
@@ -468,20 +479,23 @@ def is_importable_name(name: str) -> bool:
     return re.fullmatch(r"[\w.]+:\w+", name) is not None
 
 
-def claim_named(name: str) -> tuple[Claim, Invariant | None]:
+def claim_named(name: str, policy: type[Replica] = Replica) -> tuple[Claim, Checkable | None]:
     """Return the check of a finished trial for a claim, and its invariant if it has one.
 
-    Raises InputError for an unknown claim.
+    The claim may be one of the invariants of `policy`. Raises InputError for an unknown claim.
     """
     if name in CLAIMS:
         return CLAIMS[name], None
+    invariants: dict[str, Checkable] = {**INVARIANTS, **invariants_of(policy)}
     if name in INVARIANTS:
-        return lambda ended: ended.noticed.get(name, ""), INVARIANTS[name]
+        return partial(_one_leader_result, name), invariants[name]
+    if name in invariants:
+        return lambda ended: ended.noticed.get(name, ""), invariants[name]
     if name in OWN or is_importable_name(name):
         return _load_user_claim(name)
     if any(form.fullmatch(name) for form, _ in story_expectations.FORMS):
         return lambda ended: check_expectation(ended.record, name), None
-    known = ", ".join((*CLAIMS, *INVARIANTS))
+    known = ", ".join((*CLAIMS, *invariants))
     accepts = f"{known}, a story expectation such as 'gap_write < 3s', or module:function"
     raise invalid_value("claim", name, accepts)
 

@@ -35,6 +35,7 @@ from capray.searching.evaluate import REST_US, RUNS, ClaimChecker, run, run_and_
 from capray.searching.finished_trial import SETTLED_US, FinishedTrial, Undecided
 from capray.searching.generate import EVENT, MS, SECOND, Raw, Schedule
 from capray.searching.generate import parse_scenario_quietly as parse_scenario_quietly  # noqa: PLC0414 (others take it from here)
+from capray.searching.invariant_monitor import InvariantMonitor
 from capray.searching.shrink import shrink
 from capray.searching.story_conversion import (
     drop_request_chunks,
@@ -43,6 +44,7 @@ from capray.searching.story_conversion import (
     name_nodes_by_letter,
     story_of,
 )
+from capray.simulation.trial import Trial
 from capray.sweep.replay_command import format_toml
 
 ENOUGH = 8  # The diagram aims to show at least this many messages.
@@ -316,7 +318,7 @@ def write_counterexample(find: Counterexample, folder: Path, drawn: bool = True)
 
 def judge_story_claim(story: Story, seed: int) -> ExpectationResult:
     """Run a story, and check the claim that it names. Raises InputError for an unknown claim."""
-    claim, invariant = claim_named(story.claim)
+    claim, invariant = claim_named(story.claim, story.scenario().policy_class)
     violation = claim(
         run(story.scenario(), seed, {} if invariant is None else {story.claim: invariant})
     )
@@ -342,7 +344,7 @@ def recheck_counterexamples(folder: Path) -> Iterator[tuple[Path, str]]:
             asked = story.scenario(), story.seed or 0
             claim = story.claim or claims.get(file.stem.partition("-")[2], "")
             if claim != RUNS:
-                claim_named(claim)
+                claim_named(claim, asked[0].policy_class)
         except InputError:  # The file no longer fits the policy, or is not a counterexample.
             continue
         if claim != RUNS and (raised := run_and_check_claim(*asked, RUNS)):
@@ -369,8 +371,15 @@ def _scenario_toml(find: Counterexample, title: str, claim: str) -> str:
 
 
 def _decisive(claim: str, ended: FinishedTrial) -> int:
-    """Return when the last offending operation began, or else when the last fault began."""
+    """Return when an invariant was violated, when the last offending operation began, or else when
+    the last fault began.
+    """
     last = max((fault.at for fault in ended.record.faults), default=0)
+    scenario = ended.trial.scenario
+    if (invariant := claim_named(claim, scenario.policy_class)[1]) is not None:
+        monitor = InvariantMonitor(Trial(scenario, ended.trial.seed), {claim: invariant})
+        monitor.advance(scenario.end_us)
+        return monitor.noticed_us.get(claim, last)
     if claim in LEVELS and claim in CLAIMS:
         evidence = check_consistency_level(ended, claim).evidence
         if evidence is not None and evidence.offending:

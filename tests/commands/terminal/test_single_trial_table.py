@@ -134,7 +134,7 @@ LEADER_CUT = {"shape": "leader-minority", "at": "3s", "for": "6s"}
             "on nodes 1,2,3,4",
         ),
         (
-            {"policy": "rdbms", "faults": [{"kind": "pause", "nodes": [4], **WINDOW}]},
+            {"faults": [{"shape": "0|1|2|3|4", **WINDOW}], "policy": "abd"},
             "on every node",
         ),
     ],
