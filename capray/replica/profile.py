@@ -17,6 +17,9 @@ from importlib.util import find_spec
 from types import ModuleType
 from typing import Any, ClassVar, Literal, NamedTuple
 
+from capray.replica.partition_facts import Explanation
+from capray.replica.setting_safety import SafetyScore
+
 
 class PartitionTimeout(NamedTuple):
     """The timeout after which a database reacts to a network partition.
@@ -44,6 +47,19 @@ class DatabaseProfile:
         conflict_winner: Which write survives if both sides of a network partition accepted one: the
             `newer` write or the `primary`'s write. It is empty if the database merges the writes or
             never accepts both.
+        client_library: The client library of remote clients if the database has no part `client`.
+        explanations: Conditions on the measurements of a partition, each with a line that explains
+            them in the report. The first match applies.
+        line_styles: The colour, marker and dash of the database's lines in figures, by a text that
+            the configuration's label contains. The first match applies. A colour is a name from the
+            table `lines` in theme.toml, and plotly names the markers and dashes.
+        safety: A score for each setting whose values differ in safety. If two configurations perform
+            equally, `capray choose` recommends the safer one.
+        node_settings: The settings that list node numbers, which a reader could mistake for a count.
+        usual_with_transactions: The settings that `capray choose` varies if clients run
+            transactions. By default, it varies those of the shared model of SQL transactions.
+        synchronous_setting: The one setting of `Settings.usual` that is varied in addition.
+        sql_states: The SQLSTATE that has the meaning of each of the database's own error numbers.
 
     Example:
         >>> class Profile(DatabaseProfile):
@@ -58,6 +74,14 @@ class DatabaseProfile:
     plain_title: ClassVar[str] = ""
     leader: ClassVar[str] = "leader"
     conflict_winner: ClassVar[Literal["newer", "primary", ""]] = ""
+    client_library: ClassVar[str] = "balancer"
+    explanations: ClassVar[tuple[Explanation, ...]] = ()
+    line_styles: ClassVar[Mapping[str, tuple[str, str, str]]] = {}
+    safety: ClassVar[Mapping[str, SafetyScore]] = {}
+    node_settings: ClassVar[tuple[str, ...]] = ()
+    usual_with_transactions: ClassVar[Mapping[str, tuple[str, ...]]] = {}
+    synchronous_setting: ClassVar[str] = ""
+    sql_states: ClassVar[Mapping[str, str]] = {}
 
     def part(self, name: str) -> ModuleType | None:
         """Import one of the database's parts.
@@ -70,7 +94,7 @@ class DatabaseProfile:
         Returns:
             The module, or None if the database has no such part.
         """
-        return _find_part(type(self), name)
+        return _find_part(_packages_of(type(self)), name)
 
     def display_name(self, settings: Mapping[str, Any], nodes: int) -> str:
         """Return the name of a configuration, such as `Kafka acks=1`.
@@ -123,12 +147,17 @@ class DatabaseProfile:
         return ""
 
 
+def _packages_of(profile: type[DatabaseProfile]) -> tuple[str, ...]:
+    """Return the packages that define a profile and the profiles that it extends."""
+    owners = profile.__mro__[: profile.__mro__.index(DatabaseProfile)]
+    return tuple(filter(None, (owner.__module__.rpartition(".")[0] for owner in owners)))
+
+
 @cache
-def _find_part(profile: type[DatabaseProfile], name: str) -> ModuleType | None:
-    for owner in profile.__mro__[: profile.__mro__.index(DatabaseProfile)]:
-        package = owner.__module__.rpartition(".")[0]
+def _find_part(packages: tuple[str, ...], name: str) -> ModuleType | None:
+    for package in packages:
         parts = f"{package}.integration"
         # Asking first keeps a failed import inside a part from looking like a missing part.
-        if package and find_spec(parts) and find_spec(f"{parts}.{name}"):
+        if find_spec(parts) and find_spec(f"{parts}.{name}"):
             return import_module(f"{parts}.{name}")
     return None

@@ -1,0 +1,38 @@
+"""Scores that order the values of a setting by safety, for `DatabaseProfile.safety`.
+
+A score receives a value as the user typed it. A value with a higher score risks fewer lost writes or
+stale reads. Failure detection timeouts have no safer direction, because a longer timeout causes
+fewer elections but longer outages.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from capray.errors import duration_us
+
+SafetyScore = Callable[[str], float]
+
+
+def safest_last(*values: str) -> SafetyScore:
+    """Return a score that orders `values` from the least safe to the safest.
+
+    >>> safest_last("0", "1", "all")("all")
+    2
+    """
+    return lambda value: values.index(value) if value in values else -1
+
+
+def safer_if_on(value: str) -> float:
+    """Score a switch that is safer if it is on."""
+    return float(value.lower() in ("true", "1"))
+
+
+def safer_if_off(value: str) -> float:
+    """Score a switch that is safer if it is off."""
+    return -safer_if_on(value)
+
+
+def safer_if_longer(value: str) -> float:
+    """Score a duration by its length in microseconds."""
+    return duration_us(int(value) if value.isdecimal() else value)
