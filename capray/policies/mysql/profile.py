@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, ClassVar
 
 from capray.policies.mysql.detector import EXAMINATION_US, SUSPECT_AFTER_US
+from capray.replica.partition_facts import always
 from capray.replica.profile import DatabaseProfile, PartitionTimeout
+from capray.replica.setting_safety import safer_if_longer, safest_last
 
 
 class Profile(DatabaseProfile):
@@ -14,6 +16,33 @@ class Profile(DatabaseProfile):
     title = "MySQL"
     leader = "primary"
     conflict_winner = "primary"
+    client_library = "libpq"  # for its search of a host list for the writable server
+    explanations = (
+        (lambda it: it.lost > 0, "the old source continued without replicas"),
+        (lambda it: it.truth is False, "isolated servers keep serving reads"),
+        (always, "a write needs the primary"),
+    )
+    line_styles: ClassVar = {"": ("teal", "hexagon", "solid")}
+    safety: ClassVar = {
+        "replication": safest_last("none", "async", "semisync", "group"),
+        "transaction_isolation": safest_last(
+            "READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE"
+        ),
+        "rpl_semi_sync_source_timeout": safer_if_longer,
+        "rpl_semi_sync_source_wait_for_replica_count": float,
+        "rpl_semi_sync_source_wait_point": safest_last("AFTER_COMMIT", "AFTER_SYNC"),
+        "group_replication_consistency": safest_last(
+            "EVENTUAL", "BEFORE_ON_PRIMARY_FAILOVER", "AFTER", "BEFORE", "BEFORE_AND_AFTER"
+        ),
+    }
+    usual_with_transactions: ClassVar = {
+        "transaction_isolation": ("REPEATABLE-READ", "READ-COMMITTED", "SERIALIZABLE"),
+        "wait_timeout": ("8h", "10s"),
+    }
+    sql_states: ClassVar = {
+        "1213": "40P01", "1205": "55P03", "1317": "57014",
+        "4031": "25P03", "1062": "23505", "1290": "25006",
+    }  # fmt: skip
 
     def describe_settings(self, settings: Mapping[str, Any], nodes: int) -> str:
         mode = settings.get("replication", "async")

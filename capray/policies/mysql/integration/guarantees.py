@@ -1,0 +1,111 @@
+"""The guarantees of MySQL, which `capray search` checks by default."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from capray.guarantees.database_guarantees import (
+    SETTLED_US,
+    STRICTEST,
+    DatabaseGuarantees,
+    PromiseEntry,
+)
+from capray.guarantees.documented import Claim, LadderConfig
+from capray.policies.mysql.group import GroupMember
+from capray.simulation.trial import Trial
+
+SOURCES = {
+    "MYSQL_SEMISYNC": (
+        "MySQL 8.4 manual, 19.4.10 Semisynchronous Replication: after the timeout the source "
+        "reverts to asynchronous replication, and a promoted replica may lack its transactions"
+    ),
+    "MYSQL_GROUP": (
+        "MySQL 8.4 manual, 20.5.3 Transaction Consistency Guarantees: a majority orders each "
+        "commit, but by default a read does not wait for earlier transactions"
+    ),
+    "MYSQL_BEFORE": (
+        "MySQL 8.4 manual, 20.5.3.2: with BEFORE, a transaction waits for all preceding "
+        "transactions and reads the latest value"
+    ),
+}
+GROUP = {"replication": "group", "group_replication_member_expel_timeout": "0s"}
+DOCUMENTED = (
+    LadderConfig(
+        "mysql semisync, failover",
+        "mysql",
+        {
+            "replication": "semisync",
+            "rpl_semi_sync_source_timeout": "2s",
+            "promote_after": "3s",
+            "errant_transactions": "discard",
+        },
+        {"": Claim("none", SOURCES["MYSQL_SEMISYNC"], loses=True)},
+    ),
+    LadderConfig("mysql group", "mysql", GROUP, {"": Claim("none", SOURCES["MYSQL_GROUP"])}),
+    LadderConfig(
+        "mysql group BEFORE",
+        "mysql",
+        {**GROUP, "group_replication_consistency": "BEFORE"},
+        {"": Claim("linearizable", SOURCES["MYSQL_BEFORE"])},
+    ),
+)
+SHORT_FOR_REPLICAS = {
+    "replica_net_timeout": "4s",
+    "source_connect_retry": "1s",
+    "source_retry_count": 0,
+}
+SHORT_TIMEOUTS: dict[str, dict[str, Any]] = {  # by the value of `replication`
+    "async": SHORT_FOR_REPLICAS,
+    "semisync": {**SHORT_FOR_REPLICAS, "rpl_semi_sync_source_timeout": "2s"},
+    "group": {"group_replication_member_expel_timeout": "0s"},
+}
+
+
+class Guarantees(DatabaseGuarantees):
+    documented = DOCUMENTED
+
+    def for_settings(self, closest: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
+        """Return MySQL's promises (manual 8.4, 19.4.10 and 20.5.3).
+
+        A group can lose its majority for good, and replicas can stop reconnecting, so convergence is
+        promised only if replicas retry quickly and without limit. Only a single server promises to
+        answer, because a client on a slow link can time out while it looks for the primary."""
+        mode, stalls = settings.replication, ("converges", "answers", "eventual")
+        if mode == "none":
+            return PromiseEntry("mysql", {"": STRICTEST})
+        if mode == "group":
+            is_before = settings.group_replication_consistency in ("BEFORE", "BEFORE_AND_AFTER")
+            name = "mysql group BEFORE" if is_before else "mysql group"
+            return self.entry_of(name)._replace(unclaimed=stalls)
+        if settings.promote_after_us:
+            return self.entry_of("mysql semisync, failover")._replace(unclaimed=stalls)
+        claim = STRICTEST if settings.routing == "primary" else Claim("none", "reads at a replica")
+        retry_us = 2 * settings.replica_net_timeout_us + settings.source_connect_retry_us
+        recovers = not settings.source_retry_count and retry_us < SETTLED_US
+        return PromiseEntry("mysql", {"": claim}, unclaimed=("answers",) if recovers else stalls)
+
+    def short_timeouts_for(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
+        return SHORT_TIMEOUTS.get(str(given.get("replication", "async")), {})
+
+    def is_known_violation(self, claim: str, trial: Trial) -> bool:
+        is_about_loss = claim in ("no-lost-writes", "keeps-acknowledged")
+        return is_about_loss and _only_an_outdated_primary_is_left(trial)
+
+
+def _only_an_outdated_primary_is_left(trial: Trial) -> bool:
+    """Return whether a MySQL group has stopped, and its only primaries have missed later commits.
+
+    A group whose majority has crashed does not restart by itself (manual 20.5.2), and an expelled
+    primary never learns of its expulsion then. The writes that such a primary lacks count as lost,
+    although they are in the binary log of the server from which an operator would restart the group.
+    """
+    servers = [getattr(node.replica, "server", None) for node in trial.nodes if node.up]
+    members = [server for server in servers if isinstance(server, GroupMember)]
+    primaries = [member for member in members if member.is_writable]
+    newest = max((member.log for member in members), key=len, default=[])
+    return bool(primaries) and all(
+        not primary.channel.detector.has_majority()
+        and primary.log == newest[: len(primary.log)] != newest
+        for primary in primaries
+    )
