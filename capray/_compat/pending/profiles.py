@@ -2,4 +2,5 @@
 
 MOVED = {
     "capray.policies.kafka.metadata_log": "capray.policies.kafka.metadata",
+    "capray.real.databases.postgres": "capray.policies.rdbms.integration.real_server",
 }

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from typing import ClassVar
+
+from capray.policies.common.transactions.safety import TRANSACTION_SAFETY
+from capray.replica.partition_facts import always
 from capray.replica.profile import DatabaseProfile
 
 
@@ -9,3 +13,7 @@ class Profile(DatabaseProfile):
     name = "rdbms"
     title = "Single server"
     plain_title = "A single server"
+    explanations = ((always, "only the server's side is available"),)
+    line_styles: ClassVar = {"": ("black", "x", "dot")}
+    safety: ClassVar = TRANSACTION_SAFETY
+    node_settings = ("server",)

@@ -10,9 +10,9 @@ from collections.abc import Sequence
 from inspect import isabstract
 
 from capray.errors import invalid_value
+from capray.policies.rdbms.integration.real_server import Postgres
 from capray.real.database import Database
 from capray.real.databases.etcd import Etcd
-from capray.real.databases.postgres import Postgres
 from capray.real.databases.redis import Redis
 from capray.real.databases.zookeeper import ZooKeeper
 from capray.replica.user_modules import MAIN, import_user_module

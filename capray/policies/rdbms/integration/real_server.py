@@ -97,3 +97,6 @@ class Postgres(Database):
         timeout_s = self.settings.query_timeout_us / 1e6
         async with self._pool.borrow(self.address(self.settings.server), PORT) as connection:
             return list(await connection.fetch(query, *arguments, timeout=timeout_s))
+
+
+DATABASE = Postgres
