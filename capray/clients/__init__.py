@@ -25,7 +25,7 @@ LIBRARIES = {
     "redlock": "capray.clients.redlock:Redlock",
     "redis": "capray.clients.redis:SentinelClient",
     "transactions": "capray.clients.transactions.application:Application",
-    "zookeeper": "capray.clients.zookeeper:Kazoo",
+    "zookeeper": "capray.policies.zookeeper.integration.client:Kazoo",
 }
 # policy -> its library
 OWN = {

@@ -3,4 +3,6 @@
 MOVED = {
     "capray.policies.kafka.metadata_log": "capray.policies.kafka.metadata",
     "capray.real.databases.postgres": "capray.policies.rdbms.integration.real_server",
+    "capray.clients.zookeeper": "capray.policies.zookeeper.integration.client",
+    "capray.real.databases.zookeeper": "capray.policies.zookeeper.integration.real_server",
 }

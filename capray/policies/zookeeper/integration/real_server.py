@@ -157,3 +157,6 @@ class ZooKeeper(Database):
         if not session.connected:  # kazoo would queue the request and send it much later.
             raise Rejected("not serving")
         return session
+
+
+DATABASE = ZooKeeper

@@ -233,3 +233,6 @@ class Kazoo(Library):
     def _read_again(self, update: Request) -> None:
         if update.id in self.adding:
             super().begin_again(update)
+
+
+LIBRARIES = (Kazoo,)

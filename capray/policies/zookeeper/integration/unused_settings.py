@@ -1,0 +1,20 @@
+"""The settings of ZooKeeper that have no effect in some modes."""
+
+from __future__ import annotations
+
+from capray.scenario.setting_rules import Rule, lock_rule
+
+RULES = (
+    Rule(
+        "tick_phase_width",
+        lambda settings, _: settings.tick_phase_us is None,
+        "tick_phase is not set",
+    ),
+    Rule(
+        "restart_pause",
+        lambda settings, _: settings.reconfig_enabled,
+        "members change without restarts (reconfig_enabled is true)",
+    ),
+)
+LIBRARY_RULES = {"zookeeper": (lock_rule("trust_suspended"),)}
+NODE_CLIENT_SETTINGS = ("sessions", "client_retry_min", "client_retry_max")
