@@ -5,4 +5,6 @@ MOVED = {
     "capray.real.databases.postgres": "capray.policies.rdbms.integration.real_server",
     "capray.clients.zookeeper": "capray.policies.zookeeper.integration.client",
     "capray.real.databases.zookeeper": "capray.policies.zookeeper.integration.real_server",
+    "capray.clients.etcd": "capray.policies.etcd.integration.client",
+    "capray.real.databases.etcd": "capray.policies.etcd.integration.real_server",
 }

@@ -149,3 +149,6 @@ class Etcd(Database):
         if any(reason in reply["message"] for reason in NOT_PROPOSED):
             raise Rejected(reply["message"])
         raise RuntimeError(reply["message"])
+
+
+DATABASE = Etcd

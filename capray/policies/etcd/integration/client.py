@@ -191,3 +191,6 @@ class EtcdClient(Library):
         self.lose_locks(LEASE_OVER)
         for request in self.in_line():
             self.choose(request)
+
+
+LIBRARIES = (EtcdClient,)
