@@ -1,0 +1,49 @@
+"""The guarantees of Dynamo, which `capray search` checks by default."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from capray.guarantees.database_guarantees import (
+    MENDED,
+    SETTLED_US,
+    DatabaseGuarantees,
+    PromiseEntry,
+)
+from capray.guarantees.documented import Claim, LadderConfig
+
+SOURCES = {
+    "DYNAMO": (
+        "DeCandia et al., SOSP 2007, sections 2.3 and 4.4: Dynamo is eventually consistent and "
+        "always writeable, and it either returns conflicting versions or lets the last write win"
+    ),
+    "DYNAMO_MERGE": (
+        "DeCandia et al., SOSP 2007, sections 2.3 and 4.4: all updates eventually reach all "
+        "replicas, vector clocks capture causality between versions, and an observed update is "
+        "never silently lost"
+    ),
+}
+DOCUMENTED = (
+    LadderConfig("dynamo, merging", "dynamo", {}, {"": Claim("eventual", SOURCES["DYNAMO_MERGE"])}),
+    LadderConfig(
+        "dynamo, last write wins",
+        "dynamo",
+        {"client": "last-write-wins"},
+        {"": Claim("eventual", SOURCES["DYNAMO"], loses=True)},
+    ),
+)
+
+
+class Guarantees(DatabaseGuarantees):
+    documented = DOCUMENTED
+
+    def for_settings(self, closest: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
+        """Drop convergence unless anti-entropy repairs what hints miss (DeCandia et al., section
+        4.7).
+        """
+        mends = 0 < settings.anti_entropy_interval_us <= SETTLED_US
+        unclaimed: tuple[str, ...] = () if mends else MENDED
+        if closest.name == "dynamo, last write wins":
+            # Replicas keep siblings, but clients see only the one with the latest timestamp.
+            unclaimed += ("tells-the-record",)
+        return closest._replace(unclaimed=unclaimed)

@@ -1,0 +1,13 @@
+"""The settings of Dynamo that have no effect in some modes."""
+
+from __future__ import annotations
+
+from capray.scenario.setting_rules import Rule
+
+RULES = (
+    Rule(
+        "handoff_interval",
+        lambda settings, _: not settings.sloppy_quorum,
+        "no hints are stored (sloppy_quorum is false)",
+    ),
+)
