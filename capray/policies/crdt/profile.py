@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from capray.replica.partition_facts import BOTH_SIDES_WRITE
 from capray.replica.profile import DatabaseProfile
 
 
@@ -11,3 +12,4 @@ class Profile(DatabaseProfile):
     plain_title = "Copies that merge"
     leader = ""
     conflict_winner = "newer"
+    explanations = (BOTH_SIDES_WRITE,)
