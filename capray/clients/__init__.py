@@ -22,8 +22,8 @@ LIBRARIES = {
     "kafka": "capray.clients.kafka:KafkaClient",
     "libpq": "capray.clients.libpq:Libpq",
     "mongodb": "capray.clients.mongodb:MongoClient",
-    "redlock": "capray.clients.redlock:Redlock",
-    "redis": "capray.clients.redis:SentinelClient",
+    "redlock": "capray.policies.redis.integration.client_redlock:Redlock",
+    "redis": "capray.policies.redis.integration.client:SentinelClient",
     "transactions": "capray.clients.transactions.application:Application",
     "zookeeper": "capray.policies.zookeeper.integration.client:Kazoo",
 }

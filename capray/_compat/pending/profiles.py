@@ -7,4 +7,7 @@ MOVED = {
     "capray.real.databases.zookeeper": "capray.policies.zookeeper.integration.real_server",
     "capray.clients.etcd": "capray.policies.etcd.integration.client",
     "capray.real.databases.etcd": "capray.policies.etcd.integration.real_server",
+    "capray.clients.redis": "capray.policies.redis.integration.client",
+    "capray.clients.redlock": "capray.policies.redis.integration.client_redlock",
+    "capray.real.databases.redis": "capray.policies.redis.integration.real_server",
 }

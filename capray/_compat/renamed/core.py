@@ -3,7 +3,7 @@
 RENAMED: dict[str, dict[str, str]] = {
     "capray.atomic_write": {"not_written": "make_write_error"},
     "capray.clients": {"own_library": "default_library"},
-    "capray.clients.redis": {"Patience": "SentinelRetrySchedule"},
+    "capray.policies.redis.integration.client": {"Patience": "SentinelRetrySchedule"},
     "capray.clients.server_side": {"Served": "RemoteCallAdapter"},
     "capray.clients.transactions.application": {"Try": "TransactionAttempt"},
     "capray.clients.transactions.programs": {

@@ -12,9 +12,9 @@ from inspect import isabstract
 from capray.errors import invalid_value
 from capray.policies.etcd.integration.real_server import Etcd
 from capray.policies.rdbms.integration.real_server import Postgres
+from capray.policies.redis.integration.real_server import Redis
 from capray.policies.zookeeper.integration.real_server import ZooKeeper
 from capray.real.database import Database
-from capray.real.databases.redis import Redis
 from capray.replica.user_modules import MAIN, import_user_module
 
 DATABASES: tuple[type[Database], ...] = (Redis, Etcd, ZooKeeper, Postgres)

@@ -28,6 +28,7 @@ from typing import Any, Literal, NamedTuple
 from capray.clients.base import Time
 from capray.clients.messages import Answer
 from capray.clients.renewed_locks import RenewedLocks, RenewedSettings
+from capray.policies.redis.integration.client_redlock import Redlock
 from capray.policies.redis.messages import REFUSED
 from capray.replica import LONG_AGO_US
 from capray.replica.messages import Request
@@ -312,3 +313,6 @@ class SentinelClient(RenewedLocks):
                     self.ask_again(request)
                 else:
                     self.tell(request, "fail", None, NO_PRIMARY)
+
+
+LIBRARIES = (SentinelClient, Redlock)

@@ -139,3 +139,6 @@ class Redis(Database):
         question = ("SENTINEL", "GET-MASTER-ADDR-BY-NAME", GROUP)
         host, port = await self._ask_locally(SENTINEL_PORT, *question)
         return await self._ask(host, int(port), *command)
+
+
+DATABASE = Redis
