@@ -15,7 +15,7 @@ from capray.replica.user_modules import import_user_module
 
 LIBRARIES = {
     "balancer": "capray.clients.balancer:Balancer",
-    "cassandra": "capray.clients.cassandra:CassandraDriver",
+    "cassandra": "capray.policies.cassandra.integration.client:CassandraDriver",
     "etcd": "capray.policies.etcd.integration.client:EtcdClient",
     "jdbc": "capray.clients.jdbc:Jdbc",
     "jdbc-transactions": "capray.clients.transactions.jdbc_application:JdbcApplication",

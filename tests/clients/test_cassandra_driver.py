@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from capray.clients.cassandra import CassandraDriver, DriverSettings
 from capray.clients.messages import Answer, Call
 from capray.measures.measure import measure
+from capray.policies.cassandra.integration.client import CassandraDriver, DriverSettings
 from capray.policies.cassandra.messages import PEERS, REFUSED
 from capray.replica.messages import Request
 from capray.replica.random_streams import Stream

@@ -10,4 +10,5 @@ MOVED = {
     "capray.clients.redis": "capray.policies.redis.integration.client",
     "capray.clients.redlock": "capray.policies.redis.integration.client_redlock",
     "capray.real.databases.redis": "capray.policies.redis.integration.real_server",
+    "capray.clients.cassandra": "capray.policies.cassandra.integration.client",
 }

@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, ClassVar
 
 from capray.replica import majority
+from capray.replica.partition_facts import ALL, NOBODY, always
 from capray.replica.profile import DatabaseProfile, PartitionTimeout
+from capray.replica.setting_safety import safer_if_on, safest_last
+
+# The safety of the consistency levels. Levels that are not listed score 2.
+LEVEL_SAFETY = {"ANY": -1, "ONE": 0, "LOCAL_ONE": 0, "TWO": 1, "ALL": 3}
 
 
 class Profile(DatabaseProfile):
@@ -14,6 +19,30 @@ class Profile(DatabaseProfile):
     title = "Cassandra"
     leader = ""
     conflict_winner = "newer"
+    explanations = (
+        (
+            lambda it: it.truth is False and it.copies_apart,
+            "some keys have no replica on the client's side",
+        ),
+        (lambda it: it.truth is False, "each replica serves its local data"),
+        (lambda it: it.smaller > NOBODY, "a key is served on the side with its quorum"),
+        (lambda it: it.reads < ALL, "some reads are sent to unreachable replicas"),
+        (always, "the minority has no quorum"),
+    )
+    line_styles: ClassVar = {
+        "quorum, rf 3": ("teal", "triangle-up", "dashdot"),
+        "one, rf 3": ("orange", "pentagon", "dashdot"),
+        "quorum": ("sky", "triangle-up", "dash"),
+        "": ("orange", "triangle-down", "solid"),
+    }
+    safety: ClassVar = {
+        **dict.fromkeys(
+            ("write_consistency", "read_consistency", "commit_consistency"),
+            lambda level: LEVEL_SAFETY.get(level, 2),
+        ),
+        "hinted_handoff": safer_if_on,
+        "commitlog_sync": safest_last("periodic", "batch"),
+    }
 
     def describe_settings(self, settings: Mapping[str, Any], nodes: int) -> str:
         write, read = _levels(settings)

@@ -231,3 +231,6 @@ class CassandraDriver(RenewedLocks):
         self.plans.pop(request, None)
         self.retried.pop(request, None)
         return super().forget(request)
+
+
+LIBRARIES = (CassandraDriver,)

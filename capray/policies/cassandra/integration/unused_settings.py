@@ -1,0 +1,44 @@
+"""The settings of Cassandra that have no effect in some modes."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from capray.scenario.scenario import Scenario
+from capray.scenario.setting_rules import Rule, asks_at, lock_rule
+
+
+def _never_uses_paxos(settings: Any, scenario: Scenario) -> bool:
+    serial = ("SERIAL", "LOCAL_SERIAL")
+    is_default = settings.read_consistency in serial or settings.write_consistency in serial
+    return not (is_default or scenario.clients or asks_at(scenario, *serial))
+
+
+RULES = (
+    Rule(
+        "commit_consistency cas_contention_timeout",
+        _never_uses_paxos,
+        "no request is a lightweight transaction (SERIAL or LOCAL_SERIAL)",
+    ),
+    Rule(
+        "racks",
+        lambda settings, _: settings.strategy == settings.endpoint_snitch == "simple",
+        "strategy and endpoint_snitch are both simple",
+    ),
+    Rule(
+        "max_hint_window hint_window_persistent hints_flush_period hinted_handoff_throttle_bytes",
+        lambda settings, _: not settings.hinted_handoff,
+        "hinted_handoff is false",
+    ),
+    Rule(
+        "dynamic_snitch_badness_percent",
+        lambda settings, _: not settings.dynamic_snitch,
+        "dynamic_snitch is false",
+    ),
+    Rule(
+        "commitlog_sync_period",
+        lambda settings, _: settings.commitlog_sync != "periodic",
+        "commitlog_sync is not periodic",
+    ),
+)
+LIBRARY_RULES = {"cassandra": (lock_rule("ttl retry"),)}
