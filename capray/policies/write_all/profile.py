@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from capray.replica.partition_facts import always
 from capray.replica.profile import DatabaseProfile
 
 
@@ -10,3 +11,4 @@ class Profile(DatabaseProfile):
     title = "Read-one/write-all (2PC)"
     plain_title = "A database writing to all {nodes} machines"
     leader = ""
+    explanations = ((always, "a write needs every node, and a read only one"),)
