@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, ClassVar
 
+from capray.policies.common.transactions.safety import SERVER_SAFETY
+from capray.replica.partition_facts import NO_LEADER, SPLIT_BRAIN
 from capray.replica.profile import DatabaseProfile, PartitionTimeout
+from capray.replica.setting_safety import safer_if_on
 
 
 class Profile(DatabaseProfile):
@@ -12,6 +15,11 @@ class Profile(DatabaseProfile):
     title = "PostgreSQL"
     leader = "primary"
     conflict_winner = "primary"
+    client_library = "libpq"
+    explanations = (SPLIT_BRAIN, NO_LEADER)
+    safety: ClassVar = {**SERVER_SAFETY, "synchronous": safer_if_on}
+    node_settings = ("server", "standby", "standbys")
+    synchronous_setting = "synchronous"
 
     def partition_timeout(self, settings: Any) -> PartitionTimeout | None:
         if settings.promotion != "automatic":

@@ -1,0 +1,89 @@
+"""The guarantees of PostgreSQL with repmgr, which `capray search` checks by default."""
+
+from __future__ import annotations
+
+from typing import Any, ClassVar
+
+from capray.guarantees.database_guarantees import DatabaseGuarantees, PromiseEntry, may_lose_writes
+from capray.guarantees.documented import Claim, LadderConfig
+from capray.policies.rdbms.integration.guarantees import SOURCES as SINGLE_SERVER
+
+SOURCES = {
+    "PG_ASYNC": (
+        "PostgreSQL 15 manual, 27.2.5 and 27.3: a failover loses the transactions that an "
+        "asynchronous standby has not received, and without fencing there are two primaries"
+    ),
+    "PG_SYNC": (
+        "PostgreSQL 15 manual, 27.2.8 and 27.3: every acknowledged commit is on the standby, but "
+        "an old primary keeps serving reads unless it is fenced (STONITH)"
+    ),
+    "PG_NO_FAILOVER": (
+        "PostgreSQL 15 manual, 27.3: there is only one primary, because the standby is not "
+        "promoted while it can reach the primary"
+    ),
+    "PG_STANDBY": (
+        "PostgreSQL 15 manual, 27.4.1: a standby replays the primary's log in order but with a "
+        "delay, so its reads may be stale and may miss a client's own writes"
+    ),
+    **SINGLE_SERVER,
+}
+PROMOTED = {"promotion": "automatic", "failover_timeout": "4s"}
+DOCUMENTED = (
+    LadderConfig("postgres", "postgres", {}, {"": Claim("linearizable", SOURCES["ONE_COPY"])}),
+    LadderConfig(
+        "postgres, asynchronous standby",
+        "postgres",
+        {"standby": 3, **PROMOTED},
+        {
+            "": Claim("none", SOURCES["PG_ASYNC"], loses=True),
+            **dict.fromkeys(
+                ("healthy", "clock", "power", "lossy", "followers cut", "one-way", "flapping"),
+                Claim("linearizable", SOURCES["PG_NO_FAILOVER"]),
+            ),
+        },
+    ),
+    LadderConfig(
+        "postgres, synchronous standby",
+        "postgres",
+        {"standby": 3, "synchronous": True, "after_promotion": "alone", **PROMOTED},
+        {
+            "": Claim("none", SOURCES["PG_SYNC"]),
+            **dict.fromkeys(
+                ("healthy", "clock", "power", "lossy", "followers cut", "one-way", "flapping"),
+                Claim("linearizable", SOURCES["PG_NO_FAILOVER"]),
+            ),
+        },
+    ),
+    # A partition of the followers isolates nodes 1 and 2, so the standby (node 3) still reaches its
+    # primary (node 0).
+    LadderConfig(
+        "postgres, reads at the standby",
+        "postgres",
+        {"standby": 3, "standby_reads": True},
+        {"": Claim("monotonic-reads", SOURCES["PG_STANDBY"])},
+    ),
+)
+
+
+class Guarantees(DatabaseGuarantees):
+    documented = DOCUMENTED
+    short_timeouts: ClassVar = {
+        "reconnect_attempts": 2,
+        "reconnect_interval": "1s",
+        "monitor_interval": "1s",
+    }
+
+    def for_settings(self, closest: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
+        """Adjust PostgreSQL's guarantees for synchronous_commit (manual 15, sections 20.5.1 and
+        30.4).
+        """
+        loses, commit = (
+            may_lose_writes("PostgreSQL 15 manual, synchronous_commit"),
+            settings.synchronous_commit,
+        )
+        claims = dict(closest.claims)
+        if commit in ("off", "local", "remote_write") and claims[""].level == "none":
+            claims[""] = loses
+        if commit == "off":
+            claims |= {"crash": loses, "power": loses}
+        return closest._replace(claims=claims)
