@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, ClassVar
 
+from capray.policies.common.transactions.safety import SERVER_SAFETY
+from capray.replica.partition_facts import LONG_US
 from capray.replica.profile import DatabaseProfile, PartitionTimeout
+from capray.replica.setting_safety import safer_if_on
+
+MINUTE_US = 60_000_000  # longer than any lease
 
 
 class Profile(DatabaseProfile):
@@ -14,6 +19,31 @@ class Profile(DatabaseProfile):
     plain_title = "PostgreSQL under Patroni"
     leader = "primary"
     conflict_winner = "primary"
+    client_library = "libpq"
+    explanations = (
+        (lambda it: it.lost > 0, "the promoted standby lacked these writes"),
+        (
+            lambda it: it.truth is True and it.no_leader_us > MINUTE_US,
+            "the synchronous standby is in the minority",
+        ),
+        (
+            lambda it: it.no_leader_us > LONG_US,
+            "no primary for {no_leader}, until the lease expires",
+        ),
+    )
+    line_styles: ClassVar = {
+        "async": ("wine", "cross", "solid"),
+        "standby in majority": ("indigo", "bowtie", "dash"),
+        "sync": ("indigo", "hourglass", "dot"),
+        "": ("wine", "cross", "solid"),
+    }
+    safety: ClassVar = {
+        **SERVER_SAFETY,
+        "synchronous_mode": safer_if_on,
+        "synchronous_mode_strict": safer_if_on,
+    }
+    node_settings = ("etcd", "server", "standby", "standbys")
+    synchronous_setting = "synchronous_mode"
 
     def describe_settings(self, settings: Mapping[str, Any], nodes: int) -> str:
         return "sync" if settings.get("synchronous_mode") else "async"

@@ -1,0 +1,58 @@
+"""The guarantees of PostgreSQL with Patroni, which `capray search` checks by default."""
+
+from __future__ import annotations
+
+from typing import Any, ClassVar
+
+from capray.guarantees.database_guarantees import (
+    STRICTEST,
+    DatabaseGuarantees,
+    PromiseEntry,
+    may_lose_writes,
+)
+from capray.policies.patroni.synchronous import SETTLE_US
+from capray.simulation.trial import Trial
+
+
+class Guarantees(DatabaseGuarantees):
+    # Without pg_rewind an old primary never rejoins, and nothing is guaranteed after a failover.
+    short_timeouts: ClassVar = {
+        "ttl": "20s",
+        "loop_wait": "2s",
+        "retry_timeout": "3s",
+        "use_pg_rewind": True,
+    }
+
+    def for_settings(self, closest: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
+        """Return Patroni's guarantees (Patroni documentation, Replication modes).
+
+        A failover loses the writes that only the old primary had. With synchronous_mode those writes
+        were not acknowledged, but they become visible once their client gives up. That mode takes
+        effect when the first leader names a standby, within two cycles, and until then any node may be
+        promoted. An old primary rejoins only if it is rewound.
+        """
+        failed = may_lose_writes("Patroni documentation, Replication modes")
+        if settings.synchronous_mode and settings.synchronous_commit in ("on", "remote_apply"):
+            failed = failed._replace(loses=False)
+        healthy = may_lose_writes("reads at a standby") if settings.standby_reads else STRICTEST
+        return PromiseEntry(
+            "patroni",
+            {"": failed, "healthy": healthy},
+            agrees=settings.use_pg_rewind,
+            from_us=2 * settings.loop_wait_us + SETTLE_US,
+        )
+
+    def is_known_violation(self, claim: str, trial: Trial) -> bool:
+        return claim == "converges" and _one_timeline_twice(trial)
+
+
+def _one_timeline_twice(trial: Trial) -> bool:
+    """Return whether two PostgreSQL promotions in a trial chose the same timeline number.
+
+    This happens if the second standby has not heard of the first promotion. Patroni does not rewind
+    a node that is on the primary's timeline or behind its fork point (postgresql/rewind.py,
+    _check_timeline_and_lsn), so the replicas never converge.
+    """
+    journals = [node.disk.journal for node in trial.nodes]
+    begun = [record[1] for journal in journals for record in journal if record[0] == "promoted"]
+    return len(set(begun)) < len(begun)
