@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from capray.replica.partition_facts import MAJORITY_HAS_QUORUM
 from capray.replica.profile import DatabaseProfile
 
 
@@ -10,3 +11,4 @@ class Profile(DatabaseProfile):
     title = "ABD quorum register"
     plain_title = "A majority register"
     leader = ""
+    explanations = (MAJORITY_HAS_QUORUM,)
