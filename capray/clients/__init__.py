@@ -19,7 +19,7 @@ LIBRARIES = {
     "etcd": "capray.policies.etcd.integration.client:EtcdClient",
     "jdbc": "capray.clients.jdbc:Jdbc",
     "jdbc-transactions": "capray.clients.transactions.jdbc_application:JdbcApplication",
-    "kafka": "capray.clients.kafka:KafkaClient",
+    "kafka": "capray.policies.kafka.integration.client:KafkaClient",
     "libpq": "capray.clients.libpq:Libpq",
     "mongodb": "capray.clients.mongodb:MongoClient",
     "redlock": "capray.policies.redis.integration.client_redlock:Redlock",

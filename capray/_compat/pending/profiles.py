@@ -11,4 +11,5 @@ MOVED = {
     "capray.clients.redlock": "capray.policies.redis.integration.client_redlock",
     "capray.real.databases.redis": "capray.policies.redis.integration.real_server",
     "capray.clients.cassandra": "capray.policies.cassandra.integration.client",
+    "capray.clients.kafka": "capray.policies.kafka.integration.client",
 }

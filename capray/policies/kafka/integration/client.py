@@ -63,3 +63,6 @@ class KafkaClient(Library):
     def on_disconnected(self, peer: int, name: str = "") -> None:
         if name:
             self.java.net(name.split()[0]).disconnected(peer)
+
+
+LIBRARIES = (KafkaClient,)
