@@ -21,7 +21,7 @@ LIBRARIES = {
     "jdbc-transactions": "capray.clients.transactions.jdbc_application:JdbcApplication",
     "kafka": "capray.policies.kafka.integration.client:KafkaClient",
     "libpq": "capray.clients.libpq:Libpq",
-    "mongodb": "capray.clients.mongodb:MongoClient",
+    "mongodb": "capray.policies.mongodb.integration.client:MongoClient",
     "redlock": "capray.policies.redis.integration.client_redlock:Redlock",
     "redis": "capray.policies.redis.integration.client:SentinelClient",
     "transactions": "capray.clients.transactions.application:Application",

@@ -12,4 +12,5 @@ MOVED = {
     "capray.real.databases.redis": "capray.policies.redis.integration.real_server",
     "capray.clients.cassandra": "capray.policies.cassandra.integration.client",
     "capray.clients.kafka": "capray.policies.kafka.integration.client",
+    "capray.clients.mongodb": "capray.policies.mongodb.integration.client",
 }

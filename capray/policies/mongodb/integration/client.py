@@ -63,3 +63,6 @@ class MongoClient(Library):
     def forget(self, request: int) -> int | None:
         self.driver.forget(request)
         return super().forget(request)
+
+
+LIBRARIES = (MongoClient,)

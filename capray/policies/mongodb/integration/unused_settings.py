@@ -1,0 +1,14 @@
+"""The settings of MongoDB that have no effect in some modes."""
+
+from __future__ import annotations
+
+from capray.scenario.setting_rules import Rule
+
+RULES = (
+    Rule(
+        "local_threshold",
+        lambda settings, _: settings.read_preference == "primary",
+        "read_preference is primary",
+    ),
+)
+LIBRARY_RULES = {"mongodb": RULES}
