@@ -507,6 +507,10 @@ SPLIT: dict[str, tuple[str, ...]] = {
         "capray.studies.framework.measured_vs_published",
     ),
     "capray.reporting": (),
+    "capray.real.databases": (
+        "capray.real.database_lookup",
+        "capray._compat.legacy_real_databases",
+    ),
     "capray.simulation.lanes": ("capray.simulation.net.transport", "capray.simulation.net.lane"),
     "capray.studies.elections": (
         "capray.studies.raft_elections",

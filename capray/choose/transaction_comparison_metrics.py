@@ -12,6 +12,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from capray.choose.comparison_metrics import ANSWERED, LOST, NO_WRITE, WRITE, Criterion, Row
+from capray.policies import load
+from capray.policies.profiles import NO_PROFILE, profile_of_settings
 from capray.theme import format_duration, percent
 
 STYLE = "transactions.style"
@@ -20,13 +22,6 @@ USUAL = {
     STYLE: ("read_then_write", "in_place", "for_update"),
     "idle_in_transaction_session_timeout": ("0s", "10s"),
 }
-USUAL_FOR_MYSQL = {
-    "transaction_isolation": ("REPEATABLE-READ", "READ-COMMITTED", "SERIALIZABLE"),
-    STYLE: USUAL[STYLE],
-    "wait_timeout": ("8h", "10s"),
-}
-# The policy's usual settings that are still varied.
-OF_THE_STORE = ("synchronous", "synchronous_mode")
 
 
 def default_transaction_settings(
@@ -34,18 +29,22 @@ def default_transaction_settings(
 ) -> dict[str, tuple[str, ...]]:
     """Adapt a policy's `usual` settings to a scenario that may run transactions.
 
-    Without transactions, the settings are unchanged. With transactions, those in `USUAL` (or
-    `USUAL_FOR_MYSQL`) are varied, and among the policy's own only synchronous replication is. The
+    Without transactions, the settings are unchanged. With transactions, those in `USUAL` are varied
+    unless the profile lists others, and among the policy's own only synchronous replication is. The
     locking style is varied only for bank transfers whose style the scenario leaves open.
     """
     transactions = raw.get("transactions")
     if not isinstance(transactions, dict):
         return dict(usual)
-    varied = USUAL_FOR_MYSQL if policy == "mysql" else USUAL
+    profile = profile_of_settings(load(policy)) if policy else NO_PROFILE
+    varied = USUAL
+    if profile.usual_with_transactions:
+        isolation, *others = profile.usual_with_transactions.items()
+        varied = dict([isolation, (STYLE, USUAL[STYLE]), *others])
     from_policy = {
         names: values
         for names, values in usual.items()
-        if len(values) == 1 or names in OF_THE_STORE
+        if len(values) == 1 or names == profile.synchronous_setting
     }
     vary_style = (
         "style" not in transactions and transactions.get("work", "transfers") == "transfers"

@@ -24,14 +24,12 @@ from msgspec import Meta
 
 from capray.clients.base import Library
 from capray.clients.messages import Answer
-from capray.policies.common.transactions.messages import MYSQL_READ_ONLY
+from capray.policies.common.transactions.messages import NOT_DONE
 from capray.replica.messages import Request, Settings
 
 NOBODY = -1
 NO_HOST = "could not connect: no host takes writes"
 OVERDUE = "query timed out"
-# The errors of a server that did not execute a query because the server is a standby or is down.
-NOT_DONE = ("cannot execute in a read-only transaction", "connection refused", MYSQL_READ_ONLY)
 
 
 class LibpqSettings(Settings, frozen=True):

@@ -9,10 +9,10 @@ from __future__ import annotations
 from functools import cache, lru_cache
 
 from capray.errors import InputError, invalid_value
-from capray.policies import POLICIES, entry_point_policies, load
+from capray.policies import POLICIES, entry_point_policies, load, load_uncached
 from capray.replica import Replica
 from capray.replica.profile import DatabaseProfile
-from capray.replica.user_modules import import_user_module
+from capray.replica.user_modules import MAIN, import_user_module
 
 NO_PROFILE = DatabaseProfile()
 
@@ -28,10 +28,39 @@ def profile_of(policy: type[Replica] | str) -> DatabaseProfile:
     'Redis Sentinel'
     """
     if isinstance(policy, str):
-        return _built_in_profile(policy) if policy in POLICIES else profile_of(load(policy))
+        return _built_in_profile(policy) if policy in POLICIES else profile_of(_class_of(policy))
     if policy.database_profile:
         return _load_profile(policy.database_profile)
     return _built_in_profile(policy.name) if policy.name in POLICIES else NO_PROFILE
+
+
+def declared_profile(policy: str) -> DatabaseProfile:
+    """Return the profile of a built-in name, or the profile that the policy's class names itself.
+
+    Only this profile chooses the client library and the real servers. A subclass of a built-in policy
+    has none until it sets `database_profile`, because its remote clients have always used the load
+    balancer, and its stored results must stay reproducible.
+    """
+    if policy in POLICIES:
+        return _built_in_profile(policy)
+    try:
+        place = _class_of(policy).database_profile
+    except InputError:  # The scenario reports an unknown policy.
+        return NO_PROFILE
+    return _load_profile(place) if place else NO_PROFILE
+
+
+def built_in_parent(policy: type[Replica]) -> str:
+    """Return the name of the nearest built-in policy that a class is or extends, or ""."""
+    names = {place: name for name, place in POLICIES.items()}
+    places = (f"{owner.__module__}:{owner.__qualname__}" for owner in policy.__mro__)
+    return next((names[place] for place in places if place in names), "")
+
+
+def profile_of_settings(policy: type[Replica]) -> DatabaseProfile:
+    """Return the profile that describes a policy's settings, which even a renamed subclass inherits."""
+    place = policy.database_profile or built_in_parent(policy)
+    return _load_profile(place) if place else NO_PROFILE
 
 
 def registered_profile(name: str) -> DatabaseProfile:
@@ -43,7 +72,7 @@ def registered_profile(name: str) -> DatabaseProfile:
     """
     if (built_in := name.replace("_", "-")) in POLICIES:
         return _built_in_profile(built_in)
-    if ":" in name or name not in entry_point_policies():
+    if ":" in name or name not in _installed_names():
         return NO_PROFILE
     try:
         profile = profile_of(name)
@@ -54,8 +83,19 @@ def registered_profile(name: str) -> DatabaseProfile:
 
 def all_profiles() -> dict[str, DatabaseProfile]:
     """Return the profiles of the built-in databases and of installed packages, by policy name."""
-    found = {name: registered_profile(name) for name in (*POLICIES, *entry_point_policies())}
+    found = {name: registered_profile(name) for name in (*POLICIES, *_installed_names())}
     return {name: profile for name, profile in found.items() if profile is not NO_PROFILE}
+
+
+@cache
+def _installed_names() -> tuple[str, ...]:
+    """Return the names of the installed policies. Finding them reads every package's metadata."""
+    return tuple(sorted(entry_point_policies()))
+
+
+def _class_of(policy: str) -> type[Replica]:
+    """Load a policy's class. A notebook may have redefined a class of the main module."""
+    return (load_uncached if policy.startswith(f"{MAIN}:") else load)(policy)
 
 
 @cache

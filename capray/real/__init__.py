@@ -1,7 +1,7 @@
 """Run a scenario on real database servers, in private Linux namespaces (`--engine real`).
 
-Start reading with `database.py`, which is the interface that a database implements, and with the
-four implementations in `databases/`. A trial then passes through these modules:
+Start reading with `database.py`, which is the interface that a database implements, and with an
+implementation in `policies/NAME/integration/real_server.py`. A trial passes through these modules:
 
 1. `plan.py` refuses what real servers cannot do, and `requirements.py` checks the machine.
 2. `engine.py` starts the sandbox (`sandbox.py`), which runs a private Ray cluster.

@@ -15,7 +15,7 @@ import msgspec
 from capray.errors import InputError
 from capray.real import requirements
 from capray.real.database import Database
-from capray.real.databases import find_database
+from capray.real.database_lookup import find_database
 from capray.replica.random_streams import Stream
 from capray.replica.user_modules import MAIN
 from capray.scenario.fault_kinds import World

@@ -57,7 +57,8 @@ class DatabaseProfile:
             equally, `capray choose` recommends the safer one.
         node_settings: The settings that list node numbers, which a reader could mistake for a count.
         usual_with_transactions: The settings that `capray choose` varies if clients run
-            transactions. By default, it varies those of the shared model of SQL transactions.
+            transactions, beginning with the isolation level. By default, it varies those of the
+            shared model of SQL transactions.
         synchronous_setting: The one setting of `Settings.usual` that is varied in addition.
         sql_states: The SQLSTATE that has the meaning of each of the database's own error numbers.
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from capray.policies.profiles import registered_profile
 from capray.report.figures.interactive.style import DASHES, MARKERS, LineStyle
 from capray.theme import LINES
 
@@ -24,39 +25,14 @@ CORE_LABELS = (  # the configurations of the built-in partition sweep that are s
 )
 # These replace the theme's darkest colours, so that one palette works on light and dark pages.
 GREY, WINE, INDIGO = "#6e7781", "#b03a72", "#7060d0"
-PALETTE = tuple(
-    {"black": GREY, "wine": WINE, "indigo": INDIGO}.get(name, colour)
-    for name, colour in LINES.items()
-)
-# For each policy: text that the label contains, and the style. The first match applies.
-PREFERRED_STYLES: dict[str, dict[str, LineStyle]] = {
-    "cassandra": {
-        "quorum, rf 3": LineStyle(LINES["teal"], "triangle-up", "dashdot"),
-        "one, rf 3": LineStyle(LINES["orange"], "pentagon", "dashdot"),
-        "quorum": LineStyle(LINES["sky"], "triangle-up", "dash"),
-        "": LineStyle(LINES["orange"], "triangle-down", "solid"),
-    },
-    "redis": {"": LineStyle(LINES["red"], "square", "solid")},
-    "zookeeper": {"": LineStyle(LINES["green"], "diamond", "dash")},
-    "etcd": {"": LineStyle(LINES["blue"], "circle", "dash")},
-    "rdbms": {"": LineStyle(GREY, "x", "dot")},
-    "kafka": {
-        "all": LineStyle(LINES["purple"], "hexagram", "dash"),
-        "": LineStyle(LINES["pink"], "star", "solid"),
-    },
-    "mongodb": {
-        "w=1": LineStyle(LINES["olive"], "pentagon", "solid"),
-        "w:1": LineStyle(LINES["olive"], "pentagon", "solid"),
-        "": LineStyle(LINES["olive"], "bowtie", "dash"),
-    },
-    "mysql": {"": LineStyle(LINES["teal"], "hexagon", "solid")},
-    "patroni": {
-        "async": LineStyle(WINE, "cross", "solid"),
-        "standby in majority": LineStyle(INDIGO, "bowtie", "dash"),
-        "sync": LineStyle(INDIGO, "hourglass", "dot"),
-        "": LineStyle(WINE, "cross", "solid"),
-    },
-}
+COLOURS = {**LINES, "black": GREY, "wine": WINE, "indigo": INDIGO}
+PALETTE = tuple(COLOURS.values())
+
+
+def preferred_styles(policy: str) -> dict[str, LineStyle]:
+    """Return the styles that a policy's profile asks for, by a text that the label contains."""
+    styles = registered_profile(policy).line_styles
+    return {text: LineStyle(COLOURS[colour], *rest) for text, (colour, *rest) in styles.items()}
 
 
 def assign_configuration_styles(policies: Mapping[str, str]) -> dict[str, LineStyle]:
@@ -67,7 +43,7 @@ def assign_configuration_styles(policies: Mapping[str, str]) -> dict[str, LineSt
     """
     styles: dict[str, LineStyle] = {}
     for label in sorted(policies, key=lambda label: label not in CORE_LABELS):
-        options = PREFERRED_STYLES.get(policies[label], {})
+        options = preferred_styles(policies[label])
         style = next((style for text, style in options.items() if text in label.lower()), None)
         if style is not None and style not in styles.values():
             styles[label] = style

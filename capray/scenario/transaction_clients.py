@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from capray.clients.transactions.programs import PROGRAM_OF_WORK, why_unused
 from capray.clients.transactions.settings import ApplicationSettings
 from capray.errors import Check, describe_failed_checks, invalid_value
+from capray.policies import POLICIES, load
 from capray.policies.common.transactions.settings import Isolation, SessionSettings
 from capray.scenario.remote_clients import MOST, ClientGroup
 from capray.scenario.workload import TRANSACTS
@@ -25,7 +26,6 @@ if TYPE_CHECKING:
 
 PREFIX = "transactions."
 NODES, BESIDE_EACH = 5, 2  # the default cluster size, and two clients because doctors work in pairs
-STORES = "a policy that supports transactions: rdbms, postgres, patroni or mysql"
 SOMEBODY = "a [[clients]] table as well, because the nodes' own clients only read and write"
 # For each library that can run transactions, the variant of the library that does.
 WITH_TRANSACTIONS = {
@@ -128,6 +128,11 @@ def unused_transaction_settings(scenario: Scenario) -> Iterator[str]:
             yield f"{name} has no effect here, because {of_each_client[0]}"
 
 
+def _describe_transactional_policies() -> str:
+    *others, last = (name for name in POLICIES if issubclass(load(name).Settings, SessionSettings))
+    return f"a policy that supports transactions: {', '.join(others)} or {last}"
+
+
 def transaction_problems(scenario: Scenario) -> Iterator[str]:
     """Yield an error message for each part of the scenario that cannot work with transactions."""
     running, load = application_settings_by_host(scenario), scenario.workload
@@ -144,7 +149,7 @@ def transaction_problems(scenario: Scenario) -> Iterator[str]:
     asked = {request.node - scenario.nodes for request in named if request.node not in running}
     unable = [name for client, name in enumerate(libraries) if client in asked or not running]
     checks: list[Check] = [
-        ("policy", scenario.policy, able, STORES),
+        ("policy", scenario.policy, able, "" if able else _describe_transactional_policies()),
         *(("clients.library", name, False, LIBRARIES) for name in unable[:1]),
         ("transactions", scenario.transactions, bool(running), SOMEBODY),
         ("transactions.work", works, len(works) < 2, "the same value for all clients"),

@@ -1,8 +1,8 @@
 """Shortened timeouts for searches, and the measurement of a policy's failover time.
 
-A database that waits 30 s before a failover would rarely fail over in a trial of a few seconds. For
-the policies that this module lists, most schedules therefore use short timeouts, which the real
-database accepts too. Timeouts that the user has set are never changed.
+A database that waits 30 s before a failover would rarely fail over in a trial of a few seconds. Most
+schedules therefore use the short timeouts that the database lists with its guarantees, which the
+real database accepts too. Timeouts that the user has set are never changed.
 """
 
 from __future__ import annotations
@@ -12,53 +12,27 @@ from contextlib import suppress
 from typing import Any
 
 from capray.engines.watchdog import watch_for_stall
+from capray.guarantees.database_guarantees import guarantees_of
+from capray.policies.profiles import profile_of, registered_profile
+from capray.replica import Replica
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial
 
 SECOND = 1_000_000
-SHORT: dict[str, dict[str, Any]] = {
-    "redis": {"down_after": "1s", "failover_timeout": "4s", "repl_diskless_sync_delay": "1s"},
-    "zookeeper": {"tick_time": "500ms"},
-    "kafka": {
-        "broker_heartbeat_interval": "500ms",
-        "broker_session_timeout": "2s",
-        "replica_lag_time_max": "5s",
-        "start": "500ms",
-        "start_jitter": "500ms",
-    },
-    "postgres": {"reconnect_attempts": 2, "reconnect_interval": "1s", "monitor_interval": "1s"},
-    "mongodb": {
-        "election_timeout": "2s",
-        "heartbeat_timeout": "2s",
-        "heartbeat_interval": "400ms",
-        "heartbeat_frequency": "2s",
-        "connect_timeout": "4s",
-    },
-    # Without pg_rewind an old primary never rejoins, and nothing is guaranteed after a failover.
-    "patroni": {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s", "use_pg_rewind": True},
-}
-_MYSQL_REPLICAS = {
-    "replica_net_timeout": "4s",
-    "source_connect_retry": "1s",
-    "source_retry_count": 0,
-}
-SHORT_FOR_MYSQL: dict[str, dict[str, Any]] = {  # by the value of `replication`
-    "async": _MYSQL_REPLICAS,
-    "semisync": {**_MYSQL_REPLICAS, "rpl_semi_sync_source_timeout": "2s"},
-    "group": {"group_replication_member_expel_timeout": "0s"},
-}
 # When the leader is isolated, and the longest wait for a failover.
 CUT_US, LONGEST_US = 6 * SECOND, 90 * SECOND
 
 
-def default_short_timeouts(policy: str, given: Mapping[str, Any]) -> dict[str, Any]:
-    """Return all shortened timeouts of a policy, for the mode that the settings `given` select."""
-    if policy == "mysql":
-        return SHORT_FOR_MYSQL.get(str(given.get("replication", "async")), {})
-    return SHORT.get(policy, {})
+def default_short_timeouts(policy: type[Replica] | str, given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return all shortened timeouts of a policy, for the mode that the settings `given` select.
+
+    `policy` is the policy's class or its registered name.
+    """
+    profile = registered_profile(policy) if isinstance(policy, str) else profile_of(policy)
+    return dict(guarantees_of(profile).short_timeouts_for(given))
 
 
-def short_timeout_settings(policy: str, given: Mapping[str, Any]) -> dict[str, Any]:
+def short_timeout_settings(policy: type[Replica] | str, given: Mapping[str, Any]) -> dict[str, Any]:
     """Return a policy's shortened timeouts, except for the settings in `given`."""
     user_names = {name.removesuffix("_us") for name in given}
     short = default_short_timeouts(policy, given)

@@ -12,10 +12,10 @@ import pytest
 from support.policy_rules import always_available, one_order, replicas_agree
 from support.raft_invariants import figure_3
 
-from capray.guarantees.documented import RUNGS
 from capray.policies import POLICIES, load
 from capray.replica.testing import withstands
 from capray.simulation.trial import Trial
+from capray.studies.ladder.configurations import RUNGS
 
 SCHEDULES = 400 if os.environ.get("CAPRAY_FULL") else 3
 RUNG = {rung.name: rung for rung in RUNGS}

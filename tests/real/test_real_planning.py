@@ -8,8 +8,10 @@ from support.command_line import call
 from support.doc_pages import ROOT
 
 from capray.errors import InputError
+from capray.policies.etcd.integration.real_server import Etcd
+from capray.policies.rdbms.integration.real_server import Postgres
 from capray.real import requirements
-from capray.real.databases import DATABASES, Etcd, Postgres, find_database
+from capray.real.database_lookup import find_database, registered_databases
 from capray.real.engine import split_into_batches
 from capray.real.plan import needs_relay, require_supported, simulate_first_leader
 from capray.scenario.scenario import from_dict
@@ -60,7 +62,9 @@ def test_only_latency_and_packet_loss_need_the_relay(fields, expected):
     assert needs_relay(etcd(**fields)) is expected
 
 
-@pytest.mark.parametrize("database", DATABASES, ids=lambda database: database.policy)
+@pytest.mark.parametrize(
+    "database", registered_databases().values(), ids=lambda database: database.policy
+)
 def test_the_supported_settings_exist_and_the_manual_lists_them(database):
     scenario = from_dict({"policy": database.policy})
     assert require_supported(scenario) is database
@@ -144,7 +148,8 @@ def test_a_server_does_not_inherit_the_location_of_the_users_own_data(monkeypatc
 
 def test_a_custom_database_replaces_a_built_in_one_and_must_be_complete(tmp_path, monkeypatch):
     (tmp_path / "forks.py").write_text(
-        "from capray.real import Database\nfrom capray.real.databases import Redis\n"
+        "from capray.real import Database\n"
+        "from capray.policies.redis.integration.real_server import Redis\n"
         "class Valkey(Redis):\n    programs = ('valkey-server',)\n"
         "class Draft(Database):\n    name = 'draft'\n"
     )

@@ -16,10 +16,11 @@ import msgspec
 import pytest
 from support.setting_witnesses import Baseline, Raw, resolve_with_notes, with_changes
 
-from capray.clients import LIBRARIES, default_library, load_library
+from capray.clients import all_libraries, default_library, load_library
 from capray.policies import POLICIES, load
+from capray.policies.profiles import NO_PROFILE, profile_of
 from capray.scenario.parse_settings import fields_of
-from capray.scenario.unused_settings import LIBRARY_RULES, POLICY_RULES, WORKLOAD_RULES
+from capray.scenario.unused_settings import WORKLOAD_RULES, library_rules, policy_rules
 from capray.scenario.workload import Workload
 
 WITNESSES: dict[str, Raw] = tomllib.loads(
@@ -59,7 +60,7 @@ def variable_fields(struct: type[msgspec.Struct]) -> Iterator[str]:
 def test_every_setting_has_a_witness() -> None:
     structs = {
         **{("settings", name): load(name).Settings for name in POLICIES},
-        **{("clients", name): load_library(name).Settings for name in LIBRARIES},
+        **{("clients", name): load_library(name).Settings for name in all_libraries()},
         ("workload", ""): Workload,
     }
     settings = {(*owner, name) for owner in structs for name in variable_fields(structs[owner])}
@@ -68,8 +69,8 @@ def test_every_setting_has_a_witness() -> None:
 
 def test_every_setting_that_a_note_can_name_has_a_witness_for_the_note() -> None:
     rules = {
-        **{("settings", name): own for name, own in POLICY_RULES.items()},
-        **{("clients", name): own for name, own in LIBRARY_RULES.items()},
+        **{("settings", name): policy_rules(profile_of(name)) for name in POLICIES},
+        **{("clients", name): library_rules(name, NO_PROFILE) for name in all_libraries()},
         ("workload", ""): WORKLOAD_RULES,
     }
     named = {

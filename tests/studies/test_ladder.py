@@ -10,12 +10,12 @@ from support.operations import operation
 from capray.checkers.weak.causal import check_pram
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
-from capray.guarantees.documented import RUNGS
 from capray.guarantees.trial_levels import LEVELS, check_trial_levels
 from capray.record.record import Record, Version
 from capray.studies.framework.study import draw
 from capray.studies.ladder import study as ladder_study
 from capray.studies.ladder import verdict_table as ladder
+from capray.studies.ladder.configurations import RUNGS
 from capray.studies.ladder.faults_and_explanations import FAULTS, WHY
 from capray.studies.ladder.study import cell_label
 from capray.studies.ladder.verdict_table import build_ladder_cells

@@ -17,7 +17,7 @@ import typer
 import capray
 import capray.replica
 import capray.replica.testing
-from capray.clients import LIBRARIES, OWN, load_library
+from capray.clients import all_libraries, default_library, load_library
 from capray.commands.cli import app
 from capray.commands.policies import format_default, meaning, settings_table
 from capray.policies import POLICIES, load
@@ -214,7 +214,7 @@ def describe_settings(owner) -> str:
 
 def policy_page(name: str) -> str:
     policy = load(name)
-    library = OWN.get(name, "balancer")
+    library = default_library(name)
     return f"""# The policy `{name}`
 
 {to_markdown(sys.modules[policy.__module__].__doc__, "## {}")}
@@ -241,7 +241,7 @@ contacts and when it retries. A `[[clients]]` table in a [scenario](../scenarios
 library with `library` and configures it with `settings`.
 """
     ]
-    for name in LIBRARIES:
+    for name in all_libraries():
         library = load_library(name)
         description = to_markdown(sys.modules[library.__module__].__doc__)
         parts.append(f"## {name}\n\n{description}\n{describe_settings(library)}")

@@ -14,3 +14,25 @@ MOVED = {
     "capray.clients.kafka": "capray.policies.kafka.integration.client",
     "capray.clients.mongodb": "capray.policies.mongodb.integration.client",
 }
+_PROFILE_TABLES = ("capray._compat.legacy_profile_tables",)
+GIVEN_AWAY = {
+    "capray.choose.setting_advice_and_safety": _PROFILE_TABLES,
+    "capray.choose.transaction_comparison_metrics": _PROFILE_TABLES,
+    "capray.clients": ("capray._compat.legacy_client_tables",),
+    "capray.guarantees.documented": ("capray._compat.legacy_documented_claims",),
+    "capray.play.films.select_compared_policies": _PROFILE_TABLES,
+    "capray.play.prose.transaction_outcomes": _PROFILE_TABLES,
+    "capray.report.configuration_styles": _PROFILE_TABLES,
+    "capray.report.prose.policy_explanations": ("capray.replica.partition_facts", *_PROFILE_TABLES),
+    "capray.scenario.unused_settings": (
+        "capray.scenario.setting_rules",
+        "capray._compat.legacy_setting_rules",
+    ),
+    "capray.searching.short_timeouts": ("capray._compat.legacy_claim_tables",),
+}
+VALUES = {
+    "capray.report.prose.policy_explanations": {"MINUTE_US": 60_000_000},
+    "capray.scenario.transaction_clients": {
+        "STORES": "a policy that supports transactions: rdbms, postgres, patroni or mysql"
+    },
+}

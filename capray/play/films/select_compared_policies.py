@@ -18,6 +18,7 @@ from capray.errors import invalid_value, show_us
 from capray.play.films.side_by_side_state import Stage, Store
 from capray.play.site.incidents import incidents
 from capray.policies import load
+from capray.policies.profiles import profile_of
 from capray.scenario.parse_settings import fields_of
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.stories.story import apply_variant, story_from_dict, variants_of
@@ -26,17 +27,6 @@ from capray.scenario.transaction_clients import PREFIX, application_settings_by_
 from capray.scenario.workload import Workload
 from capray.theme import database_name, policy_name
 
-# How each policy resolves conflicting writes from two sides of a network partition: the newer write
-# wins, or the primary's write wins. The other policies merge the writes or never accept both.
-DECIDES = {
-    "cassandra": "newer",
-    "crdt": "newer",
-    "dynamo": "newer",
-    "mysql": "primary",
-    "patroni": "primary",
-    "postgres": "primary",
-    "redis": "primary",
-}
 LESSON_NODES = 3
 MOST_NODES = 30  # More nodes do not fit in the player's ring layout.
 
@@ -199,7 +189,7 @@ def _build_store(name: str, plain: dict[str, Any]) -> Store:
         title=policy_name(name, story.nodes, plain=True),
         about=settings,
         story=story,
-        decides=DECIDES.get(plain.get("policy", "zookeeper"), ""),
+        decides=profile_of(name).conflict_winner,
     )
 
 

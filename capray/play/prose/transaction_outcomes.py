@@ -7,6 +7,7 @@ the transaction was involved in. The terminal, the story tables and the player s
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import cache
 from typing import Any, NamedTuple
 
 from capray.measures.applications import bank_anomalies
@@ -15,6 +16,7 @@ from capray.measures.inputs.transaction_ledger import (
     has_written,
     transaction_attempts,
 )
+from capray.policies.profiles import all_profiles
 from capray.record.record import Operation, Record
 from capray.theme import format_duration, percent
 
@@ -22,7 +24,7 @@ from capray.theme import format_duration, percent
 OK, WRONG, REFUSED, SILENT = "ok", "stale", "refused", "silent"
 LONG_US = 500_000  # A shorter wait for a row lock is not mentioned.
 DONE = {"pay": ("paid", "not enough"), "leave": ("left", "stays"), "count": ("counted", "")}
-ERRORS = {  # SQLSTATE -> (outcome, explanation)
+OUTCOME_OF_SQLSTATE = {  # SQLSTATE -> (outcome, explanation)
     "40001": ("try again", "another has changed what it went by"),
     "40P01": ("try again", "two waited for each other's rows"),
     "55P03": ("try again", "its row stayed locked"),
@@ -32,11 +34,6 @@ ERRORS = {  # SQLSTATE -> (outcome, explanation)
     "25006": ("refused", "a standby takes no writes"),
     "0A000": ("refused", "a standby cannot be serializable"),
 }
-MYSQL_ERRORS = {  # MySQL's error number -> the SQLSTATE with the same meaning
-    "1213": "40P01", "1205": "55P03", "1317": "57014",
-    "4031": "25P03", "1062": "23505", "1290": "25006",
-}  # fmt: skip
-ERRORS |= {number: ERRORS[state] for number, state in MYSQL_ERRORS.items()}
 HARMED = {  # anomaly -> (suffix of the outcome, explanation)
     bank_anomalies.LOST: (", but lost", "the server that leads in the end lacks it"),
     bank_anomalies.TWICE: (" twice", "the try before was done too"),
@@ -92,10 +89,9 @@ def _client_outcome(attempt: Operation, kept: set[int]) -> TransactionOutcome:
         return TransactionOutcome(
             "no answer", SILENT, "it was done" if attempt.value["id"] in kept else "not done"
         )
-    if known := ERRORS.get(error.partition(" ")[0]):
-        return TransactionOutcome(
-            known[0], OK if error.startswith(("23505", "1062")) else REFUSED, known[1]
-        )
+    state = _sql_state(error.partition(" ")[0])
+    if known := OUTCOME_OF_SQLSTATE.get(state):
+        return TransactionOutcome(known[0], OK if state == "23505" else REFUSED, known[1])
     return (
         TransactionOutcome("no answer", SILENT, waited)
         if error == "timeout"
@@ -135,3 +131,10 @@ def summarize_transactions(measurement: Mapping[str, Any]) -> list[str]:
         clauses.append(f"{unknown:,} got no answer to COMMIT")
     level = str(measurement["isolation"]).replace("-", " ")
     return [f"{'; '.join(clauses)}. Isolation that held: {level}."]
+
+
+@cache
+def _sql_state(code: str) -> str:
+    """Return the SQLSTATE that a database's own error number stands for, or else `code` itself."""
+    tables = (profile.sql_states for profile in all_profiles().values())
+    return next((table[code] for table in tables if code in table), code)

@@ -1,6 +1,6 @@
 """The faults of the ladder study, and the explanation that its report gives for each configuration.
 
-The configurations and their claims are in `capray.guarantees.documented`.
+The configurations and their claims come from `configurations.py`.
 
 The workload runs for 23 s. Most faults begin after 7 s and last for up to 8 s. There are only two
 keys, and the link latency is high and variable compared with the spacing of the requests, so that
@@ -12,7 +12,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.guarantees.documented import RUNGS, FaultColumn
+from capray.guarantees.documented import FaultColumn
+from capray.studies.ladder.configurations import RUNGS
 
 SECOND = 1_000_000
 AT_US, FOR_US, LOAD_US = 7 * SECOND, 8 * SECOND, 23 * SECOND

@@ -34,13 +34,14 @@ from capray.checkers.linearizability import evidence
 from capray.checkers.linearizability.check import check_linearizable
 from capray.checkers.specs.builtin import model_named
 from capray.errors import InputError
-from capray.guarantees.documented import RUNGS, FaultColumn, LadderConfig
+from capray.guarantees.documented import FaultColumn, LadderConfig
 from capray.guarantees.trial_levels import BUDGET, CHAIN, LEVELS, has_merge_versions
 from capray.report.figures.interactive.style import INK, LineStyle, apply_common_layout
 from capray.studies.framework.drawing import make_scatter
 from capray.studies.framework.measured_vs_published import Answer, group_by, render_html_table
 from capray.studies.framework.page import Page, Part
 from capray.studies.framework.study import Study, select_names
+from capray.studies.ladder.configurations import RUNGS
 from capray.studies.ladder.faults_and_explanations import (
     AT_US,
     CI_FAULTS,

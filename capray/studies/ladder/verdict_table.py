@@ -12,7 +12,7 @@ from itertools import product
 from typing import Any, NamedTuple
 
 from capray.checkers.verdict import Evidence
-from capray.guarantees.documented import RUNGS, Claim, FaultColumn, LadderConfig
+from capray.guarantees.documented import Claim, FaultColumn, LadderConfig
 from capray.guarantees.trial_levels import (
     BESIDE,
     CHAIN,
@@ -26,6 +26,7 @@ from capray.measures.measure import measure
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import Answer, group_by
+from capray.studies.ladder.configurations import RUNGS
 from capray.studies.ladder.faults_and_explanations import FAULTS
 from capray.sweep.stats import mean_of, round_significant, wilson_interval
 

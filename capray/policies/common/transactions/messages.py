@@ -39,6 +39,8 @@ MYSQL_IDLE = "4031 the client was disconnected by the server because of inactivi
 ENDS_SESSION = (IDLE, READ_ONLY, MYSQL_IDLE, MYSQL_READ_ONLY)
 NEEDS_ROLLBACK = (MYSQL_LOCK_TIMEOUT, MYSQL_INTERRUPTED, MYSQL_DUPLICATE)
 DUPLICATES = (DUPLICATE, MYSQL_DUPLICATE)
+# The errors of a server that did not execute a query because the server is a standby or is down.
+NOT_DONE = ("cannot execute in a read-only transaction", "connection refused", MYSQL_READ_ONLY)
 
 # A read or write as it appears in a history: ["r", row, value, version] or ["w", row, value,
 # version, replaced version]. A version is the number of the transaction that wrote it, or None for

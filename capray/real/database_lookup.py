@@ -1,7 +1,8 @@
-"""The databases that run as real servers, with one module for each.
+"""Find the class that runs the real servers of a policy.
 
-Start reading with `postgres.py`, which is the shortest. Each module imports its client library only
-when it connects, so that a scenario can be checked on a machine without that library.
+The class is `DATABASE` in the part `real_server` of the policy's database. Each such part imports its
+client library only when it connects, so that a scenario can be checked on a machine without that
+library.
 """
 
 from __future__ import annotations
@@ -10,14 +11,15 @@ from collections.abc import Sequence
 from inspect import isabstract
 
 from capray.errors import invalid_value
-from capray.policies.etcd.integration.real_server import Etcd
-from capray.policies.rdbms.integration.real_server import Postgres
-from capray.policies.redis.integration.real_server import Redis
-from capray.policies.zookeeper.integration.real_server import ZooKeeper
+from capray.policies.profiles import all_profiles, declared_profile
 from capray.real.database import Database
 from capray.replica.user_modules import MAIN, import_user_module
 
-DATABASES: tuple[type[Database], ...] = (Redis, Etcd, ZooKeeper, Postgres)
+
+def registered_databases() -> dict[str, type[Database]]:
+    """Return the class of each database that has real servers, by the name of its policy."""
+    parts = {name: profile.part("real_server") for name, profile in all_profiles().items()}
+    return {name: part.DATABASE for name, part in parts.items() if part is not None}
 
 
 def find_database(policy: str, custom: Sequence[str] = ()) -> type[Database]:
@@ -25,11 +27,17 @@ def find_database(policy: str, custom: Sequence[str] = ()) -> type[Database]:
 
     `custom` names the user's own classes as `module:Class`. They replace the built-in classes.
     """
-    by_policy = {database.policy: database for database in (*DATABASES, *map(load_custom, custom))}
-    if policy not in by_policy:
-        accepts = f"one of {', '.join(by_policy)} with --engine real, unless --database adds it"
+    by_policy = {database.policy: database for database in map(load_custom, custom)}
+    if policy in by_policy:
+        return by_policy[policy]
+    part = declared_profile(policy).part("real_server")
+    if part is None:
+        known = ", ".join(registered_databases() | by_policy)
+        adds = "--database or the policy's database_profile" if ":" in policy else "--database"
+        accepts = f"one of {known} with --engine real, unless {adds} adds it"
         raise invalid_value("policy", policy, accepts)
-    return by_policy[policy]
+    database: type[Database] = part.DATABASE
+    return database
 
 
 def load_custom(name: str) -> type[Database]:

@@ -1,0 +1,15 @@
+"""The tables of documented guarantees that releases had, built from the databases' profiles."""
+
+from __future__ import annotations
+
+from capray.policies.crdt.integration.guarantees import TAKES_AWAY
+from capray.policies.profiles import profile_of
+from capray.studies.ladder.configurations import COMPARED_POLICIES, RUNGS
+
+__all__ = ["RUNGS", "SOURCES", "TAKES_AWAY"]
+
+SOURCES: dict[str, str] = {
+    key: text
+    for policy in COMPARED_POLICIES
+    for key, text in vars(profile_of(policy).part("guarantees"))["SOURCES"].items()
+}
