@@ -1,7 +1,7 @@
 """The colours, marks, words and display names that the figures, pages and messages share.
 
-This module reads them from theme.toml, and formats percentages, durations and the dots that stand
-for requests. It draws nothing itself.
+This module reads them from theme.toml and from the databases' profiles, and formats percentages,
+durations and the dots that stand for requests. It draws nothing itself.
 
 >>> LIGHT["answered"], terminal_symbol("stale"), terminal_symbol("stale", ascii=True)
 ('#0b5c9c', '◐', '!')
@@ -41,8 +41,6 @@ class Theme(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     people: Mapping[str, PersonColours]
     lines: Mapping[str, str]
     words: Mapping[str, str]
-    names: Mapping[str, str]
-    plain_names: Mapping[str, str] = {}
 
 
 _UNIT = re.compile(r"(\d) (m?s|min)\b")

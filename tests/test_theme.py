@@ -63,8 +63,7 @@ def test_a_configuration_is_named_after_the_settings_that_an_operator_types(poli
     assert theme.database_name(policy, settings, 8) == name
 
 
-def test_every_display_name_also_exists_in_plain_words():
-    assert theme.LOOK.names.keys() <= theme.LOOK.plain_names.keys()
+def test_a_configuration_also_has_a_name_in_plain_words():
     assert (
         theme.database_name("kafka", {"acks": "1"}, 3, plain=True) == "Kafka, the leader confirms"
     )

@@ -419,7 +419,7 @@ MOVED = {
     "capray.studies.plain_tables": "capray.plain_tables",
     "capray.studies.postgres_failover.measured": "capray.studies.postgres_failover.real_data",
     "capray.studies.real_servers": "capray.studies.real_server_validation",
-    "capray.studies.settings": "capray.scenario.policy_presets",
+    "capray.studies.settings": "capray.studies.policy_presets",
     "capray.studies.speed.baselines": "capray.benchmarks.simpy_ray_baselines",
     "capray.studies.speed.bench": "capray.benchmarks.bench",
     "capray.studies.speed.checking": "capray.benchmarks.checkers",
@@ -509,7 +509,7 @@ SPLIT: dict[str, tuple[str, ...]] = {
     "capray.reporting": (),
     "capray.real.databases": (
         "capray.real.database_lookup",
-        "capray._compat.legacy_real_databases",
+        "capray._compat.database_tables.real_databases",
     ),
     "capray.simulation.lanes": ("capray.simulation.net.transport", "capray.simulation.net.lane"),
     "capray.studies.elections": (

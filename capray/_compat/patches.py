@@ -79,7 +79,15 @@ def restore_duration_section(module: ModuleType) -> None:
     module.SweepOverview.longer = longer
 
 
+def restore_display_name_tables(module: ModuleType) -> None:
+    """Give `Theme` the tables `names` and `plain_names`, which are now part of the profiles."""
+    tables = "capray._compat.database_tables.display_names"
+    module.Theme.names = property(lambda _: import_module(tables).NAMES)
+    module.Theme.plain_names = property(lambda _: import_module(tables).PLAIN_NAMES)
+
+
 PATCHES = {
+    "capray.theme": restore_display_name_tables,
     "capray.report.pages.first_screen": restore_duration_section,
     "capray.measures.definition": accept_both_definition_orders,
     "capray.report.figures.interactive.sweep_figures": draw_removed_figures_on_demand,

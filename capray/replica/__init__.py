@@ -4,6 +4,7 @@ A policy is a subclass of `Replica`, with its own `Message` and `Settings` class
 `replica.py`. `capray.replica.testing` has tools for testing a policy.
 """
 
+from capray.replica.invariant import Invariant as Invariant
 from capray.replica.membership import Change as Change
 from capray.replica.messages import ACK as ACK
 from capray.replica.messages import CONTROL as CONTROL

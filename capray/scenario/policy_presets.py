@@ -1,37 +1,4 @@
-"""Named database configurations that several studies share."""
+"""The named configurations of the studies, which are now in `studies/policy_presets.py`."""
 
-from __future__ import annotations
-
-from typing import Any
-
-Settings = dict[str, Any]
-ONE: Settings = {"read_consistency": "ONE", "write_consistency": "ONE"}
-QUORUM: Settings = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
-SERIAL: Settings = {"read_consistency": "SERIAL", "write_consistency": "SERIAL"}
-ETCD_3_5: Settings = {"version": "3.5"}
-ETCD_SERIALIZABLE: Settings = {**ETCD_3_5, "read_consistency": "serializable"}
-ETCD_LEASE_READS: Settings = {**ETCD_3_5, "read_only_option": "lease"}
-SENTINEL: Settings = {"down_after": "2s", "failover_timeout": "10s"}
-# For a PostgreSQL standby.
-PROMOTED: Settings = {"promotion": "automatic", "failover_timeout": "4s"}
-SYNCHRONOUS: Settings = {"synchronous": True, "after_promotion": "alone"}  # Like pg_auto_failover.
-# The policy and the settings for each name that the studies' tables show.
-STORES: dict[str, tuple[str, Settings]] = {
-    "one server": ("rdbms", {}),
-    "zookeeper": ("zookeeper", {}),
-    "zookeeper sync": ("zookeeper", {"read_mode": "sync"}),
-    "etcd": ("etcd", ETCD_3_5),
-    "etcd serializable": ("etcd", ETCD_SERIALIZABLE),
-    "etcd lease reads": ("etcd", ETCD_LEASE_READS),
-    "cassandra ONE": ("cassandra", {}),
-    "cassandra QUORUM": ("cassandra", QUORUM),
-    "cassandra SERIAL": ("cassandra", SERIAL),
-    "dynamo, merging": ("dynamo", {}),
-    "dynamo, last write wins": ("dynamo", {"client": "last-write-wins"}),
-    "redis": ("redis", SENTINEL),
-    "postgres, asynchronous standby": ("postgres", {"standby": 3, **PROMOTED}),
-    "postgres, synchronous standby": ("postgres", {"standby": 3, **SYNCHRONOUS, **PROMOTED}),
-    "crdt": ("crdt", {}),
-    "abd": ("abd", {}),
-    "write-all": ("write-all", {}),
-}
+ONE = {"read_consistency": "ONE", "write_consistency": "ONE"}
+QUORUM = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}

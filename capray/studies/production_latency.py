@@ -16,8 +16,8 @@ from argparse import ArgumentParser, Namespace
 from typing import Any
 
 from capray.scenario.links import LINKS
-from capray.scenario.policy_presets import ONE, QUORUM
 from capray.studies.framework.study import Study
+from capray.studies.policy_presets import ONE, QUORUM
 from capray.sweep.grid import Grid, Sweep, Variant
 
 STORES: tuple[tuple[str, str, dict[str, Any], str], ...] = (

@@ -75,7 +75,6 @@ from capray.report.figures.interactive.style import (
 )
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.partition_shapes import SHAPES, parse_groups
-from capray.scenario.policy_presets import ONE
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import simulate
 from capray.studies.framework.drawing import make_panels, make_scatter
@@ -87,6 +86,7 @@ from capray.studies.framework.measured_vs_published import (
 )
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.policy_presets import ONE
 from capray.studies.real_servers_data import Spread, measured_servers, repeat_measurement
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row

@@ -176,7 +176,8 @@ def describe_object(name: str, value) -> str:
         function = getattr(member, "__func__", member)
         is_property = isinstance(member, property)
         is_documented = (is_property or inspect.isfunction(function)) and function.__doc__
-        if is_documented and not member_name.startswith("_"):
+        is_internal = member_name.startswith("_") or member_name in getattr(value, "_INTERNAL", ())
+        if is_documented and not is_internal:
             signature = "" if is_property else format_signature(member_name, function) + "\n"
             heading = f"### {value.__name__}.{member_name}\n\n"
             parts.append(heading + signature + to_markdown(function.__doc__))

@@ -20,7 +20,7 @@ MAY_IMPORT = {
     "engines": "errors record scenario simulation",
     "checkers": "errors record",
     "measures": "errors record checkers",
-    "guarantees": "plain_tables record replica policies scenario checkers measures",
+    "guarantees": "plain_tables record replica policies scenario simulation checkers measures",
     "real": "errors atomic_write record replica policies scenario simulation engines measures",
     "sweep": "errors text_files atomic_write record replica scenario simulation engines measures real",
     "report": "errors text_files atomic_write theme record replica policies checkers measures sweep",

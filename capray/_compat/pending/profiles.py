@@ -1,6 +1,7 @@
 """The old names of what has moved into the folders of the databases."""
 
 MOVED = {
+    "capray._compat.legacy_claim_tables": "capray._compat.database_tables.claims",
     "capray.policies.kafka.metadata_log": "capray.policies.kafka.metadata",
     "capray.real.databases.postgres": "capray.policies.rdbms.integration.real_server",
     "capray.clients.zookeeper": "capray.policies.zookeeper.integration.client",
@@ -14,21 +15,21 @@ MOVED = {
     "capray.clients.kafka": "capray.policies.kafka.integration.client",
     "capray.clients.mongodb": "capray.policies.mongodb.integration.client",
 }
-_PROFILE_TABLES = ("capray._compat.legacy_profile_tables",)
+_PROFILE_TABLES = ("capray._compat.database_tables.profiles",)
 GIVEN_AWAY = {
     "capray.choose.setting_advice_and_safety": _PROFILE_TABLES,
     "capray.choose.transaction_comparison_metrics": _PROFILE_TABLES,
-    "capray.clients": ("capray._compat.legacy_client_tables",),
-    "capray.guarantees.documented": ("capray._compat.legacy_documented_claims",),
+    "capray.clients": ("capray._compat.database_tables.clients",),
+    "capray.guarantees.documented": ("capray._compat.database_tables.documented_claims",),
     "capray.play.films.select_compared_policies": _PROFILE_TABLES,
     "capray.play.prose.transaction_outcomes": _PROFILE_TABLES,
     "capray.report.configuration_styles": _PROFILE_TABLES,
     "capray.report.prose.policy_explanations": ("capray.replica.partition_facts", *_PROFILE_TABLES),
     "capray.scenario.unused_settings": (
         "capray.scenario.setting_rules",
-        "capray._compat.legacy_setting_rules",
+        "capray._compat.database_tables.setting_rules",
     ),
-    "capray.searching.short_timeouts": ("capray._compat.legacy_claim_tables",),
+    "capray.searching.short_timeouts": ("capray._compat.database_tables.claims",),
 }
 VALUES = {
     "capray.report.prose.policy_explanations": {"MINUTE_US": 60_000_000},

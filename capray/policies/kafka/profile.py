@@ -43,3 +43,8 @@ class Profile(DatabaseProfile):
 
     def partition_timeout(self, settings: Any) -> PartitionTimeout | None:
         return PartitionTimeout("session timeout", settings.broker_session_timeout_us)
+
+    def explain_cluster_size(self, settings: Any, nodes: int) -> str:
+        # From this size on, a minority can hold every replica of a topic partition.
+        replicas = settings.default_replication_factor
+        return f"only {replicas} replicas" if 1 < replicas <= (nodes - 1) // 2 else ""

@@ -29,13 +29,13 @@ from typing import Any, NamedTuple
 
 from capray.measures.measure import measure
 from capray.record.record import Operation, Record
-from capray.scenario.policy_presets import STORES
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import (
     Answer,
     answer_from_summary,
     clamp_summary_interval,
 )
+from capray.studies.policy_presets import STORES
 from capray.sweep.stats import Summary, summarize
 
 Row = dict[str, Any]

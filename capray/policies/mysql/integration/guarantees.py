@@ -10,6 +10,7 @@ from capray.guarantees.database_guarantees import (
     STRICTEST,
     DatabaseGuarantees,
     PromiseEntry,
+    may_lose_writes,
 )
 from capray.guarantees.documented import Claim, LadderConfig
 from capray.policies.mysql.group import GroupMember
@@ -66,6 +67,14 @@ class Guarantees(DatabaseGuarantees):
     documented = DOCUMENTED
 
     def for_settings(self, closest: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
+        """Return the promises of the replication mode, weakened if commits are synced lazily."""
+        entry = self._for_replication(settings)
+        if settings.syncs_each_commit:
+            return entry
+        unsynced = may_lose_writes("MySQL 8.4 manual, sync_binlog")
+        return entry._replace(claims={**entry.claims, "crash": unsynced, "power": unsynced})
+
+    def _for_replication(self, settings: Any) -> PromiseEntry:
         """Return MySQL's promises (manual 8.4, 19.4.10 and 20.5.3).
 
         A group can lose its majority for good, and replicas can stop reconnecting, so convergence is

@@ -35,9 +35,13 @@ class Guarantees(DatabaseGuarantees):
         if settings.synchronous_mode and settings.synchronous_commit in ("on", "remote_apply"):
             failed = failed._replace(loses=False)
         healthy = may_lose_writes("reads at a standby") if settings.standby_reads else STRICTEST
+        claims = {"": failed, "healthy": healthy}
+        if not settings.fsync:
+            unsynced = may_lose_writes("PostgreSQL 15 manual, fsync")
+            claims |= {"crash": unsynced, "power": unsynced}
         return PromiseEntry(
             "patroni",
-            {"": failed, "healthy": healthy},
+            claims,
             agrees=settings.use_pg_rewind,
             from_us=2 * settings.loop_wait_us + SETTLE_US,
         )

@@ -74,16 +74,12 @@ class Guarantees(DatabaseGuarantees):
     }
 
     def for_settings(self, closest: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
-        """Adjust PostgreSQL's guarantees for synchronous_commit (manual 15, sections 20.5.1 and
-        30.4).
-        """
-        loses, commit = (
-            may_lose_writes("PostgreSQL 15 manual, synchronous_commit"),
-            settings.synchronous_commit,
-        )
+        """Adjust the guarantees for synchronous_commit and fsync (manual 15, 20.5.1 and 30.4)."""
+        commit = settings.synchronous_commit
+        loses = may_lose_writes("PostgreSQL 15 manual, synchronous_commit and fsync")
         claims = dict(closest.claims)
         if commit in ("off", "local", "remote_write") and claims[""].level == "none":
             claims[""] = loses
-        if commit == "off":
+        if commit == "off" or not settings.fsync:
             claims |= {"crash": loses, "power": loses}
         return closest._replace(claims=claims)

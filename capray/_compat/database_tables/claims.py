@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from capray._compat.legacy_documented_claims import RUNGS, SOURCES
+from capray._compat.database_tables.documented_claims import RUNGS, SOURCES
 from capray.guarantees.database_guarantees import (
     MENDED,
     STRICTEST,
