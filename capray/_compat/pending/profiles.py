@@ -25,6 +25,7 @@ GIVEN_AWAY = {
     "capray.play.prose.transaction_outcomes": _PROFILE_TABLES,
     "capray.report.configuration_styles": _PROFILE_TABLES,
     "capray.report.prose.policy_explanations": ("capray.replica.partition_facts", *_PROFILE_TABLES),
+    "capray.scenario.policy_presets": ("capray.studies.policy_presets",),
     "capray.scenario.unused_settings": (
         "capray.scenario.setting_rules",
         "capray._compat.database_tables.setting_rules",
