@@ -258,14 +258,14 @@ def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterato
     split, settings = build_split_brain_model(sweep, baseline), baseline.settings
     sides = (split.minority, split.nodes)
     as_measured = sides == (2, 5) and AS_MEASURED.items() <= settings.items()
-    times = [row["failover_write_us"] for row in trials if row["label"] == BASELINE]
-    times = [us / SECOND for us in times if us is not None]
+    every = [row["failover_write_us"] for row in trials if row["label"] == BASELINE]
+    times = [us / SECOND for us in every if us is not None]
     failover_s = sum(times) / len(times) if times else cut_s
     fails_over = failover_s < cut_s
     real = MEASURED_FAILOVER_S if as_measured and fails_over else None
     near = None if real is None else (real * 0.8, real * 1.2)
     about: dict[str, Any] = {"cut": cut, "placement": None, "min_replicas": 0, "measured": real}
-    seen = times if fails_over else []
+    seen = [us and us / SECOND for us in every] if fails_over else []
     yield answer_from("failover_s", seen, f"cut {cut}", real, near, **about)
     for candidate in others:
         split = build_split_brain_model(sweep, candidate)

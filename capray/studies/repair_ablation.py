@@ -48,6 +48,7 @@ from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
+from capray.sweep.stats import MetricSummary
 from capray.theme import LINES
 
 PARTS = ("hints", "read repair", "anti-entropy")
@@ -148,20 +149,22 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
                 row for row in rows if (row["label"], row["duration"]) == (configuration.label, cut)
             ]
             answers += [
-                answer_from(
-                    measure,
-                    [value_of(row, measure) for row in trials],
-                    f"{configuration.label}, partition {cut}",
-                    scale=scale,
-                    label=configuration.label,
-                    cut=cut,
-                    window=configuration.about.get("window"),
-                    trials=len(trials),
-                )
+                _answer(measure, scale, trials, configuration, cut)
                 for measure, scale in MEASURES
                 if trials
             ]
     return answers
+
+
+def _answer(measure: str, scale: float, trials: list[Row], of: Variant, cut: str) -> Answer:
+    values = [value_of(row, measure) for row in trials]
+    about: dict[str, Any] = {"label": of.label, "cut": cut, "window": of.about.get("window")}
+    place = f"{of.label}, partition {cut}"
+    answer = answer_from(measure, values, place, scale=scale, **about, trials=len(trials))
+    if measure == "convergence_s" and (never := values.count(None)):
+        counts = MetricSummary(None, None, None, len(trials) - never, never, 0)
+        return replace(answer, left_out=counts.note("convergence_us"))
+    return answer
 
 
 def value_of(row: Row, measure: str) -> Any:

@@ -207,9 +207,10 @@ def test_sweep_prints_a_line_a_point_and_then_the_digest_and_goes_on_by_itself(
         for name, value in points[0].items()
         if name not in ("label", "policy", "shape", "nodes", "duration")
     }
-    assert all(set(value) == {"mean", "low", "high", "trials"} for value in measures.values())
+    assert all(set(value) >= {"mean", "low", "high", "trials"} for value in measures.values())
     # no cut, no heal: null, never 0
-    assert measures["convergence_us"] == {"mean": None, "low": None, "high": None, "trials": 0}
+    nothing = {"mean": None, "low": None, "high": None, "trials": 0}
+    assert measures["convergence_us"] == {**nothing, "censored": 0, "omitted": 2}
     whole = (tiny / "out/trials.jsonl").read_bytes()
     (tiny / "out/trials.jsonl").write_bytes(whole[: len(whole) // 2])
     again = call(

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from capray.sweep.stats import Summary, summarize
+from capray.sweep.stats import MetricSummary, Summary, summarize
 from capray.text_files import format_csv
 
 T = TypeVar("T")
@@ -38,6 +38,8 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
             undecided.
         place: The configuration and fault under which the metric was measured.
         about: Further fields, which `capray experiment --json` prints and `answer[name]` returns.
+        left_out: A phrase that says how many trials had no value and are therefore not part of
+            `simulated`, such as "2 of 8 trials had no value". It is empty if every trial counts.
 
     >>> found = Answer(measure="failover_s", simulated=6.9, published=6.7, about={"cut": "10s"})
     >>> found["cut"], list(found.as_json())[:3]
@@ -52,6 +54,7 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
     within: bool | None = None
     place: str = ""
     about: dict[str, Any] = {}
+    left_out: str = ""
 
     def __getitem__(self, name: str) -> Any:
         """Return the field called `name`, or else the entry of `about` with that name."""
@@ -61,7 +64,17 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
         """Return this study result as `--json` prints it, with the given columns or all fields."""
         wanted = [name for name in columns if name in FIRST or name in self.about]
         place = ["place"] if self.place else []
-        return {name: self[name] for name in wanted or (*FIRST, *place, *self.about)}
+        fields = {name: self[name] for name in wanted or (*FIRST, *place, *self.about)}
+        return {**fields, "left_out": self.left_out} if self.left_out else fields
+
+    def with_left_out(self, text: str) -> str:
+        """Return a formatted value of this answer, followed by the trials that it leaves out."""
+        return f"{text} ({self.left_out})" if self.left_out else text
+
+
+def describe_missing_values(measured: int, missing: int) -> str:
+    """Return the text for `Answer.left_out`, given the numbers of trials with and without a value."""
+    return MetricSummary(None, None, None, measured, 0, missing).note("")
 
 
 def answer_from_summary(
@@ -82,6 +95,7 @@ def answer_from_summary(
         within=within,
         place=place,
         about={**about, "trials": about.get("trials", found.trials)},
+        left_out=describe_missing_values(found.trials, found.nulls),
     )
 
 
@@ -96,7 +110,8 @@ def answer_from(
 ) -> Answer:
     """Build a study's result for one metric (an `Answer`) from one value per trial.
 
-    A value of None means that the trial measured nothing.
+    A value of None means that the trial measured nothing. Such trials are not part of the mean, and
+    the answer's field `left_out` counts them.
 
     The returned `Answer` holds the mean of the values and its 95% confidence interval, which is
     clipped at 0. The simulation counts as agreeing with the published value if the mean lies in the
@@ -179,7 +194,9 @@ def print_answers(answers: Sequence[Answer], columns: Sequence[str], as_json: bo
         simulated = f"{format_answer_value(answer.simulated)} [{format_answer_interval(answer)}]".removesuffix(
             " []"
         )
-        line = f"{answer.place:{place_width}}  {answer.measure:20} {simulated}"
+        line = (
+            f"{answer.place:{place_width}}  {answer.measure:20} {answer.with_left_out(simulated)}"
+        )
         if answer.published is not None:
             verdict = {
                 True: "matches published",
@@ -195,8 +212,9 @@ def print_answers(answers: Sequence[Answer], columns: Sequence[str], as_json: bo
 
 def as_csv(answers: Sequence[Answer]) -> str:
     """Return the answers as CSV, with one row per answer."""
-    rows = [(answer.place, *(answer[name] for name in FIRST)) for answer in answers]
-    return format_csv([("where", *FIRST), *rows])
+    columns = (*FIRST, "left_out") if any(answer.left_out for answer in answers) else FIRST
+    rows = [(answer.place, *(answer[name] for name in columns)) for answer in answers]
+    return format_csv([("where", *columns), *rows])
 
 
 def answers_table(answers: Sequence[Answer]) -> str:
@@ -210,7 +228,7 @@ def answers_table(answers: Sequence[Answer]) -> str:
         (
             answer.place,
             answer.measure.replace("_", " "),
-            format_answer_value(answer.simulated),
+            answer.with_left_out(format_answer_value(answer.simulated)),
             format_answer_interval(answer),
             "" if answer.published is None else format_answer_value(answer.published),
             {True: "yes", False: "NO", None: ""}[answer.within],

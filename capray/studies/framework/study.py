@@ -223,7 +223,7 @@ def build_mismatch_section(
         ends = (round(x, decimals) if isinstance(x, float) else x for x in both)
         values = (
             format_answer_value(answer.published),
-            " to ".join(dict.fromkeys(map(format_answer_value, ends))),
+            answer.with_left_out(" to ".join(dict.fromkeys(map(format_answer_value, ends)))),
         )
         rows.append((place(answer), measures[answer.measure], *values, answer["why"] or ""))
     heads = ("configuration", "metric", real, "simulated range", "explanation")

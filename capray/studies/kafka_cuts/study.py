@@ -207,7 +207,7 @@ def _answer(measure: str, real: RealMeasurement, rows: list[Row]) -> Answer:
     within = bool(values) and low - slack <= published <= high + slack
     why = None if within else WHY.get(real.event)
     about = {"event": real.event, "setting": real.setting, "least": least, "most": most}
-    summary = clamp_summary_interval(summarize(values))
+    summary = clamp_summary_interval(summarize([row.get(measure) for row in rows]))
     trials = len(rows)
     return answer_from_summary(
         measure, summary, real.name, published, within, **about, trials=trials, why=why

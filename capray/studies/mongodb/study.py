@@ -17,7 +17,6 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from html import escape
 from itertools import pairwise
-from statistics import fmean
 from typing import Any, NamedTuple
 
 from capray.errors import invalid_value
@@ -38,7 +37,7 @@ from capray.studies.mongodb.real_data import FAULTS, MEASURES, REAL, SOURCES, WH
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.sweep.run import build_default_row
-from capray.sweep.stats import summarize
+from capray.sweep.stats import summarize, summarize_metric
 from capray.theme import format_duration, percent
 
 SECOND = 1_000_000
@@ -211,9 +210,8 @@ def _beside(real: RealMeasurement, measure: str, rows: list[Row]) -> Answer:
     within = bool(values) and min(values) - exact <= published <= max(values) + exact
     why = None if within else WHY.get(f"{real.source} {real.fault}")
     about: dict[str, Any] = {"source": real.source, "least": least, "most": most, "why": why}
-    return answer_from_summary(
-        measure, clamp_summary_interval(summarize(values)), real.name, published, within, **about
-    )
+    summary = clamp_summary_interval(summarize([row[measure] for row in rows]))
+    return answer_from_summary(measure, summary, real.name, published, within, **about)
 
 
 # ---- The report ----------------------------------------------------------------------------------
@@ -225,7 +223,14 @@ def format_min_max(values: Sequence[float], shown: Any = "{:.3g}".format) -> str
 def format_simulated_range(answer: Answer) -> str:
     """Format the range of an answer's simulated trials, or `not observed` if none has a value."""
     ends = [round(answer[end], 1) for end in ("least", "most") if answer[end] is not None]
-    return format_min_max(ends) if ends else "not observed"
+    return answer.with_left_out(format_min_max(ends)) if ends else "not observed"
+
+
+def _format_mean_share(trials: Sequence[Row], column: str) -> str:
+    summary = summarize_metric(trials, column)
+    if summary.mean is None:
+        return "not observed"
+    return f"{percent(summary.mean)} ({summary.note(column)})".removesuffix(" ()")
 
 
 def tabulate_concerns(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence[str]]]:
@@ -236,7 +241,7 @@ def tabulate_concerns(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence
     lines: list[Sequence[str]] = []
     for choice in CHOICES:
         if trials := groups.get(choice.name):
-            shares = (percent(fmean(row[name] or 0 for row in trials)) for name in SHARES)
+            shares = (_format_mean_share(trials, name) for name in SHARES)
             lost = format_min_max([row["lost_writes"] for row in trials], "{:,}".format)
             linearizable = sum(row["linearizable"] == "valid" for row in trials)
             linearizable_text = f"{linearizable} of {len(trials)} trials"

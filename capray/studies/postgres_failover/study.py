@@ -240,7 +240,7 @@ def _answer(measure: str, rows: list[Row], real: RealMeasurement | None) -> Answ
     one.
     """
     values = [float(row[measure]) for row in rows if row[measure] is not None]
-    summary = clamp_summary_interval(summarize(values))
+    summary = clamp_summary_interval(summarize([row[measure] for row in rows]))
     least, most = min(values, default=None), max(values, default=None)
     published = within = why = None
     if real is not None:  # Compare to a tenth of a second, the measurements' precision.

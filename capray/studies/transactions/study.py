@@ -90,7 +90,8 @@ def _answer(label: str, measure: str, real: str, trials: list[float | None]) -> 
     why = None if within else WHY.get((label, measure))
     about = {"setting": label, "least": least, "most": most, "trials": len(trials), "why": why}
     published = real if real == NEVER else float(real)
-    return answer_from_summary(measure, summarize(values), label, published, within, **about)
+    summary = summarize(values)._replace(nulls=len(trials) - len(values))
+    return answer_from_summary(measure, summary, label, published, within, **about)
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
