@@ -16,6 +16,7 @@ from capray.commands.support.options import command_line
 from capray.errors import warn_input
 
 if TYPE_CHECKING:
+    from capray.commands.support.sweep_axes import SweepAxes
     from capray.sweep.grid import Sweep
 
 
@@ -44,12 +45,17 @@ def sweep(
     config: options.Config = [],
     database: options.Databases = [],
     server_path: options.ServerPath = [],
+    policy: options.SweepPolicies = [],
+    durations: options.SweepDurations = [],
+    nodes: options.SweepNodes = [],
 ) -> None:
     """Run a sweep, and write its results and an HTML report with plots.
 
-    Without a file, this command runs the built-in partition sweep. An interrupted sweep resumes when
-    you run the same command again.
+    Without a file, this command runs the built-in partition sweep. To choose the axes yourself, run
+    for example `capray sweep --policy etcd,zookeeper --durations 5s,10s --nodes 3,5`. An interrupted
+    sweep resumes when you run the same command again.
     """
+    from capray.commands.support.sweep_axes import parse_sweep_axes
     from capray.commands.support.sweep_options import (
         engine_config_from_options,
         resolve_name_and_directory,
@@ -58,13 +64,16 @@ def sweep(
     from capray.sweep.axes import parse_over
     from capray.sweep.grid import apply_until_interval, extend_sweep
 
-    wanted = _load_sweep(spec, config, scale, seeds)
+    axes = parse_sweep_axes(policy, durations, nodes)
+    wanted = _load_sweep(spec, config, scale, seeds, axes)
     of_actors = nodes_per_actor, fleets, placement, on_actors, ray_calls
     where = engine_config_from_options(
         engine, address, in_flight, *of_actors, dashboard, database, server_path
     )
     wanted = extend_sweep(wanted, measure, parse_over(grid))
-    plain = seeds is None and until_interval is None and not (measure or grid or config)
+    plain = (
+        seeds is None and until_interval is None and not (measure or grid or config or any(axes))
+    )
     wanted, directory = resolve_name_and_directory(
         apply_until_interval(wanted, until_interval, max_seeds), plain, out
     )
@@ -73,20 +82,25 @@ def sweep(
     sweep_and_report(wanted, directory, where, json_, command_line(), open_, fresh, all_)
 
 
-def _load_sweep(spec: Path | None, config: list[Path], scale: str, seeds: int | None) -> Sweep:
+def _load_sweep(
+    spec: Path | None, config: list[Path], scale: str, seeds: int | None, axes: SweepAxes
+) -> Sweep:
     """Return the sweep of a specification file and of `--config`, or else the built-in sweep."""
+    from capray.commands.support.sweep_axes import keep_policies, replace_axes, sweep_over_axes
     from capray.commands.support.trial_options import drop_unset_options
     from capray.scenario.toml_format import read_toml
     from capray.studies.partition_sweep import build_partition_sweep
     from capray.sweep.grid import sweep_from_dict
 
     if spec is None and not config:
-        return build_partition_sweep(scale, seeds)
+        built_in = build_partition_sweep(scale, seeds)
+        return sweep_over_axes(built_in, axes, seeds) if any(axes) else built_in
     if scale != "default":
         warn_input(f"--scale {scale} has no effect, because it applies only to the built-in sweep")
-    raw = read_toml(spec) if spec else {}
+    raw = replace_axes(read_toml(spec) if spec else {}, axes)
     if config:
         from capray.commands.support.config_options import sweep_from_config
 
         raw = sweep_from_config(config, raw)
-    return sweep_from_dict(raw | drop_unset_options(seeds=seeds), (spec or config[0]).stem)
+    wanted = sweep_from_dict(raw | drop_unset_options(seeds=seeds), (spec or config[0]).stem)
+    return keep_policies(wanted, axes.policies)

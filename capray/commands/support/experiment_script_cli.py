@@ -32,7 +32,10 @@ from capray.sweep.results import LazyRows
 SCALES = ("ci", "default", "full")
 CHOICES = {"engine": ENGINES, "scale": SCALES}
 # These options of `capray sweep` are not offered by the scripts.
-OF_A_FILE = ("spec", "grid", "measure", "open_", "all_", "config", "database", "server_path")
+OF_A_FILE = (
+    *("spec", "grid", "measure", "open_", "all_", "config", "database", "server_path"),
+    *("policy", "durations", "nodes"),
+)
 PLACE = EngineConfig.__struct_fields__
 # These options control the engine, scale and output. Any other option changes the experiment.
 MEANS = {*PLACE, "scale", "out", "fresh", "json"}

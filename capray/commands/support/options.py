@@ -186,6 +186,27 @@ SweepFile = Annotated[
     Path | None,
     Argument(help="A sweep specification in TOML. The default is the built-in partition sweep."),
 ]
+SweepPolicies = Annotated[
+    list[str],
+    Option(
+        "--policy",
+        help="Sweep only these policies. Without a file, a policy runs as it is configured in the "
+        "built-in sweep, or else with its default settings.",
+        metavar="NAME,...",
+    ),
+]
+SweepDurations = Annotated[
+    list[str],
+    Option(
+        "--durations",
+        help="The partition durations to sweep, such as 5s,10s.",
+        metavar="DURATION,...",
+    ),
+]
+SweepNodes = Annotated[
+    list[str],
+    Option("--nodes", help="The cluster sizes to sweep, such as 3,5.", metavar="N,..."),
+]
 SweepOut = Annotated[
     Path | None,
     Option(

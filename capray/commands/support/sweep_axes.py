@@ -1,0 +1,128 @@
+"""The options `--policy`, `--durations` and `--nodes` of `capray sweep`.
+
+Without a file, these options define a sweep with the workload of the built-in sweep. With a file,
+they replace the file's durations and cluster sizes, and select among its configurations.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from capray.errors import duration_us, invalid_value
+from capray.policies import load
+from capray.scenario.faults import FIELD_DURATIONS
+from capray.scenario.scenario import MAX_NODES
+from capray.sweep.grid import Grid, Sweep, Variant, points
+from capray.theme import policy_name
+
+NODES = 5
+SEEDS = 3
+# The durations if only policies are given. If cluster sizes are given, the last one is used alone.
+DURATIONS = ("2s", "5s", "10s", "20s", "30s", "40s", "60s")
+
+
+class SweepAxes(NamedTuple):
+    """The values of the three options. An option that was not given has no values."""
+
+    policies: tuple[str, ...]
+    durations: tuple[str, ...]
+    nodes: tuple[int, ...]
+
+
+def parse_sweep_axes(
+    policies: Sequence[str], durations: Sequence[str], nodes: Sequence[str]
+) -> SweepAxes:
+    """Parse the options, each of which can be repeated and can list values with commas.
+
+    Repeated values count once. Raises InputError for an invalid value.
+    """
+    lengths = {
+        text if text in FIELD_DURATIONS else duration_us(text, "durations"): text
+        for text in _split(durations)
+    }
+    for size in _split(nodes):
+        if not (size.isdecimal() and len(size) < 10 and 1 <= int(size) <= MAX_NODES):
+            raise invalid_value("nodes", size, f"whole numbers from 1 to {MAX_NODES}, as in 3,5")
+    names = dict.fromkeys(_split(policies))
+    for name in names:
+        load(name)
+    return SweepAxes((*names,), (*lengths.values(),), (*dict.fromkeys(map(int, _split(nodes))),))
+
+
+def _split(texts: Sequence[str]) -> list[str]:
+    return [item.strip() for text in texts for item in text.split(",")]
+
+
+def sweep_over_axes(built_in: Sweep, axes: SweepAxes, seeds: int | None) -> Sweep:
+    """Return a sweep of every combination of the axes, modelled on the built-in sweep."""
+    runs = points(built_in)
+    # Some configurations make sense at one size only, so those that run at several are preferred.
+    general = [
+        variant
+        for variant in built_in.variants
+        if len({point.nodes for point in runs if point.variant.label == variant.label}) > 1
+    ]
+    chosen = {
+        variant.label: variant
+        for policy in axes.policies
+        for variant in _configurations_of(policy, general, built_in.variants)
+    }
+    durations = axes.durations or (DURATIONS[-1:] if axes.nodes else DURATIONS)
+    base = next(point.base for point in runs if point.nodes == NODES)
+    return replace(
+        built_in,
+        name="sweep",
+        variants=tuple(chosen.values() or general),
+        grids=(Grid(nodes=axes.nodes or (NODES,), durations=durations, base=base),),
+        seeds=SEEDS if seeds is None else seeds,
+        until=None,
+    )
+
+
+def _configurations_of(
+    policy: str, general: Sequence[Variant], every: Sequence[Variant]
+) -> list[Variant]:
+    """Return the built-in sweep's configurations of a policy, or else one with default settings."""
+    model = load(policy)
+    shape = "leader-minority" if model.has_leader else "majority"
+    plain = Variant(label=policy, policy=policy, shape=shape, name=policy_name(policy, NODES))
+    preferred, others = (
+        [it for it in some if load(it.policy) is model] for some in (general, every)
+    )
+    return preferred or others[:1] or [plain]
+
+
+def replace_axes(raw: dict[str, Any], axes: SweepAxes) -> dict[str, Any]:
+    """Return the data of a sweep file in which every grid has the given durations and sizes."""
+    given = {"durations": axes.durations, "nodes": axes.nodes}
+    fields = {name: list(values) for name, values in given.items() if values}
+    grids = raw.get("grids", [{"durations": [*DURATIONS[-1:]]}])
+    if not (fields and isinstance(grids, list) and all(isinstance(grid, dict) for grid in grids)):
+        return raw  # The sweep's own validation reports malformed grids.
+    return {**raw, "grids": [grid | fields for grid in grids]}
+
+
+def keep_policies(sweep: Sweep, policies: Sequence[str]) -> Sweep:
+    """Return the sweep with only the configurations of `policies`, if any are given.
+
+    Raises InputError if the sweep has no configuration of a policy.
+    """
+    if not policies:
+        return sweep
+    models = {load(variant.policy): variant.policy for variant in sweep.variants}
+    for policy in policies:
+        if load(policy) not in models:
+            raise invalid_value(
+                "policy", policy, "a policy of this sweep: " + ", ".join(models.values())
+            )
+    variants = tuple(it for it in sweep.variants if load(it.policy) in map(load, policies))
+    labels = [variant.label for variant in variants]
+    grids = tuple(
+        replace(grid, labels=kept)
+        for grid in sweep.grids
+        if (kept := tuple(label for label in grid.labels if label in labels)) or not grid.labels
+    )
+    return replace(sweep, variants=variants, grids=grids)
