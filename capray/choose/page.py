@@ -17,7 +17,7 @@ from capray.choose.comparison_metrics import (
     Row,
     is_single_partition,
 )
-from capray.choose.recommended_settings import ConfigSnippet, Recommendation
+from capray.choose.recommended_settings import ConfigSnippet, Recommendation, SettingRow
 from capray.choose.trials import CandidateTrials
 from capray.errors import show_us
 from capray.play.site.story_page import static_page
@@ -60,7 +60,7 @@ def choice_page(answer: Recommendation, whole: Recommendation, trials: Candidate
     heads = [whole.named, *(" ".join(head).strip() for head in whole.heads), "no better than"]
     rows = [
         [
-            _with_small_line(line.name, "1 trial" if line.runs == 1 else f"{line.runs} trials"),
+            _with_small_line(line.name, _describe_trials(line)),
             *map(_with_small_line, line.cells, line.ranges),
             escape(line.than),
         ]
@@ -85,6 +85,11 @@ def choice_page(answer: Recommendation, whole: Recommendation, trials: Candidate
         ),
     )
     return static_page("Recommended configuration", body, STYLE)
+
+
+def _describe_trials(line: SettingRow) -> str:
+    count = "1 trial" if line.runs == 1 else f"{line.runs} trials"
+    return f"{count}. {line.left_out}" if line.left_out else count
 
 
 def _render_snippet(snippet: ConfigSnippet) -> str:

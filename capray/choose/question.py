@@ -60,6 +60,7 @@ class TuningQuestion(NamedTuple):
         seed: The first seed.
         beside: The same question for each further cluster file.
         file: The name of this cluster's file, if it has one.
+        config: The `ClusterConfig` that was read from the files of `--config`, or None.
     """
 
     stores: tuple[str, ...]
@@ -71,6 +72,7 @@ class TuningQuestion(NamedTuple):
     seed: int = 0
     beside: tuple[TuningQuestion, ...] = ()
     file: str = ""
+    config: Any = None
 
 
 class Candidate(NamedTuple):

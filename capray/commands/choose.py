@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from capray.choose.question import TuningQuestion
     from capray.choose.recommended_settings import Recommendation, SettingRow
     from capray.choose.trials import CandidateTrials
+    from capray.configs.cluster import ClusterConfig
     from capray.engines.engine import Engine, EngineConfig
 
 WIDTH = 78
@@ -87,17 +88,21 @@ def choose(
     all_: All = False,
     json_: options.Json = False,
     config: options.Config = [],  # noqa: B006
+    accept_unmodelled: options.AcceptUnmodelled = [],  # noqa: B006
 ) -> None:
     """Compare configurations of a database under faults, recommend one, and show the trade-offs."""
+    from capray.commands.support.trial_options import require_parent_option
     from capray.engines.engine import EngineConfig
 
+    given = {"accept-unmodelled": " ".join(accept_unmodelled) or None}
+    require_parent_option("--config FILE", config or None, **given)
     if out is not None and out.exists() and not out.is_dir():
         raise invalid_value("out", str(out), "a folder")
     where = EngineConfig(engine=engine, address=address)
     where.validate()
     cluster = {"nodes": nodes, "link": link, "disk": disk, "rate": rate}
     own = {"fear": fear, "require": require, "move": move}
-    question = question_of(asked, cluster, set_, own, seed, config)
+    question = question_of(asked, cluster, set_, own, seed, config, accept_unmodelled)
     run_and_print_choice(question, where, out, all_, json_)
 
 
@@ -112,6 +117,7 @@ def run_and_print_choice(
     from capray.choose.question import fill_question_defaults
     from capray.choose.ranking import Findings
     from capray.choose.recommended_settings import build_recommendation
+    from capray.configs.tuning import relative_to_current, with_pasteable_lines
     from capray.engines.engine import Engine
 
     question, jitter = fill_question_defaults(question), ""
@@ -127,12 +133,12 @@ def run_and_print_choice(
         for also in (False, True)
     )
     if _has_config(question):
-        from capray.configs.tuning import relative_to_current
-
         answer, whole = (
             relative_to_current(recommendation, whole, question, trials.settings)
             for recommendation in (answer, whole)
         )
+    else:
+        answer, whole = (with_pasteable_lines(each, question) for each in (answer, whole))
     page = None if out is None else _write_page(answer, whole, trials, out)
     if as_json:
         _print_json(whole, trials)
@@ -148,6 +154,7 @@ def question_of(
     own: dict[str, list[str]],
     seed: int,
     config_files: Sequence[Path] = (),
+    accepted: Sequence[str] = (),
 ) -> TuningQuestion:
     """Build the tuning question from the command line of `capray choose`.
 
@@ -158,7 +165,7 @@ def question_of(
     if config_files and max(len(files), len(stores)) > 1:
         raise invalid_value("config", " ".join(asked), "at most one policy and one scenario file")
     first, *beside = (
-        _question(stores, file, cluster, settings, own, seed, config_files)
+        _question(stores, file, cluster, settings, own, seed, config_files, accepted)
         for file in files or [""]
     )
     for other in beside:
@@ -180,13 +187,15 @@ def _question(
     own: dict[str, list[str]],
     seed: int,
     config_files: Sequence[Path] = (),
+    accepted: Sequence[str] = (),
 ) -> TuningQuestion:
     """Build the tuning question for one cluster. `file` is empty if only options describe it."""
     from capray.choose.constraints import parse_constraint
     from capray.choose.named_fault_templates import parse_fault_profile
     from capray.choose.question import TuningQuestion, parse_settings_to_vary
     from capray.commands.support.trial_options import parse_settings
-    from capray.configs.set_options import translate_set_options
+    from capray.configs.requirements import accept_unmodelled_keys
+    from capray.configs.set_options import translate_moves, translate_set_options
     from capray.configs.tuning import start_from_config
     from capray.scenario.toml_format import read_toml
     from capray.scenario.transaction_clients import apply_setting_overrides
@@ -207,13 +216,16 @@ def _question(
     ]
     if "rate" in overrides:
         raw["workload"] = {**raw.get("workload", {}), "rate": overrides.pop("rate")}
+    config, moves = None, parse_settings_to_vary(choices["move"])
     if config_files:
-        raw = _under_config(config_files, raw | overrides, stores, settings, choices["move"])
+        raw |= overrides
+        raw, config = _under_config(config_files, raw, stores, settings, choices["move"])
+        config = accept_unmodelled_keys(config, accepted)
         typed += [word for path in config_files for word in ("--config", str(path))]
         typed += [word for policy in stores for word in ("--policy", policy)]
     policies = tuple(stores) or (raw["policy"],)
     for policy in policies:
-        settings = translate_set_options(policy, settings)
+        settings, moves = translate_set_options(policy, settings), translate_moves(policy, moves)
     pairs = parse_settings(list(settings))
     typed += [word for name, value in pairs.items() for word in ("--set", f"{name}={value}")]
     question = TuningQuestion(
@@ -221,10 +233,11 @@ def _question(
         raw=apply_setting_overrides({**raw, **overrides}, pairs),
         fears=tuple(map(parse_fault_profile, choices["fear"])),
         wishes=tuple(map(parse_constraint, choices["require"])),
-        moves=parse_settings_to_vary(choices["move"]),
+        moves=moves,
         typed=tuple(typed),
         seed=seed,
         file=file,
+        config=config,
     )
     return start_from_config(question, pairs) if config_files else question
 
@@ -235,8 +248,11 @@ def _under_config(
     stores: Sequence[str],
     settings: Sequence[str],
     moves: Sequence[str],
-) -> dict[str, Any]:
-    """Return the scenario `raw` with the files of `--config` underneath, and print the notes."""
+) -> tuple[dict[str, Any], ClusterConfig]:
+    """Return the scenario `raw` with the files of `--config` underneath, and the files' cluster.
+
+    The notes on the files are printed.
+    """
     from capray.commands.support import config_options
 
     raw = raw | {"policy": stores[0]} if stores else raw
@@ -245,7 +261,7 @@ def _under_config(
         if move.startswith("nodes="):
             config_options.require_any_size(config, "move", move)
     config_options.note_config(config)
-    return config.scenario(**{name: raw[name] for name in raw if name != "settings"})
+    return config.scenario(**{name: raw[name] for name in raw if name != "settings"}), config
 
 
 def _has_config(question: TuningQuestion) -> bool:
@@ -378,6 +394,7 @@ def _table(answer: Recommendation) -> list[Text]:
         out.append(row(line.name, line.cells))
         out += [row("  95% CI", line.ranges, faint)] if every else []
         out += _text(f"  {_describe_cost(line)}", faint) if line.than or line.gives_up else []
+        out += _text(f"  {line.left_out}") if line.left_out else []
         out.append(Text(f"  {line.command}", faint))
     return out
 

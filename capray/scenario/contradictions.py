@@ -14,6 +14,7 @@ from capray.errors import show_us
 from capray.scenario.fault_kinds import KINDS
 from capray.scenario.faults import Fault
 from capray.scenario.links import Link
+from capray.scenario.subclass_notes import describe_uninherited_client
 from capray.scenario.transaction_clients import unused_transaction_settings
 from capray.scenario.unused_settings import describe_unused_settings
 from capray.scenario.workload import Workload
@@ -42,6 +43,7 @@ def find_contradictions(scenario: Scenario) -> Iterator[str]:
         )
     yield from _idle_in_tables(scenario)
     yield from describe_unused_settings(scenario)
+    yield from describe_uninherited_client(scenario)
     yield from _written_twice(scenario)
     yield from settings.input_notes()
     yield from settings.cluster_notes(scenario.nodes)

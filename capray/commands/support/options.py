@@ -164,6 +164,14 @@ RunRequire = Annotated[
         metavar="CONDITION",
     ),
 ]
+AcceptUnmodelled = Annotated[
+    list[str],
+    Option(
+        help="A key in the files of --config that can cause lost writes but is not modelled. "
+        "--require passes only if you accept each such key. Repeatable.",
+        metavar="KEY",
+    ),
+]
 Fear = Annotated[
     list[str],
     Option(

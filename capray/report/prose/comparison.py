@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from capray.errors import duration_us, show_us
 from capray.measures.measure import DEFINITIONS
+from capray.policies.profiles import registered_profile
 from capray.report.plot_series import DEFAULT_DEADLINE_US, Row
 from capray.report.summary_by_database import (
     PartitionSummary,
@@ -21,7 +22,7 @@ from capray.report.summary_by_database import (
 from capray.sweep.compare import Line, Place, describe_left_out, is_undecided
 from capray.sweep.grid import variant_display_names
 from capray.sweep.stats import describe_censoring
-from capray.theme import LOOK, format_duration, join_names, percent
+from capray.theme import format_duration, join_names, percent
 
 Both = tuple[Sequence[Row], Sequence[Row]]  # the rows of the first result, and of the second
 MINUS, DASH = "\u2212", "\u2013"
@@ -190,7 +191,9 @@ def name_compared_results(
     specs = [manifest.get("spec") or {} for manifest in manifests]
     own: list[Sequence[Any]] = [spec.get("variants") or [spec.get("scenario")] for spec in specs]
     if all(len(variants) == 1 and variants[0] for variants in own):
-        first, second = (LOOK.names.get(variants[0].get("policy", ""), "") for variants in own)
+        first, second = (
+            registered_profile(variants[0].get("policy", "")).title for variants in own
+        )
         if first and second and first != second and "{" not in first + second:
             return first, second
         ours, theirs = ({**variants[0].get("settings", {})} for variants in own)
@@ -235,7 +238,7 @@ def _describe_scope(rows: Both, place: Place, table: Sequence[Line], here: Seque
     } - {None}
     subject = ""  # Two different databases are already named by the summary.
     if len({line["label"] for line in table}) == 1 and len(policies) < 2:
-        subject = f"{LOOK.names.get(str(next(iter(policies), '')), label)} on "
+        subject = f"{registered_profile(str(next(iter(policies), ''))).title or label} on "
     has_length = duration[:1].isdigit() and duration != "0s"
     length = format_duration(duration_us(duration)) if has_length else ""
     partition = f" with a partition of {length}" if length else ""
