@@ -7,35 +7,10 @@ from typing import Any
 
 import msgspec
 
-from capray.configs.entries import Entry, Section, last_value
+from capray.configs.entries import Entry, Section, last_entry
+from capray.configs.entries import Place as Place  # noqa: PLC0414
 
 ASSUMED_NODES = 3
-
-
-class Place(msgspec.Struct, frozen=True):
-    """Where a key stands in a file that was read, or where a missing key would go.
-
-    Attributes:
-        file: The name of the file, without its directory.
-        form: How the file holds the key. `lines` is the product's own syntax in a file of its own,
-            `mapping` is `key: value` in YAML, `text` and `list` are lines of the product's syntax
-            in a YAML string or list, `env` and `flags` are a container's variables and command, and
-            `running` is the output of a running server.
-        path: The YAML keys from the root of the document to the parent of the key, with list
-            indexes as digits. In an option file, the path is the option group.
-        key: The key as the file spells it. In a place for any key of the form `env`, it is the
-            prefix of the variables.
-        resource: The kind of the Kubernetes resource, if the document is one.
-        values: The YAML to write for each of capray's values, if the key does not take the
-            product's own spelling.
-    """
-
-    file: str
-    form: str
-    path: tuple[str, ...] = ()
-    key: str = ""
-    resource: str = ""
-    values: dict[str, str] = {}
 
 
 class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
@@ -54,8 +29,7 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
             effect in capray's model.
         unreadable: The configuration keys that the model needs but whose values are placeholders or
             are invalid.
-        ignored: The names of the remaining configuration keys, except names that might reveal a
-            secret.
+        ignored: The remaining configuration keys that are known keys of the product.
         notes: The assumptions that capray made when it read the configuration files, as sentences.
         places: For each setting that the files give, the place of the value that applies.
         homes: Where a key that the files lack would go, by the name of its setting or else by the
@@ -67,6 +41,8 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
         fixed: The settings that this kind of cluster cannot change.
         external_nodes: The nodes that stand for a service outside the cluster, such as the
             Kubernetes API.
+        unlisted: The number of other keys. They are not named, because a name that is not a known
+            key might be part of a secret.
 
     >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
     >>> simulate(config.scenario(duration="1s"), seed=1).nodes
@@ -88,6 +64,7 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
     nearest: str = ""
     fixed: list[str] = []
     external_nodes: list[int] = []
+    unlisted: int = 0
 
     def scenario(self, **fields: Any) -> dict[str, Any]:
         """Return a scenario for this cluster, as plain data that `simulate` takes.
@@ -101,18 +78,23 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
         """
         overrides = fields.get("settings", {})
         settings = {**self.settings, **overrides} if isinstance(overrides, dict) else overrides
+        if fields.get("nodes") == self.nodes - len(self.external_nodes):
+            fields["nodes"] = self.nodes  # The caller has counted only the cluster's own nodes.
         return {"policy": self.policy, "nodes": self.nodes, **fields, "settings": settings}
 
 
 @dataclass
 class Draft:
-    """A cluster while it is being read. The functions in `topology.py` complete it.
+    """A cluster while it is being read. The database's `ConfigFormat` completes it.
 
     Attributes:
         sections: The sections that belong to the product.
         others: The sections of other products, such as the etcd beside Patroni.
         nodes: The number of nodes. It is 0 until the user or `set_nodes` has given it.
         overridden: The names of the settings that the user gives outside the files.
+        unread: The names of files that configure the servers but were not read.
+
+    The other attributes become those of `ClusterConfig`.
     """
 
     sections: list[Section]
@@ -126,6 +108,13 @@ class Draft:
     ignored: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     consulted: set[str] = field(default_factory=set)  # These keys are not reported as ignored.
+    unread: list[str] = field(default_factory=list)
+    places: dict[str, Place] = field(default_factory=dict)
+    unsafe: list[str] = field(default_factory=list)
+    deciding: list[str] = field(default_factory=list)
+    nearest: str = ""
+    fixed: list[str] = field(default_factory=list)
+    external_nodes: list[int] = field(default_factory=list)
 
     @property
     def entries(self) -> list[Entry]:
@@ -137,12 +126,47 @@ class Draft:
         """For each server that a container or a chart starts, the section that starts it."""
         return [section for section in self.sections for _ in range(section.nodes)]
 
-    def value(self, *keys: str, section: Section | None = None) -> str:
-        """Return the last non-empty value of any of `keys`, in one section or in all, or else
-        "".
-        """
+    def entry(self, *keys: str, section: Section | None = None) -> Entry | None:
+        """Return the last entry with a value for any of `keys`, in one section or in all."""
         self.consulted.update(keys)
-        return last_value(section.entries if section else self.entries, *keys)
+        return last_entry(section.entries if section else self.entries, *keys)
+
+    def value(self, *keys: str, section: Section | None = None) -> str:
+        """Return the value of the entry that the method `entry` finds, or else ""."""
+        entry = self.entry(*keys, section=section)
+        return entry.value if entry else ""
+
+    def has_kind(self, *kinds: str) -> bool:
+        """Return whether some section comes from one of these kinds of deployment."""
+        return any(section.kind in kinds for section in self.sections)
+
+    def apply(self, setting: str, value: Any, entry: Entry, name: str) -> None:
+        """Give a setting the value that was derived from an entry, whose key is shown as `name`."""
+        self.settings[setting], self.used[setting] = value, f"{entry.file}: {name}"
+        if entry.place:
+            self.places[setting] = entry.place
+
+    def unset(self, setting: str) -> None:
+        """Remove a setting that the files give but that has no effect."""
+        for table in (self.settings, self.used, self.places):
+            table.pop(setting, None)
+
+    def report(self, key: str, is_unsafe: bool = True) -> None:
+        """List a key as not modelled. It is unsafe if it can change whether writes are lost."""
+        self.not_modelled.append(key)
+        if is_unsafe:
+            self.unsafe.append(key)
+
+    def decide(self, clause: str, note: str = "") -> None:
+        """Record an assumption that decides the result, as a clause and in a longer note."""
+        self.deciding.append(clause)
+        self.notes.append(note or f"It is assumed that {clause}.")
+
+    def add_external_node(self) -> int:
+        """Add a node for a service outside the cluster, and return the node's number."""
+        self.external_nodes.append(self.nodes)
+        self.nodes += 1
+        return self.nodes - 1
 
     def has_image(self, *words: str) -> bool:
         """Return whether the name of some server's image contains all of `words`."""
@@ -170,9 +194,10 @@ class Draft:
         apply.
         """
         if not self.nodes and not count:
-            self.notes.append(
+            self.decide(
+                f"the cluster has {ASSUMED_NODES} nodes",
                 f"The files do not give the number of nodes, so {ASSUMED_NODES} are assumed. "
-                "Use --nodes to change that."
+                "Use --nodes to change that.",
             )
         elif self.nodes and count and self.nodes != count:
             self.notes.append(

@@ -3,21 +3,45 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import NamedTuple
 
+import msgspec
+
 UNRESOLVED = "$UNRESOLVED"  # This replaces a template expression such as `{{ ttl }}`.
-# The prefixes that container images put before a key to form an environment variable.
-_PREFIX = re.compile(
-    r"(?i)(?:REDIS_SENTINEL|KAFKA|ZOOKEEPER|ZOO|ETCD|CASSANDRA|REDIS|VALKEY|SENTINEL|POSTGRESQL"
-    r"|POSTGRES|PATRONI|REPMGR|MONGODB|MYSQL)(?:_CFG)?_"
-)
 _DEFAULTED = re.compile(r"\$\{\w{1,100}:?[-=]([^${}\n]{0,500})\}")
 _EXPRESSION = re.compile(r"\{\{[^{}\n]{0,500}\}\}|<%=[^<\n]{0,500}%>")
 _STATEMENT = re.compile(r"\{%[^{\n]{0,500}%\}|\{#[^{\n]{0,500}#\}|<%[^<\n]{0,500}%>")
 _ONLY_EXPRESSIONS = re.compile(rf"(?m)^[ \t]*(?:{re.escape(UNRESOLVED)}[ \t]*)+$")
 _SECRET = re.compile(r"(?i)pass|pwd|secret|token|credential|auth|cert|private|jaas|keyfile|\.key")
+
+
+class Place(msgspec.Struct, frozen=True):
+    """Where a key stands in a file that was read, or where a missing key would go.
+
+    Attributes:
+        file: The name of the file, without its directory.
+        form: How the file holds the key. `lines` is the product's own syntax in a file of its own,
+            `mapping` is `key: value` in YAML, `text` and `list` are lines of the product's syntax
+            in a YAML string or list, `env` and `flags` are a container's variables and command, and
+            `running` is the output of a running server.
+        path: The YAML keys from the root of the document to the parent of the key, with list
+            indexes as digits. In an option file, the path is the option group.
+        key: The key as the file spells it. In a place for any key of the form `env`, it is the
+            prefix of the variables.
+        resource: The kind of the Kubernetes resource, if the document is one.
+        values: The YAML to write for each of capray's values, if the key does not take the
+            product's own spelling.
+    """
+
+    file: str
+    form: str
+    path: tuple[str, ...] = ()
+    key: str = ""
+    resource: str = ""
+    values: dict[str, str] = {}
 
 
 class Entry(NamedTuple):
@@ -27,19 +51,23 @@ class Entry(NamedTuple):
         key: The key as the file spells it.
         value: The text of the value, without quotes.
         parents: The keys or the `[heading]` under which the key stands, from the outermost.
-        file: The name of the file, without its directory.
+        file: The name of the file, without its directory. For a default of an operator or a chart,
+            it says whose default the value is.
+        place: Where the key stands. A default has no place.
+        prefix: The length of a prefix of the key, such as an image puts before its variables.
     """
 
     key: str
     value: str
     parents: tuple[str, ...] = ()
     file: str = ""
+    place: Place | None = None
+    prefix: int = 0
 
     @property
     def names(self) -> tuple[str, str]:
-        """The normalized key, with and without a prefix such as `KAFKA_CFG_`."""
-        prefix = _PREFIX.match(self.key)
-        return normalize(self.key), normalize(self.key[prefix.end() if prefix else 0 :])
+        """The normalized key, with and without its prefix."""
+        return normalize(self.key), normalize(self.key[self.prefix :])
 
     @property
     def parent(self) -> str:
@@ -55,8 +83,19 @@ class Section:
         entries: The entries in the order in which they apply.
         product: The name of the policy that the entries belong to, or "" if that is unknown.
         nodes: The number of servers that the section starts. A plain file starts none.
-        role: Words that reveal the role of those servers, such as the name of the service.
+        role: Words that reveal the role of those servers, such as the name of the service. For a
+            container, the command follows after a `|`.
         image: The container image, if there is one.
+        kind: What the section comes from: `file`, `running` (the output of a server), `variables`
+            (YAML that is not the product's own), `code`, `container`, or an operator or a chart.
+        cluster: A name that tells this section's cluster from others in the same files.
+        homes: Where a missing key would go, as in `ClusterConfig.homes`.
+        hints: The lower-case name, command, variables and mounts of a container.
+        refused: The name of the product, if the section belongs to one that is not modelled.
+        unread: The names of the configuration files that the servers use but the section lacks.
+        unsafe: Keys of an operator or a chart that are not modelled and can cause lost writes.
+        deciding: Assumptions that decide the result, as in `ClusterConfig.deciding`.
+        notes: Other assumptions, as sentences.
     """
 
     entries: list[Entry] = field(default_factory=list)
@@ -64,18 +103,61 @@ class Section:
     nodes: int = 0
     role: str = ""
     image: str = ""
+    kind: str = ""
+    cluster: str = ""
+    homes: dict[str, Place] = field(default_factory=dict)
+    hints: str = ""
+    refused: str = ""
+    unread: list[str] = field(default_factory=list)
+    unsafe: list[str] = field(default_factory=list)
+    deciding: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
 
 
+@lru_cache(maxsize=4096)
 def normalize(name: str) -> str:
     """Reduce a key to lower-case letters and digits, so that `tickTime` equals `TICK_TIME`."""
     return re.sub("[^a-z0-9]", "", name.lower())
 
 
+def last_entry(entries: Iterable[Entry], *keys: str) -> Entry | None:
+    """Return the last entry that has a value and any of `keys` in any spelling."""
+    wanted = set(map(normalize, keys))
+    found = [entry for entry in entries if entry.value and wanted.intersection(entry.names)]
+    return found[-1] if found else None
+
+
 def last_value(entries: Iterable[Entry], *keys: str) -> str:
     """Return the last non-empty value of any of `keys` in any spelling, or "" if there is none."""
-    wanted = set(map(normalize, keys))
-    values = [entry.value for entry in entries if entry.value and wanted.intersection(entry.names)]
-    return values[-1] if values else ""
+    entry = last_entry(entries, *keys)
+    return entry.value if entry else ""
+
+
+def placed(entries: Iterable[Entry], place: Place) -> list[Entry]:
+    """Return the entries with a file and a place. An entry from an included file keeps its file."""
+    located = []
+    for entry in entries:
+        file = entry.file or place.file
+        is_group = place.form == "lines" and len(entry.parents) == 1
+        path = entry.parents if is_group else place.path
+        own = msgspec.structs.replace(place, file=file, path=path, key=entry.key)
+        located.append(entry._replace(file=file, place=entry.place or own))
+    return located
+
+
+def as_running(entries: Iterable[Entry]) -> list[Entry]:
+    """Return the entries as the state of a running cluster, which editing their file leaves as is."""
+    return [entry._replace(place=Place(entry.file, "running", key=entry.key)) for entry in entries]
+
+
+def defaults(owner: str, values: Mapping[str, object]) -> list[Entry]:
+    """Return entries for the values that an operator or a chart sets unless the user does."""
+    return [Entry(key, str(value), file=f"default of {owner}") for key, value in values.items()]
+
+
+def printable(name: str) -> str:
+    """Return the name of a file or a resource without characters that a terminal would obey."""
+    return "".join(character if character.isprintable() else "?" for character in name[:200])
 
 
 def apply_placeholder_defaults(text: str) -> str:

@@ -1,9 +1,9 @@
 """Convert a product's keys and values to capray's settings.
 
-The table in `capray.policies.common.render_config_files` gives the name and unit of each key, and
-the policy's `Settings` class gives the type. A converted value is a number, a boolean, a duration,
-one of the setting's own choices or a list of standbys by number, so no other text of a file can
-pass through.
+The database's table of configuration lines gives the name and unit of each key, and the policy's
+`Settings` class gives the type. A converted value is a number, a boolean, a duration, one of the
+setting's own choices or the result of the line's own `convert`, so no other text of a file can pass
+through.
 """
 
 from __future__ import annotations
@@ -14,18 +14,19 @@ from decimal import Decimal
 from functools import cache
 from typing import Annotated, Any, Literal, get_args, get_origin
 
-from capray.configs.entries import normalize
+from capray.configs.entries import Entry, normalize
 from capray.errors import UNITS_US
 from capray.policies import load
 from capray.policies.common.render_config_files import ConfigKey, config_keys
+from capray.policies.profiles import registered_profile
 from capray.scenario.parse_settings import fields_of
 
 _BOOLEANS = {
     **dict.fromkeys(("true", "yes", "on", "1"), True),
     **dict.fromkeys(("false", "no", "off", "0"), False),
 }
-_TIME_UNITS_US = {**UNITS_US, "m": UNITS_US["min"]}  # Cassandra writes minutes as `m`.
-# As in redis.conf, `m` is a million bytes and `mb` is 2^20 bytes.
+_TIME_UNITS_US = {**UNITS_US, "m": UNITS_US["min"]}
+# `m` is a million bytes and `mb` is 2^20 bytes. A format's `spell` converts other conventions.
 _BYTE_UNITS = {
     "": 1,
     "b": 1,
@@ -40,7 +41,6 @@ _BYTE_UNITS = {
     "gib": 2**30,
 }
 _QUANTITY = re.compile(r"([0-9][0-9_]{0,18}(?:\.[0-9]{1,9})?) ?([a-z]{0,3})")
-_STANDBY_NAMES = re.compile(r"(?i)(?:(first|any)? ?([0-9]{1,3}) ?\()?([^()${}]*)\)?")
 
 
 class UnreadableValue(ValueError):
@@ -61,6 +61,15 @@ def keys_by_name(policy: str) -> dict[str, list[ConfigKey]]:
             index[name] = index.setdefault(main_name, [])
         index[main_name].append(key)
     return index
+
+
+def find_keys(policy: str, name: str) -> list[ConfigKey] | None:
+    """Return the table's entries for a key in any spelling, also with the prefix of a variable."""
+    index = keys_by_name(policy)
+    if normalize(name) in index or not name.isupper():
+        return index.get(normalize(name))
+    part = registered_profile(policy).part("config_format")
+    return index.get(part.FORMAT.mark_prefix(Entry(name, "")).names[1]) if part else None
 
 
 def parse_boolean(text: str) -> bool | None:
@@ -99,8 +108,10 @@ def convert_value(policy: str, keys: Sequence[ConfigKey], text: str) -> tuple[st
             if str(choice).lower() == word.lower():
                 return key.setting, choice
         raise UnmodelledValue if re.fullmatch(r"[A-Za-z0-9][\w. -]*", word) else UnreadableValue
-    if key.setting == "synchronous_standby_names":
-        return key.setting, _number_standbys(word)
+    if key.line.convert:
+        if (converted := key.line.convert(word)) is None:
+            raise UnreadableValue
+        return key.setting, converted
     return key.setting, _parse_quantity(word, _BYTE_UNITS, "")
 
 
@@ -126,14 +137,3 @@ def _parse_quantity(text: str, units: dict[str, int], bare_unit: str) -> int:
         # A negative number switches a feature off or lifts a limit.
         raise UnmodelledValue if re.fullmatch("-[0-9]+", text) else UnreadableValue
     return round(Decimal(match[1].replace("_", "")) * units[match[2] or bare_unit])
-
-
-def _number_standbys(text: str) -> str:
-    """Replace the names in PostgreSQL's synchronous_standby_names with the nodes 1, 2 and so on."""
-    match = _STANDBY_NAMES.fullmatch(" ".join(text.split()))
-    if match is None:
-        raise UnreadableValue
-    method, count, names = match.groups()
-    numbers = ", ".join(str(number + 1) for number in range(names.count(",") + 1))
-    listed = "*" if "*" in names else numbers
-    return f"{(method or 'first').upper()} {count} ({listed})" if count else listed

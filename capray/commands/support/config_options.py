@@ -8,6 +8,7 @@ from typing import Any
 
 from capray.configs.cluster import ClusterConfig
 from capray.configs.reader import read_cluster, require_readable
+from capray.configs.requirements import describe_unsafe_keys
 from capray.errors import invalid_value, warn_input
 from capray.policies.common.render_config_files import format_value
 
@@ -22,8 +23,7 @@ def read_config_under(
     Raises InputError if the files cannot be read or a needed key has no value.
     """
     settings = raw["settings"] if isinstance(raw.get("settings"), dict) else {}
-    pairs = [f"{name}={format_value(value)}" for name, value in settings.items()]
-    config = read_cluster(files, raw.get("policy"), raw.get("nodes"), [*pairs, *set_options])
+    config = read_cluster(files, raw.get("policy"), raw.get("nodes"), set_options, settings)
     require_readable(config)
     return config
 
@@ -33,8 +33,12 @@ def note_config(config: ClusterConfig) -> None:
     used = [f"{name}={format_value(value)}" for name, value in config.settings.items()]
     cluster = f"{config.policy} with nodes={config.nodes}"
     warn_input(f"the configuration is read as {', '.join([cluster, *used])}")
+    if config.nearest:
+        warn_input(config.nearest)
     if config.not_modelled:
         warn_input(f"these keys matter but are not modelled: {', '.join(config.not_modelled)}")
+    if config.unsafe:
+        warn_input(describe_unsafe_keys(config))
     for note in config.notes:
         warn_input(note)
 
@@ -55,7 +59,9 @@ def sweep_from_config(files: Sequence[Path], raw: dict[str, Any]) -> dict[str, A
     sizes = {size for nodes in listed for size in nodes if isinstance(size, int)}
     only_size = min(sizes) if len(sizes) == 1 and len(listed) == len(grids) else None
     config = read_config_under(files, {"nodes": only_size}, [])
-    if sizes - {config.nodes}:
+    if only_size and config.external_nodes:  # The grids count only the cluster's own nodes.
+        grids = [grid | {"nodes": [config.nodes]} for grid in grids]
+    elif sizes - {config.nodes}:
         require_any_size(config, "grids.nodes", sorted(sizes))
     note_config(config)
     own = {"label": config.policy, "policy": config.policy, "shape": "isolate-leader"}

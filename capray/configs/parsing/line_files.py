@@ -1,8 +1,9 @@
 """Parse files that have one key per line.
 
-This covers Java properties, postgresql.conf, redis.conf, zoo.cfg, INI files, environment files,
-systemd units and shell scripts. Their syntaxes overlap so much that one tolerant parser reads them
-all: `key=value`, `key: value` or `key value`, with comments, quotes and continued lines.
+`parse_lines` is tolerant, because it reads a file before its product is known. It takes `key=value`,
+`key: value` or `key value`, with comments, quotes and continued lines, which also covers
+environment files, systemd units and shell scripts. A file of a product with a syntax of its own is
+then parsed again by that product's rules, for example with `parse_properties`.
 """
 
 from __future__ import annotations
@@ -11,8 +12,10 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import javaproperties
+
 from capray.configs.entries import Entry, apply_placeholder_defaults, blank_out_templates, unquote
-from capray.configs.parsing.embedded import holds_flags, parse_flags, parse_sentinel_directives
+from capray.configs.parsing.embedded import holds_flags, parse_flags
 from capray.configs.parsing.loader import Loader
 
 _PAIR = re.compile(
@@ -22,31 +25,38 @@ _PAIR = re.compile(
 _HEADING = re.compile(r"\[([\w .-]+)\]")
 _QUOTED = re.compile(r"""("[^"]*"|'[^']*')\s*(?:[#;].*)?""")
 _OPEN_QUOTE = re.compile(r"""[\w. -]+=\s*(["'])(?:(?!\1).)*""")
-_PROGRAM = re.compile(r"(?:^|[\s/=\"])(etcd|mongod|postgres|redis-server|mysqld)[\"\s,]+-")
-_INCLUDES = ("include", "include_if_exists", "include_dir")
+_COMMAND = re.compile(r"""(?:^|[\s/="])([a-z][\w-]{1,30})["\s,]+(?:\S+\s+)?(?:--[a-z]|-c )""")
 
 
 def parse_lines(text: str, loader: Loader, path: Path | None = None) -> list[Entry]:
-    """Return the entries of a text, with the entries of included files in place of each include.
-
-    `path` is the file that holds the text. Without `path`, the text is a value inside another
-    file, and its includes are not followed.
-    """
+    """Return the entries of a text. `path` is unused, because this syntax has no includes."""
     entries: list[Entry] = []
     heading: tuple[str, ...] = ()
-    for line in _logical_lines(apply_placeholder_defaults(blank_out_templates(text))):
+    for line in _logical_lines(without_templates(text)):
         loader.count_item()
         if title := _HEADING.fullmatch(line):
             heading = (title[1],)
-            continue
-        for entry in _parse_line(line):
-            if entry.key.lower() not in _INCLUDES or path is None:
-                parents = entry.parents or heading
-                entries.append(entry._replace(parents=parents, file=path.name if path else ""))
-                continue
-            for included in loader.included_files(entry.key.lower(), entry.value, path):
-                entries += parse_lines(loader.read(included), loader, included)
+        else:
+            entries += [entry._replace(parents=heading) for entry in _parse_line(line)]
     return entries
+
+
+def parse_properties(text: str, loader: Loader, path: Path | None = None) -> list[Entry]:
+    """Return the entries of a Java properties file, in which only a whole line can be a comment."""
+    entries = []
+    try:
+        for line in javaproperties.parse(without_templates(text)):
+            loader.count_item()
+            if isinstance(line, javaproperties.KeyValue):
+                entries.append(Entry(line.key, line.value.strip()))
+    except ValueError:  # The library's message quotes the text, which may hold a password.
+        raise loader.refusal("it has an invalid \\u escape") from None
+    return entries
+
+
+def without_templates(text: str) -> str:
+    """Return a text with the defaults of its placeholders, and without template expressions."""
+    return apply_placeholder_defaults(blank_out_templates(text))
 
 
 def _logical_lines(text: str) -> Iterator[str]:
@@ -70,12 +80,11 @@ def _logical_lines(text: str) -> Iterator[str]:
 
 
 def _parse_line(line: str) -> list[Entry]:
-    if directives := parse_sentinel_directives(line):
-        return directives
-    if program := _PROGRAM.search(line):
-        return [Entry(program[1], ""), *parse_flags(line[program.end(1) :])]
     if line.startswith("--"):
         return parse_flags(line)
+    if command := _COMMAND.search(line):
+        arguments = line[command.end(1) :].strip()
+        return [Entry(command[1], arguments), *parse_flags(arguments)]
     pair = _PAIR.fullmatch(line)
     if pair is None:
         return []

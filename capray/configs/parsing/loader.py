@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
+from capray.configs.entries import printable
 from capray.errors import InputError
 from capray.text_files import UnreadableFile, decode_text, normalize_typography
 
@@ -19,11 +20,12 @@ class Loader:
 
     The limits apply to all of these files together, so that includes and YAML aliases cannot
     multiply the work. `notes` collects sentences about content that could not be read, and
-    `unread` the names of configuration files that containers mount.
+    `unread` the directives whose files could not be included.
     """
 
     def __init__(self, path: Path) -> None:
         self.path = path
+        self.name = printable(path.name)
         self.notes: list[str] = []
         self.unread: list[str] = []
         self._bytes = self._files = self._items = 0
@@ -67,26 +69,40 @@ class Loader:
         self._items += len(text) // 40
         self.count_item()
 
-    def included_files(self, directive: str, target: str, beside: Path) -> list[Path]:
+    def file_below(self, target: str, beside: Path) -> Path | None:
+        """Return the file that `target` names, if it lies below the directory of the user's file.
+
+        The restriction keeps a configuration from someone else from making capray read other files
+        on this machine.
+        """
+        with suppress(OSError, ValueError, RuntimeError):  # The target is not a usable path.
+            path = beside.parent / target
+            if path.resolve().is_relative_to(self.path.parent.resolve()) and path.is_file():
+                return path
+        return None
+
+    def included_files(
+        self, directive: str, target: str, beside: Path | None, pattern: str = ""
+    ) -> list[Path]:
         """Return the files that an include directive names, in the order in which they apply.
 
-        Only regular files below the directory of the user's file are returned, so that a
-        configuration from someone else cannot make capray read other files on this machine.
+        With a `pattern`, the target is a directory. A target that `file_below` does not allow is
+        recorded in `unread`, and so is every target of a text that is not a file of its own.
         """
-        files: list[Path] = []
-        with suppress(OSError, ValueError, RuntimeError):  # The target is not a usable path.
-            root, path = self.path.parent.resolve(), beside.parent / target
-            directory, pattern = path.parent, path.name
-            if directive == "include_dir":
-                directory, pattern = path, "*.conf"
-            if directory.resolve().is_relative_to(root):
-                matches = sorted(directory.glob(pattern))
-                files = [f for f in matches if f.resolve().is_relative_to(root) and f.is_file()]
-                if directive == "include_dir" and directory.is_dir():
-                    return files
-        if not files and directive != "include_if_exists":
-            self.notes.append(
-                f"An {directive} in {beside.name} was skipped, because its target is missing or "
-                "outside the file's directory. Pass the included files with --config."
-            )
-        return files
+        if beside is not None:
+            with suppress(OSError, ValueError, RuntimeError):
+                path = beside.parent / target
+                directory = path if pattern else path.parent
+                if directory.resolve().is_relative_to(self.path.parent.resolve()):
+                    matches = sorted(directory.glob(pattern or path.name))
+                    files = [f for f in matches if self.file_below(str(f.absolute()), beside)]
+                    is_optional = directive.endswith("if_exists") or pattern
+                    if files or (is_optional and directory.is_dir()):
+                        return files
+        self.unread.append(directive)
+        self.notes.append(
+            f"An {directive} in {printable(beside.name) if beside else self.name} was skipped, "
+            "because its target is missing or outside the file's directory. Put the included "
+            "files below that directory."
+        )
+        return []

@@ -1,91 +1,138 @@
-"""Recognize the format of a configuration file, and split the file into sections."""
+"""Recognize the form of each configuration file, and split the files into sections.
+
+The files are read together, because Compose files, Helm values and Kubernetes resources can each
+override or refer to others of their kind.
+"""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
-from capray.configs.entries import (
-    Entry,
-    Section,
-    apply_placeholder_defaults,
-    blank_out_templates,
-)
-from capray.configs.parsing.containers import compose_sections, is_compose, resource_sections
-from capray.configs.parsing.embedded import parse_client_code
-from capray.configs.parsing.line_files import parse_lines
+from capray.configs.entries import Place, Section
+from capray.configs.parsing import compose, helm
+from capray.configs.parsing.kubernetes import read_resources, unwrap_lists
 from capray.configs.parsing.loader import Loader
-from capray.configs.parsing.yaml_files import InvalidYaml, load_documents, looks_like_yaml, scalars
-from capray.configs.products import PRODUCTS, product_by_name, product_of_file
-from capray.policies.common.render_config_files import config_keys
+from capray.configs.parsing.texts import (
+    client_sections,
+    code_sections,
+    output_sections,
+    text_sections,
+    yaml_section,
+)
+from capray.configs.parsing.yaml_cursor import Cursor
+from capray.configs.parsing.yaml_files import (
+    InvalidYaml,
+    as_mapping,
+    load_documents,
+    looks_like_yaml,
+    merge_trees,
+    scalars,
+)
 
 _YAML_NAME = re.compile(r"(?i)\.ya?ml\b")
-_CODE_NAME = re.compile(r"(?i)\.(?:js|cql)\b")
 _CONDITION = re.compile(r"\{%-?\s*if\b|\{\{-?\s*if\b|<%-?\s*if\b")
 
 
 def parse_file(loader: Loader) -> list[Section]:
     """Return the sections of the loader's file. Raises InputError if the file cannot be parsed."""
-    name, text = loader.path.name, loader.read(loader.path)
+    return parse_files([loader])[loader]
+
+
+def parse_files(loaders: Sequence[Loader], policy: str = "") -> dict[Loader, list[Section]]:
+    """Return the sections of each file. Raises InputError if a file cannot be parsed.
+
+    The sections of merged files belong to one of them, and the others are left out of the
+    result. `policy` is the product whose syntax applies to a file that does not reveal its product.
+    """
+    texts = {loader: loader.read(loader.path) for loader in loaders}
+    found: dict[Loader, list[Section]] = {loader: [] for loader in loaders}
+    projects, resources, values = [], [], []
+    for loader, text in texts.items():
+        found[loader], documents = _sections_or_documents(text, loader, policy)
+        for document in documents:
+            tree = as_mapping(document.tree)
+            if compose.is_compose(tree):
+                projects.append((tree, loader))
+            elif document["kind"].text and (
+                document["apiVersion"] or document["spec"] or len(tree) == 1
+            ):
+                resources.append(document)
+            elif helm.looks_like_values(loader.name, document):
+                values.append(document)
+            else:
+                found[loader] += _plain_yaml_sections(document)
+    for resource, sections in read_resources(resources):
+        found[resource.loader] += sections
+    for document in _merge_values(values, found):
+        found.setdefault(document.loader, []).extend(helm.values_sections(document))
+    if projects:
+        env_files = [loader for loader in loaders if compose.is_env_file(loader.path)]
+        variables = [compose.parse_env_file(texts[loader], loader) for loader in env_files]
+        main = projects[0][1]
+        found[main] += compose.project_sections(projects, variables)
+        for loader in {loader for _, loader in projects} - {main}:
+            del found[loader]
+        for loader in env_files:  # Compose does not pass these variables to the containers.
+            code = [section for section in found.pop(loader) if section.kind == "code"]
+            found[main] += code
+    for loader, sections in found.items():
+        for section in sections if _CONDITION.search(texts[loader]) else ():
+            section.deciding.append(f"all branches of the template {loader.name} apply")
+    return found
+
+
+def _sections_or_documents(
+    text: str, loader: Loader, policy: str
+) -> tuple[list[Section], list[Cursor]]:
+    """Return the sections of a file that is not YAML, or else the file's YAML documents."""
     if not text.strip():
         raise loader.refusal("it is empty")
-    if _CONDITION.search(text):
-        loader.notes.append(f"{name} is a template, and all branches of its conditions were read.")
-    code = parse_client_code(apply_placeholder_defaults(blank_out_templates(text)))
-    is_json = text.lstrip().startswith("{") and not code and "{{" not in text and "{%" not in text
-    if _YAML_NAME.search(name) or is_json or (looks_like_yaml(text) and not code):
-        sections = _yaml_sections(text, loader)
-    else:
-        is_code = _CODE_NAME.search(name) or any(e.parents[0] == "members" for e in code)
-        entries = [] if is_code and code else parse_lines(text, loader, loader.path)
-        entries += _match_whole_lines(text)
-        sections = [Section(entries, product_of_file(name, entries)), Section(code)]
-    for section in sections:
-        section.entries = [entry._replace(file=entry.file or name) for entry in section.entries]
-        section.product = section.product or _product_of_code(section.entries)
-    return sections
-
-
-def _yaml_sections(text: str, loader: Loader) -> list[Section]:
+    place = Place(loader.name, "lines")
+    if not _YAML_NAME.search(loader.name):
+        if sections := output_sections(text, loader.name):
+            return sections, []
+        is_json = text.lstrip().startswith("{") and "{{" not in text and "{%" not in text
+        is_code = not re.search(r'apiVersion"?:|^services:', text, re.MULTILINE) and code_sections(
+            text, loader.name
+        )
+        if is_code or not (is_json or looks_like_yaml(text)):
+            return text_sections(loader.name, text, loader, place, policy), []
     try:
-        documents = load_documents(text, loader)
+        trees = load_documents(text, loader)
     except InvalidYaml as error:
-        raise loader.refusal(f"line {error} is not valid YAML") from None
-    sections = []
-    for document in documents:
-        if not isinstance(document, dict):
-            continue
-        if document.get("services") == "" and "image" in document:
+        lines = text.split("\n")[max(0, error.args[0] - 2) : error.args[0]]
+        tab = (
+            ", which allows no tab in indentation"
+            if any(x.lstrip(" ")[:1] == "\t" for x in lines)
+            else ""
+        )
+        raise loader.refusal(f"line {error} is not valid YAML{tab}") from None
+    for tree in map(as_mapping, trees):
+        if tree.get("services") == "" and "image" in tree:
             raise loader.refusal("`services` is empty. Check the indentation of the file")
-        if is_compose(document):
-            sections += compose_sections(document, loader)
+    cursors = [Cursor(tree, loader) for tree in trees if isinstance(tree, dict)]
+    return [], [item for cursor in cursors for item in unwrap_lists(cursor)]
+
+
+def _plain_yaml_sections(document: Cursor) -> list[Section]:
+    entries, loader = document.mapping(), document.loader
+    code = code_sections("\n".join(scalars(document.tree)), loader.name)
+    if clients := client_sections(entries):
+        return [*clients, *code]
+    return [yaml_section(loader.name, entries, document.place("mapping")), *code]
+
+
+def _merge_values(documents: list[Cursor], found: dict[Loader, list[Section]]) -> list[Cursor]:
+    """Merge files of values as `helm install -f a -f b` does, unless their products differ."""
+    merged: list[Cursor] = []
+    for document in documents:
+        pair = [*merged[-1:], document]
+        products = {s.product for one in pair for s in helm.values_sections(one)} - {""}
+        if not merged or len(products) > 1 or merged[-1].loader is document.loader:
+            merged.append(document)
         else:
-            sections += resource_sections(document, loader)
-            if document.get("kind") != "Secret":
-                sections.append(Section(parse_client_code("\n".join(scalars(document)))))
-    return sections
-
-
-def _product_of_code(entries: list[Entry]) -> str:
-    """Return the product that `embedded.py` or `_match_whole_lines` attributed entries to."""
-    for entry in entries:
-        if entry.parents[:1] == ("members",) and entry.key == "host":
-            return "mongodb"
-        if entry.parents in (("mongodb",), ("cassandra",)):
-            return product_by_name(entry.parents[0])
-    return ""
-
-
-def _match_whole_lines(text: str) -> list[Entry]:
-    """Return entries for known configuration lines that are not key-value pairs, such as CQL.
-
-    The known lines are those of `FILES`. Such an entry has the line's template as its key, and the
-    policy as its parent.
-    """
-    entries = []
-    for policy in PRODUCTS:
-        for key in config_keys(policy):
-            if not key.name:
-                pattern = r"(\w+)".join(map(re.escape, re.split(r"\{\w*\}", key.line.template)))
-                for match in re.finditer(rf"(?m)^{pattern}$", text):
-                    entries.append(Entry(key.line.template, match[match.lastindex or 0], (policy,)))
-    return entries
+            found.pop(merged[-1].loader, None)
+            tree = merge_trees(merged[-1].tree, document.tree or "")
+            merged[-1] = Cursor(tree, document.loader)
+    return merged

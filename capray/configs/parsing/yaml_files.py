@@ -1,4 +1,4 @@
-"""Load YAML and JSON safely, and flatten the result into entries.
+"""Load YAML and JSON safely into trees of text, lists and mappings.
 
 PyYAML's safe loader only composes the node graph here and constructs no Python objects. Every
 scalar therefore stays text: `synchronous_commit: off` does not become a boolean, and tags such as
@@ -8,23 +8,16 @@ Compose's `!reset` do no harm. Aliases are expanded by this module, within the l
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 from typing import Any, TypeAlias
 
 import yaml
 
-from capray.configs.entries import (
-    Entry,
-    apply_placeholder_defaults,
-    blank_out_templates,
-    is_secret_key,
-)
-from capray.configs.parsing.embedded import holds_flags, parse_flags
-from capray.configs.parsing.line_files import parse_lines
+from capray.configs.entries import blank_out_templates
 from capray.configs.parsing.loader import MAX_DEPTH, Loader
 
 Tree: TypeAlias = "str | list[Tree] | dict[str, Tree]"
 _SAFE_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+REPLACES = "\0"  # A key with this prefix marks a key that replaces its value in earlier files.
 _NESTED_KEY = re.compile(r"(?m)^[\w.-]+:[ \t]*\n(?:[ \t]*(?:#.*)?\n){0,50}[ \t]+[\w-]")
 
 
@@ -65,7 +58,7 @@ def _expand(node: Any, loader: Loader, depth: int) -> Tree:
         return [_expand(item, loader, depth + 1) for item in node.value]
     if not isinstance(node, yaml.MappingNode):
         loader.count_text(node.value)
-        return "" if node.tag.endswith(":null") else apply_placeholder_defaults(node.value)
+        return "" if node.tag.endswith(":null") else str(node.value)
     merged: dict[str, Tree] = {}
     own: dict[str, Tree] = {}
     for key_node, value_node in node.value:
@@ -75,6 +68,10 @@ def _expand(node: Any, loader: Loader, depth: int) -> Tree:
                 merged = as_mapping(source) | merged  # The earlier source wins.
         elif isinstance(key, str):
             own[key] = value
+            if value_node.tag in ("!reset", "!override"):
+                own[REPLACES + key] = ""
+            if value_node.tag == "!reset":
+                del own[key]
     return merged | own
 
 
@@ -91,59 +88,9 @@ def scalars(tree: Tree | None) -> list[str]:
     return [text for child in children for text in scalars(child)]
 
 
-def flatten(tree: Tree, loader: Loader, path: tuple[str, ...] = ()) -> Iterator[Entry]:
-    """Yield an entry for each scalar that has a key, including those of files embedded as text.
-
-    A list item `{name: K, value: V}` or `K=V` is the key K, as in the environment of a container. A
-    list under a key such as `args` is parsed as command-line flags. A block with `enabled: false`
-    is skipped, because Helm charts switch off features that way.
-    """
-    loader.count_item(len(path))
-    if isinstance(tree, str):
-        yield from _scalar_entries(tree, loader, path)
-    elif isinstance(tree, dict):
-        if tree.get("enabled") != "false":
-            for key, value in tree.items():
-                yield from flatten(value, loader, (*path, key))
-    elif path and holds_flags(path[-1]):
-        yield from parse_flags(" ".join(scalars(tree)))
-    else:
-        for number, item in enumerate(tree):
-            fields = as_mapping(item)
-            if isinstance(name := fields.get("name"), str) and {"value", "valueFrom"} & {*fields}:
-                yield from flatten(fields.get("value", "$UNRESOLVED"), loader, (*path, name))
-            elif isinstance(item, str) and (pair := re.fullmatch(r"(?s)([\w.-]+)=(.*)", item)):
-                yield from flatten(pair[2], loader, (*path, pair[1]))
-            elif isinstance(item, str) and path and "config" in path[-1].lower():
-                yield from _embedded_entries(item, loader, path)
-            else:
-                yield from flatten(item, loader, (*path, str(number)))
-
-
-def _scalar_entries(text: str, loader: Loader, path: tuple[str, ...]) -> Iterator[Entry]:
-    if not path:
-        return
-    key = path[-1]
-    yield Entry(key, text.strip().strip("\"'"), path[:-1])
-    if is_secret_key(key):
-        return
-    if holds_flags(key):
-        yield from parse_flags(text)
-    elif key == "ZOO_CFG_EXTRA":
-        yield from _embedded_entries(text.replace(" ", "\n"), loader, path)
-    elif "\n" in text or key.lower().endswith(("configuration", ".conf", ".cfg", ".properties")):
-        yield from _embedded_entries(text, loader, path)
-
-
-def _embedded_entries(text: str, loader: Loader, path: tuple[str, ...]) -> Iterator[Entry]:
-    """Yield the entries of a file that is a YAML value, as in a ConfigMap."""
-    if looks_like_yaml(text) or text.lstrip().startswith("{"):
-        try:
-            for document in load_documents(text, loader):
-                if isinstance(document, dict):
-                    yield from flatten(document, loader, path)
-            return
-        except InvalidYaml:
-            pass  # A script can resemble YAML, so the text is read line by line instead.
-    for entry in parse_lines(text, loader):
-        yield entry._replace(parents=(*path, *entry.parents))
+def merge_trees(base: Tree | None, later: Tree) -> Tree:
+    """Return `base` overridden by `later`. Mappings are merged, and other values are replaced."""
+    if not (isinstance(base, dict) and isinstance(later, dict)):
+        return later
+    merged = {key: tree for key, tree in base.items() if REPLACES + key not in later}
+    return merged | {key: merge_trees(merged.get(key), tree) for key, tree in later.items()}

@@ -12,7 +12,7 @@ line. The lines follow the sample files and manuals that each policy's `settings
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import cache
 from math import ceil
 from types import MappingProxyType
@@ -31,12 +31,15 @@ class Line(NamedTuple):
         names: Other names of the key, such as those of older versions or of a container image.
         words: The product's spellings of values, each with capray's value.
         needs: The name of a boolean key that must be true for this key to have an effect.
+        convert: For a setting that holds text, a function that converts the product's value and
+            returns None if it is invalid. The result must not contain any word of the value.
     """
 
     template: str
     names: tuple[str, ...] = ()
     words: Mapping[str, str] = MappingProxyType({})
     needs: str = ""
+    convert: Callable[[str], str | None] | None = None
 
 
 class ConfigKey(NamedTuple):

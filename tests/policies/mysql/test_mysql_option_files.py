@@ -48,6 +48,7 @@ def test_an_option_file_gives_the_mode_and_the_settings(
     assert (config.policy, config.nodes, config.settings) == ("mysql", nodes, settings)
 
 
-def test_relaxed_durability_is_reported_as_not_modelled(tmp_path: Path) -> None:
+def test_relaxed_durability_becomes_settings(tmp_path: Path) -> None:
     (tmp_path / "my.cnf").write_text("[mysqld]\nsync_binlog=0\ninnodb_flush_log_at_trx_commit=1\n")
-    assert read_config(tmp_path / "my.cnf").not_modelled == ["sync_binlog"]
+    expected = {"sync_binlog": 0, "innodb_flush_log_at_trx_commit": 1}
+    assert read_config(tmp_path / "my.cnf").settings == expected

@@ -18,6 +18,8 @@ MYSQL_VARIABLES = {  # the settings that are system variables, with the form of 
     "innodb_deadlock_detect": "{on}",
     "wait_timeout": "{s}",
     "max_connections": "{}",
+    "sync_binlog": "{}",
+    "innodb_flush_log_at_trx_commit": "{}",
     "rpl_semi_sync_source_timeout": "{ms}",
     "rpl_semi_sync_source_wait_for_replica_count": "{}",
     "rpl_semi_sync_source_wait_point": "{}",
@@ -47,8 +49,8 @@ FILES: Files = {
         },
     },
     "CHANGE REPLICATION SOURCE TO": {
-        "source_connect_retry": "SOURCE_CONNECT_RETRY = {s}",
-        "source_retry_count": "SOURCE_RETRY_COUNT = {}",
+        "source_connect_retry": Line("SOURCE_CONNECT_RETRY = {s}", ("master_connect_retry",)),
+        "source_retry_count": Line("SOURCE_RETRY_COUNT = {}", ("master_retry_count",)),
     },
     "your failover tool": {
         "promote_after=0s": "",

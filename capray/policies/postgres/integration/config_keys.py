@@ -2,7 +2,23 @@
 
 from __future__ import annotations
 
+import re
+
 from capray.policies.common.render_config_files import Files, Line
+
+_STANDBY_NAMES = re.compile(r"(?i)(?:(first|any)? ?([0-9]{1,3}) ?\()?([^()${}]*)\)?")
+
+
+def _number_standbys(text: str) -> str | None:
+    """Replace the names in synchronous_standby_names with the nodes 1, 2 and so on."""
+    match = _STANDBY_NAMES.fullmatch(" ".join(text.split()))
+    if match is None:
+        return None
+    method, count, names = match.groups()
+    numbers = ", ".join(str(number + 1) for number in range(names.count(",") + 1))
+    listed = "*" if "*" in names else numbers
+    return f"{(method or 'first').upper()} {count} ({listed})" if count else listed
+
 
 TRANSACTIONS = {
     "isolation=read-committed": "default_transaction_isolation = 'read committed'",
@@ -21,6 +37,7 @@ SERVER: dict[str, str | Line] = {
     "synchronous_commit": Line(
         "synchronous_commit = {}", ("synchronous_commit_mode",), {"true": "on", "false": "off"}
     ),
+    "fsync": "fsync = {on}",
     "max_standby_streaming_delay": "max_standby_streaming_delay = {ms}",
     "hot_standby_feedback": "hot_standby_feedback = {on}",
     "wal_receiver_timeout": "wal_receiver_timeout = {ms}",
@@ -32,7 +49,9 @@ FILES: Files = {
     "postgresql.conf": {
         "synchronous=true": "synchronous_standby_names = '*'",
         "synchronous=false": "synchronous_standby_names = ''",
-        "synchronous_standby_names": "synchronous_standby_names = '{}'",
+        "synchronous_standby_names": Line(
+            "synchronous_standby_names = '{}'", convert=_number_standbys
+        ),
         **SERVER,
     },
     "repmgr.conf": {

@@ -1,0 +1,113 @@
+"""Split Kubernetes resources into sections: workloads, ConfigMaps, releases and custom resources.
+
+A custom resource is read only if a database's format has a reader for its group and kind.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from capray.configs.entries import Entry, Section, is_secret_key, placed
+from capray.configs.parsing.containers import container_sections
+from capray.configs.parsing.helm import release_sections
+from capray.configs.parsing.texts import (
+    client_sections,
+    code_sections,
+    text_sections,
+    yaml_section,
+)
+from capray.configs.parsing.yaml_cursor import Cursor
+from capray.configs.parsing.yaml_files import looks_like_yaml
+from capray.configs.products import (
+    any_format,
+    formats,
+    product_by_name,
+    product_of_file,
+    refused_by_name,
+)
+
+_BUILT_IN_GROUP = re.compile(r"|apps|batch|policy|autoscaling|extensions|.*\.k8s\.io")
+_RELEASES = ("HelmRelease", "HelmChart", "Application")
+_WORD = re.compile(r"[\w.-]{1,100}")
+
+
+def unwrap_lists(document: Cursor) -> list[Cursor]:
+    """Return the items of a `List`, as `kubectl get -o yaml` prints it, or else the document."""
+    if document["kind"].text.endswith("List") and document["items"]:
+        return [item for child in document["items"].children() for item in unwrap_lists(child)]
+    return [document]
+
+
+def read_resources(resources: list[Cursor]) -> list[tuple[Cursor, list[Section]]]:
+    """Return each resource with its sections. The resources of all files are read together,
+    because a pod may use a ConfigMap from another file.
+    """
+    maps = {r["metadata.name"].text: r for r in resources if r["kind"].text == "ConfigMap"}
+    return [(one, _sections(replace(one, resource=_word(one["kind"])), maps)) for one in resources]
+
+
+def _word(value: Cursor) -> str:
+    return value.text if _WORD.fullmatch(value.text) else ""
+
+
+def _sections(resource: Cursor, maps: dict[str, Cursor]) -> list[Section]:
+    group, kind = resource["apiVersion"].text.rpartition("/")[0], resource.resource
+    label = f"{group if _WORD.fullmatch(group) else ''}/{kind}"
+    for policy, one in formats().items():
+        for known, read in one.resources.items():
+            if known == label or (not resource["apiVersion"] and known.endswith(label)):
+                return [replace(section, product=policy) for section in read(resource)]
+    if kind in _RELEASES:
+        return release_sections(resource)
+    if _BUILT_IN_GROUP.fullmatch(group):
+        return _config_map_sections(resource) if kind == "ConfigMap" else _pods(resource, maps)
+    if re.search(any_format("companions"), label.lower()):
+        return []
+    nearest, refused = refused_by_name(label)
+    name = f"the custom resource {kind} of {label.partition('/')[0]}"
+    product = nearest or product_by_name(label)
+    return [Section(product=product, kind="unknown", refused=refused or name)]
+
+
+def _pods(workload: Cursor, maps: dict[str, Cursor]) -> list[Section]:
+    is_pod = workload.resource == "Pod"
+    pod = workload["spec" if is_pod else "spec.template.spec"]
+    volumes = {volume["name"].text: volume for volume in pod["volumes"].children()}
+    sections = []
+    for container in [*pod["initContainers"].children(), *pod["containers"].children()]:
+        is_brief = workload.resource == "Job" or "initContainers" in container.path
+        sources = [item["configMapRef.name"] for item in container["envFrom"].children()]
+        known = [maps[source.text]["data"] for source in sources if source.text in maps]
+        inherited = [entry for data in known for entry in data.mapping()]
+        count = 0 if is_brief else workload["spec.replicas"]
+        own = container_sections(container["name"].text, container, count, inherited)
+        sections += own
+        if own[0].nodes:
+            mounted = [volumes.get(m["name"].text) for m in container["volumeMounts"].children()]
+            sources += [volume["configMap.name"] for volume in mounted if volume]
+            missing = [source for source in sources if source and source.text not in maps]
+            own[0].unread += [_word(source) or "ConfigMap" for source in missing]
+            if workload.resource == "DaemonSet":
+                own[0].nodes = 0  # The cluster's size is that of the Kubernetes cluster.
+    return sections
+
+
+def _config_map_sections(resource: Cursor) -> list[Section]:
+    sections: list[Section] = []
+    flat: list[Entry] = []
+    for value in resource["data"].children():
+        name, text, place = value.key, value.text, value.place("text")
+        if is_secret_key(name):
+            continue
+        if "\n" not in text and not re.search(r"\.(?:conf|cnf|cfg|properties|ya?ml)$", name):
+            flat += placed([Entry(name, text)], resource["data"].place("mapping"))
+        elif name.endswith((".yaml", ".yml")) or (looks_like_yaml(text) and "." not in name):
+            entries = value.document()
+            sections += client_sections(entries) or [yaml_section(name, entries, place)]
+        else:
+            sections += text_sections(name, text, resource.loader, place)
+    scripts = "\n".join(entry.value for entry in flat)
+    sections += client_sections(flat) or [Section(flat, product_of_file("", flat), kind="file")]
+    sections += code_sections(scripts, resource.loader.name)
+    return [section for section in sections if section.product]

@@ -1,0 +1,134 @@
+"""Split a text that is not YAML into sections: a product's own file, a script or an output."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+from capray.configs.entries import Entry, Place, Section, placed
+from capray.configs.parsing.line_files import parse_lines, without_templates
+from capray.configs.parsing.loader import Loader
+from capray.configs.products import client_entries, formats, product_of_file
+from capray.configs.values import keys_by_name
+from capray.policies.common.render_config_files import config_files, config_keys
+
+_SCRIPT_NAME = re.compile(r"(?i)\.(?:env|sh|bash|service|sql)\b|dockerfile")
+_CODE_NAME = re.compile(r"(?i)\.(?:js|cql)\b")
+_SCRIPT_LINE = re.compile(
+    r"(?m)\A#!|^(?:export |ExecStart=|(?i:ALTER SYSTEM|CONFIG SET) |--[a-z]|[A-Z]+_[A-Z_]+=)"
+)
+
+
+def output_sections(text: str, file: str) -> list[Section]:
+    """Return the sections of the output of a running server, or none for any other text."""
+    for policy, one in formats().items():
+        if one.parse_output and (sections := one.parse_output(text)):
+            place = Place(file, "running")
+            for section in sections:
+                section.product, section.kind = policy, "running"
+                section.entries = placed(section.entries, place)
+                section.homes = _file_homes(policy, "", section.entries, place)
+            return sections
+    return []
+
+
+def code_sections(text: str, file: str) -> list[Section]:
+    """Return the sections for the connection strings and the statements in a script."""
+    text = re.sub(r"(?m)^[ \t]*#.*", "", without_templates(text))
+    sections = []
+    for policy, one in formats().items():
+        for section in one.find_in_code(text) if one.find_in_code else ():
+            section.product, section.kind = policy, "code"
+            section.entries = placed(section.entries, Place(file, "lines"))
+            sections.append(section)
+    return sections
+
+
+def parse_client_code(text: str) -> list[Entry]:
+    """Return the entries of all sections that `code_sections` finds."""
+    return [entry for one in code_sections(text, "") for entry in one.entries]
+
+
+def client_sections(entries: Sequence[Entry]) -> list[Section]:
+    """Return a section for each database whose client an application's keys configure."""
+    return [Section(own, policy, kind="code") for policy, own in client_entries(entries).items()]
+
+
+def text_sections(
+    name: str, text: str, loader: Loader, place: Place, policy: str = ""
+) -> list[Section]:
+    """Return the sections of a file, or of a file inside YAML, with one key on each line.
+
+    `policy` is the product whose syntax applies if the file does not reveal its product.
+    """
+    code = code_sections(text, loader.name)
+    if code and (_CODE_NAME.search(name) or any(s.role == "members" for s in code)):
+        return code
+    entries = parse_lines(text, loader)
+    if clients := client_sections(placed(entries, place)):
+        return [*clients, *code]
+    product = product_of_file(name, entries)
+    syntax = product or policy
+    parse = formats()[syntax].parse if syntax in formats() else None
+    if parse and not (_SCRIPT_NAME.search(name) or _SCRIPT_LINE.search(text)):
+        path: Path | None = loader.path if place.form == "lines" else None
+        entries = parse(text, loader, path)
+        # The product's parser has read the lines that were also found as code.
+        code = [section for section in code if (section.product, section.role) != (syntax, "lines")]
+    elif place.form == "lines":
+        flags = set(re.findall(r"--([\w.-]+)", text))
+        entries = [_place_in_script(entry, flags, place.file) for entry in entries]
+    entries = placed([*entries, *_match_whole_lines(text, syntax)], place)
+    homes = _file_homes(syntax, name, entries, place)
+    return [Section(entries, product, kind="file", homes=homes), *code]
+
+
+def _place_in_script(entry: Entry, flags: set[str], file: str) -> Entry:
+    """Give a variable or a flag in a script, a unit or an environment file its place."""
+    if entry.key.isupper() and "_" in entry.key:
+        return entry._replace(place=Place(file, "env", key=entry.key))
+    if entry.key in flags:
+        return entry._replace(place=Place(file, "flags", key=entry.key))
+    return entry
+
+
+def yaml_section(name: str, entries: list[Entry], place: Place) -> Section:
+    """Return the section of a product's own YAML file, or of other YAML such as Ansible's."""
+    product = product_of_file(name, entries)
+    if not product:
+        return Section(entries, kind="variables")
+    outermost = ((*entry.parents, entry.key)[0].lower() for entry in entries)
+    if not formats()[product].is_yaml or any(key.startswith(f"{product}_") for key in outermost):
+        return Section(entries, product, kind="variables")
+    return Section(entries, product, kind="file", homes=_file_homes(product, name, entries, place))
+
+
+def _file_homes(policy: str, name: str, entries: list[Entry], place: Place) -> dict[str, Place]:
+    """Return `place` as the home of the product's file that the text is, if that is clear."""
+    files, index = config_files(policy), keys_by_name(policy) if policy else {}
+    settings = {index[e.names[0]][0].setting for e in entries if e.names[0] in index}
+    scores = {
+        file: (file == name, sum(label.partition("=")[0] in settings for label in lines))
+        for file, lines in files.items()
+    }
+    best = max(scores, key=lambda file: scores[file], default="")
+    places = [entry.place for entry in entries if entry.place]
+    if not best or any(one.form != place.form for one in places):
+        return {}
+    is_grouped = place.form == "lines" and places
+    return {best: Place(place.file, "lines", places[-1].path) if is_grouped else place}
+
+
+def _match_whole_lines(text: str, policy: str) -> list[Entry]:
+    """Return entries for a product's known lines that are not pairs of a key and a value.
+
+    Such an entry has the line's template as its key.
+    """
+    entries = []
+    for key in config_keys(policy):
+        if not key.name:
+            pattern = r"(\w+)".join(map(re.escape, re.split(r"\{\w*\}", key.line.template)))
+            for match in re.finditer(rf"(?m)^{pattern}$", text):
+                entries.append(Entry(key.line.template, match[match.lastindex or 0]))
+    return entries

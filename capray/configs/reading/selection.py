@@ -1,0 +1,84 @@
+"""Select the product that the files describe, or refuse the files.
+
+capray answers only for files that it positively recognizes. A guess would simulate the defaults of
+some product, and a cluster with the defaults often loses no write where the real cluster does.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+
+from capray.configs.entries import Section
+from capray.configs.parsing.loader import Loader
+from capray.configs.products import formats, product_by_keys
+from capray.configs.values import keys_by_name
+from capray.errors import InputError
+
+
+def select_product(
+    found: Mapping[Loader, list[Section]], requested: str | None
+) -> tuple[str, list[str]]:
+    """Return the requested product or else the one with the most servers, and notes on the rest.
+
+    Raises InputError if the files describe something that capray does not know or does not model
+    in place of that product, or if capray understood no key of one of the files.
+    """
+    sections = [section for own in found.values() for section in own]
+    servers: Counter[str] = Counter()
+    for section in sections:
+        if section.product and (refusal := formats()[section.product].refusal):
+            section.refused = section.refused or refusal(section)
+        servers[section.refused or section.product] += section.nodes
+    policy = requested or _detect([s for s in sections if not s.refused], servers)
+    related = (policy, *formats()[policy].manages[:1]) if policy else ()
+    has_cluster = any(s.product in related and not s.refused for s in sections)
+    notes = []
+    for loader, own in found.items():
+        is_understood = any(_is_understood(section, policy) for section in own)
+        for section in sorted(own, key=lambda section: not section.product):
+            if not section.refused:
+                continue
+            is_rival = not requested and servers[section.refused] > servers[policy]
+            if section.product in related or is_rival or not (has_cluster and is_understood):
+                verb = "read" if section.kind == "unknown" else "model"
+                raise loader.refusal(f"capray does not {verb} {section.refused}")
+            notes.append(f"The files also hold {section.refused}, which is not simulated.")
+        if policy and not is_understood:
+            raise loader.refusal("capray understood none of its keys")
+    if not policy:
+        files = ", ".join(repr(str(loader.path)) for loader in found) or "no file"
+        raise InputError(
+            f"config: no known product was recognized in {files}. capray reads the configuration "
+            f"of {', '.join(formats())}"
+        )
+    if not has_cluster and not any(not s.product and _is_understood(s, policy) for s in sections):
+        raise InputError(f"config: the files do not configure {policy}, which --policy names")
+    return policy, notes
+
+
+def _detect(sections: list[Section], servers: Counter[str]) -> str:
+    """Return the product with the most servers, but not one that another product manages."""
+    present = [policy for policy in formats() if any(s.product == policy for s in sections)]
+    managed = {other for policy in present for other in formats()[policy].manages}
+    candidates = [policy for policy in present if policy not in managed]
+    return max(candidates, key=lambda policy: servers[policy], default="")
+
+
+def _is_understood(section: Section, policy: str) -> bool:
+    """Return whether a section starts a server or has a key of its product.
+
+    A key without an effect counts only in the product's own file, because keys such as `port` occur
+    everywhere.
+    """
+    product = section.product or policy
+    if section.refused or not product:
+        return False
+    if section.product and section.kind not in ("file", "variables"):
+        return True
+    one = formats()[product]
+    names = {name for entry in section.entries for name in one.mark_prefix(entry).names}
+    if names & {*keys_by_name(product), *one.unmodelled}:
+        return True
+    is_own_file = section.product and section.kind == "file"
+    return bool(is_own_file and (names & {*one.known} or product_by_keys(section.entries)))

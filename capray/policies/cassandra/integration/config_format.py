@@ -1,0 +1,221 @@
+"""Read the configuration of Cassandra, with its keyspaces and data centers.
+
+The resources are those of K8ssandra's operator 1.32, and the chart is Bitnami's cassandra 12.3.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from typing import get_args
+
+from capray.configs.cluster import Draft
+from capray.configs.entries import Entry, Section, defaults
+from capray.configs.format import Chart, ConfigFormat
+from capray.configs.parsing.bitnami import chart_section
+from capray.configs.parsing.yaml_cursor import Cursor
+from capray.configs.topology import count_listed, drop_entries
+from capray.policies.cassandra.settings import ReadLevel, WriteLevel
+
+_KEYSPACE = re.compile(
+    r"(?i)\bKEYSPACE\s+(?:IF NOT EXISTS\s+)?(\S{1,60})[^{};]{0,200}\{([^{}]{0,999})\}?([^;]{0,99})"
+)
+_FACTOR = re.compile(r"'([\w-]+)'\s*:\s*'?([\w$]+)")
+_SNITCH = {"endpoint_snitch": "GossipingPropertyFileSnitch"}
+_DRIVER_LEVEL = "request.consistency"
+
+
+def parse_keyspaces(text: str) -> list[Entry]:
+    """Return the replication of the user keyspace with the fewest replicas in CQL statements.
+
+    With NetworkTopologyStrategy, the factor is the smallest of the data centers' factors. The
+    gc_grace_seconds of tables are returned too.
+    """
+    text = re.sub(r"(?m)^[ \t]*(?:--|//).*", "", text)
+    periods = re.findall(r"(?i)\b(?:WITH|AND) gc_grace_seconds ?= ?([\w$]+)", text)
+    keyspaces: dict[str, tuple[int, list[Entry]]] = {}  # A later ALTER replaces a CREATE.
+    for name, body, rest in _KEYSPACE.findall(text):
+        factors = {
+            key: value for key, value in _FACTOR.findall(body) if key != "class" and value != "0"
+        }
+        if not factors or name.startswith("system"):
+            continue
+        numbers = {value: int(value[:3]) if value.isdecimal() else 0 for value in factors.values()}
+        own = {"replication_factor": min(numbers, key=lambda value: numbers[value])}
+        is_simple = "SimpleStrategy" in body
+        named = "all" if "replication_factor" in factors else str(len(factors))
+        own["keyspace.datacenters"] = "none" if is_simple else named
+        if len(numbers) > 1:
+            own["NetworkTopologyStrategy"] = "unequal"
+        if re.search(r"(?i)durable_writes\s*=\s*'?false", rest):
+            own["durable_writes"] = "false"
+        keyspaces[name] = min(numbers.values()), [Entry(key, value) for key, value in own.items()]
+    weakest = min(keyspaces.values(), key=lambda pair: pair[0], default=(0, []))[1]
+    return [*(Entry("gc_grace_seconds", seconds) for seconds in periods), *weakest]
+
+
+def _find_statements(text: str) -> list[Section]:
+    entries = parse_keyspaces(text)
+    # A driver's application.conf may nest the key in braces.
+    nested = (
+        r"(?s)datastax-java-driver\s*\{(?:(?!profiles).){0,5000}?\bconsistency\s*[=:]\s*\"?(\w+)"
+    )
+    entries += [Entry(_DRIVER_LEVEL, level) for level in re.findall(nested, text)[:1]]
+    return [Section(entries)] if entries else []
+
+
+def _read_datacenter(spec: Cursor, name: str, cluster: str, shared: list[Entry]) -> Section:
+    options = spec["config.cassandraYaml"] or spec["config"].child("cassandra-yaml")
+    entries = [*defaults("the operator", {**_SNITCH, "dc": name}), *shared, *options.mapping()]
+    if len(spec["racks"].children()) > 1:
+        entries += spec["racks"].entry("rack", "several")
+    count = 0 if spec["stopped"].is_on() else spec["size"].count(0)
+    return Section(entries, nodes=count, kind="operator", cluster=cluster)
+
+
+def _read_k8ssandra(resource: Cursor) -> list[Section]:
+    cassandra, name = resource["spec.cassandra"], resource["metadata.name"].text
+    options = cassandra["config.cassandraYaml"]
+    sections = [
+        _read_datacenter(
+            center, center["metadata.name"].text or center.key, name, options.mapping()
+        )
+        for center in cassandra["datacenters"].children()
+    ]
+    home = Section(
+        kind="operator", cluster=name, homes={"cassandra.yaml": options.place("mapping")}
+    )
+    home.unsafe += ["externalDatacenters"] * bool(resource["spec.externalDatacenters"])
+    return [home, *sections]
+
+
+def _read_cass_operator(resource: Cursor) -> list[Section]:
+    spec = resource["spec"]
+    section = _read_datacenter(spec, resource["metadata.name"].text, spec["clusterName"].text, [])
+    section.homes["cassandra.yaml"] = spec["config"].child("cassandra-yaml").place("mapping")
+    return [section]
+
+
+def _read_chart(values: Cursor) -> list[Section]:
+    entries = values["cluster.endpointSnitch"].entry("endpoint_snitch")
+    section = chart_section(values, "cassandra 12.3", entries, values["replicaCount"].count(1))
+    section.unsafe += ["cluster.extraSeeds"] * bool(values["cluster.extraSeeds"])
+    section.unread += [key for key in ("initDBConfigMap", "initDBSecret") if values[key]]
+    statements = "\n".join(script.text for script in values["initDB"].children())
+    section.entries += [e._replace(file=values.loader.name) for e in parse_keyspaces(statements)]
+    return [section]
+
+
+def prepare_cassandra(draft: Draft) -> None:
+    """Keep the keyspace with the smallest replication factor, if several files define one."""
+    factors = [draft.value("replication_factor", section=section) for section in draft.sections]
+    least = min(filter(None, factors), key=lambda text: text.zfill(9), default="")
+    stronger = [one for one, factor in zip(draft.sections, factors) if factor not in ("", least)]
+    drop_entries(
+        stronger, lambda entry: entry.key in ("replication_factor", "keyspace.datacenters")
+    )
+
+
+def complete_cassandra(draft: Draft) -> None:
+    """Count the nodes and data centers, and apply the consistency level of a driver."""
+    sizes = _datacenter_sizes(draft)
+    named = draft.value("keyspace.datacenters")
+    factor = draft.settings.get("replication_factor", 0)
+    centers = len(sizes) if sizes else int(named) if named.isdecimal() else 1
+    at_least = max(count_listed(draft.value("seeds")), centers * max(factor, 3))
+    if not sizes and not draft.nodes and at_least > 3:
+        draft.decide(f"the cluster has {at_least} nodes")
+    fits = draft.set_nodes(sum(sizes) or (at_least if at_least > 3 else 0))
+    if 1 < centers <= draft.nodes and "datacenters" not in draft.overridden:
+        draft.settings["datacenters"] = centers
+        if named != "none":
+            draft.assume("Every data center holds replicas.", strategy="network_topology")
+        # The model assigns the nodes to the data centers in turn.
+        if fits and sizes and max(sizes) - min(sizes) > 1:
+            draft.report("size")
+            draft.nearest = (
+                "The data centers are simulated with equal sizes, which they do not have"
+            )
+    if named.isdecimal() and int(named) != centers:
+        draft.report("NetworkTopologyStrategy")
+    if not draft.is_set("replication_factor"):
+        assumed = min(3, draft.nodes // centers)
+        draft.decide(
+            f"keyspaces have {assumed} replicas" if assumed > 1 else "keyspaces have 1 replica",
+            f"No keyspace is defined, so a replication factor of {assumed} is assumed. "
+            "Pass your schema with --config, or use --set replication_factor=N.",
+        )
+    _apply_driver_levels(draft)
+
+
+def _apply_driver_levels(draft: Draft) -> None:
+    """Apply the Java driver's level, or the levels of its profiles `reads` and `writes`."""
+    for action, levels in (("read", ReadLevel), ("write", WriteLevel)):
+        if entry := draft.entry(f"{action}s.basic.{_DRIVER_LEVEL}") or draft.entry(_DRIVER_LEVEL):
+            level = entry.value.upper().replace("-", "_")
+            if level in get_args(levels):
+                draft.apply(f"{action}_consistency", level, entry, _DRIVER_LEVEL)
+            else:
+                draft.report(_DRIVER_LEVEL)
+
+
+def _datacenter_sizes(draft: Draft) -> list[int]:
+    """Return the number of servers in each data center."""
+    sizes = Counter(draft.value("dc", "datacenter", section=server) for server in draft.servers)
+    snitch = draft.value("endpoint_snitch", "snitch")
+    if len(sizes) > 1 and (not snitch or snitch.endswith("SimpleSnitch")):
+        draft.report("CASSANDRA_DC", is_unsafe=False)
+        draft.decide(
+            "the nodes form one data center",
+            "CASSANDRA_DC has no effect with the default SimpleSnitch, so one data center is "
+            "simulated.",
+        )
+        return [sum(sizes.values())]
+    return list(sizes.values())
+
+
+FORMAT = ConfigFormat(
+    names=r"cassandra|k8ssandra|\.cql$",
+    priority=70,
+    server_keys=r"(?:commitlog_sync|endpoint_snitch|num_tokens|^cassandra_seeds)$",
+    prefixes=r"cassandra(?:_cfg(?:_yaml)?)?",
+    client_keys=r"(?:cassandra|java\.driver\.(?:basic|profiles))\."
+    r"((?:(?:read|write)s\.basic\.)?request\.consistency)$",
+    clients="cqlsh",
+    tools="reaper|stargate|medusa",
+    is_yaml=True,
+    not_modelled={
+        "num_tokens": "1",
+        "paxos_variant": "v1",
+        "disk_failure_policy": "ignore",
+        "dynamic_snitch_badness_threshold": "1.0",
+        "durable_writes": "true",
+        **dict.fromkeys(("NetworkTopologyStrategy", "rack")),
+    },
+    harmless="num_tokens paxos_variant disk_failure_policy dynamic_snitch_badness_threshold rack "
+    "endpoint_snitch",
+    known_keys="""cluster_name partitioner authenticator authorizer role_manager listen_address
+        rpc_address broadcast_address broadcast_rpc_address storage_port native_transport_port
+        data_file_directories commitlog_directory saved_caches_directory hints_directory
+        concurrent_reads concurrent_writes concurrent_counter_writes memtable_allocation_type
+        key_cache_size row_cache_size auto_snapshot incremental_backups keystore_password
+        range_request_timeout counter_write_request_timeout counter_write_request_timeout_in_ms
+        truncate_request_timeout request_timeout internode_compression commitlog_segment_size""",
+    refused={"scylla": "ScyllaDB"},
+    find_in_code=_find_statements,
+    resources={
+        "k8ssandra.io/K8ssandraCluster": _read_k8ssandra,
+        "cassandra.datastax.com/CassandraDatacenter": _read_cass_operator,
+    },
+    companions=r"(?:medusa|reaper|stargate|control|config|replication)\.k8ssandra\.io/",
+    charts=(
+        Chart(
+            "cassandra",
+            "Bitnami",
+            _read_chart,
+            ("dbUser", "cluster.seedCount", "cluster.endpointSnitch"),
+        ),
+    ),
+    prepare=prepare_cassandra,
+    complete=complete_cassandra,
+)

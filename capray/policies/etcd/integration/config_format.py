@@ -1,0 +1,62 @@
+"""Read the configuration of etcd from its file, flags or variables, and from Bitnami's chart."""
+
+from __future__ import annotations
+
+from capray.configs.cluster import Draft
+from capray.configs.entries import Section
+from capray.configs.format import Chart, ConfigFormat
+from capray.configs.parsing.bitnami import chart_section
+from capray.configs.parsing.yaml_cursor import Cursor
+from capray.configs.topology import count_listed, count_servers, image_version
+
+
+def complete_etcd(draft: Draft) -> None:
+    """Count the members, and take the version from the image, because it decides pre-vote."""
+    members = draft.value("initial-cluster")
+    # A member with several URLs is listed once for each of them.
+    names = {member.partition("=")[0].strip() for member in members.split(",")}
+    listed = count_listed(members) if "$" in "".join(names) else len(names - {""})
+    containers = count_servers(draft, members)
+    is_joining = draft.value("initial-cluster-state") == "existing"
+    if not draft.nodes and listed and (is_joining or listed == 1) and containers <= listed:
+        draft.decide(
+            "no member has joined since this one",
+            "initial-cluster lists only the members that existed when this member started, as in "
+            "kubeadm's etcd.yaml. Use --nodes to give the current number.",
+        )
+    draft.set_nodes(max(containers, listed))
+    version = image_version(draft)
+    if len(version) > 1 and version[0] == 3:
+        modelled = f"3.{min(max(version[1], 4), 6)}"
+        draft.assume(f"The image's tag selects the model of etcd {modelled}.", version=modelled)
+    elif not draft.is_set("pre_vote"):
+        note = "The files do not give the version, so etcd 3.5 is assumed, which has pre-vote."
+        draft.assume(note, version="3.5")
+
+
+def _read_chart(values: Cursor) -> list[Section]:
+    entries, count = values["configuration"].document(), values["replicaCount"].count(1)
+    section = chart_section(values, "etcd 12.0", entries, count)
+    section.homes["etcd.conf.yml"] = values["extraEnvVars"].place("env", "ETCD_")
+    return [section]
+
+
+FORMAT = ConfigFormat(
+    names="etcd",
+    priority=10,
+    server_keys=r"(?:initial_cluster|listen_peer_urls|listen_client_urls)$",
+    prefixes="etcd",
+    servers="etcd",
+    clients="etcdctl",
+    tools="etcdkeeper",
+    is_yaml=True,
+    not_modelled=dict.fromkeys(("unsafe-no-fsync", "force-new-cluster"), "false"),
+    known_keys="""name data-dir wal-dir listen-peer-urls listen-client-urls advertise-client-urls
+        initial-advertise-peer-urls initial-cluster-token listen-metrics-urls quota-backend-bytes
+        auto-compaction-mode auto-compaction-retention max-snapshots max-wals cert-file key-file
+        trusted-ca-file client-cert-auth peer-cert-file peer-key-file peer-trusted-ca-file
+        peer-client-cert-auth log-level logger log-outputs enable-v2 enable-pprof""",
+    charts=(Chart("etcd", "Bitnami", _read_chart, ("auth.rbac", "disasterRecovery")),),
+    container_homes=(("", "etcd.conf.yml", "ETCD_"),),
+    complete=complete_etcd,
+)

@@ -1,0 +1,236 @@
+"""Read the configuration of Kafka's brokers, controllers, topics and producers."""
+
+from __future__ import annotations
+
+from capray.configs.cluster import Draft
+from capray.configs.entries import Entry, Section
+from capray.configs.format import Chart, ConfigFormat
+from capray.configs.parsing.line_files import parse_properties
+from capray.configs.topology import (
+    count_listed,
+    drop_entries,
+    image_version,
+    keep_largest_cluster,
+    keep_weakest,
+)
+from capray.configs.values import parse_boolean
+from capray.errors import InputError
+from capray.policies.kafka.integration import config_deployments as deployments
+from capray.policies.kafka.integration.config_deployments import FACTOR
+
+_MIN_IN_SYNC, _UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
+_PRODUCER_SETTINGS = ("acks", "linger", "request_timeout", "retry_backoff", "metadata_max_age")
+
+
+def prepare_kafka(draft: Draft) -> None:
+    """Keep the weakest topic and the weakest producer, and let the topic override the brokers."""
+    if draft.has_kind("pool"):
+        for section in draft.sections:
+            section.nodes = 0 if section.kind == "strimzi" else section.nodes
+    keep_largest_cluster(draft)
+    keep_weakest(draft, "acks", ("0", "1", "-1", "all"))
+    topics = [section for section in draft.sections if section.role == "topic"]
+    if not topics:
+        return
+    draft.sections = [section for section in draft.sections if section.role != "topic"]
+
+    def strength(topic: Section) -> tuple[int, bool, int]:
+        factor, in_sync, unclean = (
+            draft.value(key, section=topic) or draft.value(key)
+            for key in (FACTOR, _MIN_IN_SYNC, _UNCLEAN)
+        )
+        numbers = [
+            int(text[:9]) if text.isdecimal() else 0 if text else 1 for text in (factor, in_sync)
+        ]
+        return numbers[0], not parse_boolean(unclean), numbers[1]
+
+    strengths = [strength(topic) for topic in topics]
+    least = min(strengths)
+    weakest = topics[strengths.index(least)]
+    for number, key in ((1, _UNCLEAN), (2, _MIN_IN_SYNC)):
+        if least[0] > 1 and any(other[number] < least[number] for other in strengths):
+            draft.report(key)  # Another topic has more replicas, but is weaker in this respect.
+    own = {entry.names[0] for entry in weakest.entries}
+    drop_entries(draft.sections, lambda entry: entry.names[1] in own)
+    draft.sections.append(weakest)
+    if len(topics) > 1:
+        draft.notes.append("The topic with the smallest replication factor is simulated.")
+
+
+def complete_kafka(draft: Draft) -> None:
+    """Place the brokers on the first nodes, and dedicated controllers after them."""
+    roles = sorted(_roles(draft), key=lambda role: "broker" not in role)
+    controllers = [node for node, role in enumerate(roles) if "controller" in role]
+    brokers = [node for node, role in enumerate(roles) if "broker" in role]
+    fits = draft.set_nodes(len(roles))
+    if fits and controllers and brokers and controllers != brokers:
+        draft.settings |= {"brokers": brokers, "controllers": controllers}
+    elif not controllers and not draft.is_set("controllers"):
+        _place_controllers(draft)
+    _apply_version(draft)
+    if not draft.is_set("default_replication_factor"):
+        draft.settings["default_replication_factor"] = 1
+        draft.decide(
+            "topics have Kafka's default of 1 replica",
+            "default.replication.factor is not set, so Kafka's default of 1 applies. If you create "
+            "topics with their own factor, pass the output of `kafka-topics --describe`.",
+        )
+    elif (
+        not any(s.role == "topic" for s in draft.sections)
+        and FACTOR.replace(".", "_") not in draft.overridden
+    ):
+        draft.decide("topics use the brokers' defaults")
+    if not draft.is_set("acks"):
+        draft.decide(
+            "producers use acks=all",
+            "capray found no producer that sets acks, so the default acks=all applies.",
+        )
+    for section in draft.sections:
+        acks = draft.value("acks", section=section)
+        is_idempotent = parse_boolean(draft.value("enable.idempotence", section=section))
+        if (
+            acks in ("0", "1")
+            and is_idempotent
+            and draft.overridden.isdisjoint(("acks", "enable_idempotence"))
+        ):
+            raise InputError(
+                f"config: acks={acks} is not accepted with enable.idempotence=true, because Kafka's "
+                "producer refuses to start with both"
+            )
+
+
+def _roles(draft: Draft) -> list[str]:
+    """Return the roles of each node, or an empty list if the files do not give the nodes."""
+
+    def roles_of(section: Section) -> str:
+        roles = draft.value("process.roles", section=section).lower()
+        roles = roles or (section.role if section.kind != "container" else "")
+        return roles if "controller" in roles else "broker"
+
+    roles = list(map(roles_of, draft.servers))
+    if not roles:  # Several server.properties files describe one node each.
+        by_id = {draft.value("node.id", "broker.id", section=file): file for file in draft.sections}
+        roles = [roles_of(section) for number, section in by_id.items() if number]
+        roles = roles if len(roles) > 1 else []
+    voters = count_listed(
+        draft.value("controller.quorum.voters", "controller.quorum.bootstrap.servers")
+    )
+    own_role = draft.value("process.roles").lower()
+    described = draft.value("described.brokers")
+    if not roles and voters and own_role in ("broker", "controller"):
+        roles = ["broker"] * 3 + ["controller"] * voters
+        draft.decide(
+            "the cluster has 3 brokers",
+            "The files do not give the number of brokers, so 3 are assumed.",
+        )
+    elif len(roles) < voters and all("controller" in role for role in roles):
+        roles = ["broker,controller"] * voters
+    elif roles and voters and not any("controller" in role for role in roles):
+        roles += ["controller"] * voters
+    elif not roles and described.isdecimal() and 1 < int(described) < 100:
+        roles = ["broker"] * int(described)
+        draft.decide("every broker holds a replica of a described topic")
+    return roles
+
+
+def _place_controllers(draft: Draft) -> None:
+    """Give the controllers a place if the files do not, as with ZooKeeper."""
+    if draft.nodes == 2:  # A quorum on the two brokers would not survive the failure of either.
+        draft.settings["brokers"] = [0, 1]
+        draft.settings["controllers"] = [draft.add_external_node()]
+        draft.decide("the controller quorum runs on other hosts than the two brokers")
+    elif draft.nodes > 2:
+        draft.notes.append("Every broker is assumed to be a KRaft controller too.")
+
+
+def _apply_version(draft: Draft) -> None:
+    """Switch off eligible leader replicas before Kafka 4.1, which Confluent numbers 8.1."""
+    version = image_version(draft)
+    first = (8, 1) if draft.has_image("cp-") else (4, 1)
+    has_zookeeper = bool(draft.value("zookeeper.connect"))
+    if has_zookeeper or (len(version) > 1 and version < first):
+        note = "This version of Kafka has no eligible leader replicas by default."
+        draft.assume(note, eligible_leader_replicas=False)
+    if has_zookeeper:
+        session = draft.value("zookeeper.session.timeout.ms")
+        timeout = f"{int(session)}ms" if session.isdecimal() and len(session) < 10 else "18s"
+        note = "A broker's session lasts as long as its ZooKeeper session, by default 18 s."
+        draft.assume(note, broker_session_timeout=timeout)
+        draft.fixed += ["broker_session_timeout", "broker_heartbeat_interval"]
+        draft.nearest = (
+            "Kafka with ZooKeeper is simulated as Kafka with KRaft controllers, which keep the "
+            "sessions and elect the leaders in ZooKeeper's place"
+        )
+
+
+def kafka_ignores(entry: Entry, section: Section, setting: str) -> str:
+    """Return why a producer's key is ignored in a broker's configuration, or "" for other keys."""
+    if setting not in _PRODUCER_SETTINGS:
+        return ""
+    broker_keys = {"processroles", "brokerid", "nodeid", "logdirs"}
+    is_broker = section.nodes or section.kind in ("strimzi", "bitnami", "running")
+    is_broker = is_broker or any(broker_keys & {*other.names} for other in section.entries)
+    return "a broker's configuration does not apply to producers" if is_broker else ""
+
+
+_HARMLESS = {
+    **dict.fromkeys(("zookeeper.connect", "offsets.topic.replication.factor", "broker.rack")),
+    **dict.fromkeys(("transaction.state.log.min.isr", "log.flush.interval.messages")),
+    "log.flush.interval.ms": None,  # Flushing more often than the model does loses no more writes.
+    "retries": "2147483647",
+    "auto.leader.rebalance.enable": "true",
+}
+FORMAT = ConfigFormat(
+    names=r"kafka|^cp-server$|^(?:server|broker|controller|producer)[\w.-]*\.properties",
+    priority=80,
+    server_keys=r"(?:process_roles|broker_id|advertised_listeners|quorum_voters|log_dirs|^acks)$",
+    prefixes=r"kafka(?:_cfg)?",
+    client_keys=r"\bkafka\.(?:producer\.(?:properties\.)?|(?=(?:properties\.)?acks$)(?:properties\.)?)(.+)",
+    clients=r"kafka-topics|kafka-console-\w+|cub",
+    tools=r"kafdrop|ksql|kafkacat|kafka-?magic|mirror",
+    not_modelled=_HARMLESS,
+    harmless=" ".join(_HARMLESS),
+    known_keys="""listeners advertised.listeners listener.security.protocol.map log.dirs log.dir
+        inter.broker.listener.name controller.listener.names num.partitions num.network.threads
+        num.io.threads num.recovery.threads.per.data.dir socket.send.buffer.bytes message.max.bytes
+        socket.receive.buffer.bytes socket.request.max.bytes log.retention.hours log.segment.bytes
+        log.retention.check.interval.ms retention.ms segment.bytes cleanup.policy compression.type
+        transaction.state.log.replication.factor group.initial.rebalance.delay.ms bootstrap.servers
+        auto.create.topics.enable delete.topic.enable zookeeper.connection.timeout.ms batch.size
+        inter.broker.protocol.version sasl.jaas.config sasl.mechanism security.protocol
+        key.serializer value.serializer""",
+    manages=("zookeeper",),
+    refused={"redpanda": "Redpanda"},
+    parse=parse_properties,
+    parse_output=deployments.parse_descriptions,
+    find_in_code=deployments.find_topics,
+    resources={
+        "kafka.strimzi.io/Kafka": deployments.read_strimzi_kafka,
+        "kafka.strimzi.io/KafkaNodePool": deployments.read_strimzi_pool,
+        "kafka.strimzi.io/KafkaTopic": deployments.read_strimzi_topic,
+    },
+    companions=r"strimzi\.io/kafka(?:user|connect|mirrormaker|bridge|rebalance)",
+    charts=(
+        Chart(
+            "kafka",
+            "Bitnami",
+            deployments.read_bitnami_chart,
+            (
+                "controller.replicaCount",
+                "broker.replicaCount",
+                "controller.controllerOnly",
+                "listeners.client",
+                "provisioning",
+                "controller.persistence",
+            ),
+            ("controller.replicaCount", "broker.replicaCount", "zookeeper.replicaCount"),
+        ),
+    ),
+    container_homes=(
+        ("bitnami", "server.properties", "KAFKA_CFG_"),
+        ("", "server.properties", "KAFKA_"),
+    ),
+    prepare=prepare_kafka,
+    ignores=kafka_ignores,
+    complete=complete_kafka,
+)

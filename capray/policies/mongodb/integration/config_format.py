@@ -1,0 +1,168 @@
+"""Read the configuration of a MongoDB replica set and of its clients."""
+
+from __future__ import annotations
+
+import re
+
+from capray.configs.cluster import Draft
+from capray.configs.entries import Entry, Section, as_running
+from capray.configs.format import Chart, ConfigFormat
+from capray.configs.topology import (
+    count_listed,
+    drop_entries,
+    image_version,
+    keep_largest_cluster,
+    keep_weakest,
+    separate_unlinked_servers,
+)
+from capray.configs.values import parse_boolean
+from capray.policies.mongodb.integration import config_deployments as deployments
+from capray.policies.mongodb.integration.config_syntax import find_in_scripts
+
+_REPLICATION = r"repl.?set|replica.?set|rs\.initiate"
+
+
+def _members(section: Section) -> list[dict[str, str]]:
+    by_number: dict[str, dict[str, str]] = {}
+    for entry in section.entries:
+        if entry.parents[-2:-1] == ("members",):
+            by_number.setdefault(entry.parent, {})[entry.key] = entry.value
+    return list(by_number.values())
+
+
+def prepare_mongodb(draft: Draft) -> None:
+    """Keep one replica set that holds data, and the weakest write concern of its clients."""
+    keep_largest_cluster(draft, "replica sets")
+    is_sharded = any(re.search("shardsvr|configsvr|mongos", s.hints) for s in draft.sections)
+    if is_sharded or draft.value("clusterRole"):
+        draft.nearest = "One shard is simulated, without the routers and the config servers"
+    data = [
+        s
+        for s in draft.sections
+        if "configsvr" not in s.hints + draft.value("clusterRole", section=s)
+    ]
+    draft.sections = data if any(s.nodes or _members(s) for s in data) else draft.sections
+    sets = [section for section in draft.sections if _members(section)]
+    if sets:
+        largest = max(sets, key=lambda section: len(_members(section)))
+        draft.sections = [s for s in draft.sections if s is largest or not _members(s)]
+        if largest.kind == "code":  # Only rs.reconfig() changes a set that exists.
+            largest.entries = as_running(largest.entries)
+        if len({str(_members(section)) for section in sets}) > 1:
+            draft.decide("the largest replica set in the files is meant")
+    else:
+        separate_unlinked_servers(draft, _REPLICATION)
+        for server in draft.servers:
+            server.cluster = draft.value("replSet", "replica_set_name", section=server)
+        keep_largest_cluster(draft, "replica sets")
+    # The server's default applies only to the clients that give no write concern.
+    clients = [section for section in draft.sections if section.role == "client"]
+    if clients and all(draft.value("w", section=client) for client in clients):
+        drop_entries([s for s in draft.sections if s.role == "default"], lambda e: e.key == "w")
+    keep_weakest(draft, "w", (*"01234567", "majority"))
+
+
+def complete_mongodb(draft: Draft) -> None:
+    """Take the members, arbiters and priorities from the replica set's configuration."""
+    listed = [member for section in draft.sections for member in _members(section)]
+    members = listed or [
+        {"arbiterOnly": str("arbiter" in f"{s.role} {draft.value('replica_set_mode', section=s)}")}
+        for s in draft.servers
+    ]
+    draft.consulted.update(("host", "arbiterOnly", "priority", "_id"))
+    if not listed and len(members) > 1:
+        draft.decide(
+            "each server is a voting member",
+            "capray found no rs.initiate() or rs.conf(), so the members are assumed to have "
+            "equal priorities and the default timeouts.",
+        )
+    elif listed and len(draft.servers) > len(listed) and not draft.nearest:
+        draft.decide("the servers that the replica set's configuration lacks are not members")
+    seeds = count_listed(draft.value("seeds"))
+    if not members and seeds > 1 and not draft.nodes:
+        draft.decide("the connection string lists all members")
+    if draft.set_nodes(len(members) or (seeds if seeds > 1 else 0)) and members:
+        _apply_roles(draft, members)
+    if version := image_version(draft):
+        modelled = min(max(version[0], 4), 8)
+        draft.assume(f"The image's tag selects the model of MongoDB {modelled}.", version=modelled)
+    elif not draft.is_set("version"):
+        draft.notes.append("The files do not give the version, so MongoDB 8 is assumed.")
+    if not draft.is_set("w") or draft.used.get("w", "").startswith("default of"):
+        draft.decide(
+            "clients use the default write concern",
+            "capray found no connection string that sets w, so the default write concern applies.",
+        )
+    words = " ".join(f"{s.role} {s.hints}" for s in draft.sections) + draft.value("replSetName")
+    is_set = re.search(f"{_REPLICATION}|members", words) or draft.value("replSetName")
+    if len(draft.servers) == draft.nodes == 1 and not is_set:
+        draft.assume("A standalone server has the default write concern w=1.", w=1)
+
+
+def _apply_roles(draft: Draft, members: list[dict[str, str]]) -> None:
+    arbiters = [n for n, one in enumerate(members) if parse_boolean(one.get("arbiterOnly", ""))]
+    if arbiters:
+        draft.settings["arbiters"] = arbiters
+    texts = ["0" if n in arbiters else one.get("priority", "1") for n, one in enumerate(members)]
+    if not all(re.fullmatch(r"[0-9]{1,4}(?:\.[0-9]+)?", text) for text in texts):
+        if not draft.is_set("priorities"):
+            draft.unreadable.append("priority")
+    elif any("priority" in member for member in members):
+        ranks = sorted({0.0, *map(float, texts)})  # Only the order of priorities matters.
+        draft.settings["priorities"] = [ranks.index(float(text)) for text in texts]
+
+
+def mongodb_ignores(entry: Entry, section: Section, setting: str) -> str:
+    """Return why a server's option that resembles a client's write concern is ignored, or "" for
+    other keys.
+    """
+    is_server_option = section.nodes > 0 or entry.parent in ("storage", "getlasterrordefaults")
+    if setting in ("j", "w", "wtimeout") and is_server_option:
+        return "it is an option of the server and not the write concern of a client"
+    return ""
+
+
+FORMAT = ConfigFormat(
+    names=r"mongo|psmdb",
+    priority=50,
+    server_keys=r"replsetname$|^mongodb_replica_set_mode$|^storage_dbpath$",
+    prefixes="mongodb",
+    servers="mongod",
+    clients="mongosh|mongos|mongo",
+    tools=r"mongos\b",
+    is_yaml=True,
+    not_modelled={
+        **dict.fromkeys(("secondaryDelaySecs", "slaveDelay"), "0"),
+        **dict.fromkeys(("oplogSizeMB", "oplogSize")),
+        "votes": "1",
+        "hidden": "false",
+        "nojournal": "false",
+        "journal.enabled": "true",
+        "enableMajorityReadConcern": "true",
+        "writeConcernMajorityJournalDefault": "true",
+        "inMemory": None,
+    },
+    harmless="oplogSizeMB oplogSize hidden enableMajorityReadConcern readConcernLevel",
+    known_keys="""dbPath bindIp bind_ip bind_ip_all port keyFile authorization destination logAppend
+        path fork pidFilePath timeZoneInfo cacheSizeGB directoryPerDB engine replicaSet authSource
+        appName tls maxPoolSize buildIndexes replSetName shardsvr""",
+    refused={"ferretdb": "FerretDB", "mongodb-sharded": "Bitnami's sharded MongoDB"},
+    find_in_code=find_in_scripts,
+    resources={
+        "mongodbcommunity.mongodb.com/MongoDBCommunity": deployments.read_community,
+        "psmdb.percona.com/PerconaServerMongoDB": deployments.read_percona,
+    },
+    companions=r"percona\.com/perconaservermongodb(?:backup|restore)",
+    charts=(
+        Chart(
+            "mongodb",
+            "Bitnami",
+            deployments.read_bitnami_chart,
+            ("architecture", "arbiter", "replicaSetName", "auth.replicaSetKey"),
+            ("replicaCount", "hidden.replicaCount"),
+        ),
+    ),
+    prepare=prepare_mongodb,
+    ignores=mongodb_ignores,
+    complete=complete_mongodb,
+)

@@ -1,0 +1,194 @@
+"""Read the configuration of MySQL, and refuse its relatives that replicate in other ways."""
+
+from __future__ import annotations
+
+import re
+
+from capray.configs.cluster import Draft
+from capray.configs.entries import Section, last_value
+from capray.configs.format import Chart, ConfigFormat
+from capray.configs.topology import (
+    count_listed,
+    drop_entries,
+    image_version,
+    separate_unlinked_servers,
+)
+from capray.configs.values import parse_boolean
+from capray.policies.mysql.integration import config_deployments as deployments
+from capray.policies.mysql.integration.config_syntax import (
+    find_statements,
+    parse_options,
+    parse_variables,
+    spell_number,
+    without_modifiers,
+)
+
+_REPLICATION = r"replica|slave|secondary|server.id|relay.log|gtid|semi.sync|router"
+_MARIADB_KEY = re.compile(r"(?i)aria_|gtid.(?:domain.id|strict.mode)|mariadb")
+ORCHESTRATOR_DELAY = "10s"  # Two polls of the operator's InstancePollSeconds.
+
+
+def refusal(section: Section) -> str:
+    """Return the name of the product that a section's keys reveal, unless it is modelled."""
+    entries = list(map(without_modifiers, section.entries))
+    provider = last_value(entries, "wsrep_provider", "wsrep_cluster_address").lower()
+    if provider not in ("", "none") and parse_boolean(last_value(entries, "wsrep_on")) is not False:
+        return "Galera"
+    if "mariadb" in last_value(entries, "version", "version_comment").lower() or any(
+        _MARIADB_KEY.match(word) for entry in entries for word in (entry.key, *entry.parents)
+    ):
+        return "MariaDB"
+    if parse_boolean(last_value(entries, "ndbcluster")) or last_value(entries, "ndb_connectstring"):
+        return "NDB Cluster"
+    if parse_boolean(last_value(entries, "group_replication_single_primary_mode")) is False:
+        return "multi-primary Group Replication"
+    return ""
+
+
+def prepare_mysql(draft: Draft) -> None:
+    """Resolve the prefixes of options, and drop the options that do not select a mode."""
+    for section in draft.sections:
+        section.entries = list(map(without_modifiers, section.entries))
+    separate_unlinked_servers(draft, _REPLICATION)
+    # A group needs a name. If only the plugin is loaded, a script may set the name later.
+    if not _has_group_plugin(draft):
+        drop_entries(draft.sections, lambda e: e.names[0] == "groupreplicationsingleprimarymode")
+
+
+def _has_group_plugin(draft: Draft) -> bool:
+    plugins = (entry for entry in draft.entries if entry.names[0].startswith("pluginload"))
+    return any("group_replication" in entry.value for entry in plugins)
+
+
+def complete_mysql(draft: Draft) -> None:
+    """Count the MySQL servers by containers or group seeds, and recognize Group Replication."""
+    name = draft.entry("group_replication_group_name")
+    seeds = count_listed(draft.value("group_replication_group_seeds")) if name else 0
+    ids = {draft.value("server_id", section=section) for section in draft.sections} - {""}
+    draft.set_nodes(max(len(draft.servers), seeds) or (len(ids) if len(ids) > 1 else 0))
+    has_router = any(re.search("mysql.?router", section.hints) for section in draft.sections)
+    if "replication" not in draft.overridden:
+        if name:
+            draft.apply("replication", "group", name, "group_replication_group_name")
+        elif draft.nodes > 1 and (has_router or _has_group_plugin(draft)):
+            draft.settings["replication"] = "group"
+            draft.decide("the servers form a single-primary replication group")
+    is_group = draft.settings.get("replication") == "group"
+    _apply_version(draft, is_group)
+    if draft.has_kind("orchestrator") and draft.nodes > 1:
+        note = "Orchestrator is assumed to rebuild servers that have errant transactions."
+        draft.assume(note, promote_after=ORCHESTRATOR_DELAY, errant_transactions="discard")
+        draft.nearest = (
+            f"Orchestrator is simulated as a tool that promotes a replica after "
+            f"{ORCHESTRATOR_DELAY[:-1]} s, which is two of its polls, and never fences the source"
+        )
+    if draft.nodes > 1 and not is_group and not draft.is_set("promote_after"):
+        draft.decide(
+            "no tool promotes a replica",
+            "MySQL promotes no replica by itself. If you run a failover tool, add "
+            "--set promote_after=15s.",
+        )
+
+
+def _apply_version(draft: Draft, is_group: bool) -> None:
+    """Apply the defaults that differ before MySQL 8.4 (manual 8.0, 20.9.1 and 15.4.2.3)."""
+    reported = re.match(r"(\d)\.(\d)\.(\d{1,3})", draft.value("version"))
+    version = tuple(map(int, reported.groups())) if reported else image_version(draft)
+    if len(version) < 2:  # The tag 8 stands for 8.4.
+        version = (5, 7) if version == (5,) else ()
+    if not version:
+        if is_group:
+            draft.notes.append("The files do not give the version, so MySQL 8.4 is assumed.")
+        return
+    if version >= (8, 4):
+        return
+    note = f"The defaults are those of MySQL {version[0]}.{version[1]}."
+    patch = (*version, 99)[:3]  # A tag without the third number is the latest of its series.
+    if is_group:
+        action = "READ_ONLY"
+        draft.assume(
+            note,
+            group_replication_consistency="EVENTUAL",
+            group_replication_exit_state_action=action,
+        )
+        if patch < (8, 0, 21):
+            draft.assume(
+                note,
+                group_replication_member_expel_timeout="0s",
+                group_replication_autorejoin_tries=0,
+            )
+    elif draft.nodes > 1 and version < (8, 1):
+        draft.assume(note, source_retry_count=86_400)
+
+
+FORMAT = ConfigFormat(
+    names=r"mysql|^my[\w.-]*\.cnf|^percona(?:-server)?$",
+    priority=40,
+    server_keys=r"(?:gtid_mode|log_bin|semi_sync_\w+_enabled|group_replication_group_name)$"
+    r"|^(?:mysqld|galera|mariadbd?)_(?!exporter)|^wsrep_",
+    prefixes="mysql",
+    servers="mysqld",
+    clients="mysqlsh|mysqlrouter",
+    tools="router|orchestrator",
+    not_modelled={
+        "rpl_semi_sync_source_wait_no_replica": "on",
+        "rpl_semi_sync_master_wait_no_slave": "on",
+        "group_replication_member_weight": "50",
+        "group_replication_start_on_boot": "on",
+        "group_replication_bootstrap_group": "off",
+        "gtid_mode": "on",
+        "innodb_doublewrite": "on",
+        "sync_relay_log": None,
+        "relay_log_recovery": "off",
+        **dict.fromkeys(("replica_skip_errors", "slave_skip_errors"), "off"),
+        **dict.fromkeys(("binlog_do_db", "binlog_ignore_db")),
+        **dict.fromkeys(("replicate_do_db", "replicate_ignore_db")),
+        **dict.fromkeys(("replicate_do_table", "replicate_wild_do_table")),
+    },
+    harmless="group_replication_member_weight group_replication_start_on_boot gtid_mode",
+    known_keys="""server_id port socket datadir basedir tmpdir pid_file user bind_address log_bin
+        log_error binlog_format binlog_checksum binlog_expire_logs_seconds expire_logs_days
+        max_binlog_size relay_log log_replica_updates log_slave_updates enforce_gtid_consistency
+        read_only super_read_only report_host plugin_load plugin_load_add character_set_server
+        collation_server name_resolve host_cache_size max_allowed_packet sql_mode slow_query_log
+        long_query_time default_storage_engine default_authentication_plugin table_open_cache
+        innodb_buffer_pool_size innodb_log_file_size innodb_file_per_table innodb_flush_method
+        rpl_semi_sync_replica_enabled rpl_semi_sync_slave_enabled group_replication_local_address
+        root_password""",
+    refused={
+        r"galera|xtradb|pxc": "Galera",
+        r"mariadb": "MariaDB",
+        r"mysql-cluster$|ndb": "NDB Cluster",
+        r"vitess": "Vitess",
+        r"tidb": "TiDB",
+    },
+    refusal=refusal,
+    parse=parse_options,
+    parse_output=parse_variables,
+    find_in_code=find_statements,
+    resources={
+        "mysql.oracle.com/InnoDBCluster": deployments.read_innodb_cluster,
+        "ps.percona.com/PerconaServerMySQL": deployments.read_percona,
+    },
+    companions=r"mysql\.oracle\.com/mysqlbackup|percona\.com/perconaservermysql(?:backup|restore)",
+    charts=(
+        Chart(
+            "mysql",
+            "Bitnami",
+            deployments.read_bitnami_chart,
+            ("secondary", "primary.configuration", "auth.rootPassword", "architecture"),
+            ("secondary.replicaCount",),
+        ),
+        Chart(
+            "mysql-innodbcluster",
+            "Oracle",
+            deployments.read_innodb_cluster_chart,
+            ("serverInstances", "routerInstances", "credentials.root", "serverConfig"),
+            ("serverInstances",),
+        ),
+    ),
+    container_homes=(("^(?!.*bitnami)", "my.cnf", ""),),
+    prepare=prepare_mysql,
+    spell=spell_number,
+    complete=complete_mysql,
+)

@@ -1,0 +1,231 @@
+"""Read the configuration of Patroni, and of the operators that are simulated as Patroni.
+
+The precedence follows `_build_effective_configuration` in config.py of Patroni 4.1.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from capray.configs.cluster import Draft
+from capray.configs.entries import Entry, Section, as_running
+from capray.configs.format import Chart, ConfigFormat
+from capray.configs.parsing.loader import Loader
+from capray.configs.parsing.yaml_cursor import Cursor
+from capray.configs.topology import drop_entries
+from capray.policies.common.render_config_files import ConfigKey
+from capray.policies.patroni.integration import config_operators as operators
+from capray.policies.postgres.integration.config_format import (
+    SERVER_HARMLESS,
+    SERVER_KEYS,
+    SERVER_NOT_MODELLED,
+)
+from capray.policies.postgres.integration.config_syntax import spell_value
+
+_CLUSTER_WIDE = (
+    *("ttl", "loop_wait", "retry_timeout", "primary_start_timeout", "failsafe_mode"),
+    *("synchronous_mode", "maximum_lag_on_failover", "replication_slots"),
+)
+_OTHER_STORES = ("consul", "zookeeper", "exhibitor", "raft")
+_FIXED = {
+    "zalando": "use_pg_rewind replication_slots primary_start_timeout",
+    "crunchy": "use_pg_rewind",
+    "cloudnativepg": "ttl loop_wait retry_timeout primary_start_timeout maximum_lag_on_failover "
+    "failsafe_mode use_pg_rewind replication_slots synchronous_mode_strict",
+}
+
+
+def _is_member_file(section: Section) -> bool:
+    return section.kind in ("file", "container") and any(
+        (*entry.parents, entry.key)[0] in ("scope", "name", "bootstrap", "restapi")
+        for entry in section.entries
+    )
+
+
+def prepare_patroni(draft: Draft) -> None:
+    """Apply Patroni's precedence, and tell the clusters of containers apart.
+
+    The output of `patronictl show-config` replaces `bootstrap.dcs`, and a member's own
+    `postgresql` section overrides both.
+    """
+    services = [
+        section for section in draft.sections if section.kind == "container" and section.nodes
+    ]
+    for number, section in enumerate(services):
+        if inline := draft.entry("SPILO_CONFIGURATION", "PATRONI_CONFIGURATION", section=section):
+            path = (*inline.place.path, inline.key) if inline.place else ()
+            section.entries += Cursor(inline.value, Loader(Path(inline.file)), path).document()
+        # If every service has several replicas, each service is a cluster of its own.
+        scope = [draft.value(key, section=section) for key in ("scope", "citus_group")]
+        section.cluster = str(number if all(other.nodes > 1 for other in services) else scope)
+    files = [section for section in draft.sections if section.kind == "file"]
+    current = [s for s in files if s.product == "patroni" and not _is_member_file(s)]
+    for section in files:
+        section.homes = {}  # Patroni writes postgresql.conf, and reads bootstrap.dcs only once.
+    for section in current:
+        section.entries = as_running(section.entries)
+    if current:
+        drop_entries(draft.sections, lambda entry: entry.parents[:1] == ("bootstrap",))
+    members = [section for section in draft.sections if _is_member_file(section)]
+    local = [
+        entry
+        for section in members
+        for entry in section.entries
+        if entry.parents == ("postgresql", "parameters")
+        or (entry.parents, entry.key) == (("postgresql",), "use_pg_rewind")
+    ]
+    keys, own = {entry.key for entry in local}, set(map(id, local))
+    drop_entries([*members, *current], lambda entry: entry.key in keys and id(entry) not in own)
+    # Patroni's postgresql.conf includes the original file first, and ALTER SYSTEM overrides both.
+    draft.sections.sort(key=_precedence)
+
+
+def _precedence(section: Section) -> int:
+    if section.product != "postgres":
+        return 1
+    is_altered = any(entry.file.endswith(".auto.conf") for entry in section.entries)
+    return 2 if is_altered or section.kind == "running" else 0
+
+
+def patroni_ignores(entry: Entry, section: Section, setting: str) -> str:
+    """Return why Patroni does not read a key at this place, or "" if it does."""
+    if section.kind == "variables":
+        return ""
+    if entry.parents[:1] == ("bootstrap",) and "dcs" not in entry.parents:
+        return "it is outside bootstrap.dcs, where Patroni does not read it"
+    if entry.parent == "postgresql" and setting.startswith(
+        ("synchronous_commit", "fsync", "wal_", "hot_")
+    ):
+        return "it is outside postgresql.parameters, where Patroni does not read it"
+    if not setting.startswith(_CLUSTER_WIDE):
+        return ""
+    own_parents = ("postgresql",) if setting == "replication_slots" else ()
+    if entry.parents == ("bootstrap", "dcs", *own_parents):
+        return ""
+    if entry.parents in ((), own_parents) and not _is_member_file(section):
+        return ""
+    return "it is outside bootstrap.dcs, where Patroni does not read it"
+
+
+def complete_patroni(draft: Draft) -> None:
+    """Count the Patroni nodes, place the consensus store, and apply the defaults of Spilo."""
+    members = {entry.value for entry in draft.entries if entry.key == "name" and not entry.parents}
+    is_operated = draft.has_kind(*_FIXED)
+    servers = len(draft.servers) or len(members)
+    # A single member's file says nothing about the others.
+    _place_store(draft, servers if servers > 1 or is_operated else 0, is_operated)
+    if draft.has_image("spilo"):
+        note = "The Spilo image enables use_pg_rewind, and allows a lag of 32 MB, by default."
+        lag = operators.SPILO["maximum_lag_on_failover"]
+        draft.assume(note, use_pg_rewind=True, maximum_lag_on_failover=lag)
+    if draft.value("synchronous_mode").lower() == "quorum":
+        draft.report("synchronous_mode: quorum (simulated as true)", is_unsafe=False)
+    is_synchronous = (
+        draft.settings.get("synchronous_mode") or "synchronous_mode" in draft.overridden
+    )
+    if draft.settings.get("synchronous_mode_strict") and not is_synchronous:
+        draft.unset("synchronous_mode_strict")
+        draft.notes.append("synchronous_mode_strict has no effect without synchronous_mode.")
+    if any("bootstrap" in entry.parents for entry in draft.entries):
+        draft.notes.append(
+            "bootstrap.dcs is only the initial configuration. `patronictl show-config` prints the "
+            "current configuration, which --config also reads."
+        )
+    draft.fixed = [name for kind in _FIXED if draft.has_kind(kind) for name in _FIXED[kind].split()]
+    if "pause" in draft.not_modelled:
+        draft.nearest = "The paused cluster, which does not fail over, is simulated as if resumed"
+    if draft.has_kind("cloudnativepg"):
+        draft.nearest = (
+            "CloudNativePG is simulated as Patroni, which stops an isolated primary sooner (open "
+            "connections can write for smartShutdownTimeout longer, and before 1.27 indefinitely)"
+        )
+        if is_synchronous:
+            draft.nearest += " and waits for one chosen standby instead of any"
+
+
+def _place_store(draft: Draft, servers: int, is_operated: bool) -> None:
+    """Set the nodes. Separate etcd members get the nodes after the PostgreSQL servers.
+
+    A store that does not fail with the database's nodes is simulated by one external member. That
+    applies to the Kubernetes API, and to two servers, because an etcd of two survives no failure.
+    """
+    words = {(*e.parents, e.key)[0] for e in draft.entries if e.value}
+    words |= {word for e in draft.entries if e.prefix for word in e.key.lower().split("_")[1:2]}
+    on_kubernetes = is_operated or "kubernetes" in words or draft.value("DCS_ENABLE_KUBERNETES_API")
+    for store in words.intersection(_OTHER_STORES):
+        draft.report(store, is_unsafe=False)
+    etcd = sum(section.nodes for section in draft.others if section.product == "etcd")
+    etcd = 0 if on_kubernetes else etcd
+    if draft.set_nodes(servers + etcd if servers else 0) and etcd:
+        draft.settings["etcd"] = list(range(servers, draft.nodes))
+        draft.settings["standbys"] = list(range(1, servers))
+    elif draft.is_set("etcd") or draft.nodes == 1:
+        return
+    elif on_kubernetes or draft.nodes == 2:
+        draft.settings["standbys"] = list(range(1, draft.nodes))
+        draft.settings["etcd"] = [draft.add_external_node()]
+        if on_kubernetes:
+            draft.notes.append("The Kubernetes API is simulated by an etcd on one further node.")
+        else:
+            draft.decide("the consensus store runs on other hosts than the two servers")
+    else:
+        draft.decide(
+            "every node runs an etcd member",
+            "Every node is assumed to run an etcd member beside PostgreSQL.",
+        )
+
+
+def _spell(key: ConfigKey, text: str) -> str | None:
+    return text if key.setting.startswith(_CLUSTER_WIDE) else spell_value(key, text)
+
+
+FORMAT = ConfigFormat(
+    names=r"patroni|spilo|acid\.zalan|crunchydata|cnpg|cloudnative",
+    priority=90,
+    server_keys=r"^patroni_(?:name|scope)|^spilo_|bootstrap_dcs|loop_wait$|^restapi_listen",
+    prefixes=r"patroni_postgresql|patroni|postgresql|postgres",
+    servers="patroni",
+    tools="cloudnative-pg$",
+    is_yaml=True,
+    not_modelled={
+        **SERVER_NOT_MODELLED,
+        **dict.fromkeys(("nofailover", "nosync", "nostream", "check_timeline", "pause"), "false"),
+        **dict.fromkeys(("failover_priority", "synchronous_node_count"), "1"),
+        "watchdog.mode": "off",
+        "synchronous_standby_names": "",
+        **dict.fromkeys(("standby_cluster", "citus", "replicatefrom")),
+    },
+    harmless=f"{SERVER_HARMLESS} watchdog.mode synchronous_node_count check_timeline",
+    known_keys=f"""{SERVER_KEYS} scope namespace name listen connect_address host hosts data_dir
+        bin_dir pgpass username password encoding noloadbalance clonefrom""",
+    manages=("postgres", "etcd", "zookeeper"),
+    refused={r"stackgres": "StackGres"},
+    resources={
+        "acid.zalan.do/postgresql": operators.read_zalando,
+        "postgres-operator.crunchydata.com/PostgresCluster": operators.read_crunchy,
+        "pgv2.percona.com/PerconaPGCluster": operators.read_crunchy,
+        "postgresql.cnpg.io/Cluster": operators.read_cloudnativepg,
+    },
+    companions=r"cnpg\.io/(?:\w*backup|pooler|database|\w*imagecatalog|objectstore|publication)"
+    r"|zalan\.do/postgresteam|crunchydata\.com/pgadmin|percona\.com/perconapgbackup",
+    charts=(
+        Chart(
+            "cluster",
+            "CloudNative",
+            operators.read_cloudnativepg_chart,
+            (
+                "cluster.instances",
+                "cluster.postgresql",
+                "cluster.storage",
+                "cluster.imageName",
+                "cluster.initdb",
+                "version.postgresql",
+            ),
+            ("cluster.instances",),
+        ),
+    ),
+    prepare=prepare_patroni,
+    ignores=patroni_ignores,
+    spell=_spell,
+    complete=complete_patroni,
+)

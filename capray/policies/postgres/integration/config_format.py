@@ -1,0 +1,198 @@
+"""Read the configuration of PostgreSQL with or without repmgr, including Bitnami's charts."""
+
+from __future__ import annotations
+
+import re
+
+from capray.configs.cluster import Draft
+from capray.configs.entries import Section, defaults
+from capray.configs.format import Chart, ConfigFormat
+from capray.configs.parsing.bitnami import chart_section
+from capray.configs.parsing.yaml_cursor import Cursor
+from capray.configs.topology import count_listed, separate_unlinked_servers
+from capray.policies.postgres.integration.config_syntax import (
+    parse_conf,
+    parse_settings_table,
+    spell_value,
+)
+
+MOST_IMPLIED_NODES = 20  # synchronous_standby_names alone never selects a larger cluster.
+SERVER_NOT_MODELLED: dict[str, str | None] = {
+    "full_page_writes": "on",
+    "recovery_min_apply_delay": "0",
+    "max_slot_wal_keep_size": "-1",
+    **dict.fromkeys(("wal_keep_size", "wal_keep_segments")),
+}
+SERVER_HARMLESS = (
+    "max_slot_wal_keep_size wal_keep_size wal_keep_segments max_standby_streaming_delay "
+    "wal_sender_timeout wal_receiver_timeout wal_receiver_status_interval "
+    "wal_retrieve_retry_interval default_transaction_isolation"
+)
+SERVER_KEYS = """listen_addresses port max_connections superuser_reserved_connections data_directory
+    hba_file ident_file unix_socket_directories ssl ssl_cert_file ssl_key_file password_encryption
+    shared_buffers work_mem maintenance_work_mem effective_cache_size huge_pages wal_buffers
+    dynamic_shared_memory_type shared_preload_libraries max_worker_processes max_parallel_workers
+    wal_level wal_log_hints wal_compression max_wal_size min_wal_size checkpoint_timeout
+    checkpoint_completion_target archive_mode archive_command archive_timeout restore_command
+    max_wal_senders max_replication_slots hot_standby primary_conninfo primary_slot_name
+    random_page_cost effective_io_concurrency default_statistics_target logging_collector
+    log_destination log_directory log_filename log_line_prefix log_timezone log_statement
+    log_min_duration_statement autovacuum datestyle timezone lc_messages lc_monetary lc_numeric
+    lc_time default_text_search_config cluster_name"""
+_REPMGR_KEYS = "node_id node_name conninfo promote_command follow_command log_level pg_bindir"
+_REPLICATION = r"replica|repmgr|slave|standby|secondary|basebackup|primary_conninfo|wal_senders"
+
+
+def prepare_servers(draft: Draft) -> None:
+    """Read postgresql.auto.conf after the other files, and leave out repmgr's witnesses."""
+    files = [section for section in draft.sections if section.kind == "file"]
+    for section in files:
+        if any(entry.file.endswith(".auto.conf") for entry in section.entries):
+            section.role = "override"
+    files.sort(key=lambda section: section.role == "override")
+    draft.sections = [*files, *(section for section in draft.sections if section.kind != "file")]
+    for section in draft.sections:
+        if section.nodes and draft.value("node_type", section=section) == "witness":
+            section.nodes = 0
+            draft.report("witness")
+    separate_unlinked_servers(draft, _REPLICATION)
+
+
+def complete_postgres(draft: Draft) -> None:
+    """Count the PostgreSQL servers, and apply the defaults of Bitnami's images.
+
+    Every node but the first becomes a standby, unless the setting `standby` is given.
+    """
+    names = re.findall(r"\d+", str(draft.settings.get("synchronous_standby_names", "")))
+    needed = max(map(int, names), default=0) + 1
+    if needed > MOST_IMPLIED_NODES and not (draft.nodes or draft.servers):
+        draft.unreadable.append("synchronous_standby_names")
+        needed = 0
+    count = len(draft.servers) or count_listed(draft.value("partner_nodes"))
+    if not count and not draft.nodes and needed > 3:
+        draft.decide("synchronous_standby_names lists all standbys")
+    draft.set_nodes(count or (needed if needed > 3 else 0))
+    if draft.nodes == 1:
+        draft.unset("promotion")
+        return
+    if not draft.is_set("standby"):
+        draft.settings["standbys"] = list(range(1, draft.nodes))
+    if re.fullmatch("[1-9]", waits := draft.value("num_synchronous_replicas")):
+        method = "ANY" if draft.value("synchronous_replicas_mode").upper() == "ANY" else "FIRST"
+        note = f"Bitnami's image makes commits wait for {waits} of the standbys."
+        draft.assume(note, synchronous_standby_names=f"{method} {waits} (*)")
+    if draft.has_image("postgresql-repmgr"):
+        note = (
+            "Bitnami's repmgr image fails over automatically, by default after 3 attempts of 5 s."
+        )
+        draft.assume(note, promotion="automatic", reconnect_attempts=3, reconnect_interval="5s")
+    if draft.settings.get("promotion") == "automatic":
+        draft.notes.append("An old primary is assumed to be rewound when it meets the new primary.")
+    elif "promotion" not in draft.overridden:
+        draft.decide(
+            "no tool promotes a standby",
+            "capray found no automatic failover in the files, so no standby is promoted. If you "
+            "run repmgr or Patroni, pass its configuration too.",
+        )
+
+
+def _read_chart(values: Cursor) -> list[Section]:
+    primary, replication = values["primary"], values["replication"]
+    is_replicated = values["architecture"].text == "replication"
+    standbys = values["readReplicas.replicaCount"].count(1) if is_replicated else 0
+    extended = primary["extendedConfiguration"]
+    entries = [*primary["configuration"].lines(parse_conf), *extended.lines(parse_conf)]
+    # The chart passes neither value to the server while the level is off.
+    if standbys and replication["synchronousCommit"].text not in ("", "off"):
+        entries += replication["synchronousCommit"].entry("synchronous_commit")
+        entries += replication["numSynchronousReplicas"].entry("num_synchronous_replicas")
+    section = chart_section(values, "postgresql 17.1", entries, 1 + standbys, primary)
+    section.homes["postgresql.conf"] = extended.place("text")
+    return [section]
+
+
+def _read_ha_chart(values: Cursor) -> list[Section]:
+    server = values["postgresql"]
+    count = server["replicaCount"].count(3)
+    chart = {"failover": "automatic", "reconnect_attempts": 2, "reconnect_interval": 3}
+    entries = [
+        *defaults("the chart", chart),
+        *server["repmgrReconnectAttempts"].entry("reconnect_attempts"),
+        *server["repmgrReconnectInterval"].entry("reconnect_interval"),
+        *server["syncReplicationMode"].entry("synchronous_replicas_mode"),
+    ]
+    for key in ("repmgrConfiguration", "configuration", "extendedConf"):
+        entries += server[key].lines(parse_conf)
+    if server["syncReplication"].is_on():
+        entries += server["syncReplication"].entry("num_synchronous_replicas", str(count - 1))
+    section = chart_section(values, "postgresql-ha 16.3", entries, count, server)
+    section.unsafe += ["witness"] * values["witness.create"].is_on()
+    section.unsafe += ["repmgrFenceOldPrimary"] * server["repmgrFenceOldPrimary"].is_on()
+    section.homes = {
+        "postgresql.conf": server["extendedConf"].place("text"),
+        "reconnect_attempts": server["repmgrReconnectAttempts"].own_place(),
+        "reconnect_interval": server["repmgrReconnectInterval"].own_place(),
+    }
+    return [section]
+
+
+FORMAT = ConfigFormat(
+    names=r"postgres|repmgr|postgis|timescale|pgvector",
+    priority=30,
+    server_keys=r"(?:^wal_level|^conninfo|^repmgr_node_name|^postgresql_replication_mode)$",
+    prefixes=r"postgresql|postgres|repmgr",
+    clients=r"psql|pg_dump",
+    tools=r"pgpool|bouncer|postgrest|pgbackrest",
+    not_modelled={
+        **SERVER_NOT_MODELLED,
+        "priority": "100",
+        "location": "default",
+        "primary_visibility_consensus": "false",
+        **dict.fromkeys(("failover_validation_command", "child_nodes_disconnect_command")),
+    },
+    harmless=SERVER_HARMLESS,
+    known_keys=f"{SERVER_KEYS} {_REPMGR_KEYS}",
+    refused={
+        r"pg.?auto.?failover": "pg_auto_failover",
+        "stolon": "Stolon",
+        "kubegres": "Kubegres",
+        "cockroach": "CockroachDB",
+        "yugabyte": "YugabyteDB",
+    },
+    parse=parse_conf,
+    parse_output=parse_settings_table,
+    charts=(
+        Chart(
+            "postgresql",
+            "Bitnami",
+            _read_chart,
+            (
+                "readReplicas",
+                "auth.postgresPassword",
+                "auth.enablePostgresUser",
+                "replication.synchronousCommit",
+                "primary.extendedConfiguration",
+            ),
+            ("readReplicas.replicaCount",),
+        ),
+        Chart(
+            "postgresql-?ha",
+            "Bitnami",
+            _read_ha_chart,
+            (
+                "pgpool",
+                "witness",
+                "postgresql.replicaCount",
+                "postgresql.repmgrPassword",
+                "postgresql.repmgrReconnectAttempts",
+                "postgresql.repmgrReconnectInterval",
+                "postgresql.syncReplication",
+            ),
+            ("postgresql.replicaCount", "witness.replicaCount"),
+        ),
+    ),
+    container_homes=(("^(?!.*bitnami)", "postgresql.conf", ""),),
+    prepare=prepare_servers,
+    spell=spell_value,
+    complete=complete_postgres,
+)

@@ -1,0 +1,78 @@
+"""The syntax of postgresql.conf and repmgr.conf, and the output of `pg_settings` and `SHOW ALL`.
+
+The rules are those of the manual's section "Setting Parameters". No maintained Python package parses
+this syntax, so the tests compare the parser with `postgres -C`.
+"""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from capray.configs.entries import UNRESOLVED, Entry, Section, printable
+from capray.configs.parsing.line_files import without_templates
+from capray.configs.parsing.loader import Loader
+from capray.configs.parsing.tables import parse_bare_rows, parse_table
+from capray.configs.values import UnmodelledValue, UnreadableValue
+from capray.errors import UNITS_US
+from capray.policies.common.render_config_files import ConfigKey
+
+_LINE = re.compile(r"\s*([A-Za-z_][\w.]*)(?:\s*=\s*|\s+|(?='))(.*)")
+_VALUE = re.compile(r"""(?:'((?:[^'\\]|\\.|'')*)'|"([^"]*)"|([^\s'#]+))\s*(?:#.*)?""")
+_NUMBER = re.compile(r"\+?(0[xX][0-9a-fA-F]{1,15}|[0-9]{1,18}(?:\.[0-9]{0,9})?) *([a-zA-Z]*)")
+_TIME_UNITS_US = {unit: UNITS_US[unit] for unit in ("us", "ms", "s", "min", "h")}
+_TIME_UNITS_US["d"] = 24 * UNITS_US["h"]
+
+
+def parse_conf(text: str, loader: Loader, path: Path | None) -> list[Entry]:
+    """Return the entries of a file, with those of included files in place of each include."""
+    entries = []
+    for line in without_templates(text).split("\n"):
+        loader.count_item()
+        if (pair := _LINE.fullmatch(line)) is None:
+            continue
+        key, parts = pair[1].lower(), _VALUE.fullmatch(pair[2])
+        value = "".join(part or "" for part in parts.groups()) if parts else UNRESOLVED
+        if key not in ("include", "include_if_exists", "include_dir"):
+            entries.append(Entry(key, value, file=printable(path.name) if path else ""))
+            continue
+        pattern = "[!.]*.conf" if key == "include_dir" else ""
+        for file in loader.included_files(key, value, path, pattern):
+            entries += parse_conf(loader.read(file), loader, file)
+    return entries
+
+
+def parse_settings_table(text: str) -> list[Section]:
+    """Read `pg_settings` or `SHOW ALL`, as psql prints them aligned, unaligned or as CSV."""
+    entries = parse_table(text, "name", "setting") or parse_bare_rows(text, "|")
+    return [Section(entries)] if entries else []
+
+
+def spell_value(key: ConfigKey, text: str) -> str | None:
+    """Rewrite PostgreSQL's numbers, units and abbreviated booleans."""
+    if "{on}" in key.line.template and text and text.lower() != "o":
+        words = ("true", "false", "yes", "no", "on", "off")
+        return next((word for word in words if word.startswith(text.lower())), text)
+    number = _NUMBER.fullmatch(text)
+    if number is None or not (key.unit or key.setting == "tcp_keepalives_count"):
+        return text
+    digits, unit = number.groups()
+    try:
+        is_octal = digits.startswith("0") and digits.isdecimal()
+        value = (
+            int(digits, 8)
+            if is_octal
+            else int(digits, 16)
+            if "x" in digits.lower()
+            else float(digits)
+        )
+    except ValueError:
+        raise UnreadableValue from None
+    if unit and not (key.unit and unit in _TIME_UNITS_US):
+        raise UnreadableValue
+    whole = round(value * _TIME_UNITS_US[unit] / UNITS_US[key.unit] if unit else value)
+    if not whole and key.setting.startswith("tcp_keepalives"):
+        return None  # 0 selects the default of the operating system.
+    if not whole and key.setting.startswith("wal_"):
+        raise UnmodelledValue
+    return str(whole)

@@ -1,0 +1,15 @@
+"""Read postgresql.conf for a single server, which only `--policy rdbms` selects."""
+
+from capray.configs.format import NEVER, ConfigFormat
+from capray.policies.postgres.integration.config_format import FORMAT as POSTGRES
+
+FORMAT = ConfigFormat(
+    names=NEVER,
+    prefixes=POSTGRES.prefixes,
+    not_modelled={"fsync": "on", "synchronous_commit": "on"},
+    harmless=POSTGRES.harmless,
+    known_keys=POSTGRES.known_keys,
+    manages=("postgres",),
+    parse=POSTGRES.parse,
+    spell=POSTGRES.spell,
+)

@@ -1,0 +1,194 @@
+"""Read the configuration of Redis or Valkey with Sentinel, and refuse Redis Cluster."""
+
+from __future__ import annotations
+
+import re
+
+from capray.configs.cluster import Draft
+from capray.configs.entries import Section, last_value
+from capray.configs.format import Chart, ConfigFormat
+from capray.configs.topology import drop_entries, separate_unlinked_servers
+from capray.configs.values import parse_boolean
+from capray.policies.redis.integration import config_deployments as deployments
+from capray.policies.redis.integration.config_syntax import (
+    find_directives,
+    parse_directives,
+    parse_pairs,
+)
+
+_NO_FAILOVER = "24h"  # No fault in a trial lasts this long.
+_SENTINEL_COMMAND = re.compile(r"-sentinel\b|sentinel[\w.-]*\.(?:conf|sh)|sentinel monitor")
+
+
+def refusal(section: Section) -> str:
+    """Return "Redis Cluster" if a section switches on cluster mode."""
+    keys = ("cluster-enabled", "REDIS_CLUSTER_ENABLED", "VALKEY_CLUSTER_ENABLED")
+    is_on = parse_boolean(last_value(section.entries, *keys))
+    return "Redis Cluster" if is_on else ""
+
+
+def _is_sentinel(section: Section) -> bool:
+    names, _, command = section.role.partition("|")
+    return "sentinel" in names or bool(_SENTINEL_COMMAND.search(command))
+
+
+def prepare_redis(draft: Draft) -> None:
+    """Keep the settings of only one of the primaries that Sentinel monitors."""
+    named = [entry.parents[1:] for entry in draft.entries if entry.key == "monitor"]
+    primaries = [name for name in dict.fromkeys(named) if name and name != ("NAME",)]
+    if len(primaries) > 1:
+        draft.decide(f"the first of the {len(primaries)} primaries that Sentinel monitors is meant")
+        drop_entries(draft.sections, lambda entry: entry.parents[1:] in primaries[1:])
+    separate_unlinked_servers(draft, r"replica|slave|sentinel|monitor")
+
+
+def complete_redis(draft: Draft) -> None:
+    """Put one Sentinel on each node, and give surplus Sentinels nodes of their own."""
+    servers, sentinels = _count(draft)
+    if draft.set_nodes(max(servers, sentinels) if servers else 0) and sentinels > servers:
+        draft.settings["sentinel_only"] = list(range(servers, sentinels))
+    if draft.value("appendfsync").lower() == "no" and parse_boolean(draft.value("appendonly")):
+        draft.report("appendfsync no (simulated as appendonly no)", is_unsafe=False)
+    if any(re.search(r"bitnami\w*/(?:redis|valkey)(?::|$)", s.image) for s in draft.servers):
+        draft.assume("Bitnami's image enables appendonly by default.", appendonly="everysec")
+    if draft.has_image("bitnami", "-sentinel"):
+        note = "Bitnami's image sets down-after-milliseconds to 60000 by default."
+        draft.assume(note, down_after="60s")
+    if draft.nodes > 1:
+        _decide_failover(draft, servers, sentinels)
+
+
+def _count(draft: Draft) -> tuple[int, int]:
+    """Return the numbers of servers and of Sentinels. 0 means that the files give no number."""
+    sentinels = sum(map(_is_sentinel, draft.servers))
+    servers = len(draft.servers) - sentinels
+    replicas = sum(
+        section.nodes
+        for section in draft.sections
+        if not _is_sentinel(section) and draft.value("replicaof", "slaveof", section=section)
+    )
+    if 0 < replicas < servers - 1:
+        servers = replicas + 1
+        draft.notes.append("Only one primary and the servers with --replicaof are simulated.")
+
+    def known(reported: str, *keys: str) -> int:
+        """Count the peers that a Sentinel has written into its file or has reported."""
+        lines = [sum(entry.key in keys for entry in one.entries) for one in draft.sections]
+        number = draft.value(reported)
+        peers = int(number) if re.fullmatch("[0-9]{1,2}", number) else max(lines, default=0)
+        return peers + 1 if peers else 0
+
+    sentinels = sentinels or known("num-other-sentinels", "known-sentinel")
+    servers = servers or known("num-slaves", "known-replica", "known-slave")
+    if sentinels and not servers and not draft.nodes:
+        servers = sentinels
+        draft.decide(f"each of the {sentinels} Sentinels runs beside a server")
+    return servers, sentinels
+
+
+def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
+    has_keys = any("sentinel" in entry.parents for entry in draft.entries)
+    is_monitored = sentinels or has_keys or draft.is_set("quorum") or draft.is_set("down_after")
+    if draft.servers and not is_monitored:
+        draft.settings["down_after"] = _NO_FAILOVER
+        note = "capray found no Sentinel in the files, so no replica is promoted."
+        draft.decide("nothing promotes a replica", note)
+        draft.fixed += ["down_after", "quorum", "failover_timeout"]
+        if draft.has_kind("opstree"):
+            draft.report("the operator's own choice of a primary")
+    elif 0 < sentinels < draft.settings.get("quorum", 2) and "quorum" not in draft.overridden:
+        for setting in ("down_after", "quorum"):
+            draft.unset(setting)
+        draft.settings["down_after"] = _NO_FAILOVER
+        draft.fixed += ["down_after", "failover_timeout"]
+        draft.decide("the quorum exceeds the number of Sentinels, so no replica is promoted")
+    else:
+        if 0 < sentinels < servers:
+            draft.nearest = (
+                f"The cluster has {sentinels} Sentinels for {servers} servers, but is simulated "
+                "with a Sentinel beside each server"
+            )
+            draft.report("fewer Sentinels than Redis servers", is_unsafe=False)
+        elif not sentinels:
+            draft.decide("every node runs a Sentinel")
+        else:
+            draft.notes.append("Every node is assumed to run one Sentinel.")
+        if not draft.is_set("down_after"):
+            note = "down-after-milliseconds is not set, so the default of 30 s applies."
+            draft.notes.append(note)
+
+
+_OPSTREE = "redis.redis.opstreelabs.in"
+FORMAT = ConfigFormat(
+    names=r"redis|valkey|sentinel",
+    priority=60,
+    server_keys=r"^sentinel_(?:\w+_)?monitor$|^(?:appendonly|appendfsync|replicaof|slaveof)$"
+    r"|redis_replication_mode$",
+    prefixes=r"(?:redis|valkey)(?:_sentinel)?|sentinel",
+    servers=r"(?:redis|valkey)-(?:server|sentinel)",
+    clients=r"(?:redis|valkey)-cli",
+    tools=r"commander|insight",
+    not_modelled={
+        "save": None,
+        "no-appendfsync-on-rewrite": "no",
+        "maxmemory-policy": "noeviction",
+        **dict.fromkeys(("replica-read-only", "slave-read-only"), "yes"),
+        **dict.fromkeys(("replica-serve-stale-data", "slave-serve-stale-data"), "yes"),
+        **dict.fromkeys(("replica-priority", "slave-priority"), "100"),
+    },
+    harmless="save replica-serve-stale-data slave-serve-stale-data",
+    known_keys="""bind port protected-mode tcp-backlog tcp-keepalive timeout daemonize supervised
+        pidfile loglevel logfile databases dir dbfilename rdbcompression rdbchecksum requirepass
+        masterauth masteruser user maxclients maxmemory appendfilename appenddirname hz
+        auto-aof-rewrite-percentage auto-aof-rewrite-min-size aof-use-rdb-preamble sentinel
+        stop-writes-on-bgsave-error repl-diskless-sync repl-diskless-load replica-announce-ip
+        cluster-enabled client-output-buffer-limit notify-keyspace-events rename-command""",
+    refused={
+        r"(?:redis|valkey)-?cluster(?![\w-]*/)": "Redis Cluster",
+        r"redisenterprise": "Redis Enterprise",
+        r"keydb": "KeyDB",
+        r"dragonfly": "Dragonfly",
+    },
+    refusal=refusal,
+    parse=parse_directives,
+    parse_output=parse_pairs,
+    find_in_code=find_directives,
+    resources={
+        "databases.spotahome.com/RedisFailover": deployments.read_spotahome,
+        f"{_OPSTREE}/Redis": deployments.read_opstree_servers,
+        f"{_OPSTREE}/RedisReplication": deployments.read_opstree_servers,
+        f"{_OPSTREE}/RedisSentinel": deployments.read_opstree_sentinels,
+    },
+    charts=(
+        Chart(
+            "redis|valkey",
+            "Bitnami",
+            deployments.read_bitnami_chart,
+            (
+                "architecture",
+                "replica.replicaCount",
+                "sentinel.enabled",
+                "master.persistence",
+                "commonConfiguration",
+                "sentinel.masterSet",
+            ),
+            ("replica.replicaCount", "primary.replicaCount"),
+        ),
+        Chart(
+            "redis-ha",
+            "DandyDeveloper",
+            deployments.read_ha_chart,
+            (
+                "redis.config",
+                "redis.masterGroupName",
+                "sentinel.config",
+                "haproxy",
+                "hardAntiAffinity",
+            ),
+            ("replicas",),
+        ),
+    ),
+    container_homes=(("^(?!.*bitnami)", "redis.conf", ""),),
+    prepare=prepare_redis,
+    complete=complete_redis,
+)

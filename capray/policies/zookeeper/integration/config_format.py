@@ -1,0 +1,111 @@
+"""Read the configuration of ZooKeeper.
+
+The defaults come from Pravega's operator 0.2.15 (zookeepercluster_types.go) and from Bitnami's chart
+zookeeper 13.8 (values.yaml).
+"""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from capray.configs.cluster import Draft
+from capray.configs.entries import Entry, Section, defaults, last_value
+from capray.configs.format import Chart, ConfigFormat
+from capray.configs.parsing.bitnami import chart_section
+from capray.configs.parsing.line_files import parse_properties
+from capray.configs.parsing.loader import Loader
+from capray.configs.parsing.yaml_cursor import Cursor
+from capray.configs.topology import count_servers
+
+_TIMES = {"tickTime": "tick_time", "initLimit": "init_limit", "syncLimit": "sync_limit"}
+
+
+def _parse(text: str, loader: Loader, path: Path | None) -> list[Entry]:
+    """Return the entries of zoo.cfg, and the servers in its dynamic configuration file."""
+    entries = parse_properties(text, loader)
+    if target := last_value(entries, "dynamicConfigFile"):
+        is_beside = path is not None and loader.file_below(Path(target).name, path)
+        name = Path(target).name if is_beside else target
+        for file in loader.included_files("dynamicConfigFile", name, path):
+            entries += parse_properties(loader.read(file), loader)
+    return entries
+
+
+def _prepare(draft: Draft) -> None:
+    """Read the keys that the official image takes in one variable."""
+    for section in draft.sections:
+        if extra := draft.entry("ZOO_CFG_EXTRA", section=section):
+            pairs = re.findall(r"([\w.]+)=(\S*)", extra.value)
+            section.entries += [
+                extra._replace(key=key, value=value, prefix=0) for key, value in pairs
+            ]
+
+
+def complete_zookeeper(draft: Draft) -> None:
+    """Count the voting servers, and apply the defaults of the official image."""
+    lines = {e.key: e.value for e in draft.entries if re.fullmatch(r"server\.\d+", e.key)}
+    draft.consulted.update(lines)
+    listed = list(lines.values()) or re.split(r"[,\s]+|;(?=[A-Za-z])", draft.value("servers"))
+    listed = [server for server in listed if ":" in server]
+    voters = sum("observer" not in server for server in listed)
+    if voters < len(listed):
+        draft.report("observers", is_unsafe=False)
+    for entry in draft.entries:
+        if weighted := re.fullmatch(r"(group|weight)\.\d+", entry.key):
+            draft.report(weighted[1])
+            draft.nearest = "The hierarchical quorum is simulated as a plain majority"
+    draft.set_nodes(voters or count_servers(draft, draft.value("servers")))
+    if any(re.match(r"(?:[\w.]+/library/)?zookeeper(?::|$)", node.image) for node in draft.servers):
+        note = "The official image has the defaults initLimit=5 and syncLimit=2."
+        draft.assume(note, init_limit=5, sync_limit=2)
+
+
+def _read_pravega(resource: Cursor) -> list[Section]:
+    spec = resource["spec"]
+    entries = [*defaults("the operator", {"syncLimit": 2}), *spec["config"].mapping()]
+    section = Section(entries, nodes=spec["replicas"].count(0) or 3, kind="operator")
+    section.cluster = resource["metadata.name"].text
+    section.homes["zoo.cfg"] = spec["config"].place("mapping")
+    section.notes.append("The defaults are those of Pravega's operator 0.2.15.")
+    section.unsafe += ["ephemeral"] * (spec["storageType"].text == "ephemeral")
+    return [section]
+
+
+def _read_chart(values: Cursor) -> list[Section]:
+    entries = [entry for key in _TIMES for entry in values[key].entry(key)]
+    entries += [*values["configuration"].lines(parse_properties), *values["jvmFlags"].flags()]
+    section = chart_section(values, "zookeeper 13.8", entries, values["replicaCount"].count(1))
+    section.homes = {setting: values[key].own_place() for key, setting in _TIMES.items()}
+    return [section]
+
+
+FORMAT = ConfigFormat(
+    names=r"zookeeper|^zoo[\w.-]*\.cfg",
+    priority=20,
+    server_keys=r"^ticktime$|^zoo_(?:my_id|server_id|servers)$|^zookeeper_server_id$",
+    prefixes=r"(?:zookeeper|zoo)(?:_cfg)?",
+    tools="navigator",
+    not_modelled={
+        "forceSync": "yes",
+        "peerType": "participant",
+        **dict.fromkeys(("minSessionTimeout", "maxSessionTimeout", "oraclePath")),
+    },
+    harmless="peerType minSessionTimeout maxSessionTimeout",
+    known_keys="""dataDir dataLogDir clientPort secureClientPort maxClientCnxns standaloneEnabled
+        autopurge.snapRetainCount autopurge.purgeInterval 4lw.commands.whitelist snapCount
+        admin.enableServer admin.serverPort quorumListenOnAllIPs dynamicConfigFile preAllocSize""",
+    parse=_parse,
+    resources={"zookeeper.pravega.io/ZookeeperCluster": _read_pravega},
+    charts=(
+        Chart(
+            "zookeeper",
+            "Bitnami",
+            _read_chart,
+            ("fourlwCommandsWhitelist", "auth.client", "auth.quorum"),
+        ),
+    ),
+    container_homes=(("cp-zookeeper", "zoo.cfg", "ZOOKEEPER_"), ("", "zoo.cfg", "ZOO_")),
+    prepare=_prepare,
+    complete=complete_zookeeper,
+)
