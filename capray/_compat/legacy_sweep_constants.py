@@ -3,10 +3,13 @@ read."""
 
 from __future__ import annotations
 
-from capray.scenario.policy_presets import ONE, QUORUM
 from capray.studies.partition_sweep import VARIANTS
+from capray.studies.policy_presets import ONE, QUORUM
+from capray.sweep.adaptive_seeds import SeedStoppingRule
 
 LEVEL = {"ONE": ONE, "QUORUM": QUORUM}
 SETTINGS = {
     variant.label: variant.settings for variant in VARIANTS if variant.policy == "cassandra"
 }
+FIRST_SEEDS = 3
+ENOUGH = SeedStoppingRule(measure="availability_during", width=0.3, max_seeds=8)

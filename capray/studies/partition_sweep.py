@@ -6,12 +6,12 @@ nodes, including the leader if there is one. Only the `full` scale also has conf
 leader in the majority. The report opens with the 60 s partition, because Redis and PostgreSQL have
 not failed over after 20 s and therefore lose no writes yet.
 
-At the `default` scale a point gets 3 seeds. It gets up to 8 if the 95% confidence interval of its
-availability is wider than 30 percentage points. All configurations meet the 60 s partition on 5
-nodes, and six of them also run at other durations and sizes. The `ci` scale has the same points with
-exactly 3 seeds. The `wide` scale runs every configuration at every duration. The `full` scale adds
-configurations, cluster sizes and durations, including the 43 s and 90 s of GitHub's incidents in
-2018 and 2012.
+At the `default` scale, ten configurations run at 14 durations and 4 cluster sizes with one seed.
+The curves are smooth all the same, because every duration receives the same requests. All
+configurations meet the 60 s partition on 5 nodes with 10 seeds, because a failover can end in
+distinct outcomes that 3 seeds miss. The `ci` scale is a small grid with 3 seeds. The `wide` scale
+runs every configuration at a few durations. The `full` scale adds configurations, cluster sizes and
+durations, including the 43 s and 90 s of GitHub's incidents in 2018 and 2012.
 
     python experiments/partition_sweep.py --scale ci
 """
@@ -20,10 +20,11 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from capray.errors import invalid_value
-from capray.scenario.policy_presets import ONE, QUORUM
 from capray.studies.framework.study import Study
-from capray.sweep.adaptive_seeds import SeedStoppingRule
+from capray.studies.policy_presets import ONE, QUORUM
 from capray.sweep.grid import Grid, Sweep, Variant
 
 PATRONI = "patroni, primary in minority"
@@ -60,7 +61,8 @@ NOTES = {
         "writes, because it does not wait for any replica.",
         as_built="The Sentinels in the majority wait for down-after-milliseconds (30 s) and then "
         "promote a replica. After the partition heals, the old primary becomes a replica, and "
-        "every write that it acknowledged in the meantime is lost.",
+        "every write that it acknowledged in the meantime is lost. A partition of 27 s is enough, "
+        "because TCP's backoff keeps the connections silent after the partition heals.",
     ),
     "kafka, leader confirms": Note(
         theory="With acks=1, the old leader acknowledges records that no other broker has.",
@@ -137,9 +139,9 @@ NOTES = {
     "zookeeper, leader in minority": Note(
         theory="ZooKeeper is CP. The majority stays available and the minority does not.",
         as_built="No server notices the partition for syncLimit x tickTime (10 s), so writes stop "
-        "on both sides. A shorter partition causes no election, and its writes are applied after "
-        "it heals. In a longer partition the old leader steps down and the majority elects a new "
-        "leader. Reads in the majority are not stale, because nothing was written in the meantime. "
+        "on both sides. Then the old leader steps down and the majority elects a new leader. A "
+        "partition of 7 s is enough, because TCP's backoff keeps the connections silent after it "
+        "heals. Reads in the majority are not stale, because nothing was written in the meantime. "
         "A local read just after a write on another server can violate linearizability even "
         "without a partition.",
     ),
@@ -227,8 +229,7 @@ VARIANTS = (*SET_UPS, *FURTHER)
 LARGE = ("rdbms", "zookeeper", "write-all", "cassandra")  # These policies also run on 25 nodes.
 AT_ALL_SIZES = tuple(variant.label for variant in VARIANTS if variant.policy in LARGE)
 ALL_DURATIONS = ("0s", "1s", "2s", "5s", "10s", "20s", "43s", "60s", "90s")
-# At the `ci` and `default` scales, only these configurations run at every duration and cluster size,
-# because the first seed of every point runs on actors and the sweep must end within 90 s.
+# At the `ci` scale, only these configurations run at every duration and cluster size.
 CORE = (
     "redis",
     "cassandra ONE, RF n",
@@ -237,6 +238,12 @@ CORE = (
     "cassandra QUORUM, RF n",
     "rdbms, server in minority",
 )
+# The rows of the main figure. The other configurations would double its height and its cost.
+PLOTTED = ("kafka, leader confirms", "mongodb, w=1", "mysql, semisync", PATRONI, *CORE)
+# The durations are dense up to 16 s, where most timeouts lie. TCP's retransmission after about 26 s
+# separates 26 s from 27 s: a link that misses it stays silent until the 30 s timeouts have expired.
+DENSE = tuple(f"{seconds}s" for seconds in (2, 4, 6, 8, 10, 12, 14, 16, 20, 26, 27, 32, 40))
+CLUSTER_RATE = 25  # Requests per second. Counts are comparable if every size receives this many.
 # On 3 nodes, RF=3 is the same as RF=n, and the primary is alone in the minority.
 _FIVE_NODES_ONLY = ("cassandra QUORUM, RF 3", STANDBY_IN_MAJORITY)
 _ON_THREE_NODES = tuple(each.label for each in SET_UPS if each.label not in _FIVE_NODES_ONLY)
@@ -249,16 +256,21 @@ def _grid(nodes: tuple[int, ...], *lengths: str, rate: float = 5, **more: Any) -
     )
 
 
-# Trials run in this order. The 60 s partition on 5 nodes comes last, because the early preview of
-# the report runs that point separately.
-_MAIN_GRIDS = (
-    _grid((3, 9), "60s", labels=CORE),
-    _grid((5,), "0s", "20s", "40s", labels=CORE),
-    _grid((5,), "60s"),
-)
 GRIDS: dict[str, tuple[Grid, ...]] = {
-    "ci": _MAIN_GRIDS,
-    "default": _MAIN_GRIDS,
+    "ci": (
+        _grid((3, 9), "60s", labels=CORE),
+        _grid((5,), "0s", "20s", "40s", labels=CORE),
+        _grid((5,), "60s"),
+    ),
+    "default": (
+        _grid((5,), *DENSE, labels=PLOTTED, max_seeds=1),
+        # Every failover is over after 40 s, and 60 s would cost a quarter more on 25 nodes.
+        *(
+            _grid((nodes,), "40s", rate=CLUSTER_RATE / nodes, labels=PLOTTED, max_seeds=1)
+            for nodes in (3, 9, 25)
+        ),
+        _grid((5,), "60s"),
+    ),
     "wide": (
         _grid((3,), "5s", "60s", labels=_ON_THREE_NODES),
         _grid((9,), "60s", labels=CORE),
@@ -270,9 +282,7 @@ GRIDS: dict[str, tuple[Grid, ...]] = {
         _grid((25,), "0s", "5s", "20s", "90s", rate=4, labels=AT_ALL_SIZES),
     ),
 }
-SEEDS = {"ci": 3, "default": 8, "wide": 3, "full": 20}
-FIRST_SEEDS = 3  # Every point gets at least this many seeds at the default scale.
-ENOUGH = SeedStoppingRule(measure="availability_during", width=0.3, max_seeds=SEEDS["default"])
+SEEDS = {"ci": 3, "default": 10, "wide": 3, "full": 20}
 
 
 def build_partition_sweep(scale: str, seeds: int | None = None) -> Sweep:
@@ -285,14 +295,12 @@ def build_partition_sweep(scale: str, seeds: int | None = None) -> Sweep:
         "wide": "partition-sweep-wide",
         "full": "partition-sweep-full",
     }
-    as_needed = scale == "default" and seeds is None
-    first = FIRST_SEEDS if as_needed else SEEDS[scale]
+    grids = GRIDS[scale]
     sweep = Sweep(
         name=names.get(scale, "partition-sweep"),
         variants=VARIANTS if scale == "full" else SET_UPS,
-        grids=GRIDS[scale],
-        seeds=first if seeds is None else seeds,
-        until=ENOUGH if as_needed else None,
+        grids=grids if seeds is None else tuple(replace(grid, max_seeds=0) for grid in grids),
+        seeds=SEEDS[scale] if seeds is None else seeds,
     )
     sweep.validate()
     return sweep
