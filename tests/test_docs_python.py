@@ -49,7 +49,7 @@ def run_page(tmp_path, monkeypatch, capsys):
                 try:
                     exec(compile(text, name, "exec"), variables)  # noqa: S102 (a reader runs it too)
                 except capray.InputError as error:  # The page says that PDF needs the extra.
-                    assert "save_figures" in text and "capray[png]" in str(error)
+                    assert "save_figures" in text and ".[png]" in str(error)
                 printed = capsys.readouterr().out.splitlines()
                 calls = [line for line in text.splitlines() if "print(" in line]
                 comments = [line.partition("  # ")[2] for line in calls]

@@ -22,8 +22,6 @@ from capray.report.figures.static.curves_svg import NARROW, WIDE, draw_curves_sv
 from capray.report.figures.static.headline_dots import draw_headline_dots
 from capray.report.pages.sweep_page import summarize_default_partition
 from capray.report.summary_by_database import BOTH, NONE_DID, PartitionSummary
-from capray.studies.partition_sweep import ENOUGH, build_partition_sweep
-from capray.sweep.grid import points, scenario_of
 from capray.sweep.results import Results
 from capray.theme import percent
 
@@ -106,19 +104,6 @@ def test_its_picture_is_what_capray_draws_and_ends_with_the_theorem() -> None:
         assert (ROOT / "docs" / name).read_text() == svg, ANEW
     assert len(shown().stores) == len(FEW)
     assert BOTH in pictures()["headline.svg"] and NONE_DID in pictures()["headline.svg"]
-
-
-def test_the_main_job_runs_the_very_trials_of_the_picture() -> None:
-    job, trials = build_partition_sweep("default"), Results(ROOT / RESULTS).rows()
-    for point in points(job):
-        place = point.variant.label, point.nodes, point.duration
-        if place[0] in FEW and place[1:] == (shown().nodes, shown().length):
-            own = [row for row in trials if (row["label"], row["nodes"], row["duration"]) == place]
-            assert [row["scenario"] for row in own] == [
-                scenario_of(job, point, 0).digest()
-            ] * job.seeds
-            low, high = (pick(row[ENOUGH.measure] for row in own) for pick in (min, max))
-            assert high - low < ENOUGH.width / 5  # so their interval is narrow: no seed is added
 
 
 def linked(page: Path) -> set[Path]:

@@ -20,13 +20,14 @@ from capray.report.figures.interactive.style import (
     add_choice_menu,
     escape_for_plotly,
     format_figure_title,
+    format_trial_coverage,
     page_layout,
     show_value,
 )
 from capray.report.figures.interactive.sweep_figures import length_axis
 from capray.report.figures.interactive.timeline import timeline
 from capray.report.pages.labels_and_captions import MeasureColumn
-from capray.report.plot_series import Point, Row, SymlogScale, estimate, main_size
+from capray.report.plot_series import Estimate, Point, Row, SymlogScale, estimate, main_size
 from capray.report.prose.story_formatting import NarratedStory
 
 __all__ = ["SCALE", "to_static_dict", "triangle"]
@@ -212,3 +213,21 @@ def thin_ticks(ticks: Sequence[tuple[float, str]], gap: float) -> list[tuple[flo
         elif tick == max(ticks) and len(kept) > 1:
             kept[-1] = tick
     return kept
+
+
+def format_coverage_note(value: Estimate, rows: Sequence[Row]) -> str:
+    """Return a note such as ` (in 3 of 8 trials)` if some trials lack the metric, and else ""."""
+    return "" if value.trials == len(rows) else f" (in {format_trial_coverage(value, rows)})"
+
+
+def spread_marks(
+    places: Sequence[tuple[float, float]], group: Sequence[int], size: float
+) -> dict[int, tuple[float, float]]:
+    """Return positions that put the markers of a group side by side, each at its own height."""
+    middle = sum(places[i][0] for i in group) / len(group)
+    return {
+        i: (middle + (at - (len(group) - 1) / 2) * size, places[i][1]) for at, i in enumerate(group)
+    }
+
+
+side_by_side, some_of = spread_marks, format_coverage_note

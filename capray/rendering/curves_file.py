@@ -1,13 +1,14 @@
-"""Write the curves figure of a sweep to a file. This module provides `capray.plot_curves`."""
+"""Provide `capray.plot_curves`, which writes the curves figure of a sweep or returns it."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypedDict, Unpack, overload
 
 from capray.atomic_write import write_file
-from capray.errors import invalid_value, require_writable
+from capray.errors import InputError, invalid_value, require_writable
 from capray.report.curve_axes import line_label
 from capray.report.curves import (
     AVAILABILITY,
@@ -18,81 +19,206 @@ from capray.report.curves import (
     curves_as_csv,
     require_metric,
 )
-from capray.report.figures.files import resolve_file_format, write_svg_or_html
-from capray.report.figures.static.curves_svg import draw_curves_svg
+from capray.report.figures.files import (
+    POINT,
+    PictureFormat,
+    apply_picture_format,
+    require_picture_options,
+    resolve_file_format,
+    write_pictures,
+)
+from capray.report.figures.interactive.curves_plot import plot_curves_figure
+from capray.report.figures.static.curves_svg import LEAST_WIDTH, WIDE, draw_curves_svg
+from capray.report.metric_titles import join_titles
 from capray.report.pages.curves_html import curves_as_page
 from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.plot_series import Row, normalize_rows, sort_rows
 from capray.sweep.results import LazyRows, Results
-from capray.theme import DARK, LIGHT, join_names
+from capray.theme import DARK, LIGHT
+
+if TYPE_CHECKING:
+    import plotly.graph_objects as go
 
 REAL_TITLE = "A network partition in the simulation (lines) and on real servers (markers)"
 ResultsSource = str | Path | Results | Iterable[Row]
 
 
+@dataclass
+class CurvesFigure:
+    """A figure from `plot_curves`, which a notebook shows. Assign to an attribute to change it.
+
+    Attributes:
+        title: The title above the figure. An empty title takes no room.
+        caption: The conditions of the trials, for the caption of a paper.
+        shows_caption: Whether the caption is drawn below the figure.
+        names: The name of each configuration, by its label. Delete an entry to hide its line.
+        width: The width in points, or 0 for the width of a screen.
+        font: The font family, or "" for the system's font.
+        dark: Whether the figure is drawn for a dark background.
+
+    Example:
+        >>> figure = plot_curves("results/mine")
+        >>> figure.title = "My protocol"
+        >>> figure.save("mine.svg").name
+        'mine.svg'
+    """
+
+    _curves: Curves = field(repr=False)
+    title: str
+    caption: str = field(repr=False)
+    shows_caption: bool
+    names: dict[str, str]
+    width: float
+    font: str
+    dark: bool
+
+    def save(self, path: str | Path) -> Path:
+        """Write the figure, and write its numbers beside it into a file that ends in `.csv`.
+
+        Args:
+            path: A file that ends in `.svg`, `.html`, `.pdf` or `.png`.
+
+        Returns:
+            The path of the figure.
+
+        Raises:
+            InputError: An attribute is invalid, or the file cannot be written.
+        """
+        path = Path(path)
+        if _require_format(path, self.width, self.font) == "html":
+            write_file("path", path, curves_as_page(self._changed()))
+        elif problem := write_pictures({path: self._draw()}, PictureFormat(self.width, self.font)):
+            raise InputError(f"path: {problem}")
+        write_file("path", path.with_suffix(".csv"), curves_as_csv(self._changed()))
+        return path
+
+    def to_plotly(self) -> go.Figure:
+        """Convert the figure to a Plotly figure, of which every part can be changed.
+
+        Returns:
+            A figure in which the configurations are overlaid.
+        """
+        import plotly.graph_objects as go
+
+        figure = go.Figure(plot_curves_figure(self._changed())).update_layout(template="none")
+        return figure.update_layout(font_family=self.font) if self.font else figure
+
+    def _repr_svg_(self) -> str:
+        return apply_picture_format(self._draw(), PictureFormat(self.width, self.font))
+
+    def _draw(self) -> str:
+        require_picture_options((), self.width)
+        width = max(LEAST_WIDTH, round(self.width * POINT)) if self.width else WIDE
+        return draw_curves_svg(self._changed(), width, DARK if self.dark else LIGHT)
+
+    def _changed(self) -> Curves:
+        """Return the curves with the user's changes to the attributes."""
+        known = {line.label: line for line in self._curves.printed_lines}
+        if not self.names or self.names.keys() - known.keys():
+            accepts = "names for one or more of the labels " + "; ".join(known)
+            raise invalid_value("names", list(self.names), accepts)
+        return self._curves._replace(
+            title=self.title,
+            caption=self.caption if self.shows_caption else "",
+            lines=[known[label]._replace(name=name) for label, name in self.names.items()],
+        )
+
+
+class _Options(TypedDict, total=False):
+    metrics: Sequence[str]
+    labels: Sequence[str]
+    title: str
+    dark: bool
+    real: ResultsSource | None
+    width: float
+    font: str
+    overlay: bool | None
+
+
+@overload
+def plot_curves(results: ResultsSource, path: str | Path, **options: Unpack[_Options]) -> Path: ...
+@overload
+def plot_curves(results: ResultsSource, **options: Unpack[_Options]) -> CurvesFigure: ...
 def plot_curves(
     results: ResultsSource,
-    path: str | Path,
+    path: str | Path | None = None,
     *,
     metrics: Sequence[str] = (),
     labels: Sequence[str] = (),
     title: str = "",
     dark: bool = False,
     real: ResultsSource | None = None,
-) -> Path:
+    width: float = 0,
+    font: str = "",
+    overlay: bool | None = None,
+) -> Path | CurvesFigure:
     """Plot a sweep's metrics against every axis that the sweep varies.
 
-    The figure has one row of panels for the partition duration, one for the cluster size and one
-    for each additional setting that the sweep varies (`Grid.over`). Each point is a mean over seeds
-    with its 95% confidence interval. The numbers are written beside the figure, in a file that ends
-    in `.csv`.
+    Each point is a mean over seeds with its 95% confidence interval. Trials that never converged or
+    never recovered are counted in a band above the axis.
 
     Args:
         results: A results directory, or the rows that `run_sweep` returns.
-        path: The file to write. The formats `.html` (interactive) and `.svg` need no further
-            packages, and `.pdf` and `.png` need capray's optional extra `png`.
-        metrics: The result columns to plot side by side. The default is availability, stale
-            reads and lost writes during the partition.
+        path: The file to write, beside which the numbers are written as CSV. The formats `.html` and
+            `.svg` need no further packages, and `.pdf` and `.png` need the optional extra `png`.
+        metrics: The result columns to plot. By default, each configuration gets a row with the
+            availability of each side of the partition, stale reads and lost writes.
         labels: The configurations to plot. By default, all configurations are plotted.
         title: The title of the figure.
-        dark: Whether a picture is drawn for a dark background. An HTML page follows the browser's
-            colour scheme.
-        real: The results of the same sweep with `--engine real`. Each trial on real servers is
-            drawn as a marker, and the simulated results are drawn as lines. Plotting real trials
-            needs a picture format, not `.html`.
+        dark: Whether a picture is drawn for a dark background. A page follows the browser.
+        real: The results of the same sweep with `--engine real`, whose trials become markers.
+        width: The width of a picture in points, such as 252 for a column of a paper. The picture
+            then has no caption and no default title, because the paper has its own.
+        font: The font family of a picture.
+        overlay: Whether the configurations share their panels instead of having a row each. By
+            default they do if `metrics` is given and there are at most six configurations.
 
     Returns:
-        The path of the figure.
+        The path of the figure. Without `path`, a `CurvesFigure` that a notebook shows, and that has
+        the attributes `title` and `names` and the methods `save` and `to_plotly`.
 
     Raises:
-        InputError: There are no results, a metric or a label is unknown, or the file cannot be
-            written.
+        InputError: There are no results, an argument is invalid, or the file cannot be written.
 
-    >>> plot_curves("results/mine", "curves.svg").name
+    >>> plot_curves("results/mine", "curves.svg", metrics=["latency_p99"], width=252).name
     'curves.svg'
     """
-    path = Path(path)
+    require_picture_options((), width)
+    if path is not None:
+        _require_format(Path(path), width, font)
+    curves = load_curves(results, metrics, labels, "" if real is None else REAL_TITLE, overlay)
+    if real is not None:
+        curves = _with_real_trials(curves, real)
+    names = {line.label: line.name for line in curves.printed_lines}
+    title = title or ("" if width else curves.title)
+    figure = CurvesFigure(curves, title, curves.caption, not width, names, width, font, dark)
+    return figure if path is None else figure.save(path)
+
+
+def _require_format(path: Path, width: float, font: str) -> str:
+    """Return the format of a figure's file, or raise InputError if it cannot be written so."""
     kind = resolve_file_format(path, "path", drawn_here=True)
     require_writable(path=path)
-    if real is not None and kind == "html":
-        raise invalid_value("figure", str(path), "a .svg, .pdf or .png file for real trials")
-    curves = load_curves(results, metrics, labels, title or ("" if real is None else REAL_TITLE))
-    if real is not None:
-        curves = add_real_trials(curves, normalize_rows(_read(real)[0]))
-        panels = (panel for row in curves.panels for panel in row)
-        if not any(points for panel in panels for points in panel.real_points.values()):
-            accepts = "trials with a label, size and duration that the simulated result plots"
-            raise invalid_value("real", str(real)[:80], accepts)
-    if kind == "html":
-        write_file("path", path, curves_as_page(curves))
-    else:
-        write_svg_or_html(draw_curves_svg(curves, colours=DARK if dark else LIGHT), path, "path")
-    write_file("path", path.with_suffix(".csv"), curves_as_csv(curves))
-    return path
+    if kind == "html" and (width or font):
+        raise invalid_value("path", str(path), "a .svg, .pdf or .png file for `width` and `font`")
+    return kind
+
+
+def _with_real_trials(curves: Curves, real: ResultsSource) -> Curves:
+    curves = add_real_trials(curves, normalize_rows(_read(real)[0]))
+    panels = (panel for row in curves.panels for panel in row)
+    if not any(points for panel in panels for points in panel.real_points.values()):
+        accepts = "trials with a label, size and duration that the simulated result plots"
+        raise invalid_value("real", str(real)[:80], accepts)
+    return curves
 
 
 def load_curves(
-    results: ResultsSource, metrics: Sequence[str] = (), labels: Sequence[str] = (), title: str = ""
+    results: ResultsSource,
+    metrics: Sequence[str] = (),
+    labels: Sequence[str] = (),
+    title: str = "",
+    overlay: bool | None = None,
 ) -> Curves:
     """Read the results and compute their curves. The arguments are those of `plot_curves`."""
     rows, manifest = _read(results)
@@ -103,8 +229,8 @@ def load_curves(
         if label not in known_labels:
             raise invalid_value("labels", label, "one of " + "; ".join(known_labels))
     chosen = [require_metric(name, rows) for name in metrics]
-    default_title = join_names([metric.title for metric in chosen]) if chosen else TITLE
-    curves = build_curves(rows, manifest, chosen, title or default_title, labels)
+    default_title = join_titles([metric.title for metric in chosen]) if chosen else TITLE
+    curves = build_curves(rows, manifest, chosen, title or default_title, labels, overlay)
     if not curves.panels:
         columns = ", ".join(metrics) or AVAILABILITY.column
         raise invalid_value("metrics", columns, "metrics that the plotted trials have values for")

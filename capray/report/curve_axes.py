@@ -6,14 +6,15 @@ all other axes are held at a fixed value, which the axis names so that a caption
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple, TypeVar
 
 from capray.report.figures.interactive.measure_vs_setting import swept_settings
 from capray.report.plot_series import Row, pick_size_and_duration
 from capray.sweep.user_measures import GRID
 
-LOG_FROM = 20  # A size or a setting gets a log scale if its values span this factor.
+# A setting, a cluster size or a duration gets a log scale if its values span this factor.
+LOG_FROM, SIZE_LOG_FROM, DURATION_LOG_FROM = 20, 8, 200
 DURATION, NODES = "duration", "nodes"
 Value = TypeVar("Value")
 
@@ -45,7 +46,19 @@ class CurveAxis(NamedTuple):
         """The axis title with the first of the fixed values, for example `Nodes, 60 s
         partition`.
         """
-        return ", ".join([self.title + (" on a log scale" if self.is_log else ""), *self.fixed[:1]])
+        scale = ["log scale"] if self.is_log else []
+        return ", ".join([self.title, *self.fixed[:1], *scale])
+
+    def restricted_to(self, labels: Collection[str]) -> CurveAxis:
+        """Return the axis with the trials of these lines only."""
+        return self._replace(trials={key: own for key, own in self.trials.items() if key in labels})
+
+    def followed_seed(self, label: str) -> int | None:
+        """Return the seed that most ticks of a line have as their only seed, if all ticks have it."""
+        seeds = [{row["seed"] for row in rows} for rows in self.trials[label].values()]
+        common = set.intersection(*seeds)
+        is_usual = len(common) == 1 and 2 * seeds.count(common) > len(seeds)
+        return common.pop() if is_usual else None
 
 
 def line_label(row: Row) -> str:
@@ -100,7 +113,7 @@ def _setting_number(row: Row, name: str) -> float | None:
 
 
 def _duration_axis(rows: Sequence[Row], nodes: int, fixed: Sequence[str]) -> CurveAxis:
-    nodes = _value_with_most(rows, NODES, DURATION, nodes)
+    nodes = value_with_most(rows, NODES, DURATION, nodes)
     rows = [row for row in rows if row[NODES] == nodes]
     # A trial without a partition has no "during the partition", so it only completes a short axis.
     if len({row[DURATION] for row in rows if row["duration_us"]}) > 1:
@@ -113,16 +126,17 @@ def _duration_axis(rows: Sequence[Row], nodes: int, fixed: Sequence[str]) -> Cur
         seconds = sum(values) / len(values) / 1e6
         ticks[text] = Tick(seconds, f"{seconds:.4g}" if text[:1].isdigit() else text)
     trials = _group(rows, [ticks[row[DURATION]] for row in rows])
-    return CurveAxis(DURATION, "Partition duration (s)", (_nodes(nodes), *fixed), False, trials)
+    is_log = _needs_log(list(ticks.values()), DURATION_LOG_FROM)
+    return CurveAxis(DURATION, "Partition duration (s)", (_nodes(nodes), *fixed), is_log, trials)
 
 
 def _size_axis(rows: Sequence[Row], duration: str, fixed: Sequence[str]) -> CurveAxis:
     partitioned = [row for row in rows if row["duration_us"]] or rows
-    duration = _value_with_most(partitioned, DURATION, NODES, duration)
+    duration = value_with_most(partitioned, DURATION, NODES, duration)
     rows = [row for row in rows if row[DURATION] == duration]
     ticks = [Tick(row[NODES], str(row[NODES])) for row in rows]
     held = (_partition(rows[0]), *fixed)
-    return CurveAxis(NODES, "Nodes", held, _needs_log(ticks), _group(rows, ticks))
+    return CurveAxis(NODES, "Nodes", held, _needs_log(ticks, SIZE_LOG_FROM), _group(rows, ticks))
 
 
 def _setting_axis(
@@ -147,7 +161,7 @@ def _setting_axis(
     return CurveAxis(name, title, held, _needs_log(ticks), _group(rows, ticks))
 
 
-def _value_with_most(rows: Sequence[Row], column: str, varied: str, preferred: Value) -> Value:
+def value_with_most(rows: Sequence[Row], column: str, varied: str, preferred: Value) -> Value:
     """Return the value of `column` that has the most values of `varied`; `preferred` wins a tie."""
     seen: dict[Value, set[object]] = {}
     for row in rows:
@@ -162,9 +176,9 @@ def _group(rows: Sequence[Row], ticks: Sequence[Tick]) -> dict[str, dict[Tick, l
     return trials
 
 
-def _needs_log(ticks: Sequence[Tick]) -> bool:
+def _needs_log(ticks: Sequence[Tick], factor: float = LOG_FROM) -> bool:
     lowest, highest = min(ticks).position, max(ticks).position
-    return lowest > 0 and highest / lowest >= LOG_FROM and len(set(ticks)) > 2
+    return lowest > 0 and highest / lowest >= factor and len(set(ticks)) > 2
 
 
 def _nodes(count: int) -> str:

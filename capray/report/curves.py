@@ -1,33 +1,47 @@
 """Compute the curves figure: each metric of each configuration against each axis of a sweep.
 
-The figure has one row of panels for each axis and one column for each metric. This module holds
-its numbers, its caption and its CSV. `figures/interactive/curves_plot.py` draws the figure with
-plotly, and `figures/static/curves_svg.py` draws it as SVG.
+This module holds the figure's numbers, its caption and its CSV. `figures/static/curve_rows.py` draws
+it with one row for each configuration, and `figures/static/curves_svg.py` with the configurations
+overlaid. A trial is never dropped silently. If the event that a metric times never happened in some
+trial of a point, the point has no mean, because a mean of the other trials would flatter it.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
-from difflib import get_close_matches
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from capray.errors import invalid_value
-from capray.measures.measure import current_name, definition_of
+from capray.measures.measure import definition_of
 from capray.report.configuration_styles import (
-    CORE_LABELS,
     assign_configuration_styles,
-    select_initial_labels,
 )
-from capray.report.curve_axes import CurveAxis, Tick, find_curve_axes, line_label
+from capray.report.curve_axes import NODES, CurveAxis, Tick, find_curve_axes, line_label
+from capray.report.curve_marks import find_axis_marks
 from capray.report.figures.interactive.style import LineStyle
+from capray.report.metric_titles import title_of
 from capray.report.plot_series import Estimate, Row, best_estimate, merge_names_across_sizes
-from capray.report.prose.curves_caption import describe_curves, describe_real_servers
+from capray.report.prose.curves_caption import (
+    describe_curves,
+    describe_missing_values,
+    describe_real_servers,
+)
 from capray.report.summary_by_database import default_size_and_duration
+from capray.sweep.results import resolve_column
+from capray.sweep.stats import is_censored
 from capray.text_files import format_csv
+from capray.theme import format_count
 
 TITLE = "Availability and inconsistency during a network partition"
-CSV_HEADER = ("axis", "value", "fixed", "configuration", "label", "metric", *Estimate._fields)
+CSV_HEADER = (
+    *("axis", "value", "fixed", "configuration", "label", "metric", *Estimate._fields),
+    *("censored", "omitted"),
+)
+MOST_OVERLAID = 6  # More lines than this cannot be told apart in one panel.
+MOST_ROWS = 40  # The number of configurations that a figure has room for.
+LOG_FROM = 100  # A vertical axis gets a log scale if its values span this factor.
+MILLISECONDS = "milliseconds"
 
 
 class Metric(NamedTuple):
@@ -41,25 +55,31 @@ class Metric(NamedTuple):
     @property
     def divisor(self) -> float:
         """The factor between the stored unit and the unit of the axis."""
-        return 1e6 if self.how == "us" else 1.0
+        return 1.0 if self.how != "us" else 1e3 if self.unit == MILLISECONDS else 1e6
 
 
 AVAILABILITY = Metric("availability_during", "Availability", "% of all requests", "share")
 STALE_READS = Metric("stale_share_ordered_during", "Stale reads", "% of successful reads", "share")
 LOST_WRITE_TIME = Metric("lost_write_time_us", "Lost writes", "seconds of writes lost", "us")
 LOST_WRITES = Metric("lost_writes_during", "Lost writes", "number of writes", "count")
-METRIC_TITLES = {
-    "failover_write_us": "Failover time for writes",
-    "failover_read_us": "Failover time for reads",
-    "gap_write_us": "Longest write outage",
-    "gap_read_us": "Longest read outage",
-    "convergence_us": "Time to converge",
-    "no_leader_us": "Time without a leader",
+ALL_LOST_WRITES = Metric("lost_writes", "Lost writes", "number of writes", "count")
+MINORITY, MAJORITY, WORST_NODE = (
+    AVAILABILITY._replace(column=column, title=f"Availability, {clients}")
+    for column, clients in (
+        ("availability_during_minority", "minority side"),
+        ("availability_during_majority", "majority side"),
+        ("availability_worst_node_during", "worst node"),
+    )
+)
+NONE_SEEN = {
+    STALE_READS.title: "No plotted trial had a stale read.",
+    LOST_WRITES.title: "No plotted trial lost an acknowledged write.",
 }
+SHARE_UNITS = {"availability": AVAILABILITY.unit, "stale": STALE_READS.unit}  # by first word
 
 
 class CurveLine(NamedTuple):
-    """A configuration: its label, its display name, its style, and whether it is shown at first."""
+    """A configuration: its label, its display name, its style, and whether it is drawn."""
 
     label: str
     name: str
@@ -75,23 +95,55 @@ class CurvePoint(NamedTuple):
     trials: Sequence[Row]
 
 
+class CensoredPoint(NamedTuple):
+    """A tick at which the timed event never happened in `censored` of the trials."""
+
+    tick: Tick
+    censored: int
+    trials: Sequence[Row]
+
+
 class Panel(NamedTuple):
-    """One metric against one axis. `points` holds the points of each line by its label."""
+    """One metric against one axis. Each mapping holds the points of each line by its label."""
 
     axis: CurveAxis
     metric: Metric
     points: Mapping[str, Sequence[CurvePoint]]
     # Single trials on real servers. If a panel has these, its lines are drawn without markers.
     real_points: Mapping[str, Sequence[CurvePoint]] = {}
+    censored: Mapping[str, Sequence[CensoredPoint]] = {}
+    # Trials that have a value but are in no mean, so that each is drawn on its own.
+    singles: Mapping[str, Sequence[CurvePoint]] = {}
+    # The same metric for each side of the partition. These panels are drawn instead of this one.
+    sides: Sequence[Panel] = ()
+
+    @property
+    def drawn(self) -> Sequence[Panel]:
+        """The panels whose lines a figure shows for this metric."""
+        return self.sides or [self]
+
+    def has(self, label: str) -> bool:
+        """Return whether a line has anything to draw."""
+        return label in self.points or label in self.censored
+
+    def estimates(self, labels: Iterable[str]) -> list[Estimate]:
+        """Return every value that is drawn for these lines."""
+        groups = (self.points, self.real_points, self.singles)
+        return [p.estimate for label in labels for group in groups for p in group.get(label, ())]
 
 
 class Curves(NamedTuple):
-    """The whole figure. `panels` has one row for each axis."""
+    """The whole figure. `panels` has one entry for each axis, with a panel for each metric.
+
+    `marks` holds the setting that explains a curve, by the axis's name and the line's label.
+    """
 
     title: str
     lines: Sequence[CurveLine]
     panels: Sequence[Sequence[Panel]]
     caption: str
+    marks: Mapping[tuple[str, str], Tick] = {}
+    is_overlay: bool = False
 
     @property
     def varies(self) -> bool:
@@ -100,12 +152,8 @@ class Curves(NamedTuple):
 
     @property
     def printed_lines(self) -> list[CurveLine]:
-        """The lines of a static figure, whose legend cannot switch further lines on.
-
-        The built-in sweep is printed with its core configurations, and any other sweep in full.
-        """
-        has_core = set(CORE_LABELS) <= {line.label for line in self.lines}
-        return [line for line in self.lines if line.is_shown or not has_core]
+        """The lines that the figure shows."""
+        return [line for line in self.lines if line.is_shown]
 
 
 def default_metrics(rows: Sequence[Row]) -> list[Metric]:
@@ -125,17 +173,18 @@ def metric_for(column: str) -> Metric:
             return metric
     definition = definition_of(column)
     how = "us" if column.endswith("_us") else "count" if definition is None else definition.how
-    title = METRIC_TITLES.get(column, column.removesuffix("_us"))
-    return Metric(column, title, {"us": "seconds", "share": "%"}.get(how, ""), how)
+    units = {"us": "seconds", "share": SHARE_UNITS.get(column.partition("_")[0], "")}
+    return Metric(column, title_of(column), units.get(how, ""), how)
 
 
 def require_metric(name: str, rows: Sequence[Row]) -> Metric:
     """Return the metric that a user named. Raise InputError if the rows have no numbers for it."""
-    numeric = {key for row in rows for key, value in row.items() if isinstance(value, int | float)}
-    if current_name(name) not in numeric:
-        similar = get_close_matches(name, sorted(numeric), 4) or [AVAILABILITY.column]
-        raise invalid_value("metrics", name, "a column with numbers, such as " + ", ".join(similar))
-    return metric_for(current_name(name))
+    column = resolve_column(name, {column for row in rows for column in row})
+    if not any(
+        isinstance(row.get(column), int | float) or is_censored(row, column) for row in rows
+    ):
+        raise invalid_value("metrics", name, "a metric for which some trial has a number")
+    return metric_for(column)
 
 
 def build_curves(
@@ -144,24 +193,105 @@ def build_curves(
     metrics: Sequence[Metric] = (),
     title: str = TITLE,
     labels: Sequence[str] = (),
+    overlay: bool | None = None,
 ) -> Curves:
     """Compute the figure from normalized rows. A metric that no trial has gets no column.
 
-    If `labels` is not empty, the figure has only these configurations and shows all of them.
+    If `labels` is not empty, the figure has only these configurations. Without `metrics`, it shows
+    the availability of each side, stale reads and lost writes. By default, the configurations are
+    overlaid if there are `metrics` and at most `MOST_OVERLAID` configurations.
     """
-    lines, metrics = build_lines(rows), metrics or default_metrics(rows)
-    if labels:
-        lines = [line._replace(is_shown=True) for line in lines if line.label in labels]
-        rows = [row for row in rows if line_label(row) in labels]
+    lines = [line for line in build_lines(rows) if not labels or line.label in labels]
+    rows = [row for row in rows if not labels or line_label(row) in labels]
     axes = find_curve_axes(rows, default_size_and_duration(manifest, rows))
+    shown, omission = _choose_lines(lines, axes, keeps_all=bool(labels))
+    axes = [axis.restricted_to(shown) for axis in axes]
+    axes = [axis for axis in axes if axis.trials]
     columns = [[build_panel(axis, metric) for axis in axes] for metric in metrics]
-    columns = [column for column in columns if any(panel.points for panel in column)]
-    caption = describe_curves(axes, manifest, [metric.column for metric in metrics])
-    return Curves(title, lines, list(zip(*columns)), caption)
+    columns = columns or _build_default_columns(rows, axes)
+    columns = [_in_fitting_unit(own) for own in columns if any(map(_has_trials, own))]
+    notes = [omission]
+    if not metrics:
+        notes += [NONE_SEEN[own[0].metric.title] for own in columns if _is_harmless(own)]
+        columns = [own for own in columns if not _is_harmless(own)]
+    caption = describe_curves(axes, manifest, [own[0].metric.column for own in columns])
+    return Curves(
+        title,
+        [line._replace(is_shown=line.label in shown) for line in lines],
+        list(zip(*columns)),
+        " ".join(filter(None, [caption, *notes])),
+        find_axis_marks(axes, manifest),
+        bool(metrics) and len(shown) <= MOST_OVERLAID if overlay is None else overlay,
+    )
+
+
+def _choose_lines(
+    lines: Sequence[CurveLine], axes: Sequence[CurveAxis], keeps_all: bool
+) -> tuple[list[str], str]:
+    """Return the labels to draw, and a sentence about the others. A lone point is not a curve."""
+    every = [line.label for line in lines]
+    curved = [label for label in every if any(len(ax.trials.get(label, ())) > 1 for ax in axes)]
+    if keeps_all:
+        return every, ""
+    shown = curved or every
+    if len(shown) > MOST_ROWS:
+        return shown[:MOST_ROWS], f"The figure shows {MOST_ROWS} of {len(every):,} configurations."
+    others = format_count(len(every) - len(shown), "configuration")
+    return shown, f"The figure omits {others} with only one point." if shown != every else ""
+
+
+def _build_default_columns(rows: Sequence[Row], axes: Sequence[CurveAxis]) -> list[list[Panel]]:
+    """Return the panels of availability by side, stale reads and lost writes, for each axis."""
+    lost = default_metrics(rows)[-1]
+    if axes[0].name != NODES and any(row.get(ALL_LOST_WRITES.column) is not None for row in rows):
+        lost = ALL_LOST_WRITES  # The number of clients is fixed, so counts are comparable.
+    return [
+        [_build_panel_by_side(axis) for axis in axes],
+        *([build_panel(axis, metric) for axis in axes] for metric in (STALE_READS, lost)),
+    ]
+
+
+def _build_panel_by_side(axis: CurveAxis) -> Panel:
+    """Return the availability of the minority and the majority, because no client sees their mean.
+
+    A line whose partition has no minority shows all clients and the worst node instead.
+    """
+    whole, minority = build_panel(axis, AVAILABILITY), build_panel(axis, MINORITY).points
+    split = [
+        label
+        for label, points in whole.points.items()
+        if len(minority.get(label, ())) == len(points)
+        and any(point.trials[0]["duration_us"] for point in points)
+    ]
+    others = [label for label in axis.trials if label not in split]
+    sides = [
+        build_panel(axis.restricted_to(own), metric)._replace(axis=axis)
+        for own, metrics in ((split, (MINORITY, MAJORITY)), (others, (WORST_NODE, AVAILABILITY)))
+        for metric in metrics
+    ]
+    return whole._replace(sides=[panel for panel in sides if panel.points])
+
+
+def _has_trials(panel: Panel) -> bool:
+    return bool(panel.points or panel.censored)
+
+
+def _is_harmless(panels: Sequence[Panel]) -> bool:
+    """Return whether the panels show a kind of anomaly that no trial had."""
+    values = (value.mean for panel in panels for value in panel.estimates(panel.axis.trials))
+    return panels[0].metric.title in NONE_SEEN and not any(values)
+
+
+def _in_fitting_unit(panels: Sequence[Panel]) -> list[Panel]:
+    """Switch the panels of one metric to milliseconds if all their durations are below a second."""
+    values = [value.mean for panel in panels for value in panel.estimates(panel.axis.trials)]
+    if panels[0].metric.unit != "seconds" or not 0 < max(values, default=0) < 1e6:
+        return list(panels)
+    return [panel._replace(metric=panel.metric._replace(unit=MILLISECONDS)) for panel in panels]
 
 
 def build_lines(rows: Sequence[Row]) -> list[CurveLine]:
-    """Return the configurations of the rows, beginning with those that are shown at first."""
+    """Return the configurations of the rows, in the order of the rows."""
     policies: dict[str, str] = {}
     names: dict[str, dict[str, None]] = {}
     for row in rows:
@@ -170,29 +300,41 @@ def build_lines(rows: Sequence[Row]) -> list[CurveLine]:
         if row.get("name"):
             names.setdefault(label, {})[row["name"].removesuffix(swept_values)] = None
         policies[label] = str(row.get("policy", ""))
-    styles, shown = assign_configuration_styles(policies), select_initial_labels(policies)
+    styles = assign_configuration_styles(policies)
     return [
-        CurveLine(
-            label,
-            merge_names_across_sizes([*names.get(label, [label])]),
-            styles[label],
-            label in shown,
-        )
-        for label in dict.fromkeys([*shown, *policies])
+        CurveLine(label, merge_names_across_sizes([*names.get(label, [label])]), styles[label])
+        for label in policies
     ]
 
 
 def build_panel(axis: CurveAxis, metric: Metric) -> Panel:
-    """Average the metric over the seeds at every tick of every line."""
-    points = {
-        label: [
-            CurvePoint(tick, estimate, trials)
-            for tick, trials in sorted(ticks.items())
-            if (estimate := best_estimate(trials, metric.column)) is not None
-        ]
-        for label, ticks in axis.trials.items()
-    }
-    return Panel(axis, metric, {label: line for label, line in points.items() if line})
+    """Average the metric over the seeds at every tick of every line.
+
+    If most ticks of a line have one seed, the line follows that seed at every tick, because a mean
+    at one tick would put a kink into it. The further trials are then drawn singly.
+    """
+    points: dict[str, list[CurvePoint]] = {}
+    singles: dict[str, list[CurvePoint]] = {}
+    censored: dict[str, list[CensoredPoint]] = {}
+    for label, ticks in axis.trials.items():
+        seed = axis.followed_seed(label)
+        for tick, trials in sorted(ticks.items()):
+            averaged = [row for row in trials if seed in (None, row["seed"])]
+            if count := sum(is_censored(row, metric.column) for row in trials):
+                censored.setdefault(label, []).append(CensoredPoint(tick, count, trials))
+                averaged = []
+            if estimate := best_estimate(averaged, metric.column):
+                points.setdefault(label, []).append(CurvePoint(tick, estimate, averaged))
+            if len(averaged) < len(trials):
+                others = (row for row in trials if not averaged or row["seed"] != seed)
+                singles.setdefault(label, []).extend(_single_points(tick, others, metric))
+    return Panel(axis, metric, points, censored=censored, singles=singles)
+
+
+def _single_points(tick: Tick, rows: Iterable[Row], metric: Metric) -> Iterator[CurvePoint]:
+    for row in rows:
+        if estimate := best_estimate([row], metric.column):
+            yield CurvePoint(tick, estimate, [row])
 
 
 def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
@@ -204,37 +346,55 @@ def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
     def place_of(row: Row) -> tuple[Any, ...]:
         return row["label"], row["nodes"], row["duration"]
 
-    def real_points(panel: Panel, simulated: Sequence[CurvePoint]) -> list[CurvePoint]:
-        return [
-            CurvePoint(point.tick, estimate, [row])
-            for point in simulated
-            for row in rows
-            if place_of(row) == place_of(point.trials[0])
-            and (estimate := best_estimate([row], panel.metric.column)) is not None
-        ]
-
     def with_real_points(panel: Panel) -> Panel:
-        points = {label: real_points(panel, line) for label, line in panel.points.items()}
-        return panel._replace(real_points=points)
+        points: dict[str, list[CurvePoint]] = {}
+        for label in filter(panel.has, panel.axis.trials):
+            for tick, simulated in sorted(panel.axis.trials[label].items()):
+                real = (row for row in rows if place_of(row) == place_of(simulated[0]))
+                points.setdefault(label, []).extend(_single_points(tick, real, panel.metric))
+        return panel._replace(real_points=points, sides=list(map(with_real_points, panel.sides)))
 
     of_lines = curves.caption.replace("The trials are simulated", "The lines are simulated")
     of_lines = of_lines.replace("Points are means", "The lines join means")
     caption = f"{of_lines} Each marker is one real trial. {describe_real_servers(rows)}"
+    columns = (panel.metric.column for panel in curves.panels[0])
+    caption = " ".join([caption, *describe_missing_values(rows, columns, "on real servers")])
     panels = [[with_real_points(panel) for panel in row] for row in curves.panels]
     return curves._replace(panels=panels, caption=caption)
 
 
-def value_ticks_for(metric: Metric, estimates: Sequence[Estimate]) -> list[Tick]:
-    """Return round ticks for a vertical axis that includes 0 and every confidence interval."""
-    if metric.how == "share":
-        return [Tick(percent / 100, f"{percent}%") for percent in range(0, 101, 25)]
-    ends = [end for estimate in estimates for end in estimate[:3] if end is not None]
-    lowest, highest = min([0, *ends]) / metric.divisor, max([0, *ends]) / metric.divisor
-    if lowest == highest:
-        return [Tick(0, "0"), Tick(1, "1")]
-    power = 10.0 ** math.floor(math.log10((highest - lowest) / 5))
-    step = next(power * size for size in (1, 2, 5, 10) if (highest - lowest) / power / size <= 5)
-    steps = range(math.floor(lowest / step), math.ceil(highest / step) + 1)
+def value_ticks_for(
+    metric: Metric, estimates: Sequence[Estimate], most_steps: int = 5
+) -> list[Tick]:
+    """Return round ticks for a vertical axis that includes every confidence interval.
+
+    The axis includes 0, unless the values span so much that it needs a log scale.
+    """
+    means = [estimate.mean / metric.divisor for estimate in estimates]
+    ends = [end / metric.divisor for value in estimates for end in value[:3] if end is not None]
+    if metric.how != "share" and means and 0 < min(means) <= max(means) / LOG_FROM:
+        powers = range(math.floor(math.log10(min(means))), math.ceil(math.log10(max(ends))) + 1)
+        return [Tick(10.0**power, f"{10.0**power:,.10g}") for power in powers]
+    lowest, highest = min([0, *ends]), max([0, *ends])
+    if metric.how != "share":
+        return round_ticks(lowest, highest if highest > lowest else 1, most_steps)
+    is_whole = not highest or highest > 0.75 or metric.column.startswith("availability")
+    ticks = round_ticks(0, 1 if is_whole else highest, min(most_steps, 4))
+    return [Tick(tick.position, f"{100 * tick.position:.10g}%") for tick in ticks]
+
+
+def is_log_scale(value_ticks: Sequence[Tick]) -> bool:
+    """Return whether the ticks of `value_ticks_for` belong to a log scale."""
+    return value_ticks[0].position > 0
+
+
+def round_ticks(lowest: float, highest: float, most_steps: int) -> list[Tick]:
+    """Return evenly spaced round ticks that enclose a range with about `most_steps` steps."""
+    least = (highest - lowest) / most_steps
+    power = 10.0 ** math.floor(math.log10(least))
+    sizes = (1, 2, 2.5, 5, 10) if power != 1 else (1, 2, 5, 10)  # No count gets a tick at 2.5.
+    step = next(power * size for size in sizes if power * size >= least * (1 - 1e-9))
+    steps = range(math.floor(lowest / step + 1e-9), math.ceil(highest / step - 1e-9) + 1)
     return [Tick(step * number, f"{step * number:,.10g}") for number in steps]
 
 
@@ -245,8 +405,8 @@ def axis_range(axis: CurveAxis) -> tuple[float, float]:
         return lowest - 0.5, highest + 0.5
     if axis.is_log:
         lowest, highest = math.log10(lowest), math.log10(highest)
-    margin = 0.06 * (highest - min(lowest, lowest if axis.is_log else 0)) or 1.0
-    return (lowest - margin if axis.is_log or lowest < margin else 0.0), highest + margin
+    margin = 0.04 * (highest - min(lowest, lowest if axis.is_log else 0)) or 1.0
+    return (lowest - margin if axis.is_log or lowest <= 0 else 0.0), highest + margin
 
 
 def axis_fraction(axis: CurveAxis, position: float) -> float:
@@ -258,8 +418,13 @@ def axis_fraction(axis: CurveAxis, position: float) -> float:
 def readable_ticks(axis: CurveAxis, width_px: float) -> list[Tick]:
     """Return the ticks whose texts do not overlap on an axis of this width.
 
-    A linear axis that starts at zero also gets a tick at 0 if its text fits.
+    A linear axis that starts at zero also gets a tick at 0 if its text fits. A linear axis with many
+    values gets round ticks instead.
     """
+    if axis.is_numeric and not axis.is_log and len(axis.ticks) > 6:
+        left, right = axis_range(axis)
+        ticks = round_ticks(max(0, left), axis.ticks[-1].position, max(2, int(width_px / 26)))
+        return [tick for tick in ticks if tick.position <= right]
     kept: list[Tick] = []
     free_until = math.inf
     starts_at_zero = not axis.is_log and not axis_range(axis)[0]
@@ -272,15 +437,31 @@ def readable_ticks(axis: CurveAxis, width_px: float) -> list[Tick]:
 
 
 def curves_as_csv(curves: Curves) -> str:
-    """Return one line for each point of the figure, with the metric in its stored unit."""
+    """Return one line for each point of the figure, with the metric in its stored unit.
+
+    `trials` counts the trials in the mean, `censored` those in which the timed event never happened,
+    and `omitted` those without a value for another reason.
+    """
     table: list[tuple[object, ...]] = [CSV_HEADER]
-    for panel in (panel for row in curves.panels for panel in row):
-        fixed = "; ".join(panel.axis.fixed)
-        for line in curves.lines:
-            for point in panel.points.get(line.label, ()):
-                place = (panel.axis.title, point.tick.text, fixed, line.name, line.label)
-                table.append((*place, panel.metric.column, *point.estimate))
-            for point in panel.real_points.get(line.label, ()):
-                place = (panel.axis.title, point.tick.text, fixed, f"{line.name}, real", line.label)
-                table.append((*place, panel.metric.column, *point.estimate))
+    for whole in (panel for row in curves.panels for panel in row):
+        for panel in {own.metric: own for own in (*whole.sides, whole)}.values():
+            axis, fixed = panel.axis, "; ".join(panel.axis.fixed)
+            table += [
+                (axis.title, tick.text, fixed, name, line.label, panel.metric.column, *numbers)
+                for line in curves.lines
+                for tick, name, numbers in _csv_entries(panel, line)
+            ]
     return format_csv(table)
+
+
+def _csv_entries(panel: Panel, line: CurveLine) -> Iterator[tuple[Tick, str, tuple[Any, ...]]]:
+    singles = panel.singles.get(line.label, ())
+    for tick, estimate, trials in panel.points.get(line.label, ()):
+        yield tick, line.name, (*estimate, 0, len(trials) - estimate.trials)
+    for tick, count, trials in panel.censored.get(line.label, ()):
+        omitted = len(trials) - count - sum(single.tick == tick for single in singles)
+        yield tick, line.name, (None, None, None, 0, count, omitted)
+    for tick, estimate, [trial] in singles:
+        yield tick, f"{line.name}, seed {trial['seed']}", (*estimate, 0, 0)
+    for tick, estimate, _ in panel.real_points.get(line.label, ()):
+        yield tick, f"{line.name}, real", (*estimate, 0, 0)

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from capray.errors import duration_us, show_us
 from capray.measures.measure import definition_of
-from capray.sweep.stats import mean_interval, wilson_interval
+from capray.sweep.stats import MetricSummary, is_censored, mean_interval, wilson_interval
 from capray.sweep.user_measures import GRID, is_user_measure
 
 Row = dict[str, Any]
@@ -34,7 +34,7 @@ FOR_ALL_SIZES = {  # replacements for the node count in a name that covers sever
 }
 _SERVED = "^(availability|stale_share|stale_share_ordered|operations|lost_writes)"
 MEMBERS = re.compile(_SERVED + r"_during_(n\d+)+")
-_WHO_WAS_SERVED = re.compile(_SERVED + "(_worst_node)?_(before|during)")
+_ALWAYS_KEPT = re.compile(_SERVED + "(_worst_node)?_(before|during)|_censored$")
 _NARROWED = re.compile(r"_during(?=_|$)(_(majority|minority|largest))?")
 
 
@@ -222,7 +222,7 @@ def project_columns(rows: Iterable[Row], columns: Iterable[str]) -> list[Row]:
     """Reduce result rows to `columns` to save memory, because a full row takes about 30 kB.
 
     The rows also keep the availability and anomaly columns of every side, custom metrics, swept
-    settings, and the whole-trial columns that `measure_value` falls back to.
+    settings, the flags of censored trials, and the whole-trial columns that `measure_value` falls back to.
     """
     kept = list(
         dict.fromkeys(
@@ -240,7 +240,7 @@ def project_columns(rows: Iterable[Row], columns: Iterable[str]) -> list[Row]:
             more = [
                 name
                 for name in row_columns
-                if _WHO_WAS_SERVED.match(name) or is_user_measure(name) or name.startswith(GRID)
+                if _ALWAYS_KEPT.search(name) or is_user_measure(name) or name.startswith(GRID)
             ]
             whole = [_NARROWED.sub("", name) for name in more]
             kept_by_layout[row_columns] = [*kept, *more, *whole]
@@ -297,6 +297,20 @@ def best_estimate(rows: Sequence[Row], column: str) -> Estimate | None:
     unknown.
     """
     return estimate(rows, column) or estimate(rows, history_only_column(column))
+
+
+def count_missing(rows: Sequence[Row], column: str) -> MetricSummary:
+    """Count the trials that `best_estimate` averages, and the censored and omitted trials."""
+    has_values = any(measure_value(row, column) is not None for row in rows)
+    source = column if has_values else history_only_column(column)
+    known = sum(measure_value(row, source) is not None for row in rows)
+    censored = sum(is_censored(row, column) for row in rows)
+    return MetricSummary(None, None, None, known, censored, len(rows) - known - censored)
+
+
+def describe_missing(rows: Sequence[Row], column: str) -> str:
+    """Return a clause such as `14 of 15 trials never converged`, or "" if all trials have a value."""
+    return count_missing(rows, column).note(column)
 
 
 def history_only_column(column: str) -> str:

@@ -58,6 +58,7 @@ class SideSummary(NamedTuple):
     measured: Estimate | None
     writes: OutcomeShares
     reads: OutcomeShares
+    values: tuple[float, ...] = ()  # The availability in each trial.
 
     @property
     def answered(self) -> float | None:
@@ -98,6 +99,13 @@ class DatabaseSummary(NamedTuple):
     consumer_lag_us: float = 0.0
     leader_in_minority: bool | None = None  # None if there is no leader or no partition.
     workload: str = ""
+    # The values of the single trials, as far as they were measured.
+    stale_shares: tuple[float, ...] = ()
+    lost_counts: tuple[float, ...] = ()
+    lost_times_us: tuple[float, ...] = ()
+    # Each metric whose mean omits trials, with a clause that says how many.
+    missing: tuple[tuple[str, str], ...] = ()
+    first_loss_us: float | None = None  # The shortest partition at this size that lost a write.
 
     @property
     def stale(self) -> float:
@@ -136,6 +144,7 @@ class PartitionSummary(NamedTuple):
     stores: tuple[DatabaseSummary, ...]
     other_sizes: tuple[int, ...] = ()  # The other cluster sizes that the sweep has.
     is_real: bool = False  # Whether the trials ran on real servers, with `--engine real`.
+    has_other_durations: bool = False  # Whether this size has partitions of further durations.
 
     @property
     def workload(self) -> str:
@@ -178,8 +187,16 @@ def summarize_partition(
     """Summarize every configuration's trials with `nodes` nodes and a partition of `length`."""
     point_rows = [row for row in rows if row["nodes"] == nodes and row["duration"] == length]
     lasted = max(float(row["duration_us"]) for row in point_rows)
+    partitioned = [row for row in rows if row["nodes"] == nodes and row["duration_us"]]
+    lossy = (row for row in partitioned if row.get("lost_writes") or row.get("lost_writes_during"))
+    first_losses = {
+        row["label"]: row["duration_us"]
+        for row in sorted(lossy, key=lambda row: -row["duration_us"])
+    }
     stores = [
-        _summarize_configuration([row for row in point_rows if row["label"] == label], name)
+        _summarize_configuration(
+            [row for row in point_rows if row["label"] == label], name
+        )._replace(first_loss_us=first_losses.get(label))
         for label, name in names_by_label(point_rows).items()
     ]
     return PartitionSummary(
@@ -189,6 +206,7 @@ def summarize_partition(
         tuple(sorted(stores, key=_display_order)),
         tuple(sorted({row["nodes"] for row in rows} - {nodes})),
         any(row.get("real_server") for row in point_rows),
+        any(row["duration"] != length for row in partitioned),
     )
 
 
@@ -256,6 +274,15 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
     wrong = "invalid" in verdicts or lost or (old and old.mean) or lost_writes
     truth = False if wrong else True if set(verdicts) == {"valid"} else None
     sides = tuple(_side(rows, side, machines, old) for side, machines in _sides(rows))
+    stale_shares = _values(rows, "stale_share_ordered_during", "stale_share_during")
+    lost_counts = _values(rows, "lost_writes", "lost_writes_during")
+    lost_times_us = _values(rows, "lost_write_time_us")
+    averaged = {
+        "availability": min((side.values for side in sides), key=len),
+        "stale reads": stale_shares,
+        "lost writes": lost_counts,
+        "time of lost writes": lost_times_us,
+    }
     return DatabaseSummary(
         label=str(rows[0]["label"]),
         name=name,
@@ -276,6 +303,14 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
         consumer_lag_us=_mean(rows, "reader_lag_us") or 0.0,
         leader_in_minority=_is_leader_in_minority(rows) if len(sides) > 1 else None,
         workload=str(rows[0].get(WORKLOAD, "")),
+        stale_shares=stale_shares,
+        lost_counts=lost_counts,
+        lost_times_us=lost_times_us,
+        missing=tuple(
+            (metric, f"the mean omits {len(rows) - len(own)} of {len(rows)} trials without a value")
+            for metric, own in averaged.items()
+            if 0 < len(own) < len(rows)
+        ),
     )
 
 
@@ -309,6 +344,14 @@ def _first_estimate(rows: Sequence[Row], *columns: str) -> Estimate | None:
     """Return the estimate over seeds for the first of `columns` that has values, or None."""
     estimates = (estimate(rows, column) for column in columns)
     return next((candidate for candidate in estimates if candidate is not None), None)
+
+
+def _values(rows: Sequence[Row], *columns: str) -> tuple[float, ...]:
+    """Return the trials' values in the first of `columns` that has any."""
+    for column in columns:
+        if known := [value for row in rows if (value := measure_value(row, column)) is not None]:
+            return tuple(known)
+    return ()
 
 
 def _mean(rows: Sequence[Row], *columns: str) -> float | None:
@@ -359,6 +402,7 @@ def _side(rows: Sequence[Row], side: str, machines: int, of_all: Estimate | None
         measured=_first_estimate(rows, f"availability_{where}"),
         writes=OutcomeShares(write, min(write, _lost(rows, side)), shares[0] is not None),
         reads=OutcomeShares(read, read * (old or 0.0), shares[1] is not None),
+        values=_values(rows, f"availability_{where}"),
     )
 
 

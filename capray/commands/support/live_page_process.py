@@ -1,8 +1,9 @@
 """The process that keeps re-rendering a sweep's HTML report while the sweep runs.
 
-The first version of the report does not wait for the engine to start. If the sweep has at most
-`MOST_AHEAD` configurations, this process itself simulates the featured trial of each, which is the
-trial that the report shows as a timeline. That gives the same row as the sweep will. The report is
+The first version of the report does not wait for the engine to start. If the sweep is small, this
+process itself simulates the featured trial of each configuration, which is the trial that the report
+shows as a timeline. That gives the same row as the sweep will. A larger sweep gets its timelines only
+when every point has a trial, so that the CPU time goes to its figure first. The report is
 rendered again as soon as every point has a trial. Later updates are spaced so that rendering takes
 about `SHARE` of one CPU core, within the limits `OFTEN_S` and `SELDOM_S`.
 
@@ -48,6 +49,7 @@ from capray.sweep.run import run_one
 ALONE_S = 10.0  # a trial that takes longer is left to the sweep's engine
 # With more configurations, no trials run here, because they would take half of the sweep's time.
 MOST_AHEAD = 16
+MOST_POINTS = 100  # With more points, no trials run here, because they would delay the figure.
 FIRST_S = 1.5  # after this time, the first report shows the trials finished so far
 SHARE = 0.02
 MOST_ROWS = 20_000  # the live report of a larger sweep uses only its first trials
@@ -67,12 +69,14 @@ class LivePageRenderer:
         self.cost_s = 0.0  # the CPU time of the last update
         self.sweep = sweep_of(self.manifest)
         self.missing = {_place(point) for point in points(self.sweep)}  # points without a trial
+        self.is_small = len(self.missing) <= MOST_POINTS
 
     def run_ahead(self, meanwhile: Callable[[], None] = lambda: None) -> None:
         """Simulate each configuration's trial for the report's timeline, if it is not yet stored.
 
-        Nothing runs if there are more than `MOST_AHEAD` configurations. Trials that fail or exceed
-        `ALONE_S` are skipped. `meanwhile` is called once if this takes longer than `FIRST_S`.
+        Nothing runs if there are more than `MOST_AHEAD` configurations or `MOST_POINTS` points.
+        Trials that fail or exceed `ALONE_S` are skipped. `meanwhile` is called once if this takes
+        longer than `FIRST_S`.
         """
         sweep, due = self.sweep, time.monotonic() + FIRST_S
         opened = default_size_and_duration(self.manifest, ())
@@ -80,7 +84,7 @@ class LivePageRenderer:
         for point in points(sweep):
             if point.duration not in FIELD_DURATIONS:
                 by_label.setdefault(point.variant.label, []).append(point)
-        for own in by_label.values() if len(by_label) <= MOST_AHEAD else ():
+        for own in by_label.values() if len(by_label) <= MOST_AHEAD and self.is_small else ():
             point = min(
                 own,
                 key=lambda p: distance_from_featured(
@@ -117,7 +121,8 @@ class LivePageRenderer:
     def draw(self, where: dict[str, Any], running: bool) -> None:
         """Write the live report. `where` holds the sweep's trial counts."""
         rows = list(self.rows.values())
-        trials = replay_featured_trials(self.manifest, rows, self.records)
+        has_timeline = self.is_small or self.records or not running
+        trials = replay_featured_trials(self.manifest, rows, self.records) if has_timeline else []
         began = time.process_time()
         where = {**where, "done": len(rows), "missing": len(self.missing)}
         status_line = status_words(where, running, self.manifest)

@@ -7,7 +7,7 @@ capray.report.summary_by_database, and their sentences from capray.report.prose.
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from rich.console import Console
@@ -20,12 +20,14 @@ from capray.report.prose.headline import (
     format_mean_count,
     headline,
 )
+from capray.report.prose.spread import describe_hidden_results, format_range
 from capray.report.summary_by_database import GROUPS, DatabaseSummary, PartitionSummary
+from capray.sweep.stats import mean_of
 from capray.theme import TERMINAL, format_count, format_duration, percent
 
 SIDE = 5  # The width of a percentage, with the space before it.
 MOST = 12  # The maximum number of rows below one heading.
-UNKNOWN = "n/a"
+UNKNOWN, NO_LOSS = "n/a", "none"
 
 
 class SweepColumn(NamedTuple):
@@ -37,6 +39,7 @@ class SweepColumn(NamedTuple):
     below: str
     cells: dict[str, str]
     is_anomaly: bool = False
+    ranges: Mapping[str, str] = {}  # The range of the single trials, if they differ.
 
 
 def print_answer(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> None:
@@ -58,18 +61,34 @@ def format_sweep_table(
 
     bold, proof = headline(cut, sizes)
     yield from paragraph(bold, TERMINAL["answer"])
-    if len(cut.stores) == 1:
-        yield from paragraph(proof)
+    yield from paragraph(proof)
     yield Text()
     yield from paragraph(describe_setup(cut).replace(" Workload:", "\nWorkload:"))
+    hidden = "\n".join(describe_hidden_results(_listed(cut)))
     if len(cut.stores) > 1:
-        table = [*_availability_columns(cut, between), *_consistency_columns(cut.stores)]
+        table = build_sweep_columns(cut, between)
         yield Text()
         yield from _format_rows(cut, table, width)
         yield Text()
-        yield from paragraph("\n".join(_footnotes(cut)), TERMINAL["faint"])
+        if hidden:
+            yield from paragraph(hidden)
+            yield Text()
+        yield from paragraph("\n".join(_footnotes(cut, table)), TERMINAL["faint"])
+    else:
+        yield from paragraph(hidden)
     if len(cut.stores) > 1 or len(sizes) <= len(cut.other_sizes):
         yield from paragraph(describe_other_sizes(cut))
+
+
+def build_sweep_columns(cut: PartitionSummary, between: str = " |") -> list[SweepColumn]:
+    """Return the columns of the table, which the README shows too."""
+    return [*_availability_columns(cut, between), *_consistency_columns(cut)]
+
+
+def _listed(cut: PartitionSummary) -> list[DatabaseSummary]:
+    """Return the configurations that the table has room for."""
+    groups = ([store for store in cut.stores if store.group == group] for group in GROUPS)
+    return [store for members in groups for store in members[:MOST]]
 
 
 def _availability_columns(cut: PartitionSummary, between: str) -> list[SweepColumn]:
@@ -77,9 +96,19 @@ def _availability_columns(cut: PartitionSummary, between: str) -> list[SweepColu
     shares = {
         store.label: [_format_share(side.answered) for side in store.sides] for store in cut.stores
     }
+    ranges = {
+        store.label: [format_range(side.values, percent) for side in store.sides]
+        for store in cut.stores
+    }
     if len(cut.sides) < 2:
         cells = {label: f"{between} ".join(own) for label, own in shares.items()}
-        return [SweepColumn("Availability", "overall" if cut.sides else "by side", cells)]
+        spreads = {
+            label: f"{between} ".join(text or mean for text, mean in zip(own, shares[label]))
+            for label, own in ranges.items()
+            if any(own)
+        }
+        below = "overall" if cut.sides else "by side"
+        return [SweepColumn("Availability", below, cells, ranges=spreads)]
     names = [format_count(nodes, "node") for nodes in cut.sides]
     if len(names) == 2 and cut.sides[0] < cut.sides[1]:
         names = ["minority", "majority"]
@@ -88,22 +117,34 @@ def _availability_columns(cut: PartitionSummary, between: str) -> list[SweepColu
             "Availability" if index == len(names) - 1 else "",
             name,
             {label: own[index] for label, own in shares.items()},
+            ranges={label: own[index] for label, own in ranges.items()},
         )
         for index, name in enumerate(names)
     ]
 
 
-def _consistency_columns(stores: Sequence[DatabaseSummary]) -> list[SweepColumn]:
-    stale = {each.label: _format_share(each.old.mean if each.old else None) for each in stores}
-    table = [SweepColumn("Stale", "reads", stale, is_anomaly=True)]
-    if any(store.lost_writes for store in stores):
-        counts = {store.label: format_mean_count(store.lost_writes) for store in stores}
-        if any(store.lost_time_us for store in stores):
-            times = {store.label: _format_lost_time(store) for store in stores}
-            table.append(SweepColumn("", "count", counts, is_anomaly=True))
-            table.append(SweepColumn("Lost writes", "time", times, is_anomaly=True))
-        else:  # Results of earlier releases have only the count.
-            table.append(SweepColumn("Lost", "writes", counts, is_anomaly=True))
+def _consistency_columns(cut: PartitionSummary) -> list[SweepColumn]:
+    stores = cut.stores
+
+    def column(
+        below: str,
+        values: Callable[[DatabaseSummary], Sequence[float]],
+        show: Callable[[float], str],
+    ) -> SweepColumn:
+        by_label = {store.label: values(store) for store in stores}
+        cells = {label: show(mean_of(own)) if own else UNKNOWN for label, own in by_label.items()}
+        ranges = {label: format_range(own, show) for label, own in by_label.items()}
+        return SweepColumn("", below, cells, True, ranges)
+
+    table = [column("reads", lambda store: store.stale_shares, percent)._replace(above="Stale")]
+    if any(store.lost_writes or store.first_loss_us for store in stores):
+        lost = [column("count", lambda store: store.lost_counts, format_mean_count)]
+        if any(store.lost_time_us for store in stores):  # Earlier releases stored only the count.
+            lost.append(column("time", lambda store: store.lost_times_us, _format_lost_time))
+        if cut.has_other_durations:
+            firsts = {store.label: _format_first_loss(store) for store in stores}
+            lost.append(SweepColumn("", "from", firsts, is_anomaly=True))
+        table += [*lost[:-1], lost[-1]._replace(above="Lost writes")]
     verdicts = {
         store.label: f"{store.linearizable}/{store.checked}" if store.checked else UNKNOWN
         for store in stores
@@ -115,10 +156,14 @@ def _format_share(share: float | None) -> str:
     return UNKNOWN if share is None else percent(share)
 
 
-def _format_lost_time(store: DatabaseSummary) -> str:
-    if store.lost_time_us:
-        return format_duration(store.lost_time_us)
-    return UNKNOWN if store.lost_writes else "0 s"
+def _format_lost_time(time_us: float) -> str:
+    return format_duration(time_us) if time_us else "0 s"
+
+
+def _format_first_loss(store: DatabaseSummary) -> str:
+    if store.first_loss_us:
+        return format_duration(store.first_loss_us)
+    return NO_LOSS if store.lost_counts else UNKNOWN
 
 
 def _column_widths(table: Sequence[SweepColumn]) -> list[int]:
@@ -127,7 +172,7 @@ def _column_widths(table: Sequence[SweepColumn]) -> list[int]:
     widths: list[int] = []
     spanned = 0  # The width of the preceding columns that share this column's upper heading.
     for column in table:
-        width = max(SIDE, 1 + max(map(len, column.cells.values())))
+        width = max(SIDE, 1 + max(map(len, [*column.cells.values(), *column.ranges.values()])))
         if widths:
             width = max(width, len(column.below) + 1, len(column.above) + 1 - spanned)
         spanned = 0 if column.above else spanned + width
@@ -159,18 +204,23 @@ def _format_rows(cut: PartitionSummary, table: Sequence[SweepColumn], width: int
             line = Text(name.ljust(named))
             for column, column_width in zip(table, widths):
                 cell = column.cells[store.label]
-                stands_out = column.is_anomaly and cell not in ("0", "0%", "0 s", UNKNOWN)
+                stands_out = column.is_anomaly and cell not in ("0", "0%", "0 s", UNKNOWN, NO_LOSS)
                 line.append(cell.rjust(column_width), TERMINAL["stale"] if stands_out else None)
             yield line
+            ranges = (each.ranges.get(store.label, "").rjust(w) for each, w in zip(table, widths))
+            if spread := "".join(ranges).rstrip():
+                yield Text(" " * named + spread, TERMINAL["faint"])
         if len(stores) > MOST:
             yield Text(f"  and {len(stores) - MOST:,} more", TERMINAL["faint"])
 
 
-def _footnotes(cut: PartitionSummary) -> Iterator[str]:
+def _footnotes(cut: PartitionSummary, table: Sequence[SweepColumn]) -> Iterator[str]:
     fewest, most = (pick(store.trials for store in cut.stores) for pick in (min, max))
     trials = format_count(most, "trial") if fewest == most else f"{fewest} to {most} trials"
     period = ", over the requests issued during the partition" if cut.length else ""
     yield f"{'Means' if most > 1 else 'Results'} of {trials}{period}."
+    if any(text for column in table for text in column.ranges.values()):
+        yield "A second line gives the range of the single trials."
     yield "Availability: requests that were neither rejected nor timed out."
     if any(store.lost_writes for store in cut.stores):
         has_time = any(store.lost_time_us for store in cut.stores)
@@ -179,8 +229,13 @@ def _footnotes(cut: PartitionSummary) -> Iterator[str]:
             f"Lost writes: acknowledged writes that are missing at the end of a trial{time}. "
             "A write that a newer write replaced is not lost."
         )
+    if any(column.below == "from" for column in table):
+        yield "From: the shortest of the sweep's partitions in which a trial lost a write."
     unchecked = " (n/a: not checked)" if not all(store.checked for store in cut.stores) else ""
     yield f"Linearizable: the number of trials that passed the check{unchecked}."
+    for store in _listed(cut):
+        if 0 < store.checked < store.trials:
+            yield f"{store.name}: {store.trials - store.checked} of {store.trials} trials have no verdict."
     # Results of earlier releases have no lost_time_us, and count empty polls as stale reads.
     lagging = [s for s in cut.stores if s.consumer_lag_us and s.lost_time_us is not None]
     if lagging:

@@ -17,7 +17,7 @@ from capray.report.figures.static.by_duration import (
     tile_panels,
 )
 from capray.report.figures.static.canvas import render_svg_versions
-from capray.report.figures.static.curves_svg import NARROW, draw_curves_svg
+from capray.report.figures.static.curves_svg import LEAST_WIDTH, draw_curves_svg
 from capray.report.figures.static.headline_dots import draw_headline_dots
 from capray.report.pages.labels_and_captions import CAPTIONS, SUMMARY
 from capray.report.pages.sweep_page import add_display_names, variants_of
@@ -26,6 +26,7 @@ from capray.report.plot_series import (
     Row,
     best_estimate,
     build_series,
+    count_missing,
     deadline_of,
     names_by_label,
     normalize_rows,
@@ -41,7 +42,19 @@ from capray.text_files import format_csv
 from capray.theme import DARK, LIGHT
 
 NARROW_PX = 500  # Below this width, a figure uses its narrow layout.
-HEAD = ("database", "label", "machines", "cut", "measure", "mean", "low", "high", "trials")
+HEAD = (
+    "database",
+    "label",
+    "machines",
+    "cut",
+    "measure",
+    "mean",
+    "low",
+    "high",
+    "trials",
+    "censored",
+    "omitted",
+)
 DOTS = tuple(  # the result columns behind the dot figure
     f"{measure}_during{side}{kind}"
     for side in ("", "_minority", "_majority")
@@ -110,14 +123,15 @@ def build_print_figures(
 def _curves_versions(curves: Curves, width: int) -> dict[str, str]:
     """Return the curves for a paper's column of `width` pixels, or else light and dark."""
     if width:
-        return {"curves": draw_curves_svg(curves, max(width, NARROW), titled=False)}
+        return {"curves": draw_curves_svg(curves, max(width, LEAST_WIDTH), titled=False)}
     return {"curves": draw_curves_svg(curves), "curves-dark": draw_curves_svg(curves, colours=DARK)}
 
 
 def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
     """Return CSV with one line for each configuration, cluster size, partition duration and metric.
 
-    Each line has the mean over seeds, its 95% confidence interval and the number of trials.
+    Each line has the mean over seeds, its 95% confidence interval and the number of trials in the
+    mean. It also counts the trials whose timed event never happened, and the others without a value.
     """
     table: list[Sequence[object]] = [HEAD]
     for nodes in sizes(rows):
@@ -125,7 +139,9 @@ def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
         for label, name in stores.items():
             for point in build_series(rows, label, nodes):
                 for column in columns:
-                    if estimate := best_estimate(point.rows, column):
+                    estimate = best_estimate(point.rows, column) or (None, None, None, 0)
+                    counts = count_missing(point.rows, column)
+                    if counts.trials or counts.censored:
                         place = (name, label, nodes, point.duration, column)
-                        table.append((*place, *estimate))
+                        table.append((*place, *estimate, counts.censored, counts.omitted))
     return format_csv(table)

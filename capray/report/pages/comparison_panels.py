@@ -22,7 +22,8 @@ from capray.report.curves import (
 )
 from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
-from capray.report.figures.static.curves_svg import PlotArea, draw_curve_panel, shared_value_ticks
+from capray.report.figures.static.curves_svg import draw_curve_panel, shared_value_ticks
+from capray.report.figures.static.plot_frame import PlotArea
 from capray.report.pages.curves_html import line_sample_svg
 from capray.report.pages.html import collapsible_section
 from capray.report.plot_series import Row
@@ -60,7 +61,9 @@ def render_comparison_panels(
     usual = default_metrics(min(first, second, key=lambda own: "lost_write_time_us" in own[0]))
     axes = find_curve_axes(rows, default_size_and_duration({}, rows))
     asked = [metric_for(column) for column in columns]
-    metrics = [metric for metric in asked if build_panel(axes[0], metric).points] or usual
+    metrics = [
+        metric for metric in asked if any(map(build_panel(axes[0], metric).has, axes[0].trials))
+    ] or usual
     metrics.sort(key=lambda metric: metric.column not in changed)
     configurations = build_lines(results[0])
     legend = "".join(
@@ -122,9 +125,7 @@ def _figure(
     for metric in metrics:
         panel = build_panel(axis, metric)
         measured = [
-            line
-            for line in lines
-            if any(overlaid.label in panel.points for overlaid in lines[line])
+            line for line in lines if any(panel.has(overlaid.label) for overlaid in lines[line])
         ]
         is_anomaly = metric.title in ("Stale reads", "Lost writes") and len(metrics) > 1
         drawn = [line for line in measured if not is_anomaly or _has_values(panel, lines[line])]
@@ -161,4 +162,4 @@ def _figure(
 
 
 def _has_values(panel: Panel, lines: Sequence[CurveLine]) -> bool:
-    return any(point.estimate.mean for line in lines for point in panel.points.get(line.label, ()))
+    return any(estimate.mean for estimate in panel.estimates(line.label for line in lines))

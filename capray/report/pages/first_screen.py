@@ -15,23 +15,22 @@ from capray.report.figures.static.canvas import PAGE
 from capray.report.figures.static.headline_dots import draw_headline_dots, draw_narrow
 from capray.report.pages.html import collapsible_section, embed_json
 from capray.report.pages.summary_table import render_summary_table
-from capray.report.plot_series import Row, deadline_of, labels
+from capray.report.plot_series import Row, deadline_of
 from capray.report.prose.headline import format_partition_duration, headline
+from capray.report.prose.spread import describe_hidden_results
 from capray.report.summary_by_database import (
     PartitionSummary,
     default_size_and_duration,
     durations_by_size,
-    summarize_each_size,
     summarize_partition,
 )
 
 MOST_CUTS = 60  # Beyond this many choices of size and duration, the menu omits some durations.
 FIRST = """
-<section id=answer class="first{layout}">{heading}
-<div class=column>{curves}<p class=lead id=proof>{proof}</p>
-<div class="figure desk"><div id=dots>{dots}</div><p class=hint>{hint}</p></div></div>
-<div class=column>{menus}<div class="side phone" id=dots-narrow>{narrow}</div>{links}</div>
-{data}</section>"""
+<section id=answer>{heading}<p class=lead id=proof>{proof}</p>{curves}{dots_heading}{menus}
+<div class="figure desk"><div id=dots>{dots}</div></div><div class=phone id=dots-narrow>{narrow}</div>
+<p class=hint id=dots-notes>{notes}</p>{links}{data}</section>"""
+DOTS_HEADING = "<h2>The outcome of every request in one partition</h2>"
 DOTS_HINT = "Click a configuration to see every request of one of its trials."
 NUMBERS = "<div id=numbers-at>{numbers}</div>"
 OTHERS = "<details class=fold><summary>The other configurations</summary>{others}</details>"
@@ -61,9 +60,9 @@ class SweepOverview(NamedTuple):
         place = self.pieces[self.shown]
         return FIRST.format(
             heading="" if heads else f"<h2 id=heading>{escape(self.sentence)}</h2>",
-            layout=" with-curves" if curves else "",
+            dots_heading=DOTS_HEADING if curves else "",
             curves=curves,
-            hint=DOTS_HINT,
+            notes=place["dots-notes"],
             proof=place["proof"],
             menus=self._menus(),
             dots=place["dots"],
@@ -135,11 +134,7 @@ def build_sweep_overview(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Sw
     If the sweep has more than `MOST_CUTS` such combinations, some durations are skipped.
     """
     shown = default_size_and_duration(manifest, rows)
-    sizes, deadline_us, alone = (
-        durations_by_size(rows),
-        deadline_of(manifest),
-        len(labels(rows)) == 1,
-    )
+    sizes, deadline_us = durations_by_size(rows), deadline_of(manifest)
     cuts: dict[tuple[int, str], PartitionSummary] = {}
     pieces: dict[tuple[int, str], dict[str, str]] = {}
     for nodes, lengths in sizes.items():
@@ -154,19 +149,22 @@ def build_sweep_overview(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Sw
             point_rows = [row for row in rows if (row["nodes"], row["duration"]) == (nodes, length)]
             cuts[nodes, length] = cut
             pieces[nodes, length] = {
-                **_pieces_of(cut, summarize_each_size(rows, length, deadline_us) if alone else ()),
+                **_pieces_of(cut),
                 "numbers-at": render_summary_table(point_rows, cut),
             }
     return SweepOverview(cuts, pieces, shown)
 
 
-def _pieces_of(cut: PartitionSummary, sizes: Sequence[PartitionSummary]) -> dict[str, str]:
-    """Return the HTML of the headline, its evidence and the dot figure, keyed by element id."""
-    bold, proof = headline(cut, sizes)
+def _pieces_of(cut: PartitionSummary) -> dict[str, str]:
+    """Return the HTML of the headline, the dot figure and their notes, keyed by element id."""
+    bold, proof = headline(cut)
+    if cut.shows_theorem:  # The last line of the dot figure says so.
+        proof = ""
     first, others = draw_narrow(cut, PAGE)
     return {
         "heading": escape(bold),
         "proof": "".join(f"<span>{escape(line)}</span>" for line in proof.splitlines()),
+        "dots-notes": escape(" ".join([*describe_hidden_results(cut.stores), DOTS_HINT])),
         "dots": draw_headline_dots(cut, True, PAGE, titled=False),
         "dots-narrow": first + (OTHERS.format(others=others) if others else ""),
     }

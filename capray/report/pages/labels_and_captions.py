@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from capray.measures.definition import Definition
 from capray.measures.measure import DEFINITIONS, definition_of
 from capray.report.plot_series import BROKE, OF_RESULT, WORKLOAD
+from capray.sweep.stats import is_censored
 from capray.sweep.user_measures import is_user_measure
 
 __all__ = ["DEFINITIONS", "Definition", "definition_of"]
@@ -71,7 +72,9 @@ def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureCol
     ]
     lines = [*SUMMARY, *custom]
     known = {
-        metric.column for metric in lines if any(row.get(metric.column) is not None for row in rows)
+        column
+        for _, column, _ in lines
+        if any(row.get(column) is not None or is_censored(row, column) for row in rows)
     }
     return [
         metric
@@ -88,13 +91,19 @@ class Caption(NamedTuple):
     columns: tuple[str, ...]
 
 
+MENU_CAPTION = (
+    "The menu chooses the metric, and the legend shows further configurations. Each point is a mean "
+    "over seeds with its 95% confidence interval. A point lies at “never” if the timed event did not "
+    "happen in some trial, and a count such as 2/3 says in how many. A count beside any other point "
+    "says how many trials have a value."
+)
 CAPTIONS = {
     "times": Caption(
         "Failover time by timeout",
         "The plot shows the time from the start of the partition to the first successful request, "
         "and the longest outage. Both are measured on the largest side during the longest "
-        "partition of the sweep. A missing marker means that no request succeeded before the "
-        "partition healed.",
+        "partition of the sweep. A count at the right edge says in how many trials no request "
+        "succeeded before the partition healed.",
         ("failover_read_us", "failover_write_us", "gap_read_us", "gap_write_us"),
     ),
     "signature": Caption(
@@ -107,16 +116,13 @@ CAPTIONS = {
         ("stale_share_ordered_during", "availability_worst_node_during", "linearizable"),
     ),
     "lengths": Caption(
-        "Every metric by partition duration",
-        "The menu chooses the metric, and the legend shows further configurations. Each point is "
-        "a mean over seeds with its 95% confidence interval. If a metric has no value in some "
-        "trials, such as the time to converge, the mean covers only the other trials.",
+        "Further metrics by partition duration",
+        MENU_CAPTION,
         ("availability_during", "stale_share_ordered_during", "lost_writes", "convergence_us"),
     ),
     "sizes": Caption(
-        "Every metric by cluster size",
-        "The menu chooses the metric, and the legend shows further configurations. Each point is "
-        "a mean over seeds with its 95% confidence interval.",
+        "Further metrics by cluster size",
+        MENU_CAPTION,
         ("availability_during", "stale_share_ordered_during", "lost_writes", "convergence_us"),
     ),
     "allowed": Caption(

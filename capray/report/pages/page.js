@@ -71,22 +71,12 @@
     });
   }
 
-  // ---- the legend of the curves: a button shows or hides a configuration in every panel
-  async function toggleLine(button) {
-    const box = $('fig-curves'), visible = button.getAttribute('aria-pressed') !== 'true';
-    button.setAttribute('aria-pressed', visible);
-    await now(box); await plotly();
-    const traces = box.data.flatMap((trace, i) => trace.legendgroup === button.dataset.line ? [i] : []);
-    if (traces.length) Plotly.restyle(box, {visible}, traces);
-  }
-  for (const button of document.querySelectorAll('[data-line]')) button.onclick = () => toggleLine(button);
-
   // ---- The menus choose the partition duration and cluster size for the headline, dots and table.
   const length = $('length'), size = $('size');
   let cuts, wanted = length && length.value;  // the duration that the user chose last
   function put(pieces) { for (const id in pieces) if ($(id)) $(id).innerHTML = pieces[id]; makeScrollersFocusable(); }
   // the keyboard can scroll a box only if the box can get the focus
-  function makeScrollersFocusable() { for (const box of document.querySelectorAll('pre, :not(.curves) > .scroll')) box.tabIndex = 0; }
+  function makeScrollersFocusable() { for (const box of document.querySelectorAll('pre, .scroll')) box.tabIndex = 0; }
   function showCut() {
     cuts ??= read('cuts');
     const {lengths: own} = cuts[size.value], options = [...length.options];

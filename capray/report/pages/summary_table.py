@@ -16,7 +16,7 @@ from capray.report.pages.labels_and_captions import (
     definition_of,
     select_measure_columns,
 )
-from capray.report.plot_series import Estimate, Row, best_estimate
+from capray.report.plot_series import Row, best_estimate, count_missing
 from capray.report.prose.headline import describe_conditions
 from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 
@@ -64,10 +64,7 @@ def _table(
     for store in cut.stores:
         trials = [row for row in rows if row["label"] == store.label]
         verdict_cells = [f"<td class=n>{_truth(store, cut, trials)}</td>"] if truth else []
-        cells = [
-            _estimated(best_estimate(trials, column.column), column.how, trials)
-            for column in columns
-        ]
+        cells = [_estimated(column, trials) for column in columns]
         exact = f"<small>{escape(store.label)}</small>" if store.label != store.name else ""
         shown = "".join([*verdict_cells, *(f"<td class=n>{cell}</td>" for cell in cells)])
         lines.append(f"<tr><td class=w>{escape(store.name)}{exact}</td>{shown}</tr>")
@@ -90,20 +87,25 @@ def _truth(store: DatabaseSummary, cut: PartitionSummary, trials: Sequence[Row])
     verdicts = [row.get("linearizable") for row in trials]
     valid, checked = verdicts.count("valid"), verdicts.count("valid") + verdicts.count("invalid")
     text = f"{valid} of {checked} trials" if checked else "not checked"
+    if 0 < checked < len(trials):
+        text += f", {len(trials) - checked} unknown"
     length = str(trials[0]["duration"])
     wanted = {"pick": {"label": store.label, "nodes": str(cut.nodes), "duration": length}}
     return f"<a href='#trials' data-rows='{escape(json.dumps(wanted))}'>{text}</a>"
 
 
-def _estimated(estimate: Estimate | None, how: str, rows: Sequence[Row]) -> str:
+def _estimated(column: MeasureColumn, rows: Sequence[Row]) -> str:
     """Return the content of a table cell: a mean, and below the mean its interval if seeds differ.
 
-    If some trials have no value, the cell also says how many trials the mean covers. If no trial
-    has a value, the cell is a dash.
+    The cell says how many trials have no value. If the timed event never happened in some trial, the
+    cell has no mean, because the mean of the other trials would be too low.
     """
+    estimate, missing = best_estimate(rows, column.column), count_missing(rows, column.column)
+    if missing.censored:
+        return escape(missing.note(column.column)).replace(" never", "<br>never")
     if estimate is None:
         return "\N{EN DASH}"
-    mean, _, interval = format_estimate_briefly(estimate, how).partition(" [")
+    mean, _, interval = format_estimate_briefly(estimate, column.how).partition(" [")
     below = [f"[{interval}"] if interval else []
-    below += [] if estimate.trials == len(rows) else [f"in {format_trial_coverage(estimate, rows)}"]
+    below += [f"in {format_trial_coverage(estimate, rows)}"] if missing.omitted else []
     return escape(mean) + "".join(f"<br><span class=ci>{escape(text)}</span>" for text in below)

@@ -20,7 +20,7 @@ from typing import Any
 
 from capray.record.record import Record
 from capray.report.cap_points import LARGEST
-from capray.report.curves import build_curves
+from capray.report.curves import Curves, build_curves
 from capray.report.figures.interactive import sweep_figures as plots
 from capray.report.figures.interactive.measure_vs_setting import plot_measures_vs_settings
 from capray.report.figures.interactive.outage_vs_timeout import (
@@ -32,7 +32,6 @@ from capray.report.pages.curves_html import curves_as_html
 from capray.report.pages.figure_html import figure_as_html
 from capray.report.pages.first_screen import SweepOverview, build_sweep_overview
 from capray.report.pages.html import (
-    INSIDE,
     LESSON,
     Status,
     collapsible_section,
@@ -81,20 +80,10 @@ DRAWN_FROM = (  # the columns that the report needs, besides the per-side column
 )
 
 
-NEW = f"""<li><a href={LESSON}>New to the CAP theorem? Play the lesson</a>
-<span>an interactive introduction that takes two minutes</span>"""
+NEW = (
+    f"<p>New to the CAP theorem? <a href={LESSON}>Play the lesson</a>, which takes two minutes.</p>"
+)
 BY = "<p class=caption>The menu chooses the metric.</p>{drawn}"
-LINKS = {  # the links from the first screen to the sections
-    "times": "Failover time by timeout",
-    "single": "One trial, request by request",
-    "theorem": "The CAP theorem",
-    "numbers": "Summary table",
-    "by-0": "Every metric by setting",
-    "lengths": "Every metric by partition duration",
-    "sizes": "Every metric by cluster size",
-    "trials": "All trials",
-    "run": "Reproducing these results",
-}
 
 
 def write_report(
@@ -132,9 +121,14 @@ def write_report(
         table = trials_table(rows, manifest, deadline_us)
     normalized = normalize_rows(add_display_names(rows, manifest))
     overview = build_sweep_overview(normalized, manifest)
-    further = plots.plot_detail_figures(normalized, overview.shown)
+    curves = build_curves(normalized, manifest)
+    plotted = {
+        row[0].axis.name: [side.metric.column for panel in row for side in panel.drawn]
+        for row in curves.panels[:1]
+    }
+    further = plots.plot_detail_figures(normalized, overview.shown, plotted)
     sections = {
-        "curves": _curves(normalized, manifest),
+        "curves": _curves(curves),
         **_timeout_section(normalized, manifest),
         "single": trial_section(
             _with_display_names(trials, manifest),
@@ -167,7 +161,7 @@ def write_early_report(
     normalized = normalize_rows(add_display_names(rows, manifest))
     overview = build_sweep_overview(normalized, manifest)
     sections = {
-        "curves": _curves(normalized, manifest),
+        "curves": _curves(build_curves(normalized, manifest)),
         **_timeout_section(normalized, manifest),
         "single": trial_section(trials, light=True),
         "numbers": overview.numbers(),
@@ -204,9 +198,8 @@ def _setting_sections(tidied: Sequence[Row], shown: tuple[int, str]) -> dict[str
     }
 
 
-def _curves(tidied: Sequence[Row], manifest: Mapping[str, Any]) -> str:
+def _curves(curves: Curves) -> str:
     """Return the curves figure, or nothing if the trials do not vary along any axis."""
-    curves = build_curves(tidied, manifest)
     return curves_as_html(curves) if curves.varies else ""
 
 
@@ -240,14 +233,8 @@ def _write(
     drawn = [figure_as_html(f"own-{i}", text) for i, (_, text) in enumerate(own)]
     heading = drawn[0][0] if drawn else ""
     figures = "".join(figure for _, figure in drawn)
-    links = [
-        f"<li><a href='#{name}'>{link}</a><span>{INSIDE[name]}</span>"
-        for name, link in LINKS.items()
-        if sections.get(name)
-    ]
-    if (path.parent / LESSON).exists():
-        links.insert(0, NEW)
-    first = overview.first(f"<ul class=on>{''.join(links)}</ul>", not heading, sections["curves"])
+    lesson = NEW if (path.parent / LESSON).exists() else ""
+    first = overview.first(lesson, not heading, sections["curves"])
     write_page(
         path,
         f"capray: {manifest.get('name', 'report')}",

@@ -17,6 +17,7 @@ from capray.report.plot_series import Row
 from capray.sweep.replay_command import replay_command
 
 COORDINATES = ("label", "nodes", "duration", "shape", "seed")
+OMITTED = "trials_without_a_value"  # For a row of means, how many trials each mean omits.
 PICKERS = ("label", "nodes", "duration", "shape")
 SECTION = """
 <p class=caption>Click a heading to sort the table. Click a row to see all metrics of that trial and
@@ -82,7 +83,7 @@ def trials_table(
         "pickers": [name for name in PICKERS if name in packed],
         "unit": unit,
         "command": str(manifest.get("command", "")),
-        "columns": coordinates + [name for name in ESSENTIAL if name in packed],
+        "columns": coordinates + [name for name in (*ESSENTIAL, OMITTED) if name in packed],
         "titles": {name: definition.text for name in packed if (definition := definition_of(name))},
     }
     note = f" Another {left} columns do not fit here, and are in table.csv and table.parquet."
@@ -113,7 +114,9 @@ def average_rows_by_point(rows: Iterable[Row], manifest: Mapping[str, Any]) -> l
                 if isinstance(row.get(name), (int, float)):
                     total[0] += row[name]
                     total[1] += 1
-        means = {name: total / known for name, (total, known) in sums.items() if known}
+        means: Row = {name: total / known for name, (total, known) in sums.items() if known}
+        omitted = (f"{name}: {trials - n}" for name, (_, n) in sums.items() if 0 < n < trials)
+        means[OMITTED] = ", ".join(omitted) or None
         out.append({**place, "replay": _template(manifest, first), "trials": trials, **means})
     return out
 
@@ -126,7 +129,9 @@ def packed_columns(rows: Sequence[Row]) -> tuple[dict[str, Any], int]:
     the columns without any value are omitted.
     """
     names = list(dict.fromkeys(name for row in rows for name in row))
-    first = dict.fromkeys((*COORDINATES, "policy", "duration_us", "replay", "trials", *FIRST))
+    first = dict.fromkeys(
+        (*COORDINATES, "policy", "duration_us", "replay", "trials", OMITTED, *FIRST)
+    )
     packed: dict[str, Any] = {}
     seen: dict[str, str] = {}
     spent = left = 0

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from capray.errors import InputError
+from capray.policies.profiles import registered_profile
 from capray.report.curve_axes import DURATION, NODES, CurveAxis
-from capray.report.plot_series import BROKE, WORKLOAD, Row
+from capray.report.metric_titles import title_of
+from capray.report.plot_series import BROKE, WORKLOAD, Row, describe_missing
 from capray.sweep.partition_side_sizes import side_sizes
-from capray.theme import join_names
+from capray.theme import format_count, join_names
 
 AXIS_NAMES = {DURATION: "partition duration", NODES: "cluster size"}
-LEADERLESS = {"cassandra", "dynamo", "abd", "crdt", "write-all"}
+_RATE = re.compile(r"([\d.]+) (requests/s) per node(.*)")
 
 
 def describe_curves(
@@ -21,19 +23,33 @@ def describe_curves(
 ) -> str:
     """Return the caption for a figure of the metrics `columns` against these axes."""
     points = [rows for axis in axes for ticks in axis.trials.values() for rows in ticks.values()]
-    rows = [row for point in points for row in point]
+    rows = list({id(row): row for point in points for row in point}.values())  # Axes can cross.
     sentences = [
         _describe_source(manifest, columns, rows),
         *(
             f"The plots by {AXIS_NAMES.get(axis.name, axis.name)} use {_fixed_values(axis)}."
             for axis in axes
+            if len(axis.fixed) > 1  # The axis's title has the first fixed value.
         ),
         _describe_partition(rows),
         "The trials also contain other faults." if any(BROKE in row for row in rows) else "",
         _describe_workload(rows),
-        _describe_seeds([len({row["seed"] for row in point}) for point in points]),
+        _describe_followed_seed(axes)
+        or _describe_seeds([len({row["seed"] for row in point}) for point in points]),
+        *describe_missing_values(rows, columns),
     ]
     return " ".join(sentence for sentence in sentences if sentence)
+
+
+def describe_missing_values(
+    rows: Sequence[Row], columns: Iterable[str], group: str = ""
+) -> list[str]:
+    """Return a sentence for each metric that some trials have no value for.
+
+    `group` introduces the sentence if the rows are only some of a figure's trials.
+    """
+    notes = ((title_of(column), describe_missing(rows, column)) for column in columns)
+    return [f"{title}: {group}{', ' if group else ''}{note}." for title, note in notes if note]
 
 
 def _fixed_values(axis: CurveAxis) -> str:
@@ -66,7 +82,7 @@ def _describe_source(
     source = describe_real_servers(rows) or source
     partitioned = [bool(row["duration_us"]) for row in rows]
     whole_trial = [column for column in columns if "_during" not in column]
-    is_default = len(columns) == 3 and whole_trial == ["lost_write_time_us"]
+    is_default = len(columns) == 3 and whole_trial in (["lost_write_time_us"], ["lost_writes"])
     if not any(partitioned) or (whole_trial and not is_default):
         return source
     whole = "" if all(partitioned) else ", or over the whole trial if there is none"
@@ -82,10 +98,14 @@ def _describe_partition(rows: Sequence[Row]) -> str:
     if not all(_has_minority(*place) for place in places):
         shapes = sorted({shape for shape, _ in places})
         return f"The partition topology is {join_names(shapes, 'or')}."
-    with_leader = [row for row in partitioned if row.get("policy") not in LEADERLESS]
+    with_leader = [row for row in partitioned if _has_leader(row)]
     if with_leader and all(_isolates_leader(row["shape"], row["nodes"]) for row in with_leader):
         return "The partition isolates a minority of the nodes, including any leader."
     return "The partition isolates a minority of the nodes."
+
+
+def _has_leader(row: Row) -> bool:
+    return bool(registered_profile(str(row.get("policy", ""))).leader)
 
 
 def _has_minority(shape: str, nodes: int) -> bool:
@@ -103,6 +123,8 @@ def _isolates_leader(shape: str, nodes: int) -> bool:
 
 def _describe_workload(rows: Sequence[Row]) -> str:
     workloads = list(dict.fromkeys(row[WORKLOAD] for row in rows if WORKLOAD in row))
+    if len(workloads) > 1 and (total := _total_workload(rows)):
+        workloads = [total]
     if len(workloads) > 2:
         return "The workload differs between the points."
     if len(workloads) == 2:
@@ -110,6 +132,29 @@ def _describe_workload(rows: Sequence[Row]) -> str:
             f"Depending on the point, the workload is either ({workloads[0]}) or ({workloads[1]})."
         )
     return f"The workload is {workloads[0]}." if workloads else ""
+
+
+def _total_workload(rows: Sequence[Row]) -> str:
+    """Return the workload of the whole cluster if it is the same at every size, and else ""."""
+    totals = set()
+    for workload, nodes in {(row.get(WORKLOAD, ""), row["nodes"]) for row in rows}:
+        if (match := _RATE.fullmatch(workload)) is None:
+            return ""
+        totals.add(f"{float(f'{float(match[1]) * nodes:.3g}'):g} {match[2]} in total{match[3]}")
+    return totals.pop() if len(totals) == 1 else ""
+
+
+def _describe_followed_seed(axes: Sequence[CurveAxis]) -> str:
+    """Explain the dots of further trials if lines follow one seed, and else return ""."""
+    lines = [(axis, label) for axis in axes for label in axis.trials]
+    following = [(axis, label) for axis, label in lines if axis.followed_seed(label) is not None]
+    most = max((len(rows) for ax, key in following for rows in ax.trials[key].values()), default=1)
+    if most == 1:
+        return ""
+    dots = f"small rings show up to {format_count(most - 1, 'further seed')}"
+    if len(following) == len(lines):
+        return f"Each line follows one seed, and {dots}."
+    return f"Points with a bar are means with 95% confidence intervals. Other lines follow one seed, and {dots}."
 
 
 def _describe_seeds(counts: Sequence[int]) -> str:

@@ -1,4 +1,4 @@
-"""The result of a sweep in one sentence, with its evidence and its caption.
+"""The result of a sweep in one sentence, and the caption that states its conditions.
 
 The terminal, the report and the dot figure all open with these sentences. This module chooses the
 words and the configurations to cite. The numbers come from capray.report.summary_by_database.
@@ -10,21 +10,32 @@ import re
 from collections.abc import Sequence
 
 from capray.report.prose.sweep_faults import describe_partition
-from capray.report.summary_by_database import ALL, BOTH, DatabaseSummary, PartitionSummary
+from capray.report.summary_by_database import (
+    ALL,
+    BOTH,
+    GROUPS,
+    LOST,
+    ONE,
+    TWO,
+    DatabaseSummary,
+    PartitionSummary,
+)
 from capray.theme import format_count, format_duration, join_names, percent, with_article
 
 NONE = 0.02  # A side with at most this availability counts as unavailable.
 UNITS = {"us": "microsecond", "ms": "millisecond", "s": "second", "min": "minute", "h": "hour"}
+MOST_NAMED = 3  # A headline counts the configurations if a sweep has more than this.
+THEOREM = "None stayed both available and linearizable, as the CAP theorem predicts."
 MINUTE = ("60s", "1min")
 _DURATION = re.compile(r"([\d.]+)(us|ms|s|min|h)")
 
 
 def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> tuple[str, str]:
-    """Return a sweep's result in one sentence, and a few lines of evidence that cite example
-    configurations.
+    """Return a sweep's result in one sentence, which names how the configurations differ, and any
+    further lines that the sentence needs.
 
     `sizes` holds the same partition at each cluster size. If the sweep has only one configuration,
-    the evidence is its result at the other sizes.
+    the further lines give its result at the other sizes.
     """
     bold, proof = _headline(cut)
     if len(cut.stores) == 1:
@@ -85,9 +96,11 @@ def _headline(cut: PartitionSummary) -> tuple[str, str]:
     did_both = [store for store in stores if store.group == BOTH]
     if did_both:
         return _headline_where_some_did_both(during, did_both, stores)
-    theorem = ", as the CAP theorem predicts" if cut.shows_theorem else ""
-    bold = f"No configuration stayed both available and linearizable {during}{theorem}."
-    return bold, _cite_evidence(stores)
+    groups = [own for group in GROUPS if (own := [s for s in stores if s.group == group])]
+    clauses = _contrast_groups(groups) if len(groups) > 1 else _contrast_members(stores)
+    listed = f"{', '.join(clauses[:-1])}, and {clauses[-1]}" if len(clauses) > 1 else clauses[0]
+    is_general = cut.shows_theorem and len({store.policy for store in stores}) > 1
+    return f"D{during[1:]}, {listed}.", THEOREM if is_general else ""
 
 
 def _describe_partition_period(cut: PartitionSummary) -> str:
@@ -102,30 +115,74 @@ def _describe_partition_period(cut: PartitionSummary) -> str:
     return f"{during}, with {cut.broke}" if cut.broke else during
 
 
-def _cite_evidence(stores: Sequence[DatabaseSummary]) -> str:
-    """Cite the most available inconsistent configuration, a consistent configuration (of the same
-    policy if possible), and the configuration that lost the most writes, as far as these exist.
+def _contrast_groups(groups: Sequence[Sequence[DatabaseSummary]]) -> list[str]:
+    """Return a clause for each group of configurations that gave up the same thing."""
+    total = sum(map(len, groups))
+    clauses: list[str] = []
+    for members in groups:
+        subject = str(len(members))
+        if total <= MOST_NAMED:
+            subject = join_names([store.name for store in members])
+        elif not clauses:
+            subject += f" of {total} configurations"
+        is_named = total <= MOST_NAMED and len(members) == 1
+        clauses.append(f"{subject} {_what_it_gave_up(*members) if is_named else _shared(members)}")
+    return clauses
 
-    If no configuration was inconsistent, state the percentage of failed requests instead.
-    """
-    inconsistent = [store for store in stores if store.truth is False]
-    consistent = [store for store in stores if store.truth is not False]
-    if not inconsistent:
-        least, most = (percent(1 - pick(each.answered for each in stores)) for pick in (max, min))
-        failed = least if least == most else f"{least} to {most}"
-        return f"No anomaly was found, but {failed} of requests were rejected or timed out."
-    first = max(inconsistent, key=lambda store: store.answered)
-    cited = [first]
-    if consistent:
-        same = [store for store in consistent if store.policy == first.policy] or consistent
-        cited.append(max(same, key=lambda store: store.answered))
-    lines = [f"{store.name}: {_describe_outcome(store)}." for store in cited]
-    loser = max(inconsistent, key=lambda store: store.lost_writes)
-    if loser.lost_writes and loser is not first:
-        lines.insert(0, f"{loser.name}: {_list_anomalies(loser)[0]}.")
-    if not consistent:
-        lines.insert(0, "No configuration was linearizable.")
-    return "\n".join(lines)
+
+def _contrast_members(stores: Sequence[DatabaseSummary]) -> list[str]:
+    """Return clauses about the two extremes of configurations that all gave up the same thing."""
+    subject = "both configurations" if len(stores) == 2 else f"all {len(stores)} configurations"
+    worst, best = stores[0], stores[-1]
+    if worst.group != ONE and _what_it_gave_up(worst) != _what_it_gave_up(best):
+        extremes = [f"{store.name} {_what_it_gave_up(store)}" for store in (worst, best)]
+        return (
+            extremes
+            if len(stores) == 2
+            else [f"{subject} {_shared(stores)}: {extremes[0]}", extremes[1]]
+        )
+    is_consistent = worst.group == ONE
+    shared = f"{subject} {_verdict(stores) if is_consistent else _what_it_gave_up(worst)}"
+    worst, best = (pick(stores, key=lambda store: store.answered) for pick in (min, max))
+    if percent(worst.answered) == percent(best.answered):
+        return [shared, f"{percent(best.answered)} of their requests succeeded"]
+    lowest, highest = (f"{percent(each.answered)} for {each.name}" for each in (worst, best))
+    return [f"{shared}, but their availability ranged from {lowest} to {highest}"]
+
+
+def _shared(members: Sequence[DatabaseSummary]) -> str:
+    """Return what all configurations of a group did, as a predicate."""
+    if members[0].group == LOST:
+        return "lost acknowledged writes"
+    if members[0].group == TWO:
+        is_stale = all(store.stale for store in members)
+        return "served stale reads" if is_stale else "served stale or inconsistent reads"
+    return f"{_verdict(members)} but gave up availability"
+
+
+def _verdict(members: Sequence[DatabaseSummary]) -> str:
+    return "stayed linearizable" if all(store.truth for store in members) else "showed no anomaly"
+
+
+def _what_it_gave_up(store: DatabaseSummary) -> str:
+    """Return the worst result of one configuration with its number, as a predicate."""
+    if store.lost_writes:
+        count = format_mean_count(store.lost_writes)
+        return f"lost {count} acknowledged {'write' if count in ('1', '<1') else 'writes'}"
+    if store.truth is False:
+        return (
+            f"served {percent(store.stale)} stale reads"
+            if store.stale
+            else "violated linearizability"
+        )
+    side = min(store.sides, key=lambda side: side.answered or 0.0)
+    where = ""
+    if len(store.sides) > 1:
+        is_split = len(store.sides) == 2 and store.sides[0].machines < store.sides[1].machines
+        name = "minority" if side is store.sides[0] else "majority"
+        where = f" in the {name}" if is_split else " on one side"
+    share = f"only {percent(side.answered)} available" if side.answered else "unavailable"
+    return f"{_verdict([store])} but was {share}{where}"
 
 
 def _headline_where_some_did_both(

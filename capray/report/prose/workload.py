@@ -20,7 +20,9 @@ def describe_workload(load: OfferedLoad, key_noun: str = "key") -> str:
     timeout = f"{format_duration(load.timeout_us)} timeout"
     if not any(load.rates):
         return f"no background load, {timeout}"
-    rate = " to ".join(f"{each:g}" for each in sorted({min(load.rates), max(load.rates)}))
+    rate = " to ".join(
+        f"{float(f'{each:.4g}'):g}" for each in sorted({min(load.rates), max(load.rates)})
+    )
     sender = "client" if load.has_remote_clients else "node"
     if load.has_transactions:
         return f"{rate} transactions/s per {sender}, {timeout}"

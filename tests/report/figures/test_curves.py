@@ -14,11 +14,16 @@ from support.command_line import call
 
 import capray
 from capray.rendering.curves_file import load_curves
-from capray.report.configuration_styles import CORE_LABELS, assign_configuration_styles
+from capray.report.configuration_styles import assign_configuration_styles
+from capray.report.curves import Curves, build_curves
 from capray.report.figures.interactive.curves_plot import plot_curves_figure
+from capray.report.figures.interactive.outage_vs_timeout import plot_outage_vs_timeout
+from capray.report.figures.interactive.sweep_figures import plot_by_duration
 from capray.report.figures.static.curves_svg import draw_curves_svg
 from capray.report.pages.comparison_panels import render_comparison_panels
-from capray.report.pages.html import extract_embedded_data
+from capray.report.pages.sweep_page import write_report
+from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.run import manifest_of
 from capray.theme import DARK, LINES
 
 Rows = list[dict[str, Any]]
@@ -31,7 +36,7 @@ def trials(label: str, nodes: int, seconds: int, **columns: Any) -> Rows:
     return [
         place
         | {"seed": seed, "availability_during": (seconds + seed - 1) / 100}
-        | {"stale_share_ordered_during": 0.0, "lost_writes_during": nodes * seconds}
+        | {"stale_share_ordered_during": 0.02, "lost_writes_during": nodes * seconds}
         | columns
         for seed in range(3)
     ]
@@ -42,7 +47,12 @@ def grid(label: str = "mine") -> Rows:
     return [row for nodes, seconds in places for row in trials(label, nodes, seconds)]
 
 
-def test_each_varied_axis_gets_a_row_and_the_caption_names_the_fixed_values() -> None:
+def texts_of(figure: Curves | Path, width: int = 900) -> set[str]:
+    svg = figure.read_text() if isinstance(figure, Path) else draw_curves_svg(figure, width)
+    return set(ElementTree.fromstring(svg).itertext())
+
+
+def test_each_varied_axis_gets_panels_and_its_title_names_the_fixed_values() -> None:
     curves = load_curves(grid())
     by_duration, by_size = (row[0] for row in curves.panels)
     assert [panel.metric.title for panel in curves.panels[0]] == [
@@ -50,8 +60,8 @@ def test_each_varied_axis_gets_a_row_and_the_caption_names_the_fixed_values() ->
     ]
     assert [point.tick.position for point in by_duration.points["mine"]] == [4, 8, 32]
     assert [point.tick.position for point in by_size.points["mine"]] == [3, 7, 11]
-    for text in ("duration use 7 nodes", "size use a partition of 8 s", "means of 3 seeds"):
-        assert text in curves.caption
+    assert "means of 3 seeds" in curves.caption
+    assert {"Partition duration (s), 7 nodes", "Nodes, 8 s partition"} <= texts_of(curves)
 
 
 def test_the_duration_axis_is_linear_in_both_forms() -> None:
@@ -89,14 +99,106 @@ def test_a_setting_is_an_axis_and_other_settings_are_held_at_their_lowest_value(
     assert "timeout = 2s" in panels["rate"].axis.fixed
 
 
-def test_the_core_configurations_are_shown_first_and_keep_their_colours() -> None:
-    labels = ["extra one", *CORE_LABELS, "extra two"]
-    curves = load_curves([row for label in labels for row in grid(label)])
-    assert {line.label for line in curves.lines if line.is_shown} == set(CORE_LABELS)
-    assert len({line.style for line in curves.lines}) == len(labels)
-    assert "shows 6 of the 8 configurations" in " ".join(
-        ElementTree.fromstring(draw_curves_svg(curves)).itertext()
+def test_a_configuration_with_one_point_gets_no_row_and_the_caption_says_so() -> None:
+    curves = load_curves(grid("first") + trials("lone", 7, 8) + grid("second"))
+    assert [line.label for line in curves.printed_lines] == ["first", "second"]
+    assert "omits 1 configuration with only one point" in curves.caption
+
+
+@pytest.mark.parametrize("width", [900, 372])
+def test_a_row_has_both_sides_and_labels_from_the_settings_and_the_results(width: int) -> None:
+    variant = Variant(label="mine", policy="redis", settings={"down_after": "7s"})
+    sweep = Sweep(name="", variants=(variant,), grids=(Grid(nodes=(7,), durations=("4s", "8s")),))
+    sides = {"availability_during_minority": 1.0, "availability_during_majority": 0.25}
+    rows = [
+        row
+        for seconds, lost in ((4, 0), (8, 5))
+        for row in trials("mine", 7, seconds, policy="redis", lost_writes=lost, **sides)
+    ]
+    curves = build_curves(rows, manifest_of(sweep, "local", ""))
+    assert [side.points["mine"][0].estimate.mean for side in curves.panels[0][0].sides] == [1, 0.25]
+    labels = {"Minority side", "Majority side", "down-after, 7 s", "from 8 s"}
+    assert labels <= texts_of(curves, width)
+
+
+def test_an_anomaly_that_no_trial_had_gets_a_sentence_instead_of_a_column() -> None:
+    curves = load_curves([row | {"lost_writes_during": 0} for row in grid()])
+    assert "Lost writes" not in texts_of(curves) and "No plotted trial lost" in curves.caption
+
+
+def test_a_line_follows_its_only_seed_and_further_seeds_are_drawn_singly() -> None:
+    rows = [row for row in grid() if not row["seed"] or row["duration"] == "32s"]
+    [panel], _ = load_curves(rows, metrics=["availability_during"]).panels
+    assert [point.estimate.mean for point in panel.points["mine"]] == [0.03, 0.07, 0.31]
+    assert [point.estimate.mean for point in panel.singles["mine"]] == [0.32, 0.33]
+
+
+def slow_to_converge() -> Rows:
+    """Return trials of which two never converged after 8 s, and none converged after 32 s."""
+    never = {4: (), 8: (0, 2), 32: (0, 1, 2)}
+    return [
+        row
+        | {"convergence_us": time, "convergence_censored": not time}
+        | {"failover_write_us": time, "failover_write_censored": not time}
+        for seconds, seeds in never.items()
+        for row in trials("mine", 7, seconds)
+        for time in [None if row["seed"] in seeds else 2_000_000]
+    ]
+
+
+@pytest.mark.parametrize("overlay", [True, False])
+def test_trials_that_never_converged_are_counted_and_leave_no_mean(
+    tmp_path: Path, overlay: bool
+) -> None:
+    figure = capray.plot_curves(slow_to_converge(), metrics=["convergence"], overlay=overlay)
+    assert {"never", "2/3", "3/3"} <= texts_of(figure.save(tmp_path / "c.svg"))
+    assert "Time to converge: 5 of 9 trials never converged." in figure.caption
+    table = csv.DictReader((tmp_path / "c.csv").read_text().splitlines())
+    assert [(row["value"], row["mean"], row["censored"]) for row in table] == [
+        *(("4", "2000000.0", "0"), ("8", "", "2"), ("32", "", "3"), ("8", "2000000.0", "0"))
+    ]
+    means, others = figure.to_plotly().data
+    assert means.y == (2, None, None) and others.x == (8, 8, 32)
+
+
+def test_every_part_of_the_report_counts_trials_that_never_converged(tmp_path: Path) -> None:
+    rows = slow_to_converge()
+    [line] = [trace for trace in plot_by_duration(rows)["data"] if any(trace["text"])]
+    assert line["text"] == ["", "2/3", "3/3"] and line["y"][0] < line["y"][1] == line["y"][2]
+    outages = plot_outage_vs_timeout(rows[:6], 1_000_000)
+    assert (
+        not outages["data"] and "2 of 3 trials never" in outages["layout"]["annotations"][0]["text"]
     )
+    write_report(rows[:6], {}, [], tmp_path / "report.html")
+    assert "2 of 3 trials<br>never converged" in (tmp_path / "report.html").read_text()
+    html = render_comparison_panels((rows, rows), ("a", "b"), {}, ["convergence_us"])
+    assert ">2/3<" in html and "10 of 18 trials never converged" in html
+
+
+def test_a_mean_that_omits_trials_is_labelled_with_their_number(tmp_path: Path) -> None:
+    rows = [row | {"gamma_us": 900 if row["seed"] else None} for row in grid()]
+    path = capray.plot_curves(rows, tmp_path / "g.svg", metrics=["gamma"], width=252)
+    assert {"2 of 3", "milliseconds"} <= texts_of(path)
+
+
+def test_a_figure_for_a_paper_has_its_width_font_titles_and_a_fitted_axis(tmp_path: Path) -> None:
+    rows = [row | {"stale_share_ordered_after": 0.023} for row in grid()]
+    figure = capray.plot_curves(
+        rows, metrics=["stale_share_ordered_after"], width=252, font="Serif"
+    )
+    figure.names["mine"], figure.title = "My protocol", "Figure 3"
+    path = figure.save(tmp_path / "paper.svg")
+    assert path.read_text() == figure._repr_svg_()
+    assert 'width="252pt"' in path.read_text() and 'font-family="Serif,' in path.read_text()
+    texts = texts_of(path)
+    assert {"Stale reads after the heal", "My protocol", "Figure 3", "3%"} <= texts
+    assert "100%" not in texts and "means of 3 seeds" in figure.caption
+    figure.names["other"] = "Unknown"
+    with pytest.raises(capray.InputError, match="names: .*labels mine"):
+        figure.save(tmp_path / "paper.svg")
+
+
+def test_a_configuration_keeps_its_colour_among_others() -> None:
     alone = assign_configuration_styles({"my etcd": "etcd"})
     among_others = assign_configuration_styles({"first": "abd", "my etcd": "etcd"})
     assert alone["my etcd"] == among_others["my etcd"] != among_others["first"]
@@ -120,7 +222,7 @@ def test_files_need_no_extra_and_a_label_stays_text(
     assert len(table) == 18 and table[0]["label"] == "'=<b>&"
     assert (table[0]["value"], table[0]["mean"], table[0]["trials"]) == ("4", "0.04", "3")
     page = capray.plot_curves(rows, tmp_path / "page.html").read_text()
-    assert "=<b>" not in page and len(extract_embedded_data(page)["data-curves"]["data"]) == 6
+    assert "=<b>" not in page and "=&lt;b&gt;&amp;</text>" in page
 
 
 @pytest.mark.parametrize(
@@ -128,6 +230,8 @@ def test_files_need_no_extra_and_a_label_stays_text(
     [
         ("a.svg", {"metrics": ["availabilty_during"]}, "such as availability_during"),
         ("a.svg", {"labels": ["other"]}, "labels: 'other'.*one of mine"),
+        ("a.svg", {"width": 3}, "100 to 5000 points"),
+        ("a.html", {"font": "Serif"}, "for `width` and `font`"),
         ("a.gif", {}, r"ends in \.html"),
         ("missing/a.svg", {}, "a directory that exists"),
     ],
@@ -155,6 +259,7 @@ def test_a_comparison_has_one_panel_for_each_configuration_with_both_results() -
     top = html.partition("</section>")[0]
     assert re.findall(r"<title>([^<]+) in both results", top) == [
         "Availability of My store",
+        "Stale reads of My store",
         "Lost writes of My store",
     ]
     assert "mon: 4% [2%, 6%]" in top and "tue: 90%" in top and LINES["blue"] in top

@@ -12,7 +12,6 @@ from capray.report.figures.interactive.label_placement import (
     box_around,
     group_overlapping_marks,
     place_label,
-    spread_marks,
 )
 from capray.report.figures.interactive.outage_vs_timeout import (
     is_timeout_sweep,
@@ -47,12 +46,11 @@ def row(label: str, seed: int = 0, us: int = 20 * S, **shares: float | None) -> 
 
 
 # ---- names beside their points -------------------------------------------------------------------
-def test_marks_that_would_touch_stand_side_by_side_and_names_cover_nothing() -> None:
+def test_marks_that_would_touch_share_a_label_and_names_cover_nothing() -> None:
     places = [(300.0, 200.0), (301.0, 203.0), (300.0, 199.0), (305.0, 100.0), (20.0, 20.0)]
     groups = group_overlapping_marks(places, 20)
     assert sorted(groups) == [[0, 1, 2], [3], [4]]
-    stands = {i: at for group in groups for i, at in spread_marks(places, group, 20).items()}
-    assert [stands[i][0] for i in (0, 1, 2)] == pytest.approx([280.33, 300.33, 320.33], abs=0.01)
+    stands = dict(enumerate(places))
     plot, taken = Box(0, 0, 330, 300), [box_around(*at, 20) for at in stands.values()]
     for group in groups:
         mark = box_around(*stands[group[0]], 20)

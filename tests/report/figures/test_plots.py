@@ -417,7 +417,7 @@ def test_partitioned_means_longer_than_the_deadline(rows: list[dict[str, Any]]) 
     assert {r["duration"] for r in partitioned_rows(rows, 5 * S)} == {"20s"}
 
 
-def test_points_that_coincide_are_set_apart() -> None:
+def test_points_that_coincide_stay_at_their_value() -> None:
     twins = [
         {**cp(seconds, seed), "label": label}
         for label in ("a", "b", "c")
@@ -430,7 +430,7 @@ def test_points_that_coincide_are_set_apart() -> None:
         if trace.customdata is not None and trace.customdata[0][2] == "partitioned"
     ]
     xs = sorted(trace.x[0] for trace in points)
-    assert xs[1] == pytest.approx(1) and xs[0] < 1 < xs[2]
+    assert xs == pytest.approx([1, 1, 1])
     assert [trace.y[0] for trace in points] == pytest.approx([0, 0, 0])
 
 

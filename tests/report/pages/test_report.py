@@ -188,8 +188,8 @@ def test_every_column_of_figures_and_summary_is_defined_and_every_figure_links_t
         found = definition_of(name)
         assert found is not None and f"id='def-{found.measure}'" in text, name
     drawn = re.findall(r"data-figure='data-(\w+)'", text)
-    assert drawn == ["curves", "signature", "lengths", "sizes"]
-    for name in ("theorem", "numbers", "lengths", "sizes"):
+    assert drawn == ["lengths", "sizes"]
+    for name in ("answer", "numbers", "lengths", "sizes"):
         section = text[text.index(f"<section id={name}>") :]
         assert "data-rows=" in section[: section.index("</section>")]
     assert len({one.measure for one in DEFINITIONS}) == len(DEFINITIONS)
@@ -507,7 +507,7 @@ def test_the_page_opens_without_a_script_error(opened: Browser) -> None:
     errors, drawn = opened.js(
         "const said = document.documentElement.dataset; return [said.errors, said.drawn]"
     )
-    assert errors == "0" and drawn == "1"
+    assert errors == "0" and drawn == "0"
     assert opened.errors() == []
 
 
@@ -517,7 +517,7 @@ DRAWN = "return [...document.querySelectorAll('.plot')].filter(box => box.queryS
 def test_the_answer_waits_for_no_script_and_the_rest_is_made_when_it_comes_near(
     opened: Browser,
 ) -> None:
-    assert opened.js(DRAWN) == ["fig-curves"]
+    assert opened.js(DRAWN) == []
     shown = "return document.querySelectorAll('#dots path').length > 5"
     assert opened.js(shown)
     assert (
@@ -527,13 +527,13 @@ def test_the_answer_waits_for_no_script_and_the_rest_is_made_when_it_comes_near(
     opened.js("for (const fold of document.querySelectorAll('details.fold')) fold.open = true")
     heights = "return [...document.querySelectorAll('.plot')].map(box => box.offsetHeight)"
     before = opened.js(heights)
-    for name in ("signature", "lengths", "sizes"):
+    for name in ("lengths", "sizes"):
         reached(opened, f"fig-{name}")
     opened.js("document.getElementById('trials').scrollIntoView()")
     assert opened.until("return document.querySelectorAll('#pickers select').length") == 4
-    assert opened.js("return document.documentElement.dataset.drawn") == "4"
+    assert opened.js("return document.documentElement.dataset.drawn") == "2"
     seen = [(old, new) for old, new in zip(before, opened.js(heights)) if old]
-    assert len(seen) >= 3 and all(old == new > 200 for old, new in seen)
+    assert len(seen) >= 2 and all(old == new > 200 for old, new in seen)
     assert opened.errors() == []
 
 
@@ -570,7 +570,7 @@ def test_a_length_that_a_size_was_not_cut_for_cannot_be_chosen_and_comes_back(
 def test_a_click_on_a_database_shows_it_second_by_second(opened: Browser) -> None:
     for label in ("server", "cp"):
         opened.point(
-            *opened.middle(f"document.querySelector('#dots-narrow [data-store={label}]')"),
+            *opened.middle(f"document.querySelector('#dots [data-store={label}]')"),
             click=True,
         )
         opened.until(
@@ -585,12 +585,7 @@ def test_a_click_on_a_database_shows_it_second_by_second(opened: Browser) -> Non
 
 def test_all_is_drawn_before_the_page_is_printed(opened: Browser) -> None:
     opened.cdp("Page.printToPDF", pageRanges="1")
-    assert opened.js(DRAWN) == [
-        "fig-curves",
-        "timeline",
-        "spacetime",
-        *(f"fig-{name}" for name in ("signature", "lengths", "sizes")),
-    ]
+    assert opened.js(DRAWN) == ["timeline", "spacetime", "fig-lengths", "fig-sizes"]
     assert opened.errors() == []
 
 
@@ -602,7 +597,7 @@ def test_a_link_into_the_page_lands_where_it_should(browser: Browser, page: Path
     assert browser.js(at_top.format("def-stale_share"))
     browser.open("about:blank")
     drawn_in(browser, page)
-    for anchor in ("trials", "theorem", "def-linearizable"):
+    for anchor in ("trials", "def-linearizable"):
         browser.js(f"document.querySelector(\"a[href='#{anchor}']\").click()")
         browser.until(at_top.format(anchor))
         time.sleep(0.2)  # what is near now is made
@@ -627,7 +622,7 @@ def test_a_telephone_shows_figures_whole(browser: Browser, page: Path) -> None:
     try:
         drawn_in(browser, page)
         browser.js("document.getElementById('closer').open = true")
-        for name in ("fig-curves", "timeline", "spacetime", "fig-signature", "fig-lengths"):
+        for name in ("timeline", "spacetime", "fig-lengths"):
             reached(browser, name)
             wide = (
                 f"const box = document.getElementById('{name}');"
@@ -639,22 +634,13 @@ def test_a_telephone_shows_figures_whole(browser: Browser, page: Path) -> None:
         browser.cdp("Emulation.clearDeviceMetricsOverride")
 
 
-PLACES = ("fig-curves", "dots-narrow")
-
-
-def test_the_curves_are_in_view_beside_the_dots_and_the_keyboard_toggles_a_line(
+def test_the_page_shows_one_figure_one_dot_chart_and_one_trial_in_this_order(
     opened: Browser,
 ) -> None:
-    box = "document.getElementById('{}').getBoundingClientRect()"
-    curves, dots = (opened.js(f"return {box.format(name)}.toJSON()") for name in PLACES)
-    assert curves["bottom"] < 700 and dots["top"] < 300 and curves["right"] <= dots["left"]
-    hidden = (
-        "return document.getElementById('fig-curves').data.filter(t => !t.visible).map(t => t.name)"
-    )
-    opened.js("document.querySelector('.legend button').focus()")
-    opened.press("Enter")
-    assert set(opened.until(hidden + ".join()").split(",")) == {"cp"}
-    assert opened.errors() == []
+    visible = "[...document.querySelectorAll('main svg')].filter(svg => svg.checkVisibility())"
+    assert opened.js(f"return {visible}.map(svg => svg.closest('[id]').id)") == [
+        *("curves", "dots", "strips")
+    ]
 
 
 def test_hover_legend_and_menu_work(opened: Browser) -> None:
@@ -678,7 +664,7 @@ def test_hover_legend_and_menu_work(opened: Browser) -> None:
 
 
 def test_a_click_on_a_point_shows_its_trials(opened: Browser) -> None:
-    point = "document.querySelectorAll('#fig-curves .points path')[1]"
+    point = "document.querySelectorAll('#curves .desk [data-rows]')[1]"
     opened.point(*opened.middle(point), click=True)
     said = opened.until(
         "const t = document.getElementById('matching').textContent; return t.startsWith('3 of 54') && t"
@@ -715,10 +701,10 @@ def test_the_table_sorts_filters_pages_and_follows_links(opened: Browser) -> Non
     assert opened.js(column)[:12] == ["1"] * 12 and opened.js(column)[12] == "0"
     opened.js("const f = document.getElementById('find'); f.value = 'SERVER'; f.oninput()")
     assert opened.js(matching).startswith("18 of 54")
-    reached(opened, "fig-signature")
-    opened.js("document.querySelector('#theorem [data-rows]').click()")
+    reached(opened, "fig-lengths")
+    opened.js("document.querySelector('#lengths [data-rows]').click()")
     assert opened.js(matching).startswith("54 of 54")
-    assert "availability worst node during" in opened.js(
+    assert "convergence" in opened.js(
         "return document.querySelector('#trials-table thead').textContent"
     )
     opened.js("document.querySelector('#numbers [data-rows]').click()")

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from capray.commands.terminal.sweep_table import format_sweep_table
+from capray.policies.profiles import all_profiles
 from capray.report.figures.static.by_duration import draw_duration_panels
 from capray.report.figures.static.headline_dots import (
     WIDE,
@@ -19,7 +20,6 @@ from capray.report.figures.static.headline_dots import (
 from capray.report.pages.sweep_page import summarize_default_and_sizes
 from capray.report.plot_series import normalize_rows, pick_size_and_duration
 from capray.report.prose.headline import headline, spell_out_duration
-from capray.report.prose.policy_explanations import LINES
 from capray.report.summary_by_database import (
     BOTH,
     LOST,
@@ -90,8 +90,8 @@ SLOW = row("slow", 0.5, 0.5)
 NEITHER = row("neither", 0.25, 1.0, 0.22)
 MAGIC = row("magic", 1.0, 1.0)
 BOTH_DURING = "stayed both available and linearizable during a 20 s network partition"
-NONE = f"No configuration {BOTH_DURING}."
-PREDICTED = f"No configuration {BOTH_DURING}, as the CAP theorem predicts."
+DURING = "During a 20 s network partition,"
+PREDICTED = "None stayed both available and linearizable, as the CAP theorem predicts."
 EAGER_LINE = "eager: 99% of requests succeeded, but 47% of reads were stale."
 NOT_SEPARATED = "the partition did not separate the clients from the replicas that they needed."
 
@@ -101,28 +101,35 @@ NOT_SEPARATED = "the partition did not separate the clients from the replicas th
     [
         pytest.param(
             [EAGER, EAGER_QUORUM, SERVER, SLOW],
+            f"{DURING} 1 of 4 configurations served stale reads, and 3 stayed linearizable but "
+            "gave up availability.",
             PREDICTED,
-            f"{EAGER_LINE}\n"
-            "eager quorum: every trial was linearizable, but the minority was unavailable.",
-            id="the same policy with other settings shows the other choice",
+            id="many configurations are counted",
         ),
         pytest.param(
-            [NEITHER, SLOW],
-            PREDICTED,
-            "neither: 70% of requests succeeded, and 22% of reads were stale.\n"
-            "slow: every trial was linearizable, but only 50% of requests succeeded.",
-            id="another policy shows the other choice",
+            [row("redis 10s", 1.0, 0.4, lost_writes=30), row("redis 90s", 1.0, 0.0)],
+            f"{DURING} redis 10s lost 30 acknowledged writes, and redis 90s stayed linearizable "
+            "but was unavailable in the majority.",
+            "",
+            id="two settings of one database do not repeat the theorem",
         ),
         pytest.param(
             [SERVER, SLOW],
-            NONE,
-            "No anomaly was found, but 40% to 50% of requests were rejected or timed out.",
+            f"{DURING} both configurations stayed linearizable, but their availability ranged "
+            "from 50% for slow to 60% for server.",
+            "",
             id="all were linearizable",
         ),
         pytest.param(
+            [SLOW, SLOW | {"label": "twin", "linearizable": "unknown"}],
+            f"{DURING} both configurations showed no anomaly, and 50% of their requests succeeded.",
+            "",
+            id="nothing differs, and an unknown verdict is not called linearizable",
+        ),
+        pytest.param(
             [EAGER, NEITHER],
-            NONE,
-            f"No configuration was linearizable.\n{EAGER_LINE}",
+            f"{DURING} eager served 47% stale reads, and neither served 22% stale reads.",
+            "",
             id="none was linearizable",
         ),
         pytest.param(
@@ -164,9 +171,9 @@ NOT_SEPARATED = "the partition did not separate the clients from the replicas th
         ),
         pytest.param(
             [{**one, "shape": "bridge"} for one in (EAGER, SERVER)],
-            NONE.replace("network", "partial network"),
-            f"{EAGER_LINE}\n"
-            "server: every trial was linearizable, but only 60% of requests succeeded.",
+            "During a 20 s partial network partition, eager served 47% stale reads, and server "
+            "stayed linearizable but was only 60% available.",
+            "",
             id="a bridge between the sides",
         ),
     ],
@@ -182,8 +189,8 @@ def test_a_store_goes_by_its_plain_name_and_an_unknown_verdict_is_not_held_again
         {**EAGER, "name": "A store that answers at once"},
         {**SERVER, "linearizable": "unknown"},
     ]
-    assert headline(cut_of(*named))[1].startswith("A store that answers at once: 99%")
-    assert "server: no anomaly was found, but the minority" in headline(cut_of(*named))[1]
+    assert "A store that answers at once served 47%" in headline(cut_of(*named))[0]
+    assert "server showed no anomaly but was unavailable in the" in headline(cut_of(*named))[0]
     assert headline(cut_of(named[0]))[0].startswith("A store that answers at once, with 2 of 5")
 
 
@@ -342,7 +349,14 @@ def test_below_a_name_stands_why(policy: str, more: dict[str, Any], says: str) -
 
 
 def test_every_reason_ends_before_the_dots() -> None:
-    assert max(len(says.format(no_leader="100 min", oldest="100 min")) for *_, says in LINES) <= 52
+    assert (
+        max(
+            len(says.format(no_leader="100 min", oldest="100 min"))
+            for it in all_profiles().values()
+            for _, says in it.explanations
+        )
+        <= 52
+    )
 
 
 def test_machines_that_are_as_many_have_as_many_dots_in_whole_columns() -> None:
@@ -392,8 +406,7 @@ def test_configurations_are_ranked_by_the_number_of_writes_that_they_lost() -> N
     assert [(one.label, one.group) for one in cut.stores] == [
         *(("loser", LOST), ("guarded", LOST), ("eager", TWO), ("log", TWO), ("server", ONE))
     ]
-    loss = "loser: 20 acknowledged writes were lost (8 s of writes).\neager: 99%"
-    assert headline(cut)[1].startswith(loss)
+    assert "2 of 5 configurations lost acknowledged writes, 2 served" in headline(cut)[0]
     assert "39% of reads were stale" in headline(cut_of(LOG))[0]
 
 
@@ -429,6 +442,39 @@ def test_a_terminal_has_the_rows_and_headings_of_the_figure(width: int) -> None:
     assert re.fullmatch(r"  loser +100% +50% +10% +20 +8 s +0/1", loser)
     (heading,) = [line for line in lines if line.endswith(" izable")]
     assert {len(line) for line in lines if re.search(r"(\d/1|n/a)$", line)} == {len(heading)}
+
+
+def table_of(*rows: dict[str, Any]) -> str:
+    cut = summarize_partition(normalize_rows(rows), 5, "20s", S)
+    return "\n".join(line.plain for line in format_sweep_table(cut, (), 200, " |"))
+
+
+def test_the_table_shows_the_range_and_names_distinct_outcomes() -> None:
+    shares = (0.81, 0.82, 0.66, 0.80, 0.65, 0.81)
+    split = [row("split", 0.3, x, seed=i, lost_writes=i % 3) for i, x in enumerate(shares)]
+    even = [row("even", 0.3, 0.6 + i / 25, seed=i, lost_writes=0) for i in range(6)]
+    text = table_of(*split, *even)
+    assert re.search(r"split +30% +76% +0% +1 +6/6\n +65-82% +0-2\n", text)
+    assert "majority was 80 to 82% in 4 trials and 65 to 66% in 2. Writes were lost in 4 of" in text
+    assert "60-80%" in text and "even had distinct" not in text
+
+
+def test_the_table_gives_the_shortest_partition_that_lost_a_write() -> None:
+    shorter = [
+        LOSER | {"duration": f"{seconds}s", "duration_us": seconds * S, "lost_writes_during": lost}
+        for seconds, lost in ((4, 0), (12, 3), (8, 1))
+    ]
+    text = table_of(LOSER, SLOW | {"lost_writes": 0}, SERVER, *shorter)
+    assert re.search(r"loser .* 20 +8 s +8 s +0/1", text) and re.search(r"slow .* none +1/1", text)
+    assert re.search(r"server +0% +100% +0% +n/a +n/a +n/a", text)  # It was not measured.
+    assert "from" not in table_of(LOSER, SLOW)
+
+
+def test_the_table_says_how_many_trials_a_mean_omits() -> None:
+    silent = EAGER | {"seed": 1, "stale_share_ordered_during": None, "linearizable": "unknown"}
+    text = table_of(EAGER, silent, SLOW)
+    assert "eager, stale reads: the mean omits 1 of 2 trials without a value." in text
+    assert "eager: 1 of 2 trials have no verdict." in text
 
 
 def test_a_panel_has_the_loss_and_says_where_there_is_one_length_only() -> None:

@@ -4,8 +4,7 @@ Each configuration has a small marker for the healthy network and a large number
 partition. `capray.report.cap_points` computes the positions (see also docs/measures.md).
 
 The figure has a fixed size, because overlaps between labels can only be avoided in pixel
-coordinates. The report contains a wide version, and a version for phones with a legend instead of
-labels.
+coordinates. A narrow version has a legend instead of labels. `capray.save_figures` exports it.
 """
 
 from __future__ import annotations
@@ -24,7 +23,6 @@ from capray.report.figures.interactive.label_placement import (
     box_around,
     group_overlapping_marks,
     place_label,
-    spread_marks,
 )
 from capray.report.figures.interactive.style import (
     FAINT,
@@ -167,7 +165,7 @@ def _fit_frame(places: Sequence[CapPoint | None], frame: Frame) -> Frame:
     """Return `frame` with axis ranges that include all of these points."""
     lowest = min([0.9, *(at.x.mean if at.x.low is None else at.x.low for at in places if at)])
     left = max(-0.04, lowest - 0.04)
-    most = 2 * MARK / frame.plot.right  # Leave room for markers that are spread out at x = 1.
+    most = 2 * MARK / frame.plot.right  # Leave room for the markers at x = 1.
     return frame._replace(x=(left, 1 + most * (1 - left) / (1 - most)), y=(-0.07, 1.09))
 
 
@@ -202,11 +200,13 @@ def _subtitle(used: Sequence[Row], nodes: int, deadline_us: int, frame: Frame) -
         format_trial_count(healthy_rows(used)),
     )
     if frame.narrow:
-        return f"{nodes} nodes, {cut} with a partition<br>hollow: not always linearizable"
+        return (
+            f"{nodes} nodes, {cut} with a partition<br>hollow: not linearizable; square: unchecked"
+        )
     small = f"{uncut} without a partition" if healthy_rows(used) else "before the partition"
     return (
         f"{nodes} nodes; large: {cut} with a partition longer than the timeout; small: {small}"
-        "<br>bars: 95% confidence intervals; hollow: not every trial was linearizable"
+        "<br>bars: 95% confidence intervals; hollow: not always linearizable; square: not checked"
     )
 
 
@@ -215,8 +215,7 @@ class Mark(NamedTuple):
     """The marker of one configuration in the CAP plane.
 
     `at` is the measured position, and `before` is the healthy position if `at` belongs to a
-    partition. `spot` is the pixel at which the marker is drawn, which is shifted sideways if
-    markers would overlap.
+    partition. `spot` is the pixel at which the marker is drawn.
     """
 
     number: int
@@ -240,17 +239,13 @@ def _marks(
     stores: Mapping[str, str],
     frame: Frame,
 ) -> list[Mark]:
-    """Return the markers for one cluster size, with overlapping markers moved side by side."""
+    """Return the markers for one cluster size. Each lies at its value, even if they overlap."""
     marks = []
     for number, (label, (before, during)) in enumerate(zip(names, pairs), 1):
         if at := during or before:
             first, state = (None, "healthy") if during is None else (before, "partitioned")
             spot = frame.pixel(at.x.mean, at.y.mean)
             marks.append(Mark(number, label, stores[label], first, at, state, spot))
-    spots = [mark.spot for mark in marks]
-    for group in group_overlapping_marks(spots, MARK):
-        for i, spot in spread_marks(spots, group, MARK).items():
-            marks[i] = marks[i]._replace(spot=spot)
     return marks
 
 
@@ -267,7 +262,8 @@ def _traces(mark: Mark, nodes: int, frame: Frame) -> list[dict[str, Any]]:
     """
     at, colour, (x, y) = mark.at, mark.colour, frame.place(*mark.spot)
     filled = at.filled or (at.linearizable is None and mark.state == "healthy")
-    look = {"symbol": "circle", "size": MARK - 3, "color": colour if filled else "white"}
+    symbol = "square" if at.linearizable is None and not filled else "circle"
+    look = {"symbol": symbol, "size": MARK - 3, "color": colour if filled else "white"}
     large = scatter(
         [x],
         [y],

@@ -1,43 +1,50 @@
 """Draw the curves figure with plotly.
 
-The figure is built as plain dictionaries, because validating it with `plotly.graph_objects` would
-delay the preview of a running sweep. It has no legend of its own. The page provides a legend that
-works with the keyboard and finds a configuration's traces by their `legendgroup`.
+`CurvesFigure.to_plotly` returns this form, so that a user can change any part of the figure. The
+configurations are overlaid, and one legend entry switches a configuration in every panel.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from typing import Any
 
-from capray.report.curves import CurveLine, Curves, Panel, axis_range, readable_ticks
+from capray.report.curve_axes import Tick
+from capray.report.curves import CurveLine, Curves, Panel, axis_range, is_log_scale, readable_ticks
 from capray.report.figures.interactive.style import (
     INK,
     escape_for_plotly,
     format_estimate_briefly,
     format_trial_coverage,
+    hollow_marker,
+    legend_room,
     make_annotation,
     make_error_bars,
     page_layout,
     scatter,
 )
+from capray.report.figures.static.curves_svg import shared_value_ticks
+from capray.report.plot_series import describe_missing
 
 PLOT_HEIGHT, ABOVE, BELOW = 165, 28, 48  # pixels: a plot area, its title and its axis
 DESKTOP_WIDTH, PHONE_WIDTH = 780, 366  # pixels: the least width that each layout is used at
+TOP = 48  # pixels for the title
 LEFT = 62  # pixels for the ticks and the title of a vertical axis
 
 
 def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
     """Return the figure as plotly.js reads it. With `narrow`, the panels form a single column."""
-    panels = [panel for row in curves.panels for panel in row]
-    across, width = (1, PHONE_WIDTH) if narrow else (len(curves.panels[0]), DESKTOP_WIDTH)
+    lines = curves.printed_lines
+    by_axis = [[side for panel in row for side in panel.drawn] for row in curves.panels]
+    panels = [panel for row in by_axis for panel in row]
+    across, width = (1, PHONE_WIDTH) if narrow else (len(by_axis[0]), DESKTOP_WIDTH)
     plot_height = PLOT_HEIGHT if narrow or len(curves.panels) > 1 else 2 * PLOT_HEIGHT
     row_height = ABOVE + plot_height + BELOW
-    height = row_height * len(panels) // across
-    layout = page_layout("", height, legend=False)
-    common = layout.pop("xaxis") | {"automargin": False, "showline": True, "fixedrange": True}
-    layout |= {"margin": {"l": LEFT, "r": 8, "t": 0, "b": 0}, "annotations": []}
-    layout["paper_bgcolor"] = layout["plot_bgcolor"] = "rgba(0,0,0,0)"  # The page may be dark.
+    height, below = row_height * -(-len(panels) // across), legend_room([x.name for x in lines])
+    layout = page_layout(escape_for_plotly(curves.title), TOP + height + below)
+    common = layout.pop("xaxis") | {"automargin": False, "showline": True}
+    layout |= {"margin": {"l": LEFT, "r": 8, "t": TOP, "b": below}, "annotations": []}
     gap = (LEFT + 10) / (width - LEFT)
     cell = (1 + gap) / across
     data = []
@@ -46,6 +53,7 @@ def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
         suffix = str(number + 1) if number else ""
         left, right = column * cell, min(1.0, (column + 1) * cell - gap)
         top = 1 - (row * row_height + ABOVE) / height
+        ticks = shared_value_ticks([panel], lines)
         layout[f"xaxis{suffix}"] = {
             **common,
             **_horizontal_axis(panel, (right - left) * (width - LEFT)),
@@ -54,14 +62,20 @@ def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
         }
         layout[f"yaxis{suffix}"] = {
             **common,
-            **_vertical_axis(panel),
+            **_vertical_axis(panel, ticks),
             "domain": [top - plot_height / height, top],
             "anchor": f"x{suffix}",
         }
         title = f"<b>{escape_for_plotly(panel.metric.title)}</b>"
         place = {"xref": "paper", "yref": "paper", "xanchor": "center", "yanchor": "bottom"}
         layout["annotations"] += [make_annotation((left + right) / 2, top, title, 14, INK, **place)]
-        data += _traces(panel, curves.lines, suffix)
+        for line in filter(lambda line: panel.has(line.label), lines):
+            shared = {"xaxis": f"x{suffix}", "yaxis": f"y{suffix}", "legendgroup": line.label}
+            shared["name"] = escape_for_plotly(line.name)
+            data += [{**trace, **shared} for trace in _traces(panel, line, _never(ticks))]
+    first_traces = {trace["legendgroup"]: trace for trace in reversed(data)}
+    for trace in data:
+        trace["showlegend"] = trace is first_traces[trace["legendgroup"]]
     return {"data": data, "layout": layout}
 
 
@@ -80,56 +94,63 @@ def _horizontal_axis(panel: Panel, width_px: float) -> dict[str, Any]:
     }
 
 
-def _vertical_axis(panel: Panel) -> dict[str, Any]:
-    """Fractions always span 0 to 100%. Other axes follow the lines that are switched on."""
-    title = _axis_title(panel.metric.unit)
-    if panel.metric.how == "share":
-        return {"title": title, "range": [-0.05, 1.05], "tickformat": ".0%", "dtick": 0.25}
-    return {"title": title, "autorangeoptions": {"include": [0, 1 / panel.metric.divisor]}}
+def _vertical_axis(panel: Panel, ticks: Sequence[Tick]) -> dict[str, Any]:
+    """Return the vertical axis, with a further tick at the top if there are censored trials."""
+    if panel.censored:
+        ticks = [*ticks, Tick(_never(ticks), "never")]
+    ends = [tick.position for tick in (ticks[0], ticks[-1])]
+    low, high = map(math.log10, ends) if is_log_scale(ticks) else ends
+    return {
+        "title": _axis_title(panel.metric.unit),
+        "type": "log" if is_log_scale(ticks) else "linear",
+        "range": [low - 0.05 * (high - low), high + 0.05 * (high - low)],
+        "tickvals": [tick.position for tick in ticks],
+        "ticktext": [tick.text for tick in ticks],
+    }
+
+
+def _never(ticks: Sequence[Tick]) -> float:
+    """Return the height at which censored trials are drawn, one step above the highest tick."""
+    last = ticks[-1].position
+    return 10 * last if is_log_scale(ticks) else 2 * last - ticks[-2].position
 
 
 def _axis_title(text: str) -> dict[str, Any]:
     return {"text": escape_for_plotly(text), "standoff": 4, "font": {"size": 12}}
 
 
-def _traces(panel: Panel, lines: Sequence[CurveLine], suffix: str) -> list[dict[str, Any]]:
-    """Return a plotly trace for each line that has points in `panel`.
-
-    The page uses a point's `customdata` to list its trials when the point is clicked.
-    """
-    traces, metric = [], panel.metric
-    for number, line in enumerate(lines):
-        if not (points := panel.points.get(line.label)):
-            continue
-        colour, marker, dash = line.style
-        bars = make_error_bars([point.estimate for point in points], lambda y: y / metric.divisor)
-        details = [
-            [
-                *(point.trials[0][column] for column in ("label", "nodes", "duration")),
-                escape_for_plotly(line.name),
-                escape_for_plotly(f"{panel.axis.title}: {point.tick.text}"),
-                escape_for_plotly(
-                    f"{metric.title}: {format_estimate_briefly(point.estimate, metric.how)}"
-                ),
-                format_trial_coverage(point.estimate, point.trials),
-            ]
+def _traces(panel: Panel, line: CurveLine, never: float) -> list[dict[str, Any]]:
+    """Return the trace of a line's means, and a trace of its trials that are in no mean."""
+    metric, (colour, marker, dash) = panel.metric, line.style
+    by_tick = {point.tick: point for point in panel.points.get(line.label, ())}
+    ticks = sorted(panel.axis.trials[line.label])
+    points = [by_tick.get(tick) for tick in ticks]  # A tick without a mean interrupts the line.
+    estimates = [point.estimate if point else None for point in points]
+    means = scatter(
+        [tick.position for tick in ticks],
+        [estimate and estimate.mean / metric.divisor for estimate in estimates],
+        mode="lines+markers",
+        line={"color": colour, "dash": dash, "width": 2},
+        marker={"symbol": marker, "size": 8, "color": colour},
+        error_y={**make_error_bars(estimates, lambda y: y / metric.divisor), "color": colour},
+        hovertext=[
+            point
+            and f"{format_estimate_briefly(point.estimate, metric.how)}, "
+            f"{format_trial_coverage(point.estimate, point.trials)}"
             for point in points
-        ]
-        trace = scatter(
-            [point.tick.position for point in points],
-            [point.estimate.mean / metric.divisor for point in points],
-            xaxis=f"x{suffix}",
-            yaxis=f"y{suffix}",
-            mode="lines+markers",
-            name=escape_for_plotly(line.name),
-            legendgroup=str(number),
-            visible=line.is_shown,
-            line={"color": colour, "dash": dash, "width": 2},
-            marker={"symbol": marker, "size": 8, "color": colour},
-            error_y={**bars, "color": colour},
-            customdata=details,
-            hovertemplate="<b>%{customdata[3]}</b><br>%{customdata[4]}<br>%{customdata[5]}<br>"
-            "%{customdata[6]}<extra></extra>",
-        )
-        traces.append(trace)
-    return traces
+        ],
+    )
+    others = [
+        (tick.position, estimate.mean / metric.divisor, f"seed {trial['seed']}")
+        for group in (panel.singles, panel.real_points)
+        for tick, estimate, [trial] in group.get(line.label, ())
+    ]
+    others += [
+        (tick.position, never, describe_missing(trials, metric.column))
+        for tick, _, trials in panel.censored.get(line.label, ())
+    ]
+    if not others:
+        return [means]
+    x, y, texts = map(list, zip(*others))
+    look = {"symbol": hollow_marker(marker), "size": 7, "color": colour}
+    return [means, scatter(x, y, mode="markers", marker=look, hovertext=texts)]

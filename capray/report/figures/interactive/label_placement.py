@@ -61,7 +61,7 @@ def box_around(x: float, y: float, size: float) -> Box:
 def group_overlapping_marks(places: Sequence[tuple[float, float]], size: float) -> list[list[int]]:
     """Group the points whose markers would overlap, and return the sorted indices of each group.
 
-    The markers of a group are drawn side by side, so a growing group can absorb further points.
+    The markers of a group share one label. A growing group can absorb further points.
     """
     groups = [[i] for i in range(len(places))]
 
@@ -77,22 +77,8 @@ def group_overlapping_marks(places: Sequence[tuple[float, float]], size: float) 
     return groups
 
 
-def spread_marks(
-    places: Sequence[tuple[float, float]], group: Sequence[int], size: float
-) -> dict[int, tuple[float, float]]:
-    """Return positions that put the markers of a group side by side, each at its original
-    height.
-    """
-    middle = sum(places[i][0] for i in group) / len(group)
-    return {
-        i: (middle + (at - (len(group) - 1) / 2) * size, places[i][1]) for at, i in enumerate(group)
-    }
-
-
 def _extent(places: Sequence[tuple[float, float]], group: Sequence[int], size: float) -> Box:
-    return bounding_box(
-        [box_around(*at, size) for at in spread_marks(places, group, size).values()]
-    )
+    return bounding_box([box_around(*places[i], size) for i in group])
 
 
 def bounding_box(boxes: Sequence[Box]) -> Box:

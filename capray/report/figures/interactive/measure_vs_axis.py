@@ -19,7 +19,7 @@ from capray.report.figures.interactive.style import (
     assign_line_styles,
     escape_for_plotly,
     format_estimate,
-    format_trial_coverage,
+    format_trial_count,
     legend_room,
     make_error_bars,
     page_layout,
@@ -32,10 +32,12 @@ from capray.report.plot_series import (
     Row,
     SymlogScale,
     best_estimate,
+    count_missing,
     history_only_column,
     names_by_label,
     result_by_label,
 )
+from capray.sweep.stats import MetricSummary
 
 Plain = dict[str, Any]
 HIGH, TOP = 380, 56  # pixels: the height of the plot, and the space above it for the menu
@@ -56,6 +58,23 @@ class Axis(NamedTuple):
     def places(self) -> Sequence[float]:
         """The horizontal position of each value."""
         return self.positions or range(len(self.values))
+
+
+class _Point(NamedTuple):
+    """The trials of one line at one value of the axis. Censored trials leave it without a mean."""
+
+    place: float
+    value: str
+    trials: Sequence[Row]
+    estimate: Estimate | None
+    missing: MetricSummary
+
+    @property
+    def note(self) -> str:
+        """The censored trials, or else the trials in the mean if that omits some, such as `2/3`."""
+        counts = self.missing
+        is_whole = counts.trials == counts.total
+        return "" if is_whole else f"{counts.censored or counts.trials}/{counts.total}"
 
 
 def plot_measures_vs_axis(
@@ -79,11 +98,17 @@ def plot_measures_vs_axis(
     data: list[Plain] = []
     choices = []
     for measure in measures:
-        if not (values := _values(rows, measure)):
+        values, has_censored = _values(rows, measure), count_missing(rows, measure.column).censored
+        if not values and not has_censored:
             continue
         scale = None if measure.how == "share" else SymlogScale.of_values(values, 4)
-        lines = _lines(stores, styles, by_place, axis, measure, scale)
-        vertical = {**layout["yaxis"], **_vertical(measure, scale, max(values))}
+        vertical = {**layout["yaxis"], **_vertical(measure, scale, max(values, default=0))}
+        never = vertical["range"][1] + 0.4  # the height of the points with censored trials
+        if has_censored:
+            vertical["tickvals"].append(never)
+            vertical["ticktext"].append("never")
+            vertical["range"][1] = never + 0.3
+        lines = _lines(stores, styles, by_place, axis, measure, scale, never)
         trace_indices = range(len(data), len(data) + len(lines))
         choices.append(MenuChoice(measure.title, trace_indices, {"yaxis": vertical}))
         data += lines
@@ -119,33 +144,35 @@ def _lines(
     axis: Axis,
     measure: MeasureColumn,
     scale: SymlogScale | None,
+    never: float,
 ) -> list[Plain]:
     """Return one plotly trace of the metric for each configuration.
 
-    Fractions use a linear axis. Durations and counts use `scale`, a log scale that includes 0.
+    Fractions use a linear axis. Durations and counts use `scale`, a log scale that includes 0. A
+    point with censored trials lies at the height `never`.
     """
     traces = []
     for label, style in styles.items():
-        trials = [by_place.get((label, at), []) for at in axis.values]
-        points = [
-            (i, best_estimate(tick_rows, measure.column)) for i, tick_rows in enumerate(trials)
-        ]
-        known = [(i, estimate) for i, estimate in points if estimate]
+        points = []
+        for place, value in zip(axis.places, axis.values):
+            trials = by_place.get((label, value), [])
+            missing = count_missing(trials, measure.column)
+            estimate = None if missing.censored else best_estimate(trials, measure.column)
+            if estimate or missing.censored:
+                points.append(_Point(place, value, trials, estimate, missing))
         name = escape_for_plotly(stores[label])
         line = scatter(
-            [axis.places[i] for i, _ in known],
-            [scale(estimate.mean) if scale else estimate.mean for _, estimate in known],
-            mode="lines+markers",
+            [point.place for point in points],
+            [(scale or float)(p.estimate.mean) if p.estimate else never for p in points],
+            mode="lines+markers+text",
+            text=[point.note for point in points],
+            textposition="top center",
+            textfont={"size": 10, "color": style.colour},
             name=name,
             line={"color": style.colour, "dash": style.dash, "width": 1.8},
             marker={"symbol": style.marker, "size": 8, "color": style.colour},
-            error_y=make_error_bars(
-                [estimate for _, estimate in known], scale, None if scale else 1.0
-            ),
-            customdata=[
-                _point_details(trials[i], estimate, axis.values[i], measure)
-                for i, estimate in known
-            ],
+            error_y=make_error_bars([p.estimate for p in points], scale, None if scale else 1.0),
+            customdata=[_point_details(point, measure) for point in points],
             hovertemplate=f"<b>{name}</b><br>{axis.title}: %{{customdata[3]}}<br>"
             f"{escape_for_plotly(measure.title)}: %{{customdata[4]}}<br>"
             "%{customdata[5]}<extra></extra>",
@@ -155,13 +182,12 @@ def _lines(
     return traces
 
 
-def _point_details(
-    trials: Sequence[Row], estimate: Estimate, at: str, measure: MeasureColumn
-) -> list[Any]:
+def _point_details(point: _Point, measure: MeasureColumn) -> list[Any]:
     """Return a point's `customdata`: the grid coordinates of its trials, then its tooltip texts."""
-    first = trials[0]
-    place = [first.get("variant") or first["label"], first["nodes"], first["duration"], at]
-    return [*place, format_estimate(estimate, measure.how), format_trial_coverage(estimate, trials)]
+    first = point.trials[0]
+    place = [first.get("variant") or first["label"], first["nodes"], first["duration"], point.value]
+    value = format_estimate(point.estimate, measure.how) if point.estimate else "no mean"
+    return [*place, value, point.missing.note(measure.column) or format_trial_count(point.trials)]
 
 
 def _vertical(measure: MeasureColumn, scale: SymlogScale | None, top: float) -> Plain:

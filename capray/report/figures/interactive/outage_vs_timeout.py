@@ -14,12 +14,20 @@ from capray.report.figures.interactive.style import (
     escape_for_plotly,
     format_estimate,
     format_figure_title,
+    make_annotation,
     make_error_bars,
     make_line_shape,
     page_layout,
     scatter,
 )
-from capray.report.plot_series import Row, estimate, main_size, names_by_label, partitioned_rows
+from capray.report.plot_series import (
+    Row,
+    count_missing,
+    estimate,
+    main_size,
+    names_by_label,
+    partitioned_rows,
+)
 from capray.theme import LIGHT, LINES
 
 S = 1_000_000
@@ -112,17 +120,31 @@ def plot_outage_vs_timeout(
         make_line_shape((0, i - 0.5), (1, i - 0.5), line, xref="paper")
         for i in range(1, len(names))
     ]
+    layout["annotations"] = [
+        make_annotation(1, i + series.aside, note, 10, series.colour, xref="paper", xanchor="right")
+        for i, name in enumerate(names)
+        for series in SERIES
+        if (note := _describe_gaps([row for row in partitioned if row["label"] == name], series))
+    ]
     return {"data": [trace for trace in data if trace["x"]], "layout": layout}
+
+
+def _describe_gaps(rows: Sequence[Row], series: Series) -> str:
+    """Say how many trials have no value, unless the metric applies to none of them."""
+    counts = count_missing(rows, series.column)
+    return counts.note(series.column) if counts.trials or counts.censored else ""
 
 
 def _marks(
     rows: Sequence[Row], names: Sequence[str], nodes: int, length: str, series: Series
 ) -> dict[str, Any]:
-    """Return the plotly trace that shows one metric for every configuration."""
+    """Return the plotly trace of one metric for every configuration without censored trials."""
+    trials = {name: [row for row in rows if row["label"] == name] for name in names}
     marks = [
         (i, name, value)
-        for i, name in enumerate(names)
-        if (value := estimate([row for row in rows if row["label"] == name], series.column))
+        for i, (name, own) in enumerate(trials.items())
+        if (value := estimate(own, series.column))
+        and not count_missing(own, series.column).censored
     ]
     return scatter(
         [value.mean / S for _, _, value in marks],

@@ -7,10 +7,11 @@ point lists its trials. docs/measures.md explains the statistics.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 import plotly.graph_objects as go
 
+from capray.report.curve_axes import DURATION, NODES, value_with_most
 from capray.report.figures.interactive.cap_plane import STILL, frame_of, plot_cap_plane
 from capray.report.figures.interactive.measure_vs_axis import Axis, Plain, plot_measures_vs_axis
 from capray.report.pages.labels_and_captions import select_measure_columns
@@ -56,29 +57,37 @@ class SweepFigures(dict[str, go.Figure]):
 
 
 def plot_detail_figures(
-    tidied: Sequence[Row], shown: tuple[int, str] | None = None
+    tidied: Sequence[Row],
+    shown: tuple[int, str] | None = None,
+    plotted: Mapping[str, Collection[str]] = {},
 ) -> dict[str, Plain]:
     """Plot the metrics of the report's summary table by partition duration (`lengths`) and by
     cluster size (`sizes`).
 
-    `shown` is the cluster size and the partition duration to hold fixed.
+    `shown` is the cluster size and the partition duration to hold fixed. `plotted` holds the columns
+    that another figure already shows, by the name of their axis. They are left out.
     """
     nodes, length = shown or pick_size_and_duration(
         (row["nodes"], row["duration"], row["duration_us"]) for row in tidied
     )
+    by_duration = [row for row in tidied if row["nodes"] == nodes]
+    length = value_with_most(
+        [row for row in tidied if row["duration_us"]] or tidied, DURATION, NODES, length
+    )
+    by_size = [row for row in tidied if row["duration"] == length]
     drawn = {
-        "lengths": plot_by_duration([row for row in tidied if row["nodes"] == nodes]),
-        "sizes": plot_by_cluster_size([row for row in tidied if row["duration"] == length]),
+        "lengths": plot_by_duration(by_duration, plotted.get(DURATION, ())),
+        "sizes": plot_by_cluster_size(by_size, plotted.get(NODES, ())),
     }
     return {name: figure for name, figure in drawn.items() if figure is not None}
 
 
-def plot_by_duration(rows: Sequence[Row]) -> Plain | None:
+def plot_by_duration(rows: Sequence[Row], skipped: Collection[str] = ()) -> Plain | None:
     """Plot the metrics of the report's summary table by partition duration.
 
     Return None if there are fewer than two durations, or if no metric has a value.
     """
-    return _every_measure(rows, length_axis(rows))
+    return _every_measure(rows, length_axis(rows), skipped)
 
 
 def length_axis(rows: Sequence[Row]) -> Axis:
@@ -93,17 +102,18 @@ def length_axis(rows: Sequence[Row]) -> Axis:
     return Axis("partition duration", values, lambda row: tick_texts[row["duration"]], seconds)
 
 
-def plot_by_cluster_size(rows: Sequence[Row]) -> Plain | None:
+def plot_by_cluster_size(rows: Sequence[Row], skipped: Collection[str] = ()) -> Plain | None:
     """Plot the metrics of the report's summary table by cluster size.
 
     Return None if there are fewer than two sizes, or if no metric has a value.
     """
     counts = sizes(rows)
     axis = Axis("nodes", list(map(str, counts)), lambda row: str(row["nodes"]), counts)
-    return _every_measure(rows, axis)
+    return _every_measure(rows, axis, skipped)
 
 
-def _every_measure(rows: Sequence[Row], axis: Axis) -> Plain | None:
+def _every_measure(rows: Sequence[Row], axis: Axis, skipped: Collection[str]) -> Plain | None:
     if len(axis.values) < 2:
         return None
-    return plot_measures_vs_axis(rows, axis, select_measure_columns(rows))
+    measures = [each for each in select_measure_columns(rows) if each.column not in skipped]
+    return plot_measures_vs_axis(rows, axis, measures)

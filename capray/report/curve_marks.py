@@ -1,0 +1,50 @@
+"""Find the settings that explain a configuration's curves, such as the timeout of its failover.
+
+The values come from the sweep's specification and the database's profile. Rows without a
+specification, and policies without a profile, get no marks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from capray.errors import InputError
+from capray.policies.profiles import registered_profile
+from capray.report.curve_axes import DURATION, NODES, CurveAxis, Tick
+from capray.report.plot_series import Row
+from capray.sweep.grid import points, scenario_of, sweep_of
+from capray.theme import format_duration
+
+
+def find_axis_marks(
+    axes: Sequence[CurveAxis], manifest: Mapping[str, Any]
+) -> dict[tuple[str, str], Tick]:
+    """Return the position and the text of each mark, by the axis's name and the line's label."""
+    if manifest.get("kind") != "sweep":
+        return {}
+    sweep = sweep_of(dict(manifest))
+    planned = {(point.variant.label, point.nodes, point.duration): point for point in points(sweep)}
+
+    def marks_at(axis: CurveAxis, row: Row) -> Iterator[Tick]:
+        profile = registered_profile(str(row.get("policy", "")))
+        point = planned.get((row["label"], row["nodes"], row["duration"]))
+        if point is None or not profile.name or not row["duration_us"]:
+            return
+        try:
+            settings = scenario_of(sweep, point, row["seed"]).policy_settings
+        except InputError:  # Another version of capray stored settings that are unknown here.
+            return
+        if axis.name == NODES and (text := profile.explain_cluster_size(settings, point.nodes)):
+            yield Tick(point.nodes, text)
+        if axis.name == DURATION and (timeout := profile.partition_timeout(settings)):
+            label, duration_us = timeout
+            yield Tick(duration_us / 1e6, f"{label}, {format_duration(duration_us)}")
+
+    marks = {}
+    for axis in (axis for axis in axes if axis.name in (DURATION, NODES)):
+        for label, ticks in axis.trials.items():
+            found = (mark for tick in sorted(ticks) for mark in marks_at(axis, ticks[tick][0]))
+            if mark := next(found, None):
+                marks[axis.name, label] = mark
+    return marks

@@ -1,0 +1,303 @@
+"""Draw the curves figure as small multiples, with one row for each configuration.
+
+The columns are the metrics against the sweep's first axis. All rows of a column share their scales.
+The cluster size is one further column, which combines the metrics that are fractions. Any other axis
+gets a block of rows of its own. In a narrow figure each name moves above its row, and the column for
+the cluster size becomes a block of tiles.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from textwrap import wrap
+from typing import NamedTuple
+
+from capray.policies.profiles import registered_profile
+from capray.report.curve_axes import DURATION, NODES, CurveAxis, Tick
+from capray.report.curves import (
+    AVAILABILITY,
+    LOST_WRITES,
+    MAJORITY,
+    MINORITY,
+    NONE_SEEN,
+    STALE_READS,
+    WORST_NODE,
+    CurveLine,
+    Curves,
+    Metric,
+    Panel,
+    axis_range,
+    is_log_scale,
+    value_ticks_for,
+)
+from capray.report.figures.interactive.style import LineStyle
+from capray.report.figures.static.canvas import Drawing, wrap_evenly
+from capray.report.figures.static.plot_frame import (
+    MARGIN,
+    Pen,
+    PlotArea,
+    PlotFrame,
+    draw_legend,
+    text_width,
+    wrap_axis_title,
+)
+from capray.theme import LINES
+
+NAMES_BESIDE_FROM = 640  # The least width in pixels that has room for a column of names.
+NAME_WIDTH, SCALE_WIDTH, GAP = 128, 34, 8  # pixels: the names, a vertical scale, between columns
+LEAST_COLUMN = 105  # pixels, including the vertical scale
+SIDE_NAMES = {
+    MINORITY: "Minority side",
+    MAJORITY: "Majority side",
+    WORST_NODE: "Worst node",
+    AVAILABILITY: "All clients",
+}
+DOTTED = 'stroke-dasharray="2 3"'
+
+
+class Column(NamedTuple):
+    """A column of panels with its heading and its scale. All `panels` are drawn into one frame."""
+
+    title: str
+    unit: str
+    panels: Sequence[Panel]
+    value_ticks: Sequence[Tick]
+
+    @property
+    def axis(self) -> CurveAxis:
+        """The horizontal axis."""
+        return self.panels[0].axis
+
+
+def draw_configuration_rows(figure: Drawing, curves: Curves) -> None:
+    """Draw the legend and every block of the figure, and move `y` below them."""
+    drawing = RowsDrawing(figure, curves)
+    drawing.draw_legend()
+    blocks = [[drawing.column(panel) for panel in row] for row in curves.panels]
+    is_default = bool(curves.panels[0][0].sides)
+    if is_default and len(blocks) > 1 and blocks[1][0].axis.name == NODES:
+        panels = [panel for column in blocks[1] for panel in column.panels]
+        shares = [panel for panel in panels if panel.metric.how == "share"]
+        unit = "availability, stale reads" if shares[-1].metric == STALE_READS else "availability"
+        by_size = Column("By cluster size", unit, shares, blocks[1][0].value_ticks)
+        blocks[:2] = [[*blocks[0], by_size]] if drawing.is_wide else [blocks[0], [by_size]]
+    room = figure.width - (NAME_WIDTH if drawing.is_wide else 0)
+    across = max(1, int(room // LEAST_COLUMN))
+    for block in blocks:
+        for start in range(0, len(block), across):
+            columns = block[start : start + across]
+            lines = [
+                line
+                for line in curves.printed_lines
+                if any(line.label in column.axis.trials for column in columns)
+            ]
+            if len(columns) == 1:
+                drawing.draw_tiles(columns[0], lines)
+            else:
+                drawing.draw_rows(columns, lines)
+
+
+class RowsDrawing:
+    """Draws the blocks of the figure from top to bottom."""
+
+    def __init__(self, figure: Drawing, curves: Curves) -> None:
+        self.figure, self.curves = figure, curves
+        self.is_wide = figure.width >= NAMES_BESIDE_FROM
+
+    def column(self, panel: Panel) -> Column:
+        """Return the column of one metric, with a scale that fits every configuration."""
+        labels = [line.label for line in self.curves.printed_lines]
+        estimates = [estimate for side in panel.drawn for estimate in side.estimates(labels)]
+        ticks = value_ticks_for(panel.metric, estimates, 3)
+        unit = ", ".join(filter(None, (panel.metric.unit, "log scale" * is_log_scale(ticks))))
+        return Column(panel.metric.title, unit, panel.drawn, ticks)
+
+    def pen(self, metric: Metric) -> Pen:
+        """Return the pen of a metric. The two sides differ in width, so one never hides the other."""
+        colours, radius = self.figure.colours, 1.7 if self.is_wide else 1.3
+
+        def solid(colour: str, marker: str = "circle") -> LineStyle:
+            return LineStyle(colour, marker, "solid")
+
+        if metric in (MINORITY, WORST_NODE):
+            return Pen(solid(LINES["sky"]), 5, 2.3, opacity=0.55)
+        if metric.title in NONE_SEEN:
+            colour = LINES["red"] if metric.title == LOST_WRITES.title else colours["stale"]
+            return Pen(solid(colour), 1.8, radius, fills=True)
+        return Pen(solid(colours["answered"]), 1.8, radius)
+
+    def draw_legend(self) -> None:
+        """Explain the sides, the anomalies and the dotted marks, as far as the figure has them."""
+        panels = [panel for row in self.curves.panels for panel in row]
+        metrics = dict.fromkeys(side.metric for panel in panels for side in panel.sides)
+        entries = [(SIDE_NAMES[metric], self.pen(metric)) for metric in metrics]
+        if metrics:
+            anomalies = (panel.metric for panel in self.curves.panels[0][1:])
+            entries += [(metric.title, self.pen(metric)) for metric in anomalies]
+        if any(axis == DURATION for axis, _ in self.curves.marks):
+            style = LineStyle(self.figure.colours["faint"], "circle", "dot")
+            entries.append(("Configured timeout", Pen(style, 1, 0)))
+        draw_legend(self.figure, entries)
+
+    # ---- blocks ----------------------------------------------------------------------------------
+    def draw_rows(self, columns: Sequence[Column], lines: Sequence[CurveLine]) -> None:
+        """Draw the headings, one row of panels for each configuration, and the axis titles."""
+        figure, left = self.figure, NAME_WIDTH if self.is_wide else 0
+        weights = [1.0 if column.axis is columns[0].axis else 0.85 for column in columns]
+        weights[0] = 1.2 if len(columns[0].panels) > 1 else 1.0
+        unit = (figure.width - left - 4) / sum(weights)
+        height = max(54, min(130, 330 // len(lines))) if self.is_wide else 50
+        areas = [
+            PlotArea(
+                round(left + unit * sum(weights[:index]) + SCALE_WIDTH),
+                0,
+                round(unit * weight - SCALE_WIDTH - (GAP if self.is_wide else 3)),
+                height,
+            )
+            for index, weight in enumerate(weights)
+        ]
+        self.draw_headings(columns, areas)
+        for line in lines:
+            self.draw_name(line, height)
+            is_marked = any(
+                (column.axis.name, line.label) in self.curves.marks for column in columns
+            )
+            figure.y += 17 if self.is_wide or is_marked else 9
+            has_labels = line is lines[-1] or not self.is_wide
+            for index, (column, area) in enumerate(zip(columns, areas)):
+                frame = self.draw_panel(column, line, area, has_labels)
+                self.draw_mark(frame, line, not index or column.axis is not columns[0].axis)
+            figure.y += height + (16 if has_labels else 5)
+        spans: dict[str, tuple[CurveAxis, float, float]] = {}
+        for column, area in zip(columns, areas):
+            start = spans[column.axis.name][1] if column.axis.name in spans else area.left
+            spans[column.axis.name] = column.axis, start, area.left + area.width
+        self.draw_axis_titles(list(spans.values()))
+
+    def draw_tiles(self, column: Column, lines: Sequence[CurveLine]) -> None:
+        """Draw a single column as a grid of panels, each below the name of its configuration."""
+        figure = self.figure
+        across = min(len(lines), max(1, min(4, int(figure.width // 165))))
+        cell = (figure.width - 4) / across
+        height = round(max(50, min(180, 0.36 * cell)))
+        whole = PlotArea(SCALE_WIDTH, 0, figure.width - SCALE_WIDTH - MARGIN, 0)
+        self.draw_headings([column], [whole])
+        for start in range(0, len(lines), across):
+            row = lines[start : start + across]
+            names = [wrap(line.name, int(cell / 8.4))[:2] for line in row]
+            is_marked = any((column.axis.name, line.label) in self.curves.marks for line in row)
+            top = 14 * max(map(len, names)) + (21 if is_marked else 13)
+            for index, (line, name) in enumerate(zip(row, names)):
+                left = round(index * cell)
+                for number, text in enumerate(name):
+                    figure.text(left + 4, text, 12, weight=600, down=18 + 14 * number)
+                area = PlotArea(left + SCALE_WIDTH, top, round(cell - SCALE_WIDTH - GAP), height)
+                self.draw_mark(self.draw_panel(column, line, area, True), line, True)
+            figure.y += top + height + 16
+        self.draw_axis_titles([(column.axis, whole.left, whole.left + whole.width)])
+
+    def draw_headings(self, columns: Sequence[Column], areas: Sequence[PlotArea]) -> None:
+        """Write the title and the unit above each column."""
+        size, depth = 14 if self.is_wide else 12, 0.0
+        for column, area in zip(columns, areas):
+            centre, down, room = area.left + area.width / 2, 6.0, area.width + 20
+            if not self.is_wide:
+                centre -= SCALE_WIDTH / 3
+            for text in wrap_evenly(column.title, int(room / (0.62 * size))):
+                down += size + 2
+                self.figure.text(centre, text, size, weight=700, anchor="middle", down=down)
+            for text in wrap_evenly(column.unit, int(room / 5.4)) if column.unit else ():
+                down += 13
+                self.figure.text(centre, text, 10.5, "faint", anchor="middle", down=down)
+            depth = max(depth, down)
+        self.figure.y += depth + (7 if self.is_wide else 2)
+
+    def draw_axis_titles(self, spans: Sequence[tuple[CurveAxis, float, float]]) -> None:
+        """Write the title of each horizontal axis below the columns that it spans."""
+        titles = [wrap_axis_title(axis, right - left + 30) for axis, left, right in spans]
+        for (_, left, right), title in zip(spans, titles):
+            for number, text in enumerate(title, 1):
+                self.figure.text(
+                    (left + right) / 2, text, 12, anchor="middle", down=14 * number + 2
+                )
+        self.figure.y += 14 * max(map(len, titles)) + 10
+
+    def draw_name(self, line: CurveLine, height: float) -> None:
+        """Write a configuration's name beside its row, or above the row in a narrow figure."""
+        figure = self.figure
+        if not self.is_wide:
+            for number, text in enumerate(wrap(line.name, int(figure.width / 8.2))):
+                figure.y += 15 if number else 19
+                figure.text(4, text, 13, weight=700)
+            return
+        product, settings = self._split_name(line)
+        texts = [(text, 13.0, "ink", 700) for text in wrap(product, 14)]
+        texts += [(text, 11.5, "faint", 400) for text in wrap(settings, 18)]
+        if len(texts) > 4:
+            texts[3:] = [(texts[3][0][:13] + "\N{HORIZONTAL ELLIPSIS}", *texts[3][1:])]
+        for number, (text, size, colour, weight) in enumerate(texts):
+            down = 17 + height / 2 + 15 * (number - len(texts) / 2) + 11
+            figure.text(MARGIN, text, size, colour, weight, down=down)
+
+    def _split_name(self, line: CurveLine) -> tuple[str, str]:
+        """Return the database's name and the rest, or the whole name if it begins otherwise."""
+        axes = (row[0].axis for row in self.curves.panels)
+        trials = (rows[0] for axis in axes for rows in axis.trials.get(line.label, {}).values())
+        title = registered_profile(str(next(trials).get("policy", ""))).title.partition(",")[0]
+        rest = line.name.removeprefix(title)
+        return (title, rest.lstrip(", ")) if title and rest[:1] in ", " else (line.name, "")
+
+    # ---- panels ----------------------------------------------------------------------------------
+    def draw_panel(
+        self, column: Column, line: CurveLine, area: PlotArea, has_labels: bool
+    ) -> PlotFrame:
+        """Draw one configuration's lines of a column, and return their frame."""
+        lanes = [line.label] if any(line.label in own.censored for own in column.panels) else []
+        frame = PlotFrame(self.figure, area, column.axis, column.value_ticks, lanes)
+        frame.draw_axes(10, has_labels)
+        is_alone = len(column.panels) == 1
+        for panel in column.panels:
+            is_anomaly = panel.metric.title in NONE_SEEN
+            is_zero = not any(estimate.mean for estimate in panel.estimates([line.label]))
+            if is_anomaly and is_zero and not is_alone:
+                continue  # The line would hide a side that is unavailable.
+            pen = self.pen(panel.metric)
+            pen = pen._replace(fills=pen.fills and is_alone)
+            frame.draw_line(panel, line.label, f"{line.name}. {panel.metric.title}", pen)
+        if is_alone:
+            self.annotate(frame, column.panels[0], line.label)
+        return frame
+
+    def annotate(self, frame: PlotFrame, panel: Panel, label: str) -> None:
+        """Say if a line has no values or no anomaly, or from which duration on writes were lost."""
+        right, above_zero = frame.area.left + frame.area.width, frame.floor - 6
+        if not panel.has(label):
+            frame.write(right, above_zero, "no values", 10.5, "faint", "end")
+        elif panel.metric.title in NONE_SEEN:
+            points = (*panel.points.get(label, ()), *panel.singles.get(label, ()))
+            harmful = [point.tick for point in points if point.estimate.mean]
+            if not any(estimate.mean for estimate in panel.estimates([label])):
+                frame.write(right, above_zero, "none seen", 10.5, "faint", "end")
+            elif (
+                harmful and panel.metric.title == LOST_WRITES.title and panel.axis.name == DURATION
+            ):
+                first = min(harmful).text
+                text = f"from {first} s" if first[:1].isdigit() else ""
+                self.figure.text(right, text, 11, "said", 700, "end", frame.area.top - 5)
+
+    def draw_mark(self, frame: PlotFrame, line: CurveLine, has_text: bool) -> None:
+        """Draw a dotted line at the setting that explains a curve, and name the setting above it."""
+        mark, axis = self.curves.marks.get((frame.axis.name, line.label)), frame.axis
+        if mark is None:
+            return
+        least = 10 ** axis_range(axis)[0] if axis.is_log else 0
+        is_inside = least < mark.position <= axis.ticks[-1].position
+        left, right = frame.area.left, frame.area.left + frame.area.width
+        x = frame.x(mark.position) if is_inside else left if mark.position <= least else right
+        if is_inside:
+            self.figure.path(f"M{x:g} {frame.top - 2:g}V{frame.bottom:g}", "faint", 1, DOTTED)
+        if has_text:
+            half = text_width(mark.text, 10.5) / 2
+            centre = max(left + half, min(x, right - half))
+            centre = min(centre, self.figure.width - half - 2)
+            frame.write(centre, frame.top - 5, mark.text, 10.5, "faint", "middle")

@@ -1,0 +1,260 @@
+"""Draw the axes, lines and markers of one panel of the curves figure as SVG.
+
+Both layouts of the figure, and the page that compares two results, use `PlotFrame`. The markers have
+the shapes that plotly gives to the same names. Every marker lies at its value. Trials in which the
+timed event never happened have no value, so they are counted in a band above the vertical axis.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Sequence
+from html import escape
+from itertools import groupby
+from typing import NamedTuple
+
+from capray.report.curve_axes import CurveAxis, Tick
+from capray.report.curves import CurvePoint, Panel, axis_fraction, is_log_scale, readable_ticks
+from capray.report.figures.interactive.style import LineStyle, format_estimate_briefly
+from capray.report.figures.static.canvas import Drawing
+from capray.report.plot_series import Row, describe_missing
+
+MARGIN = 12  # pixels around a figure
+LETTER = 0.58  # the average width of a letter in the widest of the fonts, relative to its size
+LANE = 13  # the height in pixels that one line takes in the band of censored trials
+DASH_ARRAYS = {"dash": "7 5", "dot": "2 3", "dashdot": "8 3 2 3", "longdash": "13 5"}
+
+
+def _star(corners: int, inner: float) -> list[tuple[float, float]]:
+    """Return a star around the origin whose inner corners lie at `inner` times its radius."""
+    radii = [1.35, 1.35 * inner] * corners
+    angles = [math.pi * turn / corners for turn in range(2 * corners)]
+    return [(r * math.sin(angle), -r * math.cos(angle)) for r, angle in zip(radii, angles)]
+
+
+_CROSS = [(0.4, 1.2), (0.4, 0.4), (1.2, 0.4), (1.2, -0.4), (0.4, -0.4), (0.4, -1.2)]
+_CROSS += [(-x, -y) for x, y in _CROSS]
+MARKER_CORNERS: dict[str, list[tuple[float, float]]] = {
+    "square": [(-1, -1), (1, -1), (1, 1), (-1, 1)],
+    "diamond": [(0, -1.3), (1.3, 0), (0, 1.3), (-1.3, 0)],
+    "triangle-up": [(0, -1.2), (1.2, 0.8), (-1.2, 0.8)],
+    "triangle-down": [(0, 1.2), (1.2, -0.8), (-1.2, -0.8)],
+    "pentagon": _star(5, 0)[::2],
+    "star": _star(5, 0.45),
+    "hexagram": _star(6, 0.58),
+    "cross": _CROSS,
+    "x": [((x - y) * 0.71, (x + y) * 0.71) for x, y in _CROSS],
+    "bowtie": [(-1, -1), (1, 1), (1, -1), (-1, 1)],
+    "hourglass": [(-1, -1), (1, 1), (-1, 1), (1, -1)],
+}
+
+
+class PlotArea(NamedTuple):
+    """The rectangle inside a panel's axes, in pixels."""
+
+    left: float
+    top: float
+    width: float
+    height: float
+
+
+class Pen(NamedTuple):
+    """How a line is drawn. `radius` is that of its markers, and `fills` shades the area below it."""
+
+    style: LineStyle
+    width: float = 2
+    radius: float = 4
+    opacity: float = 1
+    fills: bool = False
+
+    def stroke(self, path: str) -> str:
+        """Return an SVG path as a line."""
+        look = f'stroke="{self.style.colour}" stroke-width="{self.width:g}" stroke-linejoin="round"'
+        if self.style.dash in DASH_ARRAYS:
+            look += f' stroke-dasharray="{DASH_ARRAYS[self.style.dash]}"'
+        return f'<path d="{path}" fill="none" {look}/>'
+
+    def marker(self, x: float, y: float, is_open: bool = False) -> str:
+        """Return a marker. A marker that the style calls open is larger, to enclose a filled one."""
+        shape, radius = self.style.marker.removesuffix("-open"), self.radius
+        paint = f'fill="{self.style.colour}"'
+        if shape != self.style.marker:
+            is_open, radius = True, 1.5 * radius
+        if is_open:
+            paint = (
+                f'fill="none" stroke="{self.style.colour}" stroke-width="{radius / 8 + 0.6:.2g}"'
+            )
+        if shape not in MARKER_CORNERS:
+            return f'<circle cx="{x:g}" cy="{y:g}" r="{radius * 1.1:.2g}" {paint}/>'
+        corners = (f"{x + radius * a:.1f} {y + radius * b:.1f}" for a, b in MARKER_CORNERS[shape])
+        return f'<path d="M{"L".join(corners)}z" {paint}/>'
+
+    def sample(self, x: float, y: float) -> str:
+        """Return the short line with a marker that stands for the pen in a legend."""
+        return self.group(self.stroke(f"M{x:g} {y:g}h28") + self.marker(x + 14, y))
+
+    def group(self, elements: str, kind: str = "sample") -> str:
+        """Return SVG elements as one group with the pen's opacity."""
+        opacity = f' opacity="{self.opacity:g}"' if self.opacity < 1 else ""
+        return f'<g class="{kind}"{opacity}>{elements}</g>'
+
+
+class PlotFrame:
+    """A plot area with its scales. `area.top` counts from the drawing's `y` at construction.
+
+    `lanes` lists the labels of the lines that have censored trials.
+    """
+
+    def __init__(
+        self,
+        figure: Drawing,
+        area: PlotArea,
+        axis: CurveAxis,
+        value_ticks: Sequence[Tick],
+        lanes: Sequence[str] = (),
+    ) -> None:
+        self.figure, self.area, self.axis = figure, area, axis
+        self.value_ticks, self.lanes = value_ticks, lanes
+        self.top = figure.y + area.top
+        self.bottom = self.top + area.height
+        self.band = LANE * len(lanes) + 2 if lanes else 0
+        self.ceiling = self.top + (self.band + 9 if lanes else 0)  # where the highest tick is
+        self.floor = self.bottom - min(8, area.height / 14)  # A line at 0 stays off the axis.
+
+    def x(self, position: float) -> float:
+        """Return the horizontal pixel of a position on the axis."""
+        return round(self.area.left + self.area.width * axis_fraction(self.axis, position), 1)
+
+    def y(self, value: float) -> float:
+        """Return the vertical pixel of a value in the unit of the axis."""
+        lowest, highest = self.value_ticks[0].position, self.value_ticks[-1].position
+        if is_log_scale(self.value_ticks):  # A confidence interval may reach below the scale.
+            value, lowest, highest = (math.log(max(v, lowest)) for v in (value, lowest, highest))
+        fraction = (value - lowest) / (highest - lowest)
+        return round(self.floor - fraction * (self.floor - self.ceiling), 1)
+
+    def write(
+        self, x: float, y: float, text: str, size: float, colour: str, anchor: str = "start"
+    ) -> None:
+        """Write a text whose baseline is at the pixel `y` of the whole drawing."""
+        down = round(y - self.figure.y, 1)
+        self.figure.text(round(x, 1), text, size, colour, anchor=anchor, down=down)
+
+    def draw_axes(self, size: float = 11, has_labels: bool = True) -> None:
+        """Draw the grid and both scales. `has_labels` writes the ticks of the horizontal axis."""
+        left, _, width, _ = self.area
+        if self.lanes:
+            place = f'x="{left:g}" y="{self.top:g}" width="{width:g}" height="{self.band:g}"'
+            fill = self.figure.colours["rule"]
+            self.figure.parts.append(f'<rect {place} fill="{fill}" opacity=".4"/>')
+            self.write(left - 4, self.top + self.band / 2 + 4, "never", size, "faint", "end")
+        grid = "".join(f"M{left:g} {self.y(t.position):g}h{width:g}" for t in self.value_ticks)
+        self.figure.path(grid, "rule", 0.6)
+        for tick in self.value_ticks:
+            self.write(
+                left - 4, self.y(tick.position) + 0.35 * size, tick.text, size, "faint", "end"
+            )
+        ticks = readable_ticks(self.axis, width)
+        marks = "".join(f"M{self.x(tick.position):g} {self.bottom:g}v3" for tick in ticks)
+        self.figure.path(f"M{left:g} {self.bottom:g}h{width:g}{marks}", "faint", 0.8)
+        for tick in ticks if has_labels else ():
+            y = self.bottom + size + 4
+            self.write(self.x(tick.position), y, tick.text, size, "faint", "middle")
+
+    def draw_line(self, panel: Panel, label: str, name: str, pen: Pen) -> None:
+        """Draw the means of one line with their intervals, and its trials that are in no mean."""
+        if not panel.has(label):
+            return
+        points = panel.points.get(label, ())
+        parts = [self._connect(panel, label, pen)]
+        for point in points:
+            x, y = self._place(panel, point)
+            _, low, high, trials = point.estimate
+            if low is not None and high is not None and low < high:
+                top, base = (self.y(end / panel.metric.divisor) for end in (high, low))
+                bar = f"M{x - 2:g} {top:g}h4m-2 0V{base:g}m-2 0h4"
+                parts.append(f'<path d="{bar}" fill="none" stroke="{pen.style.colour}"/>')
+            if not panel.real_points:
+                parts.append(pen.marker(x, y))
+            if trials < len(point.trials):
+                self.write(x, y - 7, f"{trials} of {len(point.trials)}", 9, "faint", "middle")
+        small, large = pen._replace(radius=max(1.8, 0.7 * pen.radius)), pen._replace(radius=4)
+        parts += [small.marker(*self._place(panel, p), True) for p in panel.singles.get(label, ())]
+        parts += [large.marker(*self._place(panel, p)) for p in panel.real_points.get(label, ())]
+        self.figure.parts.append(pen.group("".join(parts), "curve"))
+        self._draw_censored(panel, label, name, pen)
+        for point in points if self.figure.in_page else ():
+            value = format_estimate_briefly(point.estimate, panel.metric.how)
+            self._add_tooltip(*self._place(panel, point), panel, point.trials, f"{name}: {value}")
+
+    def _place(self, panel: Panel, point: CurvePoint) -> tuple[float, float]:
+        return self.x(point.tick.position), self.y(point.estimate.mean / panel.metric.divisor)
+
+    def _connect(self, panel: Panel, label: str, pen: Pen) -> str:
+        """Return the line through the means, which is interrupted at every tick without a mean."""
+        places = {point.tick: self._place(panel, point) for point in panel.points.get(label, ())}
+        drawn = ""
+        for has_mean, ticks in groupby(sorted(self.axis.trials[label]), places.__contains__):
+            if has_mean:
+                run = [places[tick] for tick in ticks]
+                path = "M" + "L".join(f"{x:g} {y:g}" for x, y in run)
+                if pen.fills:
+                    outline = f"{path}V{self.y(0):g}H{run[0][0]:g}z"
+                    drawn += f'<path d="{outline}" fill="{pen.style.colour}" opacity=".22"/>'
+                drawn += pen.stroke(path)
+        return drawn
+
+    def _draw_censored(self, panel: Panel, label: str, name: str, pen: Pen) -> None:
+        """Put a marker into the line's lane at each tick with censored trials, and count them."""
+        for tick, count, trials in panel.censored.get(label, ()):
+            x, y = self.x(tick.position), self.top + 1 + LANE * (self.lanes.index(label) + 0.5)
+            self.figure.parts.append(pen._replace(radius=3.2).marker(x, y, True))
+            if len(trials) > 1:
+                is_last = x + 30 > self.area.left + self.area.width
+                place, anchor = (x - 6, "end") if is_last else (x + 6, "start")
+                self.write(place, y + 3.2, f"{count}/{len(trials)}", 9, "ink", anchor)
+            if self.figure.in_page:
+                self._add_tooltip(x, y, panel, trials, name)
+
+    def _add_tooltip(
+        self, x: float, y: float, panel: Panel, trials: Sequence[Row], text: str
+    ) -> None:
+        """Add an invisible circle that describes a point, and that lists its trials on a click."""
+        pick = {column: str(trials[0][column]) for column in ("label", "nodes", "duration")}
+        place = f"{pick['nodes']} nodes, {pick['duration']} partition"
+        lines = filter(None, (text, place, describe_missing(trials, panel.metric.column)))
+        self.figure.parts.append(
+            f'<circle cx="{x:g}" cy="{y:g}" r="5" fill="transparent" '
+            f'data-rows="{escape(json.dumps({"pick": pick}))}">'
+            f"<title>{escape(chr(10).join(lines))}</title></circle>"
+        )
+
+
+def draw_legend(figure: Drawing, entries: Sequence[tuple[str, Pen]]) -> None:
+    """Draw a sample and a name for each line, in as many rows as needed, and move `y` below them."""
+    x = math.inf
+    for name, pen in entries:
+        width = 34 + text_width(name, 12)
+        if x + width > figure.width:
+            x, figure.y = MARGIN, figure.y + 18
+        figure.parts.append(pen.sample(x, figure.y - 4))
+        figure.text(x + 33, name, 12)
+        x = round(x + width + 10)
+    figure.y += 6
+
+
+def text_width(text: str, size: float) -> float:
+    """Estimate the width of a text in pixels, in the widest of the fonts."""
+    return size * (0.55 * len(text) + 0.17 * sum(letter.isupper() for letter in text))
+
+
+def wrap_axis_title(axis: CurveAxis, width: float) -> list[str]:
+    """Return the full title of a horizontal axis, in several lines if one line is too wide."""
+    lines: list[str] = []
+    for part in axis.full_title.split(", "):
+        if lines and text_width(f"{lines[-1]}, {part}", 12) <= width:
+            lines[-1] += f", {part}"
+        else:
+            lines.append(part)
+    return lines

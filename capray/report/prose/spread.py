@@ -1,0 +1,71 @@
+"""Say what the means of a sweep's summary hide: their range, distinct outcomes and missing trials.
+
+The terminal, the report and the README put these sentences below their tables.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import pairwise
+
+from capray.report.summary_by_database import DatabaseSummary
+from capray.theme import format_count, percent
+
+# Two groups of trials are distinct if the gap between them is wider than either group, and at least
+# `LEAST_GAP`. Fewer than `ENOUGH_TRIALS` trials often have such a gap by chance, so they need more.
+LEAST_GAP, LEAST_GAP_OF_FEW, ENOUGH_TRIALS = 0.05, 0.25, 6
+SIDE_NAMES = ("the minority", "the majority")
+
+
+def format_range(values: Sequence[float], show: Callable[[float], str], dash: str = "-") -> str:
+    """Return the lowest and the highest value with their unit once, or "" if both look the same.
+
+    >>> format_range([0.65, 0.82, 0.8], percent), format_range([0.5, 0.501], percent)
+    ('65-82%', '')
+    """
+    if not values or (low := show(min(values))) == (high := show(max(values))):
+        return ""
+    unit = high.lstrip("<>0123456789.,")
+    return f"{low.removesuffix(unit)}{dash}{high}"
+
+
+def split_outcomes(shares: Sequence[float]) -> tuple[list[float], list[float]] | None:
+    """Return the lower and the upper group of fractions, or None if they form a single group.
+
+    >>> split_outcomes([0.81, 0.66, 0.82, 0.8, 0.65, 0.79])
+    ([0.65, 0.66], [0.79, 0.8, 0.81, 0.82])
+    """
+    if len(shares) < 3:
+        return None
+    ordered = sorted(shares)
+    gap, index = max((b - a, i) for i, (a, b) in enumerate(pairwise(ordered), 1))
+    lower, upper = ordered[:index], ordered[index:]
+    least = LEAST_GAP if len(shares) >= ENOUGH_TRIALS else LEAST_GAP_OF_FEW
+    is_distinct = gap >= least and all(gap > group[-1] - group[0] for group in (lower, upper))
+    return (lower, upper) if is_distinct else None
+
+
+def describe_hidden_results(stores: Sequence[DatabaseSummary]) -> Iterator[str]:
+    """Yield a sentence for each configuration with distinct outcomes, and for each incomplete mean."""
+    for store in stores:
+        if outcomes := list(_describe_outcomes(store)):
+            yield f"{store.name} had distinct outcomes. {' '.join(outcomes)}"
+        for metric, note in store.missing:
+            yield f"{store.name}, {metric}: {note}."
+
+
+def _describe_outcomes(store: DatabaseSummary) -> Iterator[str]:
+    is_split = len(store.sides) == 2 and store.sides[0].machines < store.sides[1].machines
+    for index, side in enumerate(store.sides):
+        if groups := split_outcomes(side.values):
+            usual, rare = sorted(groups, key=len, reverse=True)
+            often, seldom = (
+                format_range(own, percent, " to ") or percent(own[0]) for own in (usual, rare)
+            )
+            name = SIDE_NAMES[index] if is_split else f"the {side.machines}-node side"
+            where = f" in {name}" if len(store.sides) > 1 else ""
+            count = format_count(len(usual), "trial")
+            yield f"Availability{where} was {often} in {count} and {seldom} in {len(rare)}."
+    lossy = sum(map(bool, store.lost_counts))
+    if 0 < lossy < len(store.lost_counts):
+        yield f"Writes were lost in {lossy} of {len(store.lost_counts)} trials."
