@@ -6,11 +6,13 @@ Each function returns a description of the violation, or "" if the property hold
 from __future__ import annotations
 
 from capray.checkers.transactions import isolation
+from capray.checkers.verdict import describe_unknown
 from capray.errors import show_us
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
 from capray.measures.inputs.transaction_ledger import transaction_attempts
 from capray.measures.measure import measure
 from capray.record.record import Record
+from capray.searching.finished_trial import Undecided
 
 # The checker's name for each PostgreSQL level whose name differs (PostgreSQL 15 manual, 13.2).
 ISOLATIONS = {"repeatable-read": "snapshot-isolation"}
@@ -58,6 +60,9 @@ def check_isolation_level(record: Record, level: str) -> str:
     if not attempts:
         return ""
     analysis = isolation(attempts, guess=False)
-    if analysis.verdict(ISOLATIONS.get(level, level)).status != "invalid":
+    verdict = analysis.verdict(ISOLATIONS.get(level, level))
+    if verdict.status == "unknown":
+        return Undecided(describe_unknown(verdict))
+    if verdict.status == "valid":
         return ""
     return f"transactions are not {level}: {', '.join(analysis.anomalies)}"
