@@ -12,6 +12,7 @@ from functools import lru_cache
 from capray.clients.base import Library
 from capray.errors import invalid_value
 from capray.policies.profiles import all_profiles, declared_profile, registered_profile
+from capray.replica import Replica
 from capray.replica.profile import DatabaseProfile
 from capray.replica.user_modules import import_user_module
 
@@ -24,9 +25,9 @@ SHARED_LIBRARIES = {
 }
 
 
-def default_library(policy: str) -> str:
+def default_library(policy: str, policy_class: type[Replica] | None = None) -> str:
     """Return the name of the client library that a policy's remote clients use by default."""
-    profile = declared_profile(policy)
+    profile = declared_profile(policy, policy_class)
     for library in _libraries_of(profile).values():
         # A package's library may have the name of another library, or may not be registered.
         return library.name if library.__module__.startswith("capray.") else _place_of(library)

@@ -15,7 +15,6 @@ from capray.replica.profile import DatabaseProfile
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial
 
-SETTLED_US = 30_000_000  # After this quiet period, eventual properties are expected to hold.
 STRICTEST = Claim("linearizable", "what nobody says otherwise")
 # These claims hold only if some mechanism delivers the writes that a replica has missed.
 MENDED = ("eventual", "converges", "fresh-in-the-end")

@@ -34,17 +34,19 @@ def profile_of(policy: type[Replica] | str) -> DatabaseProfile:
     return _built_in_profile(policy.name) if policy.name in POLICIES else NO_PROFILE
 
 
-def declared_profile(policy: str) -> DatabaseProfile:
+def declared_profile(policy: str, policy_class: type[Replica] | None = None) -> DatabaseProfile:
     """Return the profile of a built-in name, or the profile that the policy's class names itself.
 
     Only this profile chooses the client library and the real servers. A subclass of a built-in policy
     has none until it sets `database_profile`, because its remote clients have always used the load
     balancer, and its stored results must stay reproducible.
+
+    Pass `policy_class` if it is at hand, because a Ray worker cannot load a notebook's class by name.
     """
     if policy in POLICIES:
         return _built_in_profile(policy)
     try:
-        place = _class_of(policy).database_profile
+        place = (policy_class or _class_of(policy)).database_profile
     except InputError:  # The scenario reports an unknown policy.
         return NO_PROFILE
     return _load_profile(place) if place else NO_PROFILE

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from capray.clients import default_library
 from capray.policies.profiles import built_in_parent
 from capray.replica import Replica
-from capray.scenario.transaction_clients import resolve_client_groups
+from capray.scenario.transaction_clients import with_transaction_libraries
 
 if TYPE_CHECKING:
     from capray.scenario.scenario import Scenario
@@ -20,12 +20,12 @@ if TYPE_CHECKING:
 
 def describe_uninherited_client(scenario: Scenario) -> Iterator[str]:
     """Yield a note if remote clients use another library than those of the policy's parent."""
-    if all(group.library for group in resolve_client_groups(scenario)):
+    if all(group.library for group in with_transaction_libraries(scenario)):
         return
     policy = scenario.policy_class
     if policy.database_profile or not (parent := built_in_parent(policy)):
         return
-    used, usual = default_library(scenario.policy), default_library(parent)
+    used, usual = default_library(scenario.policy, policy), default_library(parent)
     if used != usual:
         is_own_class = not policy.__module__.startswith("capray.")
         remedy = _how_to_inherit(parent) if is_own_class else f'give them library = "{usual}"'

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, get_args
 
 from msgspec.structs import replace
 
+from capray.clients import default_library
 from capray.clients.transactions.programs import PROGRAM_OF_WORK, why_unused
 from capray.clients.transactions.settings import ApplicationSettings
 from capray.errors import Check, describe_failed_checks, invalid_value
@@ -61,6 +62,16 @@ def apply_setting_overrides(raw: Mapping[str, Any], given: Mapping[str, Any]) ->
 
 
 def resolve_client_groups(scenario: Scenario) -> tuple[ClientGroup, ...]:
+    """Return the client groups, each with the name of the library that it uses."""
+    return tuple(
+        replace(
+            group, library=group.library or default_library(scenario.policy, scenario.policy_class)
+        )
+        for group in with_transaction_libraries(scenario)
+    )
+
+
+def with_transaction_libraries(scenario: Scenario) -> tuple[ClientGroup, ...]:
     """Return the client groups, switched to transaction libraries if there are transactions.
 
     A group whose library is not in WITH_TRANSACTIONS stays unchanged. A group's own settings

@@ -81,6 +81,7 @@ from capray.studies.framework.drawing import make_panels, make_scatter
 from capray.studies.framework.measured_vs_published import (
     Answer,
     describe_agreement,
+    describe_missing_values,
     group_by,
     intervals_overlap,
 )
@@ -479,6 +480,7 @@ def answer_of(
         high=high,
         within=published and is_within_tolerance(measure, middle, published),
         place=f"{system} {variant}, cut {cut}",
+        left_out=describe_missing_values(len(values), len(rows) - len(values)),
         about={
             "published_low": published and published.least,
             "published_high": published and published.most,

@@ -23,6 +23,8 @@ from types import ModuleType
 from typing import NamedTuple
 
 from capray.engines.pickle_by_value import is_user_module
+from capray.policies.profiles import profile_of
+from capray.replica import Replica
 from capray.replica.user_modules import KEPT_MAIN, MAIN
 
 
@@ -50,6 +52,18 @@ def sources_from(module: ModuleType) -> dict[str, str]:
             package = name if path.name == "__init__.py" else name.rpartition(".")[0]
             waiting += _imported(sources[key], package)
     return dict(sorted(sources.items()))
+
+
+def sources_of_profile(policy: type[Replica]) -> dict[str, str]:
+    """Return the files of a policy's own profile and client library, which decide results too.
+
+    The policy names its profile in a string, so following its imports does not find these files.
+    """
+    profile = profile_of(policy)
+    modules = (sys.modules[type(profile).__module__], profile.part("client"))
+    return {
+        path: text for module in modules if module for path, text in sources_from(module).items()
+    }
 
 
 def _read(path: Path) -> str:

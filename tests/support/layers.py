@@ -22,7 +22,7 @@ MAY_IMPORT = {
     "measures": "errors record checkers",
     "guarantees": "plain_tables record replica policies scenario simulation checkers measures",
     "real": "errors atomic_write record replica policies scenario simulation engines measures",
-    "sweep": "errors text_files atomic_write record replica scenario simulation engines measures real",
+    "sweep": "errors text_files atomic_write record replica policies scenario simulation engines measures real",
     "report": "errors text_files atomic_write theme record replica policies checkers measures sweep",
     "studies": "errors plain_tables text_files atomic_write theme record replica policies scenario simulation engines checkers measures guarantees sweep report",
     "benchmarks": "errors atomic_write record replica scenario simulation engines checkers sweep report studies",

@@ -6,12 +6,12 @@ from typing import Any
 
 from capray.guarantees.database_guarantees import (
     MENDED,
-    SETTLED_US,
     DatabaseGuarantees,
     PromiseEntry,
 )
 from capray.guarantees.documented import Claim, LadderConfig
 from capray.guarantees.trial_levels import LEVELS
+from capray.measures.inputs.final_reads import SETTLED_US
 from capray.policies.cassandra.settings import SERIAL_LEVELS
 from capray.policies.common.ring import block_for
 from capray.scenario.scenario import Scenario

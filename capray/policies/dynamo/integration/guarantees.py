@@ -6,11 +6,11 @@ from typing import Any
 
 from capray.guarantees.database_guarantees import (
     MENDED,
-    SETTLED_US,
     DatabaseGuarantees,
     PromiseEntry,
 )
 from capray.guarantees.documented import Claim, LadderConfig
+from capray.measures.inputs.final_reads import SETTLED_US
 
 SOURCES = {
     "DYNAMO": (

@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from typing import Any
 
 from capray.guarantees.database_guarantees import (
-    SETTLED_US,
     STRICTEST,
     DatabaseGuarantees,
     PromiseEntry,
     may_lose_writes,
 )
 from capray.guarantees.documented import Claim, LadderConfig
+from capray.measures.inputs.final_reads import SETTLED_US
 from capray.policies.mysql.group import GroupMember
 from capray.simulation.trial import Trial
 

@@ -1,0 +1,3 @@
+from capray.configs.format import ConfigFormat
+
+FORMAT = ConfigFormat(names="tinykv", harmless="bind")

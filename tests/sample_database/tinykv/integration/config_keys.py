@@ -1,0 +1,1 @@
+FILES = {"tinykv.conf": {"reads": "reads = {}", "max_lag": "max-lag-ms = {ms}"}}

@@ -1,0 +1,20 @@
+from typing import ClassVar
+
+from capray.replica.partition_facts import always
+from capray.replica.profile import DatabaseProfile, PartitionTimeout
+from capray.replica.setting_safety import safest_last
+
+
+class Profile(DatabaseProfile):
+    name = "tinykv"
+    title = "TinyKV"
+    leader = "primary"
+    explanations = ((always, "a write needs the primary"),)
+    safety: ClassVar = {"reads": safest_last("local", "primary")}
+
+    def describe_settings(self, settings, nodes):
+        return "with local reads" if settings.get("reads") == "local" else ""
+
+    def partition_timeout(self, settings):
+        is_local = settings.reads == "local"
+        return PartitionTimeout("max-lag", settings.max_lag_us) if is_local else None
