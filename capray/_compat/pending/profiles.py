@@ -1,6 +1,7 @@
 """The old names of what has moved into the folders of the databases."""
 
 MOVED = {
+    "capray.scenario.policy_presets": "capray.studies.policy_presets",
     "capray._compat.legacy_claim_tables": "capray._compat.database_tables.claims",
     "capray.policies.kafka.metadata_log": "capray.policies.kafka.metadata",
     "capray.real.databases.postgres": "capray.policies.rdbms.integration.real_server",
@@ -25,7 +26,6 @@ GIVEN_AWAY = {
     "capray.play.prose.transaction_outcomes": _PROFILE_TABLES,
     "capray.report.configuration_styles": _PROFILE_TABLES,
     "capray.report.prose.policy_explanations": ("capray.replica.partition_facts", *_PROFILE_TABLES),
-    "capray.scenario.policy_presets": ("capray.studies.policy_presets",),
     "capray.scenario.unused_settings": (
         "capray.scenario.setting_rules",
         "capray._compat.database_tables.setting_rules",
