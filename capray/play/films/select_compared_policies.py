@@ -18,7 +18,7 @@ from capray.errors import invalid_value, show_us
 from capray.play.films.side_by_side_state import Stage, Store
 from capray.play.site.incidents import incidents
 from capray.policies import load
-from capray.policies.profiles import profile_of
+from capray.policies.profiles import registered_profile
 from capray.scenario.parse_settings import fields_of
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.stories.story import apply_variant, story_from_dict, variants_of
@@ -189,7 +189,7 @@ def _build_store(name: str, plain: dict[str, Any]) -> Store:
         title=policy_name(name, story.nodes, plain=True),
         about=settings,
         story=story,
-        decides=profile_of(name).conflict_winner,
+        decides=registered_profile(plain.get("policy", "zookeeper")).conflict_winner,
     )
 
 
