@@ -70,7 +70,9 @@ class Server:
         self.master = NOBODY if owner.node == settings.primary else settings.primary
         self.lineage: Lineage = ((1, 1),)
         self.base = 0  # the offset before the log's first entry
-        self.at_base: list[Entry] = []  # the latest write of each key at offset `base`
+        # The writes up to offset `base` that this server has applied. A real server forgets the
+        # overwritten writes, but the trial's record must learn when their history is abandoned.
+        self.at_base: list[Entry] = []
         self.log: list[Entry] = []
         self.rows: dict[str, Entry] = {}
         self.link = ONLINE  # the state of this replica's link to its primary
@@ -137,8 +139,9 @@ class Server:
                 self._append(entry)
             if what == "rdb":
                 self.base, self.log = held[1], []
-                self.at_base = [Entry(*fields) for fields in held[2]]
-                self.rows = {row.key: row for row in self.at_base}
+                rows = [Entry(*fields) for fields in held[2]]
+                self.rows = {row.key: row for row in rows}
+                self.at_base = [Entry(*fields) for fields in held[3]]
         # Tell the trial's record that the server now holds only the writes that are announced
         # below.
         self.owner.applied("", None, (0,))
@@ -385,8 +388,9 @@ class Server:
         self._discard(keep)
         self._detach_all()
         before = {key: row for key, row in self.rows.items() if row.offset <= keep}
+        shared = [entry for entry in self._applied_writes() if entry.offset <= keep]
+        self.at_base = list({entry.order: entry for entry in shared + message.rows}.values())
         self.lineage, self.base, self.log = message.lineage, message.offset, []
-        self.at_base = message.rows
         self.rows = {row.key: row for row in message.rows}
         self.knows_nothing = False
         for key, row in self.rows.items():
@@ -401,10 +405,13 @@ class Server:
         """Record the writes after offset `keep` as discarded, because the primary does not have
         them.
         """
-        held = [*self.at_base, *(entry for entry in self.log if entry.key)]
-        dropped = {entry.order: entry for entry in held if entry.offset > keep}
+        dropped = {entry.order: entry for entry in self._applied_writes() if entry.offset > keep}
         for order, entry in sorted(dropped.items()):
             self.owner.discarded(entry.key, written_value(entry.value), order)
+
+    def _applied_writes(self) -> list[Entry]:
+        """Return the writes that led to this server's data, including the overwritten writes."""
+        return [*self.at_base, *(entry for entry in self.log if entry.key)]
 
     def _online(self) -> None:
         self.link = ONLINE
@@ -477,6 +484,7 @@ class Server:
         The snapshot stands for a BGSAVE, a rewritten append-only file, or the RDB file of a full
         resynchronization (with repl-diskless-load disabled).
         """
-        self.owner.persist(("rdb", self.lineage, self.offset, list(self.rows.values())))
+        rows = list(self.rows.values())
+        self.owner.persist(("rdb", self.lineage, self.offset, rows, self._applied_writes()))
         self.dirty = 0
         self.saved_at = self.owner.now

@@ -6,9 +6,11 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from support.redis_cluster import S, became, cluster, leaders, lines
 
 from capray.measures.inputs.replica_values import replica_values_at
+from capray.measures.measure import measure
 from capray.policies.common.sql_driver import Result
 from capray.policies.redis.failover import NONE, RECONF, UPDATE_CONFIG, WAIT_PROMOTION
 from capray.policies.redis.messages import (
@@ -274,3 +276,21 @@ def test_what_came_with_a_snapshot_is_told_of_as_dropped_too() -> None:
     story = story_from_dict({"policy": "redis", "nodes": 2, "quiet": "30s", "steps": steps})
     record = simulate(story.scenario(), 0)
     assert replica_values_at(record, "x", record.end) == {0: [], 1: []}
+
+
+@pytest.mark.parametrize("restart", ["", "20s crash B for 1s"])
+def test_a_second_full_resynchronization_discards_the_overwritten_values_too(restart):
+    steps = f"""
+        1s write x = 1 at A
+        2s write x = 2 at A
+        3s cut A-B for 10s
+        5s write y = 3 at A
+        {restart}
+        30s crash A for 1s
+        90s read x at B
+    """
+    settings = {"repl_backlog_size": 0, "repl_timeout": "6s", "repl_ping_replica_period": "1s"}
+    story = story_from_dict({"policy": "redis", "nodes": 3, "settings": settings, "steps": steps})
+    record = simulate(story.scenario(), 0)
+    assert replica_values_at(record, "x", record.end) == {0: [], 1: [], 2: []}
+    assert measure(record)["divergence_final"] == 0
