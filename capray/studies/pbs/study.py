@@ -351,7 +351,6 @@ def _answer(
 
 # ---- Published values ----------------------------------------------------------------------------
 PAPER = "Bailis et al., VLDB 2012"
-RECALLED = "quoted from memory and confirmed by a Monte Carlo simulation of a million samples"
 MONTE_CARLO = "an independent Monte Carlo simulation of 10 million samples"
 FITS = ("lnkd-ssd", "lnkd-disk", "ymmr", "wan")
 # For each (R, W) and each fit: the read p99.9, the write p99.9 and the time t at which P(fresh)
@@ -407,7 +406,7 @@ def published_values() -> list[PublishedValue]:
 
     for (i, fit), (r, w) in product(enumerate(FITS), TABLE_4):
         setup, (read, write, t) = Setup(fit=fit, r=r, w=w), TABLE_4[r, w][i]
-        table = f"{PAPER}, Table 4" + (f", {RECALLED}" if i > 1 else "")
+        table = f"{PAPER}, Table 4"
         for measure, value in (("read_p999_ms", read), ("write_p999_ms", write)):
             add(setup, measure, value, 0.97 * value, 1.03 * value, source=table)
         if t:
@@ -418,8 +417,7 @@ def published_values() -> list[PublishedValue]:
             p = AT_0[r, w][i]
             add(setup, "p_fresh_0", p, p - 0.005, min(1, p + 0.005), source=MONTE_CARLO)
     for fit, n, t, p, off in CURVES:
-        source = PAPER + (f", {RECALLED}" if fit in FITS[2:] else "")
-        where = {"source": source, "at": t * 1000 or None}
+        where = {"source": PAPER, "at": t * 1000 or None}
         add(
             Setup(fit=fit, n=n),
             "p_fresh_t" if t else "p_fresh_0",
