@@ -20,7 +20,7 @@ import msgspec
 import pytest
 from support.doc_pages import PAGES, ROOT, rows
 from support.docs_measured import MEASURED, seal
-from support.docs_outputs import incidents, output
+from support.docs_outputs import incidents, mysql_modes, output
 from support.docs_reference import reference_pages
 from support.layers import MAY_IMPORT, PACKAGE
 
@@ -264,6 +264,7 @@ def pictures() -> dict[str, str]:
 
 
 MARKS = {
+    "MySQL's modes": partial(mysql_modes, DOCS / "mysql.md"),
     **{heading: partial(measures, heading) for heading in DEFINED},
     "the table of measured servers": servers,
     "add or remove first": order_of_members,

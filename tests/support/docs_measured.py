@@ -23,7 +23,7 @@ from capray.studies.kafka_cuts import real_data as kafka
 from capray.studies.mongodb import real_data as mongodb
 from capray.studies.mongodb.study import tabulate_concerns
 from capray.studies.mysql import real_data as mysql
-from capray.studies.mysql.study import tabulate_comparison, tabulate_modes
+from capray.studies.mysql.study import tabulate_comparison
 from capray.studies.postgres_failover import real_data as patroni
 from capray.studies.real_servers_data import measured_servers
 from capray.studies.transactions import real_data as transactions
@@ -41,7 +41,7 @@ EXPERIMENTS = {
     "patroni": ("postgres_failover --real alone --seeds 16", [one.ranges for one in patroni.REAL]),
     "kafka": ("kafka_cuts", [one.ranges for one in kafka.REAL]),
     "mongodb": ("mongodb", mongodb.REAL),
-    "mysql-replicas": ("mysql --only modes replicas", mysql.REAL),
+    "mysql-replicas": ("mysql --only replicas", mysql.REAL),
     "mysql-group": ("mysql --only group", mysql.REAL),
     "mysql-innodb": ("mysql --only innodb", mysql.REAL),
     "transactions": ("transactions", transactions.MEDIANS),
@@ -259,11 +259,6 @@ def mongodb_settings() -> str:
     return rows(*tabulate_concerns(Results(results("mongodb")).rows()))
 
 
-def mysql_modes() -> str:
-    """Return the table of what each mode of MySQL loses and how long it is down."""
-    return rows(*tabulate_modes(answers("mysql-replicas")))
-
-
 def beside_mysql(name: str) -> str:
     """Return how many medians of real MySQL servers agree, and a table of the other medians."""
     compared = [one for one in answers(name) if one.within is not None]
@@ -390,7 +385,6 @@ class Measured(NamedTuple):
 MEASURED = {
     "what a failover costs": Measured("failover", failover),
     "MongoDB's settings": Measured("mongodb", mongodb_settings),
-    "MySQL's modes": Measured("mysql-replicas", mysql_modes),
     "beside InnoDB": Measured("mysql-innodb", partial(beside_mysql, "mysql-innodb")),
     "beside MySQL's replicas": Measured("mysql-replicas", partial(beside_mysql, "mysql-replicas")),
     "beside Group Replication": Measured("mysql-group", partial(beside_mysql, "mysql-group")),

@@ -257,7 +257,6 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.studies.postgres_failover.study": {
         "back": "rejoin_time_s",
         "differences": "mismatch_section",
-        "lost": "count_lost_writes",
     },
     "capray.studies.raft_elections": {
         "answer_rows": "answers",

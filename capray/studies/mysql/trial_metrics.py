@@ -10,7 +10,10 @@ from bisect import bisect_right
 from collections.abc import Iterable, Sequence
 from itertools import accumulate, pairwise
 
-from capray.measures.inputs.transaction_ledger import has_written, primary_at, transaction_attempts
+from capray.measures.consistency.lost_writes import lost_operations
+from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.transaction_ledger import has_written, transaction_attempts
+from capray.measures.inputs.trial_data import TrialData
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
 from capray.studies.mysql.real_data import FAULT_AT_S
@@ -50,14 +53,18 @@ def measure_replication(record: Record) -> Row:
     history, versions, fault = record.history, record.versions or [], record.faults[0]
     healed_us = fault.until or record.end
     writes = [op for op in history if op.f == "write"]
-    acknowledged = sorted((op.complete or 0, op.value) for op in writes if op.type == "ok")
+    acknowledged = sorted(op.complete or 0 for op in writes if op.type == "ok")
     load_ends_us = max(op.invoke for op in writes)
-    times = [*(at for at, _ in acknowledged), load_ends_us]
+    times = [*acknowledged, load_ends_us]
     late = {op.value for op in writes if op.invoke >= FAULT_AT_US}
-    final = primary_at(record, record.end)
-    kept = {version.value for version in versions if version.node == final}
+    trial = TrialData(history, FaultTimeline(record.faults, record.nodes), record=record)
+    kept = {
+        value
+        for key, holdings in (trial.keys or {}).items()
+        for value, write in holdings.number.items()
+        if write in trial.kept[key]
+    }
     seen = {op.result for op in history if op.f == "read" and (op.complete or 0) < healed_us}
-    lost = [value for at, value in acknowledged if at < healed_us and value not in kept]
     at_source = {
         version.value for version in versions if version.node == 0 and version.at <= ERRANT_AT_US
     }
@@ -77,7 +84,7 @@ def measure_replication(record: Record) -> Row:
             version.at for version in versions if version.node == 2 and version.value in late
         ),
         "stalest_s": stalest_read_s(history),
-        "lost": len(lost),
+        "lost": len(lost_operations(trial)),
         "read_then_lost": len(seen - kept - {None}),
         "errant": len(at_source - kept - {None}),
         "expelled_s": _first_s(event.at for event in record.members or ()),

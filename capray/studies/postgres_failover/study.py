@@ -25,6 +25,9 @@ from typing import Any
 import plotly.graph_objects as go
 
 from capray.errors import duration_us
+from capray.measures.consistency.lost_writes import lost_operations
+from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.trial_data import TrialData
 from capray.record.record import Record
 from capray.report.figures.interactive.style import apply_common_layout, assign_line_styles
 from capray.scenario.scenario import Scenario
@@ -167,6 +170,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
         times = [at for at, client, _ in answered if client == group]
         return max(b - a for a, b in pairwise([*times, scenario.load_us]) if b > began) / SECOND
 
+    timeline = FaultTimeline(record.faults, record.nodes)
     roles = record.roles or []
     now = {node: role for _, node, role in roles}
     led = [(at, node) for at, node, role in roles if role == "leader"]
@@ -180,27 +184,12 @@ def row_of(scenario: Scenario, record: Record) -> Row:
         "gap_majority": gap("majority"),
         "gap_old_side": gap("old side"),
         "gap_patient": gap("patient"),
-        "lost": count_lost_writes(record, leads[-1]),
+        "lost": len(lost_operations(TrialData(record.history, timeline, record=record))),
         "back": rejoin_time_s(record, ended),
         "returned": len({node for _, node in new}) > 1 and leads[-1] == 0,
         "messages": record.counters["messages"],
         "operations": len(record.history),
     }
-
-
-def count_lost_writes(record: Record, primary: int) -> int:
-    """Count the acknowledged writes that the server `primary` lacks at the end of the trial.
-
-    The standard metric `lost_writes` differs, because it counts a write as kept while an unfenced
-    old primary still serves it.
-    """
-    kept: set[Any] = set()
-    for version in record.versions or ():
-        if version.node == primary:
-            (kept.discard if version.kind == "discard" else kept.add)(version.value)
-    return sum(
-        op.type == "ok" and op.f == "write" and op.value not in kept for op in record.history
-    )
 
 
 def rejoin_time_s(record: Record, ended: int) -> float | None:
