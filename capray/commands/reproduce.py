@@ -11,6 +11,7 @@ import json
 import shlex
 import sys
 import tempfile
+import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from heapq import merge
@@ -21,11 +22,12 @@ from typing import Any
 from capray.commands.terminal.stdout import print_table
 from capray.engines.engine import EngineConfig
 from capray.errors import InputError, invalid_value
+from capray.measures.corrections import describe_corrections
 from capray.measures.measure import downgrade_row
 from capray.real.stored_records import is_real
 from capray.sweep.grid import sweep_of
 from capray.sweep.import_runs import remeasure_runs
-from capray.sweep.provenance import build_provenance, changed_sources, code_digest
+from capray.sweep.provenance import METRICS_REVISION, build_provenance, changed_sources, code_digest
 from capray.sweep.results import SOURCES, LazyRows, Results, Row, digest, sort_rows_by_key
 from capray.sweep.run import run_sweep
 
@@ -58,6 +60,8 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
         differences = list(row_differences(there, rows))
         now, trials = digest(rows), len(rows)
     equal = now == manifest["digest"] and not differences
+    columns = (difference["column"] for difference in differences)
+    corrections = describe_corrections(manifest.get(METRICS_REVISION, 0), columns)
     if as_json:
         answer = {
             "directory": str(directory),
@@ -68,6 +72,7 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
             "trials": trials,
             "differing": len(differences),
             "differences": differences[:MOST_SHOWN],
+            "corrections": corrections,
         }
         print(json.dumps(answer))
     elif equal:
@@ -79,6 +84,8 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
             f"and the new digest is {now}"
         )
         _tell(manifest, there, differences)
+        for correction in corrections:
+            print(textwrap.fill(correction, 80))
     return 0 if equal else 1
 
 

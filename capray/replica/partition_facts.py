@@ -35,7 +35,10 @@ def always(_: PartitionFacts) -> bool:
 
 # The explanations that several databases share.
 BOTH_SIDES_WRITE: Explanation = (always, "both sides accept writes and merge them later")
-SPLIT_BRAIN: Explanation = (lambda it: it.lost > 0, "split brain: the old primary's writes are lost")
+SPLIT_BRAIN: Explanation = (
+    lambda it: it.lost > 0,
+    "split brain: the old primary's writes are lost",
+)
 NO_LEADER: Explanation = (lambda it: it.no_leader_us > LONG_US, "no leader for {no_leader}")
 MAJORITY_HAS_QUORUM: Explanation = (always, "only the majority has a quorum")
 MINORITY_IS_DOWN: Explanation = (lambda it: it.smaller <= NOBODY, MAJORITY_HAS_QUORUM[1])

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from capray.errors import NOTED
+from capray.measures.corrections import REVISION
 from capray.measures.measure import downgrade_row
 from capray.replica.user_modules import MAIN
 from capray.scenario.faults import load_user_fault_kind
@@ -30,6 +31,7 @@ from capray.sweep.user_sources import MAIN_FILE, sources_from, sources_of_main
 # file of the package is part of capray's digest, which therefore covers a new folder by default.
 DISPLAY_ONLY = ("benchmarks", "browser", "choose", "commands", "play", "rendering", "report", "why")
 PLAIN = (tokenize.COMMENT, tokenize.NL, tokenize.ENCODING, tokenize.ENDMARKER)
+METRICS_REVISION = "metrics_revision"  # Manifests without this field have the revision 0.
 Row = Mapping[str, Any]
 
 
@@ -38,7 +40,8 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
 
     `capray` is the digest of capray's code. `sources` holds the text of each file with a custom
     policy, fault, metric or study, by its path relative to Python's import path. `read as` records
-    how ambiguous input was interpreted. Empty fields are omitted.
+    how ambiguous input was interpreted, and `metrics_revision` which corrections the metrics
+    include. Empty fields are omitted.
     """
     asked = spec if isinstance(spec, Mapping) else {}
     owners: list[Any] = [Scenario(policy=name).policy_class for name in sorted(set(policies))]
@@ -50,7 +53,8 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
     for module in (*modules, *(sys.modules[owner.__module__] for owner in owners)):
         sources.update(sources_from(module))
     optional = {"sources": sources, "read as": "; ".join(NOTED)}
-    return {"capray": capray_digest(), **{name: value for name, value in optional.items() if value}}
+    present = {name: value for name, value in optional.items() if value}
+    return {"capray": capray_digest(), METRICS_REVISION: REVISION, **present}
 
 
 @cache
@@ -106,6 +110,16 @@ def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[st
     unkept = MAIN_FILE in now and MAIN_FILE not in there
     names = there.keys() if unkept else {*there, *now}
     return sorted(name for name in names if there.get(name) != now.get(name))
+
+
+def trials_to_recheck(manifest: Mapping[str, Any], rows: Iterable[Row]) -> Iterable[Row]:
+    """Return the stored rows that must give the same results again before a sweep may resume.
+
+    A corrected metric can change one trial in a hundred, so a sample is not enough after a
+    correction.
+    """
+    is_current = manifest.get(METRICS_REVISION, 0) >= REVISION
+    return cheapest_trial_per_configuration(rows) if is_current else rows
 
 
 def cheapest_trial_per_configuration(rows: Iterable[Row]) -> list[Row]:

@@ -64,9 +64,9 @@ from capray.sweep.export_tables import (
 from capray.sweep.extend_seeds import with_more_seeds
 from capray.sweep.provenance import (
     changed_sources,
-    cheapest_trial_per_configuration,
     code_digest,
     first_change,
+    trials_to_recheck,
 )
 from capray.sweep.user_measures import GRID
 from capray.sweep.user_sources import MAIN_FILE
@@ -501,7 +501,7 @@ class Results:
                 return
             difference = first_difference(stored.get("version"), manifest.get("version"), "version")
             raise self._refused(ANEW, difference)
-        for row in cheapest_trial_per_configuration(LazyRows(self.trials_path, index)):
+        for row in trials_to_recheck(stored, LazyRows(self.trials_path, index)):
             self.refuse_changed(row, again(dict(row)))
 
     def refuse_changed(self, there: Mapping[str, Any], now: Row) -> None:

@@ -213,7 +213,8 @@ def _by_clusters(seen: TrialData) -> Row:
     sound = gamma == 0 and is_sequential
     row.update(dict.fromkeys([f"{name}_violations" for name in GUARANTEES], 0 if sound else None))
     if not sound:
-        among = {i for i, _ in seen.doubtful} if is_sequential and not seen.clusters.early else None
+        is_early = seen.clusters is None or seen.clusters.early
+        among = {i for i, _ in seen.doubtful} if is_sequential and not is_early else None
         row.update(session_violations(ops, seen.initial, among=among) or {})
     last = set(last_reads(ops))
     row["lost_writes_provable"] = 0 if last else None

@@ -1,12 +1,15 @@
 """Find the periods in which writes were acknowledged and then lost, whose length is the RPO.
 
 The time between two consecutive lost writes belongs to such a period unless the history shows that
-the loss paused. The lost writes are examined in three sequences, and the periods are united:
+the loss paused, because one of the two clients sent another write to the same shard in between. The
+lost writes are examined in three sequences, and the periods are united:
 
 - The writes of each client. No failure of another client can interrupt this sequence.
 - The writes of each client to one shard, which is a log or a set of keys with the same replicas. A
   client can lose all writes to one shard while its writes to other shards fail or survive.
 - The writes of all clients together, because many slow clients may each lose only a single write.
+
+The last two sequences can be sparse, so they never join writes that were lost to different faults.
 """
 
 from __future__ import annotations
@@ -56,15 +59,22 @@ def lost_write_time_us(seen: TrialData, lost: Sequence[int]) -> int:
     starts = sorted(fault.at for fault in seen.calendar.faults)
     ends = sorted(fault.until for fault in seen.calendar.faults if fault.until is not None)
 
+    by_client, by_route = _group(writes)
+
     def paused(first: LostWrite, second: LostWrite) -> bool:
         between = first.invoked_us, second.invoked_us
-        if _any_within(starts, between) and _any_within(ends, between):
-            return True  # The two writes were lost to different faults.
         return any(_any_within(not_lost_us[write.route], between) for write in (first, second))
 
+    def different_faults(first: LostWrite, second: LostWrite) -> bool:
+        between = first.invoked_us, second.invoked_us
+        return _any_within(starts, between) and _any_within(ends, between)
+
+    pairs = [pair for own in by_client for pair in pairwise(own)]
+    pairs += [
+        pair for own in (writes, *by_route) for pair in pairwise(own) if not different_faults(*pair)
+    ]
     periods = [(write.invoked_us, write.acknowledged_us) for write in writes]
-    for sequence in _sequences(writes):
-        periods += [(a.invoked_us, b.invoked_us) for a, b in pairwise(sequence) if not paused(a, b)]
+    periods += [(a.invoked_us, b.invoked_us) for a, b in pairs if not paused(a, b)]
     return _covered_us(periods)
 
 
@@ -76,14 +86,14 @@ def _route_of(op: Operation, seen: TrialData) -> Route:
     return client, op.key if is_log else seen.record.placement.get(op.key or "")
 
 
-def _sequences(writes: list[LostWrite]) -> list[list[LostWrite]]:
-    """Return all lost writes, those of each client, and those of each client to each shard."""
+def _group(writes: list[LostWrite]) -> tuple[list[list[LostWrite]], list[list[LostWrite]]]:
+    """Return the lost writes of each client, and those of each client to each shard."""
     by_client: dict[Hashable, list[LostWrite]] = defaultdict(list)
     by_route: dict[Route, list[LostWrite]] = defaultdict(list)
     for write in writes:
         by_client[write.route[0]].append(write)
         by_route[write.route].append(write)
-    return [writes, *by_client.values(), *by_route.values()]
+    return list(by_client.values()), list(by_route.values())
 
 
 def _any_within(times: Sequence[int], span: Span) -> bool:

@@ -24,9 +24,9 @@ lost_writes_during: The number of lost writes that were scheduled during the fau
 lost_write_time: The length of time in which the writes of some client were acknowledged and then
     lost (the achieved RPO), in microseconds. It runs from the start of the first lost write to the
     acknowledgement of the last. A client's loss pauses if one of its own writes fails or survives,
-    but the writes of other clients never interrupt it. The time between two separate faults is
-    excluded. The value can exceed the length of a partition, because an old leader may keep
-    acknowledging writes after the partition heals. It is null if `lost_writes` is null.
+    but the writes of other clients never interrupt it. The value can exceed the length of a
+    partition, because an old leader may keep acknowledging writes after the partition heals. It is
+    null if `lost_writes` is null.
 never_visible_writes: The number of acknowledged writes that were stored but could never be read,
     because they were ordered before an existing value, for example by a slow clock. It is null if
     replica versions are unknown.

@@ -65,8 +65,8 @@ def _row_at(record: Record, row: str, at_us: int) -> dict[int, list[Any]] | None
 def logs_at_end(record: Record) -> dict[str | None, dict[int, Any]]:
     """Return the final content of each log as a mapping from offset to value.
 
-    The content comes from the replica whose last record has the newest leader epoch, with ties
-    broken by the highest offset.
+    The content comes from the live replica whose last record has the newest leader epoch, with ties
+    broken by the highest offset. A log is empty if no live replica has any of its records.
     """
     logs: dict[tuple[str, int], dict[int, tuple[int, Any]]] = {}
     for version in record.versions or ():
@@ -80,10 +80,13 @@ def logs_at_end(record: Record) -> dict[str | None, dict[int, Any]]:
             del log[offset]
     furthest: dict[str | None, tuple[int, int, int]] = {}
     for (key, node), log in logs.items():
+        if is_down(record, node, record.end):
+            continue
         last = max(log, default=-1)
         place = (log[last][0] if log else -1, last, node)
         furthest[key] = max(place, furthest.get(key, place))
-    return {
+    empty: dict[str | None, dict[int, Any]] = {op.key: {} for op in record.history}
+    return empty | {
         key: {offset: value for offset, (_, value) in logs[str(key), node].items()}
         for key, (_, _, node) in furthest.items()
     }

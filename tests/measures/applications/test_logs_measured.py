@@ -75,7 +75,10 @@ def test_a_poll_that_returns_an_already_replaced_record_is_a_stale_read() -> Non
 def test_the_time_between_two_faults_does_not_count_as_seconds_of_writes_lost() -> None:
     first = FaultWindow(kind="partition", at=CUT.at, until=int(3.2 * S), groups=CUT.groups)
     second = FaultWindow(kind="partition", at=int(3.5 * S), until=8 * S, groups=CUT.groups)
-    assert measure_history(history(), [first, second])["lost_write_time_us"] == 2000
+    two_clients = history()
+    two_clients[3].node = 1
+    assert measure_history(two_clients, [first])["lost_write_time_us"] == S + 1000
+    assert measure_history(two_clients, [first, second])["lost_write_time_us"] == 2000
 
 
 def test_a_further_fault_does_not_interrupt_a_loss_that_continues() -> None:

@@ -1,0 +1,61 @@
+"""The corrections that have changed the values of metrics, so that older results can be recognised.
+
+A manifest stores the revision of the metrics with which its rows were computed. To correct a metric
+of a released version, add an entry with the next revision number to `CORRECTIONS`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from capray.measures.measure import current_name, definition_of
+
+
+class Correction(NamedTuple):
+    """One correction: its revision, the metrics whose values it can change, and today's rule."""
+
+    revision: int
+    metrics: tuple[str, ...]
+    rule: str
+
+
+CORRECTIONS = (
+    Correction(
+        1,
+        (
+            "lost_writes",
+            "lost_writes_during",
+            "forgotten_writes",
+            "never_visible_writes",
+            "conflicts",
+        ),
+        "A write that only a deposed leader has now counts as lost.",
+    ),
+    Correction(
+        1,
+        ("lost_write_time",),
+        "The writes of other clients no longer interrupt the time in which a client lost writes.",
+    ),
+    Correction(
+        1,
+        ("convergence",),
+        "Repair by the final reads no longer counts, and a replica that still shows a lost write "
+        "has not converged.",
+    ),
+    Correction(1, ("linearizable",), "A trial in which no operation succeeded is now unknown."),
+)
+REVISION = max(correction.revision for correction in CORRECTIONS)
+
+
+def describe_corrections(since_revision: int, columns: Iterable[str]) -> list[str]:
+    """Return one line for each correction after `since_revision` that concerns any of `columns`."""
+    definitions = (definition_of(current_name(column)) for column in set(columns))
+    present = {definition.measure for definition in definitions if definition is not None}
+    lines = []
+    for correction in CORRECTIONS:
+        names = [name for name in correction.metrics if name in present]
+        if names and correction.revision > since_revision:
+            subject = f"{', '.join(names)} {'was' if len(names) == 1 else 'were'}"
+            lines.append(f"{subject} corrected after these results were stored. {correction.rule}")
+    return lines

@@ -1,0 +1,136 @@
+"""Compare lost writes and the RPO with an independent oracle, for every policy under random faults."""
+
+import os
+import random
+
+import pytest
+from support import set_test_oracle as oracle
+
+from capray.measures.measure import measure
+from capray.policies import load
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import simulate
+
+S = 1_000_000
+LOAD_S, READ_S = 30, 75
+SEEDS = range(40 if os.environ.get("CAPRAY_FULL") else 2)
+# In these policies a key does not affect the outcome of a write, so a first run shows what to retry.
+RETRIED = ("mongodb", "patroni", "redis")
+MYSQL_FAILOVER = {"routing": "local", "promote_after": "3s"}
+# These settings give up durability where the policy allows it, and make failovers fit into a trial.
+CONFIGURATIONS = [
+    ("abd", {}),
+    ("cassandra", {"replication_factor": 3, "read_consistency": "ALL", "write_consistency": "ONE"}),
+    ("crdt", {}),
+    ("dynamo", {}),
+    ("etcd", {}),
+    ("kafka", {"acks": "1", "broker_session_timeout": "3s", "broker_heartbeat_interval": "1s"}),
+    ("mongodb", {"w": "1", "election_timeout": "3s"}),
+    ("mysql", {**MYSQL_FAILOVER, "replication": "async"}),
+    ("mysql", {**MYSQL_FAILOVER, "replication": "async", "errant_transactions": "discard"}),
+    ("mysql", {"replication": "group"}),
+    ("omnipaxos", {}),
+    ("patroni", {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "8s"}),
+    ("postgres", {"standby": 1, "promotion": "automatic", "failover_timeout": "3s"}),
+    ("rdbms", {}),
+    ("redis", {"down_after": "3s", "failover_timeout": "6s"}),
+    ("write-all", {}),
+    ("zookeeper", {}),
+]
+
+
+def random_faults(rng, nodes):
+    """Return one or two faults, which all end before the final reads."""
+    faults, at = [], rng.uniform(3, 6)
+    for _ in range(rng.choice((1, 2))):
+        length = rng.uniform(2, 22 if not faults else 8)
+        fault = {"at": f"{at:.3f}s", "for": f"{length:.3f}s"}
+        kind = rng.choice(("partition", "partition", "partition", "crash-host", "pause"))
+        if kind == "partition":
+            fault["shape"] = rng.choice(("isolate-leader", "leader-minority", "0|rest"))
+        else:
+            fault |= {"kind": kind, "nodes": [rng.choice(("leader", rng.randrange(nodes)))]}
+        faults.append(fault)
+        at += length + rng.uniform(1, 3)
+    return faults
+
+
+def run_set_test(policy, settings, nodes, faults, rng, load_s=LOAD_S, rate=2):
+    """Run a trial in which each write has its own key, and every node finally reads every key."""
+    write, read = ("append", "poll") if load(policy).keeps_logs(None) else ("write", "read")
+    times = sorted(rng.randrange(2 * S, load_s * S) for _ in range(rate * load_s))
+    requests = [
+        {"at_us": at, "node": rng.randrange(nodes), "f": write, "key": f"w{i}", "value": i + 1}
+        for i, at in enumerate(times)
+    ]
+    requests += [
+        {
+            "at_us": (READ_S - 3) * S,
+            "node": n,
+            "f": write,
+            "key": f"{oracle.PROBE}{n}",
+            "value": -1 - n,
+        }
+        for n in range(nodes)
+    ]
+    keys = [request["key"] for request in requests]
+    offset = {"value": 0} if read == "poll" else {}
+    requests += [
+        {"at_us": READ_S * S + 20_000 * i, "node": node, "f": read, "key": key, **offset}
+        for i, key in enumerate(keys)
+        for node in range(nodes)
+    ]
+    scenario = {"policy": policy, "settings": settings, "nodes": nodes, "faults": faults}
+    scenario |= {"requests": requests, "workload": {"rate": 0}, "duration": f"{READ_S + 5}s"}
+    seed = rng.randrange(1000)
+    record = simulate(from_dict(scenario), seed)
+    if policy in RETRIED:
+        retry_failed_writes(requests[: len(times)], record.history)
+        record = simulate(from_dict(scenario), seed)
+    return record
+
+
+def retry_failed_writes(writes, history):
+    """Let each client keep a key until a write to it succeeds, as an application would retry."""
+    succeeded = {op.value for op in oracle.acknowledged(history)}
+    next_key = {}
+    for request in reversed(writes):
+        if request["value"] in succeeded:
+            next_key[request["node"]] = request["key"]
+        request["key"] = next_key.get(request["node"], request["key"])
+
+
+def compare_with_oracle(record):
+    """Assert that the metrics agree with the oracle, and return the trial's metrics."""
+    views = oracle.final_views(record.history, READ_S * S)
+    assert views, "no node answered its final reads"
+    row = measure(record)
+    losses = oracle.possible_losses(record.history, views, load(record.policy).has_leader)
+    assert row["lost_writes"] in [len(values) for values in losses]
+    lost = next(values for values in losses if len(values) == row["lost_writes"])
+    least_us, greatest_us = oracle.loss_bounds_us(record.history, lost)
+    assert least_us <= row["lost_write_time_us"] <= greatest_us
+    return row
+
+
+@pytest.mark.parametrize(("policy", "settings"), CONFIGURATIONS)
+@pytest.mark.parametrize("seed", SEEDS)
+def test_lost_writes_agree_with_the_final_reads(policy, settings, seed):
+    rng = random.Random(f"{policy} {seed}")
+    nodes = rng.choice((3, 5))
+    record = run_set_test(policy, settings, nodes, random_faults(rng, nodes), rng)
+    compare_with_oracle(record)
+
+
+def test_a_mysql_split_brain_loses_the_writes_of_the_old_source():
+    partition = {"shape": "isolate-leader", "at": "5s", "for": "20s"}
+    settings = {**MYSQL_FAILOVER, "replication": "async"}
+    row = compare_with_oracle(run_set_test("mysql", settings, 3, [partition], random.Random(0)))
+    assert row["lost_writes"] > 10 and row["lost_write_time_us"] > 20 * S
+
+
+def test_rejected_writes_of_the_majority_do_not_shorten_the_loss_of_the_minority():
+    """Sentinel fails over after the partition, so the majority's clients then lose writes too."""
+    partition = {"shape": "leader-minority", "at": "5s", "for": "27s"}
+    record = run_set_test("redis", {}, 5, [partition], random.Random(1), load_s=45, rate=5)
+    assert compare_with_oracle(record)["lost_write_time_us"] >= 27 * S

@@ -1,0 +1,83 @@
+"""Metrics that once reported less harm than there was, and results that were stored back then."""
+
+import json
+
+import pytest
+from support.tiny_sweep import TINY
+
+from capray.commands.reproduce import reproduce_directory
+from capray.errors import InputError
+from capray.measures.corrections import CORRECTIONS
+from capray.measures.measure import DEFINITIONS, censoring_of, measure
+from capray.simulation.trial import simulate
+from capray.sweep.run import run_sweep
+
+
+def test_repair_by_the_final_reads_is_not_convergence():
+    settings = {"replication_factor": 3, "hinted_handoff": False}
+    settings |= {"write_consistency": "ONE", "read_consistency": "ALL"}
+    partition = {"shape": "0|1,2", "at": "1s", "for": "25s"}
+    scenario = {"policy": "cassandra", "nodes": 3, "settings": settings, "faults": [partition]}
+    # Until the final reads, the clients only write, and too rarely to overwrite every key.
+    workload = {"rate": 1, "read_share": 0, "keys": 40}
+    row = measure(simulate({**scenario, "duration": "60s", "workload": workload}, 1))
+    assert row["divergence_final"] == 0
+    assert (row["convergence_us"], row["convergence_censored"]) == (None, True)
+
+
+def test_an_acknowledged_compare_and_set_can_be_lost():
+    scenario = {"policy": "redis", "nodes": 3, "settings": {"down_after": "2s"}, "duration": "30s"}
+    scenario |= {"faults": [{"shape": "0|1,2", "at": "2s", "for": "10s"}]}
+    scenario |= {"clients": [{"count": 1, "beside": 0}]}
+    record = simulate({**scenario, "workload": {"rate": 3, "update_share": 1}}, 1)
+    assert not any(op.f == "write" for op in record.history)
+    assert measure(record)["lost_writes"] > 0
+
+
+def test_a_log_whose_only_record_died_with_its_leader_has_lost_that_record():
+    scenario = {"policy": "kafka", "nodes": 1, "duration": "20s", "workload": {"rate": 0}}
+    scenario |= {"requests": [{"at": "3s", "f": "append", "key": "k0", "value": 1}]}
+    crash = {"kind": "crash-host", "at": "4s", "for": "1s", "nodes": [0]}
+    assert measure(simulate({**scenario, "faults": [crash]}, 1))["lost_writes"] == 1
+
+
+def test_a_trial_in_which_nothing_succeeded_is_not_called_linearizable():
+    crash = {"kind": "crash-host", "at": "0s", "nodes": [0]}
+    row = measure(simulate({"policy": "rdbms", "nodes": 1, "duration": "2s", "faults": [crash]}, 1))
+    assert (row["availability"], row["linearizable"]) == (0, "unknown")
+
+
+def test_every_flag_of_an_event_that_never_happened_belongs_to_a_time():
+    partition = {"shape": "0|1,2", "at": "1s", "for": "1s"}
+    row = measure(simulate({"policy": "abd", "nodes": 3, "duration": "3s", "faults": [partition]}))
+    flags = {censoring.flag for censoring in map(censoring_of, row) if censoring}
+    assert flags == {column for column in row if column.endswith("_censored")}
+
+
+def test_corrections_name_existing_metrics():
+    corrected = {name for correction in CORRECTIONS for name in correction.metrics}
+    assert corrected <= {definition.measure for definition in DEFINITIONS}
+
+
+@pytest.fixture
+def old_results(tmp_path):
+    """Results of an earlier release, whose last trial has a value that was corrected since."""
+    run_sweep(TINY, tmp_path, "local")
+    manifest = json.loads((tmp_path / "manifest.json").read_text())
+    del manifest["metrics_revision"]
+    (tmp_path / "manifest.json").write_text(json.dumps({**manifest, "capray": "earlier"}))
+    *rows, last = map(json.loads, (tmp_path / "trials.jsonl").read_text().splitlines())
+    rows.append({**last, "lost_write_time_us": 7})
+    (tmp_path / "trials.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
+    return tmp_path
+
+
+def test_reproduce_names_the_metric_that_was_corrected(old_results, capsys):
+    assert reproduce_directory(old_results, "local", None, True) == 1
+    [correction] = json.loads(capsys.readouterr().out)["corrections"]
+    assert correction.startswith("lost_write_time was corrected after these results were stored")
+
+
+def test_a_sweep_does_not_resume_on_a_value_that_was_corrected(old_results):
+    with pytest.raises(InputError, match="lost_write_time_us of trial .* was 7"):
+        run_sweep(TINY, old_results, "local")
