@@ -104,12 +104,14 @@ def scales() -> str:
     found = []
     for scale in GRIDS:
         sweep = build_partition_sweep(scale)
-        seeds = f"{sweep.seeds} to {sweep.until.max_seeds}" if sweep.until else str(sweep.seeds)
-        counts = Counter((point.nodes, int(point.duration[:-1])) for point in points(sweep))
-        groups = group_by(sorted(counts.items()), lambda item: (item[0][0], item[1]))
-        for (nodes, count), items in groups.items():
-            seconds = ", ".join(str(duration) for (_, duration), _ in items)
-            found.append((f"`{scale}`", str(nodes), seconds, str(count), seeds))
+        counts = Counter(
+            (point.nodes, point.max_seeds or sweep.seeds, int(point.duration[:-1]))
+            for point in points(sweep)
+        )
+        groups = group_by(sorted(counts.items()), lambda item: (*item[0][:2], item[1]))
+        for (nodes, seeds, count), items in groups.items():
+            seconds = ", ".join(str(duration) for (*_, duration), _ in items)
+            found.append((f"`{scale}`", str(nodes), seconds, str(count), str(seeds)))
     return rows(("`--scale`", "Nodes", "Partition durations (s)", "Configurations", "Seeds"), found)
 
 

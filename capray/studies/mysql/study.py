@@ -141,7 +141,7 @@ def _summarize(metric: str, label: str, rows: Sequence[Row], real: float | None)
     if real is not None:
         within = bool(values) and min(values) - tolerance <= real <= max(values) + tolerance
     why = explain_difference(label, metric) if within is False else None
-    summary = clamp_summary_interval(summarize(values))
+    summary = clamp_summary_interval(summarize([row[metric] for row in rows]))
     return answer_from_summary(
         metric, summary, label, real, within, least=least, most=most, why=why
     )
@@ -169,7 +169,8 @@ def format_range(answer: Answer) -> str:
     if answer["least"] is None:
         return "did not happen"
     digits = 1 if answer.measure.endswith("_s") else 0
-    return " to ".join(dict.fromkeys(f"{answer[end]:.{digits}f}" for end in ("least", "most")))
+    ends = dict.fromkeys(f"{answer[end]:.{digits}f}" for end in ("least", "most"))
+    return answer.with_left_out(" to ".join(ends))
 
 
 def tabulate_modes(answers: Sequence[Answer]) -> Table:
