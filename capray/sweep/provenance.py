@@ -25,7 +25,7 @@ from capray.scenario.faults import load_user_fault_kind
 from capray.scenario.scenario import Scenario
 from capray.sweep.study_registry import module_of
 from capray.sweep.user_measures import load_user_measure
-from capray.sweep.user_sources import MAIN_FILE, sources_from, sources_of_main
+from capray.sweep.user_sources import MAIN_FILE, sources_from, sources_of_main, sources_of_profile
 
 # These folders only display results, so a change in them cannot change a row. Every other Python
 # file of the package is part of capray's digest, which therefore covers a new folder by default.
@@ -44,7 +44,8 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
     include. Empty fields are omitted.
     """
     asked = spec if isinstance(spec, Mapping) else {}
-    owners: list[Any] = [Scenario(policy=name).policy_class for name in sorted(set(policies))]
+    classes = [Scenario(policy=name).policy_class for name in sorted(set(policies))]
+    owners: list[Any] = list(classes)
     owners += map(load_user_measure, asked.get("measures", ()))
     owners += map(load_user_fault_kind, sorted(_own_faults(spec)))
     sources = sources_of_main([owner.__qualname__ for owner in owners if owner.__module__ == MAIN])
@@ -52,6 +53,8 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
     modules = [module_of(study)] if ":" in study else []
     for module in (*modules, *(sys.modules[owner.__module__] for owner in owners)):
         sources.update(sources_from(module))
+    for policy in classes:
+        sources.update(sources_of_profile(policy))
     optional = {"sources": sources, "read as": "; ".join(NOTED)}
     present = {name: value for name, value in optional.items() if value}
     return {"capray": capray_digest(), METRICS_REVISION: REVISION, **present}
@@ -84,7 +87,8 @@ def sources_of(policy: str) -> dict[str, str]:
 
     The result is empty for a built-in policy. Raises InputError for an unknown policy.
     """
-    return sources_from(sys.modules[Scenario(policy=policy).policy_class.__module__])
+    policy_class = Scenario(policy=policy).policy_class
+    return sources_from(sys.modules[policy_class.__module__]) | sources_of_profile(policy_class)
 
 
 def code_digest(text: str) -> str:

@@ -20,7 +20,7 @@ def test_repair_by_the_final_reads_is_not_convergence():
     scenario = {"policy": "cassandra", "nodes": 3, "settings": settings, "faults": [partition]}
     # Until the final reads, the clients only write, and too rarely to overwrite every key.
     workload = {"rate": 1, "read_share": 0, "keys": 40}
-    row = measure(simulate({**scenario, "duration": "60s", "workload": workload}, 1))
+    row = measure(simulate({**scenario, "duration": "27s", "quiet": "40s", "workload": workload}, 1))
     assert row["divergence_final"] == 0
     assert (row["convergence_us"], row["convergence_censored"]) == (None, True)
 
