@@ -76,3 +76,17 @@ def test_run_fails_if_writes_never_resume(monkeypatch, capsys, tmp_path) -> None
     status, out, err = call(monkeypatch, capsys, *QUICK, scenario, *options)
     assert json.loads(out)["measurement"]["gap_write_us"] < 30_000_000
     assert status == 1 and "the trial violates gap_write<=30s" in err
+
+
+def margin(record: Any) -> dict[str, int]:
+    """A custom metric."""
+    return {"margin": -3, "longest_wait_us": 5_000}
+
+
+@pytest.mark.parametrize(
+    ("condition", "status"),
+    [("margin>=-5", 0), ("margin>=0", 1), ("longest_wait<=1ms", 1), ("margins>=0", 2)],
+)
+def test_condition_on_a_custom_metric(monkeypatch, capsys, condition: str, status: int) -> None:
+    options = ("--measure", f"{__name__}:margin", "--require", condition)
+    assert call(monkeypatch, capsys, *QUICK, *options)[0] == status

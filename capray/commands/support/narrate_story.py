@@ -18,7 +18,7 @@ from capray.commands.terminal.story_outcome_text import (
     summarize_verdict,
 )
 from capray.commands.terminal.transaction_lines import with_transactions
-from capray.commands.terminal.trial_text import PRIMARY_POLICIES
+from capray.commands.terminal.trial_text import leader_title
 from capray.engines.trial_jobs import run_local
 from capray.errors import TrialsFailed
 from capray.measures.consistency.list_anomalous_operations import LOST, OLD
@@ -237,7 +237,7 @@ def _leaders(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
     A leadership that ends with a crash gets no line here, because the fault has a line of its own.
     After `MOST_LEADERS` leaderships, further leader changes are only counted.
     """
-    title = "primary" if record.policy in PRIMARY_POLICIES else "leader"
+    title = leader_title(record.policy)
     reigns = sorted(leadership_spans(record))
     next_roles = {(at, node): role for at, node, role in record.roles or () if role != LEADER}
     for _, ends, node in reigns[:MOST_LEADERS]:

@@ -11,6 +11,7 @@ from itertools import groupby
 
 from capray.errors import show_us
 from capray.measures.inputs.leadership_spans import leaders_at
+from capray.policies.profiles import registered_profile
 from capray.record.record import FaultWindow, Record
 from capray.rendering.fault_caveats import extract_fault_details
 from capray.report.prose.outage import describe_outage
@@ -35,8 +36,11 @@ LONG_US = 1_000_000  # A shorter outage or lag is not worth a line.
 RARE = 10  # A constant delay of at most one fsync in this many is a stall.
 MOST_FAULTS = 3  # Further faults are only counted, and --all lists them.
 MOST_SIDES = 4  # The sides of a partition into more parts are only counted.
-# The policies whose leader is called a primary.
-PRIMARY_POLICIES = ("redis", "postgres", "patroni", "mongodb", "mysql")
+
+
+def leader_title(policy: str) -> str:
+    """Return `primary` if that is the database's word for its leader, and otherwise `leader`."""
+    return "primary" if registered_profile(policy).leader == "primary" else "leader"
 
 
 def _details(record: Record, scenario: Scenario | None) -> FaultDetails:
@@ -103,7 +107,7 @@ def _format_setting(name: str, value: object) -> str:
 
 def _describe_fault(fault: FaultWindow, record: Record, details: FaultDetails) -> str:
     leaders = leaders_at(record, max(0, fault.at - 1))
-    role = "primary" if record.policy in PRIMARY_POLICIES else "leader"
+    role = leader_title(record.policy)
 
     def name_nodes(nodes: Sequence[int]) -> str:
         text = f"{'node' if len(nodes) == 1 else 'nodes'} {_format_ranges(nodes)}"
