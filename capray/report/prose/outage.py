@@ -128,9 +128,9 @@ def _describe_counts(record: Record, fault: FaultWindow, counts: dict[tuple[int,
     if len(parts) > MOST_SIDES:
         parts = [f"{sum(counts.values()):,} on {len(parts)} sides"]
     when = "" if len(record.faults) == 1 else f" in the partition at {format_duration(fault.at)}"
-    remark = " (split brain)" if _had_two_leaders(record, fault) else ""
-    if fault.blocked and is_partial(fault):
-        remark += " (the partition was partial)"
+    remarks = ["split brain"] if _had_two_leaders(record, fault) else []
+    remarks += ["partial partition"] if fault.blocked and is_partial(fault) else []
+    remark = f" ({', '.join(remarks)})" if remarks else ""
     return f"acknowledged writes{when}{remark}: {join_names(parts)}"
 
 

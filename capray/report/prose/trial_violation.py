@@ -10,7 +10,7 @@ number in each "node 3" with a name.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 
 from capray.checkers.append_only_logs import find_worst_violation
 from capray.checkers.linearizability.check import check_linearizable
@@ -18,7 +18,7 @@ from capray.checkers.linearizability.evidence import explain
 from capray.checkers.linearizability.zones import build_value_clusters, check_zones
 from capray.checkers.specs.builtin import MODELS
 from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import Evidence, end_of
+from capray.checkers.verdict import LONG_AGO_US, Evidence, end_of
 from capray.checkers.weak.commuting import check_commuting_linearizable
 from capray.measures.applications.bank_anomalies import find_bank_anomalies
 from capray.measures.consistency.commuting import (
@@ -99,10 +99,12 @@ def _describe_operations(ops: Ops) -> list[str]:
 
 
 def _format_times(times_us: Sequence[int]) -> list[str]:
-    """Format times in seconds, with as many decimals as are needed to tell them apart."""
+    """Format times in seconds, with as many decimals as are needed to tell them from each other
+    and from 0.
+    """
     for digits in range(1, 7):
         texts = [f"{time_us / 1e6:.{digits}f}".removesuffix(".0") + " s" for time_us in times_us]
-        if len(set(texts)) == len(set(times_us)):
+        if len(set(texts)) == len(set(times_us)) and texts.count("0 s") == times_us.count(0):
             break
     return texts
 
@@ -194,17 +196,21 @@ def _shown_value(op: Operation) -> object:
 
 def _describe_reversal(ops: Ops, evidence: Evidence) -> str:
     """Describe two values of a key of which each was observed before the other."""
-    shown = [ops[i] for i in evidence.offending]
-    last = max(shown, key=lambda op: op.invoke)
-    others = [op for op in shown if canonical(_shown_value(op)) != canonical(_shown_value(last))]
-    newer = min(others, key=end_of)
-    old_write, new_write = _write_of(ops, last), _write_of(ops, newer)
-    assert new_write is not None, "the initial value is never the newer one"
+    shown = sorted((ops[i] for i in evidence.offending), key=lambda op: op.invoke)
+    by_value: dict[Hashable, list[Operation]] = {}
+    for op in shown:
+        by_value.setdefault(canonical(_shown_value(op)), []).append(op)
+    # The initial value has no write, and is older than any other.
+    (old_write, old), (new_write, new) = sorted(
+        ((_write_of(ops, same[0]), same) for same in by_value.values()),
+        key=lambda pair: LONG_AGO_US if pair[0] is None else pair[0].invoke,
+    )
+    assert new_write is not None
     if old_write is not None and end_of(old_write) >= new_write.invoke:
-        # The writes were concurrent, so only the whole sequence shows which value is older.
-        *first, then = _describe_operations(sorted(shown, key=lambda op: op.invoke))
+        # The writes were concurrent, so only the whole sequence shows the contradiction.
+        *first, then = _describe_operations(shown)
         return f"{', '.join(first)}, and then {then}, which no order of the two writes explains"
-    first_read, then = _describe_operations([newer, last])
+    first_read, then = _describe_operations([min(new, key=end_of), old[-1]])
     if new_write.type == "ok":
         return f"{first_read}, and then {then}, which is the older state"
     return (

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 from support.operations import operation
 
 from capray.checkers.check import check
+from capray.checkers.linearizability.check import linearizable_register
 from capray.record.record import Operation, Record
 from capray.report.prose.trial_violation import describe_level_violation, describe_trial_violation
 
@@ -24,6 +27,12 @@ def write(node: int, at: float, value: object, until: float | None = 0, **more) 
     )
 
 
+def describe(history: list[Operation]) -> str:
+    given = {"policy": "", "seed": 0, "scenario": "", "placement": {}, "counters": {}}
+    record = Record(nodes=3, history=history, faults=[], versions=None, end=10 * S, **given)
+    return describe_trial_violation(record)
+
+
 @pytest.mark.parametrize(
     ("history", "sentence"),
     [
@@ -40,7 +49,7 @@ def write(node: int, at: float, value: object, until: float | None = 0, **more) 
             "node 0 read x = 2 at 3 s from a write that was never acknowledged, and that value later disappeared: node 1 read x = 1 at 9 s",
         ),
         (
-            [write(0, 0, 1, 5), read(2, 0.2, 1), read(2, 1, None)],
+            [write(0, 0, 1, 5), read(2, 0.2, 1), read(2, 1, None), read(1, 2, 1)],
             "node 2 read x = 1 at 0.2 s, and then node 2 found no value for x at 1 s, which is the older state",
         ),
         (
@@ -64,9 +73,23 @@ def write(node: int, at: float, value: object, until: float | None = 0, **more) 
     ],
 )  # fmt: skip
 def test_violation_of_linearizability(history: list[Operation], sentence: str) -> None:
-    given = {"policy": "", "seed": 0, "scenario": "", "placement": {}, "counters": {}}
-    record = Record(nodes=3, history=history, faults=[], versions=None, end=10 * S, **given)
-    assert describe_trial_violation(record) == sentence
+    assert describe(history) == sentence
+
+
+def test_every_small_violation_has_a_sentence_about_its_requests() -> None:
+    described = 0
+    for seed in range(400):
+        dice = Random(seed)
+        history = []
+        for value in (1, 2, 3):
+            at = dice.randrange(6)
+            history.append(write(value - 1, at, value, dice.choice([0, at + 4, None])))
+        history += [read(n % 3, n + 2.5, dice.choice([None, 1, 2, 3])) for n in range(4)]
+        history.sort(key=lambda op: op.invoke)
+        if linearizable_register(history).status == "invalid":
+            assert describe(history).startswith("node "), seed
+            described += 1
+    assert described > 100
 
 
 def test_violation_of_a_weaker_level() -> None:
