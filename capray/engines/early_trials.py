@@ -24,7 +24,9 @@ from threading import Thread
 from capray.engines.trial_jobs import Ending, Job, Then, attempt_trial, relax_gc
 
 LATER = 10  # The children's niceness, which gives Ray's start priority.
-MOST_S = 15.0  # Ray starts after this many seconds even if some points have no result yet.
+# Ray starts after this many seconds even if some points have no result yet. The first seed of the
+# built-in sweep must fit well within this time, because Ray's start would delay its figure.
+MOST_S = 60.0
 NUMBER = struct.Struct("I")
 Pipe = tuple[Connection, Connection]  # The end for reading and the end for writing.
 

@@ -4,10 +4,10 @@ Every engine must give identical results, and `mixed` checks this on the trials 
 If the two results of a trial differ in anything but wall-clock times, the trial fails with a
 message that identifies both results.
 
-By default, a sweep chooses the first seed of every point for the actors, and compares the results
-itself (`sweep/run.py`). Other callers, such as `capray choose`, use `run_mixed`, which compares a
-random sample. The actors start only after the first seed has finished in tasks, because tasks are
-several times faster and the user waits for the first figure.
+By default, a sweep chooses the first seed of every point of up to 9 nodes for the actors, and
+compares the results itself (`sweep/run.py`). Other callers, such as `capray choose`, use
+`run_mixed`, which compares a random sample. The actors start only after the first seed has finished
+in tasks, because tasks are several times faster and the user waits for the first figure.
 """
 
 from __future__ import annotations

@@ -51,6 +51,7 @@ class Site(NamedTuple):
 
     kind: str
     machines: frozenset[str] = frozenset()
+    nodes_per_actor: int = 0  # The most nodes that one actor hosted, or 0 without actors.
 
 
 LOCAL: Final = Site("local")

@@ -1,4 +1,4 @@
-"""Record where the trials of a sweep ran, and describe that to the user in one sentence.
+"""Record where the trials of a sweep ran, and describe that to the user.
 
 Whenever a trial finishes without an error, the sweep appends one line to `ran_on.jsonl` for each
 result row of that trial. A trial has several rows if several points share its scenario. The file is
@@ -8,6 +8,7 @@ complete, its manifest gets the totals, none of which is part of the digest:
     "ran_on": {"actors": 78, "tasks": 156, "local": 0}    each row of the table counts once
     "machines": 1          the most machines that one invocation of the sweep used
     "cross_checked": 78    rows whose trial ran both on node actors and elsewhere, and agreed
+    "nodes_per_actor": {"5": 1, "25": 0}    by cluster size; 0 if no trial of a size used actors
 
 A trial that ran on node actors counts under `actors`, even if it also ran elsewhere.
 """
@@ -37,6 +38,8 @@ class _Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     machines: int = 1  # The number of machines that the invocation had used up to this trial.
     awaits_actors: bool = False
     cross_checked: bool = False
+    nodes: int = 0  # The size of the cluster, or 0 if an earlier release ran the trial.
+    nodes_per_actor: int = 0
 
 
 class RanOnLog:
@@ -70,24 +73,27 @@ class RanOnLog:
         site: Site,
         awaits_actors: bool = False,
         cross_checked: bool = False,
+        nodes: int = 0,
     ) -> None:
-        """Record that the trial behind the rows `keys` ran at `site`."""
+        """Record that the trial behind the rows `keys`, with `nodes` nodes, ran at `site`."""
         self.machines |= site.machines
         count = max(1, len(self.machines))
-        self._append([_Entry(key, site.kind, count, awaits_actors, cross_checked) for key in keys])
+        facts = site.kind, count, awaits_actors, cross_checked, nodes, site.nodes_per_actor
+        self._append([_Entry(key, *facts) for key in keys])
 
     def awaits_actors(self, key: str) -> bool:
         """Return whether the row `key` is preliminary until its trial has run on node actors."""
         return key in self.entries and self.entries[key].awaits_actors
 
     def totals(self, keys: Collection[str]) -> dict[str, Any]:
-        """Return the manifest's fields `ran_on`, `machines` and `cross_checked` for these rows."""
+        """Return the manifest's fields that say where the trials of the rows `keys` ran."""
         entries = [self.entries[key] for key in keys]
         counts = Counter(entry.ran_on for entry in entries)
         return {
             "ran_on": {kind: counts[kind] for kind in (*SITE_KINDS, *counts)},
             "machines": max((entry.machines for entry in entries), default=1),
             "cross_checked": sum(entry.cross_checked for entry in entries),
+            "nodes_per_actor": _find_nodes_per_actor(entries),
         }
 
     def _append(self, entries: list[_Entry]) -> None:
@@ -98,10 +104,20 @@ class RanOnLog:
             self.entries.update((entry.key, entry) for entry in entries)
 
 
-def describe_where_trials_ran(manifest: Mapping[str, Any]) -> str:
-    """Return one sentence that says where a sweep's trials ran and whether repeated runs agreed.
+def _find_nodes_per_actor(entries: list[_Entry]) -> dict[str, int]:
+    """Map each cluster size to the most nodes that one actor hosted, which is 0 without actors.
 
-    The sentence is empty if the manifest does not have the counts, because the sweep is not complete
+    The result is empty if the size of some trial is unknown, because it could then be wrong.
+    """
+    # In this order, the largest value of each size comes last and replaces the other values.
+    pairs = sorted({(entry.nodes, entry.nodes_per_actor) for entry in entries})
+    return {str(nodes): most for nodes, most in pairs} if all(nodes for nodes, _ in pairs) else {}
+
+
+def describe_where_trials_ran(manifest: Mapping[str, Any]) -> str:
+    """Say where a sweep's trials ran, whether repeated runs agreed, and which sizes used actors.
+
+    The text is empty if the manifest does not have the counts, because the sweep is not complete
     or an earlier release wrote the manifest.
 
     >>> describe_where_trials_ran({"ran_on": {"actors": 0, "tasks": 12, "local": 0}, "machines": 2})
@@ -116,11 +132,29 @@ def describe_where_trials_ran(manifest: Mapping[str, Any]) -> str:
     (first_count, first_phrase), *others = counts
     parts = [f"{_count(first_count, 'trial')} ran {first_phrase}"]
     parts += [f"{count} {phrase}" for count, phrase in others]
-    listed = f"{', '.join(parts[:-1])} and {parts[-1]}" if others else parts[0]
-    sentence = f"{listed}, on {_count(manifest.get('machines', 1), 'machine')}"
+    sentence = f"{_join(parts)}, on {_count(manifest.get('machines', 1), 'machine')}"
     if checked := manifest.get("cross_checked"):
         sentence += f"; {_count(checked, 'trial')} ran both with and without actors and agreed"
-    return f"{sentence}."
+    return f"{sentence}.{_describe_cluster_sizes(manifest.get('nodes_per_actor'))}"
+
+
+def _describe_cluster_sizes(nodes_per_actor: object) -> str:
+    """Return a space and a sentence for each way in which the cluster sizes used actors."""
+    if not isinstance(nodes_per_actor, Mapping) or not any(nodes_per_actor.values()):
+        return ""
+    sizes: dict[int, list[str]] = {}
+    for nodes in sorted(nodes_per_actor, key=int):
+        sizes.setdefault(nodes_per_actor[nodes], []).append(nodes)
+    ways = {0: "without actors", 1: "with one actor for each node"}
+    return "".join(
+        f" Clusters of {_join(alike)} {'node' if alike == ['1'] else 'nodes'} ran "
+        f"{ways.get(most, f'with up to {most} nodes on each actor')}."
+        for most, alike in sizes.items()
+    )
+
+
+def _join(parts: list[str]) -> str:
+    return f"{', '.join(parts[:-1])} and {parts[-1]}" if len(parts) > 1 else parts[0]
 
 
 def _count(number: int, noun: str) -> str:

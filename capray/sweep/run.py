@@ -386,8 +386,8 @@ class _Run:
         if first is not None:
             on_actors, other = (outcome, first[0]) if key < 0 else (first[0], outcome)
             outcome = reconcile_outcomes(on_actors, other)
-            kind = site.kind if key < 0 else first[1].kind
-            site = Site(kind, site.machines | first[1].machines)
+            machines = site.machines | first[1].machines
+            site = (site if key < 0 else first[1])._replace(machines=machines)
         elif runs_twice:
             self.first_runs[number] = outcome, site
         is_final = number not in self.first_runs
@@ -396,7 +396,8 @@ class _Run:
                 self.results.remove_rows(self.index, keys)
                 self.fail(places, outcome)
             return {}
-        self.log.add(keys, site, not is_final, first is not None and site.kind == "actors")
+        cross_checked = first is not None and site.kind == "actors"
+        self.log.add(keys, site, not is_final, cross_checked, scenario.nodes)
         for place in places:
             if place["key"] not in self.index:
                 self.keep({**place, **outcome})

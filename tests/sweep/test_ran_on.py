@@ -28,8 +28,8 @@ from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 
 
-def small(seeds: int = 3) -> Sweep:
-    grid = Grid(nodes=(3,), durations=("0s", "200ms"), base={"workload": {"rate": 2, "keys": 1}})
+def small(seeds: int = 3, nodes: tuple[int, ...] = (3,)) -> Sweep:
+    grid = Grid(nodes=nodes, durations=("0s", "200ms"), base={"workload": {"rate": 2, "keys": 1}})
     variants = (Variant(label="register", policy="abd"),)
     return Sweep(name="small", variants=variants, grids=(grid,), seeds=seeds, after_us=200_000)
 
@@ -40,13 +40,13 @@ def fake_ray(
     """Run tasks on machine a and actors on machine b. Return the seeds that ran on actors."""
     seeds: list[int] = []
 
-    def run_on_ray(_: Any, jobs: Any, on_actors: Any, then: Any, sites: Any) -> Iterator[Any]:
+    def run_on_ray(opened: Any, jobs: Any, on_actors: Any, then: Any, sites: Any) -> Iterator[Any]:
         for ending in run_local(jobs, then):
             sites[ending[0]] = Site("tasks", frozenset("a"))
             yield ending
         for job, (key, row, _) in zip(on_actors, run_local(on_actors, then)):
             seeds.append(job[2])
-            sites[actor_key(key)] = Site("actors", frozenset("b"))
+            sites[actor_key(key)] = Site("actors", frozenset("b"), opened.where.nodes_per_actor)
             yield actor_key(key), alter_on_actors(row), 1
 
     monkeypatch.setattr(engine, "_ray_is_up", lambda: True)
@@ -73,6 +73,33 @@ def test_the_first_seed_of_every_point_runs_on_actors_and_the_digest_ignores_tha
     assert counts(tmp_path / "local") == (0, 0, 6, 1, 0)
     run_sweep(small(), tmp_path / "sample", engine.EngineConfig(on_actors="sample"))
     assert counts(tmp_path / "sample") == (1, 5, 0, 2, 1)
+
+
+@pytest.mark.parametrize(
+    ("nodes_per_actor", "on_actors", "ending"),
+    [
+        (
+            1,
+            4,
+            (
+                "Clusters of 3 and 9 nodes ran with one actor for each node. Clusters of 10 nodes "
+                "ran without actors."
+            ),
+        ),
+        (2, 6, "Clusters of 3, 9 and 10 nodes ran with up to 2 nodes on each actor."),
+    ],
+)
+def test_clusters_that_need_over_nine_actors_run_without_actors_and_the_output_says_so(
+    nodes_per_actor: int,
+    on_actors: int,
+    ending: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    fake_ray(monkeypatch)
+    run_sweep(small(seeds=1, nodes=(10, 3, 9)), tmp_path, nodes_per_actor=nodes_per_actor)
+    assert counts(tmp_path)[:2] == (on_actors, 6 - on_actors)
+    assert describe_where_trials_ran(Results(tmp_path).manifest()).endswith(f"agreed. {ending}")
 
 
 def test_a_sweep_that_stops_after_the_preview_resumes_on_the_actors(
@@ -102,6 +129,7 @@ def test_rows_of_an_earlier_release_count_under_the_engine_of_their_manifest(
     fake_ray(monkeypatch)
     run_sweep(small(), tmp_path, "tasks")
     assert counts(tmp_path) == (0, 4, 2, 1, 0)
+    assert Results(tmp_path).manifest()["nodes_per_actor"] == {}
 
 
 def test_a_row_that_the_actors_contradict_is_removed_and_its_trial_fails(

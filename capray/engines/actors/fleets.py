@@ -288,7 +288,8 @@ class FleetRun:
             elif job is not None:
                 self.failures = 0
                 if self.sites is not None:
-                    self.sites[key] = Site("actors", frozenset(used_machines))
+                    sharing = min(fleet.nodes_per_actor, job[1].hosts)
+                    self.sites[key] = Site("actors", frozenset(used_machines), sharing)
                 yield key, self._outcome(job[1], record, text), rounds
 
     def _outcome(self, scenario: Scenario, record: bytes, failure: str) -> Outcome:
