@@ -110,6 +110,8 @@ def test_a_shell_takes_a_pages_commands_as_they_stand(page, folder):
 
 @each_page
 def test_capray_takes_what_a_page_asks(page, folder, monkeypatch, capsys):
+    if page.name == "adding-a-database.md":
+        pytest.skip("needs the sample package, so test_sample_database.py runs these commands")
     for name, text in SAMPLES.items():
         Path(name).write_text(text)
     for one in blocks(page):

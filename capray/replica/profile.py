@@ -19,6 +19,7 @@ from typing import Any, ClassVar, Literal, NamedTuple
 
 from capray.replica.partition_facts import Explanation
 from capray.replica.setting_safety import SafetyScore
+from capray.replica.user_modules import import_user_module
 
 
 class PartitionTimeout(NamedTuple):
@@ -52,7 +53,7 @@ class DatabaseProfile:
             them in the report. The first match applies.
         line_styles: The colour, marker and dash of the database's lines in figures, by a text that
             the configuration's label contains. The first match applies. A colour is a name from the
-            table `lines` in theme.toml, and plotly names the markers and dashes.
+            table `lines` in theme.toml or a CSS colour, and plotly names the markers and dashes.
         safety: A score for each setting whose values differ in safety. If two configurations perform
             equally, `capray choose` recommends the safer one.
         node_settings: The settings that list node numbers, which a reader could mistake for a count.
@@ -94,6 +95,9 @@ class DatabaseProfile:
 
         Returns:
             The module, or None if the database has no such part.
+
+        Raises:
+            InputError: The part belongs to a user's package and cannot be imported.
         """
         return _find_part(_packages_of(type(self)), name)
 
@@ -157,8 +161,11 @@ def _packages_of(profile: type[DatabaseProfile]) -> tuple[str, ...]:
 @cache
 def _find_part(packages: tuple[str, ...], name: str) -> ModuleType | None:
     for package in packages:
-        parts = f"{package}.integration"
+        parts = find_spec(f"{package}.integration")
+        module = f"{package}.integration.{name}"
         # Asking first keeps a failed import inside a part from looking like a missing part.
-        if find_spec(parts) and find_spec(f"{parts}.{name}"):
-            return import_module(f"{parts}.{name}")
+        if parts and parts.submodule_search_locations and find_spec(module):
+            if package.startswith("capray."):
+                return import_module(module)
+            return import_user_module("database_profile", module, module)
     return None

@@ -32,7 +32,10 @@ PALETTE = tuple(COLOURS.values())
 def preferred_styles(policy: str) -> dict[str, LineStyle]:
     """Return the styles that a policy's profile asks for, by a text that the label contains."""
     styles = registered_profile(policy).line_styles
-    return {text: LineStyle(COLOURS[colour], *rest) for text, (colour, *rest) in styles.items()}
+    return {
+        text: LineStyle(COLOURS.get(colour, colour), *rest)
+        for text, (colour, *rest) in styles.items()
+    }
 
 
 def assign_configuration_styles(policies: Mapping[str, str]) -> dict[str, LineStyle]:

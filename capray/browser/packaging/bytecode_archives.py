@@ -12,6 +12,7 @@ from __future__ import annotations
 import io
 import json
 import marshal
+import re
 import sys
 import zipfile
 from collections.abc import Iterator
@@ -32,6 +33,8 @@ NEEDLESS = (
     "smtplib", "sqlite3", "tarfile", "unittest", "urllib", "venv", "wsgiref", "xml", "xmlrpc",
     "_pydecimal", "_pyio",
 )  # fmt: skip
+# The parts of a database that only those packages use.
+NEEDLESS_PART = re.compile(r"capray/policies/\w+/integration/(advice|real_server|config_(?!keys))")
 # The header of a .pyc file that is not checked against its source.
 UNCHECKED = (1).to_bytes(4, "little") + bytes(8)
 
@@ -69,6 +72,8 @@ def _ask_as_a_page_does() -> None:
 
 
 def _is_needless(name: str) -> bool:
+    if NEEDLESS_PART.match(name):
+        return True
     return f"{name.removesuffix('.py')}/".startswith(tuple(f"{package}/" for package in NEEDLESS))
 
 

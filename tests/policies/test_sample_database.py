@@ -1,0 +1,89 @@
+"""A separate package adds a whole database, as docs/adding-a-database.md describes."""
+
+import os
+import re
+import shutil
+
+import pytest
+from support.doc_pages import ROOT, blocks
+from support.sample_database import SAMPLE, install_sample, run_commands
+
+pytestmark = pytest.mark.xdist_group("sample_database")
+
+PAGE = blocks(ROOT / "docs" / "adding-a-database.md")
+SMALL = "--nodes 3 --rate 2 --engine local"
+CUT = f"{SMALL} --partition leader-minority --for 5s"
+COMMANDS = {
+    "run": f"run --policy tinykv --set reads=local {CUT}",
+    "note": f"run --policy tinykv --set max_lag=1s {CUT}",
+    "default client": "run clients.toml --engine local --json",
+    "own client": "run tinykv.toml --engine local --json",
+    "balancer": "run balancer.toml --engine local --json",
+    "config": f"run --config tinykv.conf {CUT}",
+    "sweep": "sweep --policy tinykv --durations 2s --nodes 3 --seeds 1 --engine local --out swept",
+    "search": "search --policy tinykv --set reads=local --schedules 3",
+    "choose": f"choose tinykv {SMALL} --fear leader-cut=2s",
+}
+SCENARIO = 'policy = "tinykv"\nnodes = 3\nduration = "1s"\n[[clients]]\nlibrary = "{}"\n'
+
+
+@pytest.fixture(scope="module")
+def directory(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("sample")
+    install_sample(directory)
+    return directory
+
+
+@pytest.fixture(scope="module")
+def outputs(directory):
+    shutil.copy(SAMPLE / "tinykv.conf", directory)
+    for name, library in (("clients", ""), ("tinykv", "tinykv"), ("balancer", "balancer")):
+        (directory / f"{name}.toml").write_text(SCENARIO.format(library))
+    results = run_commands(directory, COMMANDS)
+    assert {name: output for name, (code, output) in results.items() if code} == {}
+    return {name: output for name, (_, output) in results.items()}
+
+
+def test_run_uses_the_display_name_and_the_rules_for_notes(outputs):
+    assert "TinyKV with local reads" in outputs["run"]
+    assert "max_lag has no effect here, because reads is not local" in outputs["note"]
+
+
+def test_remote_clients_use_the_package_library(outputs):
+    default, own, balancer = (
+        re.search(r'"messages": ?\d+', outputs[name])[0]
+        for name in ("default client", "own client", "balancer")
+    )
+    assert default == own != balancer
+
+
+def test_the_configuration_file_is_read(outputs):
+    assert "reads=local, max_lag=2s" in outputs["config"]
+
+
+def test_a_sweep_reports_the_database_by_its_profile(outputs, directory):
+    report = (directory / "swept" / "report.html").read_text()
+    assert "TinyKV" in outputs["sweep"] and "a write needs the primary" in report
+
+
+def test_a_search_checks_the_guarantees_and_the_invariants(outputs):
+    assert "no violation was found" in outputs["search"]
+    assert "does not guarantee linearizable" in outputs["search"]
+
+
+def test_choose_recommends_lines_of_the_configuration_file(outputs):
+    assert "# tinykv.conf reads = " in outputs["choose"]
+
+
+def test_the_manual_shows_the_files_of_the_package():
+    shown = {block.file: block.text for block in PAGE if block.file}
+    assert shown and shown == {file: (SAMPLE / file).read_text() for file in shown}
+
+
+@pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="takes a minute")
+def test_the_commands_of_the_manual_succeed(directory):
+    (directory / "tests").symlink_to(ROOT / "tests")
+    [lines] = [block.text.splitlines() for block in PAGE if block.language == "sh"]
+    simulated = [line for line in lines if line.startswith("capray ") and "engine real" not in line]
+    results = run_commands(directory, {line: line.removeprefix("capray ") for line in simulated})
+    assert len(results) == 5 and {line: out for line, (code, out) in results.items() if code} == {}

@@ -1,0 +1,20 @@
+"""The real servers of a separate package's database, which `.ci/run real` runs."""
+
+import json
+import os
+
+import pytest
+from support.sample_database import install_sample, run_commands
+
+
+@pytest.mark.skipif(not os.environ.get("CAPRAY_REAL"), reason="run `.ci/run real`")
+def test_a_package_runs_its_own_servers(tmp_path):
+    install_sample(tmp_path)
+    cut = "--nodes 3 --rate 4 --partition leader-minority --for 5s"
+    command = f"run --policy tinykv {cut} --engine real --json"
+    code, output = run_commands(tmp_path, {"real": command})["real"]
+    assert code == 0, output
+    row, _ = json.JSONDecoder().raw_decode(output, output.index("{"))
+    assert row["real_server"] == "TinyKV 1.0"
+    assert row["availability_during_minority"] > row["availability_during_majority"]
+    assert row["linearizable"] == "valid" and row["lost_writes"] == 0
