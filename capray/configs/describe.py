@@ -98,11 +98,11 @@ def _describe_manual_promotion(table: FaultTable) -> str:
     leader, follower = leader_word(table.scenario), advice_of(table.scenario.policy).follower
     if not lost_us:
         return (
-            f"No failover happens. An isolated {leader} acknowledges no write, so you can promote "
+            f"No failover happens during the fault. An isolated {leader} acknowledges no write, so you can promote "
             f"the most advanced {follower} by hand without a loss."
         )
     return (
-        f"No failover happens. If you promote a {follower} by hand, you lose the "
+        f"No failover happens during the fault. If you promote a {follower} by hand, you lose the "
         f"{format_duration(lost_us)} of writes that the isolated {leader} has acknowledged."
     )
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from math import prod
 from typing import Any, NamedTuple
 
 import msgspec
@@ -24,6 +23,7 @@ LEADER_ALONE = "leader|rest"
 LAST_WRITE_US = 20_000  # This leaves time for a commit on a LAN.
 USUAL_LENGTH_US, MAX_LENGTH_US = 90 * SECOND_US, 600 * SECOND_US
 AFTER_DETECTION_US = 30 * SECOND_US
+LONGEST_DETECTION_US = MAX_LENGTH_US - AFTER_DETECTION_US
 
 
 class UsualFault(NamedTuple):
@@ -48,8 +48,7 @@ def fault_length_us(scenario: Scenario) -> int:
     They last 30 s longer than the cluster needs to detect a failure if that sum is between 90 s and
     600 s. Otherwise they last 90 s.
     """
-    fields = advice_of(scenario.policy).detection
-    detection_us: int = prod(getattr(scenario.policy_settings, name) for name in fields)
+    detection_us = advice_of(scenario.policy).detection_us(scenario.policy_settings)
     needed_us = detection_us + AFTER_DETECTION_US
     return needed_us if USUAL_LENGTH_US < needed_us <= MAX_LENGTH_US else USUAL_LENGTH_US
 

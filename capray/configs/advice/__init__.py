@@ -8,6 +8,7 @@ the database's `integration/advice.py`. `find_fix.py` tries the fixes in simulat
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from math import prod
 from typing import Any, ClassVar, NamedTuple
 
 from capray.configs.cluster import ClusterConfig, Place
@@ -73,6 +74,10 @@ class Advice:
         """Return the changes to try against the worst fault, with the smallest change first."""
         return ()
 
+    def detection_us(self, settings: Any) -> int:
+        """Return how long the cluster needs to react to a failure, which long faults outlast."""
+        return int(prod(getattr(settings, name) for name in self.detection))
+
     def levels(self, settings: Any) -> Mapping[str, Settings]:
         """Return client settings that the table compares side by side unless the user gives them."""
         return {}
@@ -89,7 +94,10 @@ class Advice:
         return (range(nodes),)
 
     def adapt(self, change: Change, config: ClusterConfig) -> Change:
-        """Return a change with other lines or another place, if pasting it would have no effect."""
+        """Return a change with other lines or another place, if pasting it would have no effect.
+
+        `config` is the cluster with all settings of the recommendation applied.
+        """
         return change
 
 

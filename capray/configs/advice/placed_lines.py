@@ -10,6 +10,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
+import msgspec
+
 from capray.configs.advice import Change, Settings, advice_of
 from capray.configs.cluster import ClusterConfig, Place
 from capray.configs.entries import normalize, unquote
@@ -40,6 +42,7 @@ def write_settings(config: ClusterConfig, settings: Settings) -> dict[str, list[
 def place_changes(config: ClusterConfig, settings: Settings) -> list[Change]:
     """Return a change for each setting that has a line, in the order of the table of keys."""
     order = [key.setting for key in config_keys(config.policy)]
+    after = msgspec.structs.replace(config, settings={**config.settings, **settings})
     changes = []
     for setting in sorted(filter(order.__contains__, settings), key=order.index):
         value = settings[setting]
@@ -49,7 +52,7 @@ def place_changes(config: ClusterConfig, settings: Settings) -> list[Change]:
             change = Change(setting, value, file, tuple(lines), place)
             if place is None or not _can_hold(place, config.policy, change):
                 change = change._replace(place=homes.get(file))
-            change = advice_of(config.policy).adapt(change, config)
+            change = advice_of(config.policy).adapt(change, after)
             changes.append(change._replace(place=None) if change.is_for_running_server else change)
     return changes
 

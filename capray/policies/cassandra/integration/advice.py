@@ -10,7 +10,7 @@ from capray.configs.cluster import ClusterConfig
 from capray.policies.common.ring import datacenter
 
 LEVELS = ("write_consistency", "read_consistency")
-DRIVER_KEY = "datastax-java-driver.basic.request.consistency"
+DRIVER_FILE = "your driver (for Java, in application.conf)"
 
 
 def at_level(level: str) -> dict[str, str]:
@@ -51,12 +51,12 @@ class CassandraAdvice(Advice):
     def adapt(self, change: Change, config: ClusterConfig) -> Change:
         """Name the driver's setting and ALTER KEYSPACE, because neither is part of a file."""
         if change.setting in LEVELS and change.value != "SERIAL":
-            # cqlsh's CONSISTENCY changes only one session.
+            # cqlsh's CONSISTENCY changes only one session. Two levels need two execution profiles.
+            is_one_level = all(config.settings.get(name, "ONE") == change.value for name in LEVELS)
             requests = "writes" if change.setting == "write_consistency" else "reads"
-            heading = f"the driver's settings for {requests} (here, Java's application.conf)"
-            return change._replace(
-                file=heading, lines=(f"{DRIVER_KEY} = {change.value}",), place=None
-            )
+            scope = "basic" if is_one_level else f"profiles.{requests}.basic"
+            line = f"datastax-java-driver.{scope}.request.consistency = {change.value}"
+            return change._replace(file=DRIVER_FILE, lines=(line,), place=None)
         if change.setting == "replication_factor":
             is_simple = config.settings.get("strategy", "simple") == "simple"
             strategy = "SimpleStrategy" if is_simple else "NetworkTopologyStrategy"

@@ -8,6 +8,7 @@ from typing import Any, ClassVar
 
 from capray.configs.advice import Advice, Change, Settings
 from capray.configs.cluster import ClusterConfig
+from capray.configs.usual_faults import LONGEST_DETECTION_US
 
 SYNCED = {"sync_binlog": "1", "innodb_flush_log_at_trx_commit": "1"}
 SEMISYNC = {**SYNCED, "replication": "semisync", "rpl_semi_sync_source_timeout": "1h"}
@@ -46,6 +47,16 @@ class MySqlAdvice(Advice):
         reconnecting = {"replica_net_timeout": "8s", "source_connect_retry": "5s"}
         failover = [] if settings.promote_after_us else [{**SEMISYNC, "promote_after": "15s"}]
         return SYNCED, SEMISYNC, reconnecting, *failover
+
+    def detection_us(self, settings: Any) -> int:
+        if settings.replication == "group":
+            return int(settings.group_replication_member_expel_timeout_us)
+        timeouts = [settings.promote_after_us]
+        timeouts += [settings.rpl_semi_sync_source_timeout_us] * (
+            settings.replication == "semisync"
+        )
+        # A timeout that no fault can outlast must not hide the other timeout.
+        return int(max((us for us in timeouts if us <= LONGEST_DETECTION_US), default=0))
 
     def describe_disabled_syncs(self, settings: Any) -> str:
         if settings.syncs_each_commit:

@@ -1,0 +1,237 @@
+"""The table of faults: its rows, when it says that nothing is lost, and which fixes it accepts."""
+
+from __future__ import annotations
+
+import pytest
+
+from capray.choose.constraints import parse_constraint
+from capray.configs import describe
+from capray.configs.advice.find_fix import Fix, candidate_fixes, mends
+from capray.configs.cluster import ClusterConfig
+from capray.configs.fault_table import FaultTable, build_fault_table
+from capray.configs.fault_trials import FaultRow, FaultRunner
+from capray.configs.requirements import accept_unmodelled_keys
+from capray.configs.usual_faults import UsualFault, usual_faults
+from capray.engines.engine import Engine, EngineConfig
+from capray.engines.trial_jobs import run_local
+from capray.errors import InputWarning, TrialsFailed
+from capray.scenario.scenario import from_dict
+
+SECOND_US = 1_000_000
+HARMLESS = {
+    "lost_writes": 0,
+    "gap_write_us": 0,
+    "stale_share_ordered": 0.0,
+    "writes_before": True,
+    "writes_resume": True,
+}
+NO_LOSS = [parse_constraint("lost_writes=0")]
+
+
+def row(*trials: dict, name: str = "the leader crashes", is_short: bool = False) -> FaultRow:
+    fault = UsualFault(name, {"for_us": 90 * SECOND_US}, is_short)
+    return FaultRow(fault, "", dict(enumerate(HARMLESS | trial for trial in trials)))
+
+
+def harm(lost_s: int = 0, outage_s: int = 0, stale: float = 0.0, **labels) -> FaultRow:
+    lost = {"lost_writes": lost_s, "lost_write_time_us": lost_s * SECOND_US}
+    return row(
+        lost | {"gap_write_us": outage_s * SECOND_US, "stale_share_ordered": stale}, **labels
+    )
+
+
+def table_of(*rows: FaultRow, fix: Fix | None = None, **fields) -> FaultTable:
+    config = ClusterConfig(policy="etcd", nodes=3, **fields)
+    return FaultTable(from_dict(config.scenario()), list(rows), fix, config)
+
+
+def summary(table: FaultTable) -> str:
+    return describe.as_json(table.config, table, [])["summary"]
+
+
+@pytest.fixture
+def simulate(monkeypatch):
+    """Return a function that builds a table from one seed of the faults with the given words."""
+    monkeypatch.setattr("capray.configs.fault_table.seed_count", lambda nodes: 1)
+    monkeypatch.setattr("capray.configs.fault_trials.run_in_process_pool", run_local)
+    monkeypatch.setattr("capray.configs.usual_faults.AFTER_DETECTION_US", 0)
+
+    def build(policy: str, settings: dict, *endings: str, length_s: int = 8) -> FaultTable:
+        def selected(*arguments):
+            return [fault for fault in usual_faults(*arguments) if fault.name.endswith(endings)]
+
+        monkeypatch.setattr("capray.configs.usual_faults.USUAL_LENGTH_US", length_s * SECOND_US)
+        monkeypatch.setattr("capray.configs.usual_faults.MAX_LENGTH_US", 0)
+        monkeypatch.setattr("capray.configs.fault_table.usual_faults", selected)
+        config = ClusterConfig(policy=policy, nodes=3, settings=settings)
+        with Engine(EngineConfig(engine="local"), "config") as engine:
+            return build_fault_table(config.scenario(), 0, engine, lambda *_: None, config)
+
+    return build
+
+
+# ---- no false all-clear --------------------------------------------------------------------------
+def test_an_unmodelled_key_blocks_every_all_clear_until_it_is_accepted():
+    table = table_of(harm(outage_s=3), unsafe=["unsafe-no-fsync", "force-new-cluster"])
+    assert "no acknowledged write is lost" not in summary(table)
+    assert "unknown, because capray does not model unsafe-no-fsync and" in summary(table)
+    assert describe.cells(table.rows[0], table.config) == ("3 s", "unknown", "none")
+    partly = table._replace(config=accept_unmodelled_keys(table.config, ["unsafe_no_fsync"]))
+    [violation] = partly.violations(NO_LOSS)
+    assert violation.endswith("add --accept-unmodelled force-new-cluster)")
+    accepted = table._replace(config=accept_unmodelled_keys(table.config, table.config.unsafe))
+    assert accepted.violations(NO_LOSS) == []
+    assert describe.headline(accepted).startswith("Assuming that unsafe-no-fsync and force-new-")
+    assert describe.headline(accepted).endswith("but no acknowledged write is lost.")
+
+
+def test_accepting_another_key_accepts_nothing():
+    config = table_of(unsafe=["unsafe-no-fsync"]).config
+    with pytest.warns(InputWarning, match="'all' has no effect"):
+        assert accept_unmodelled_keys(config, ["all"]) == config
+
+
+def test_a_trial_without_a_value_is_neither_hidden_nor_passed():
+    table = table_of(row({}, {"lost_writes": None}, {"stale_share_ordered": 0.2}))
+    assert describe.cells(table.rows[0]) == ("none", "unknown*", "20%")
+    assert "1 of 3 trials gave no value" in " ".join(describe.footnotes(table))
+    assert "Whether writes are lost is unknown" in summary(table)
+    assert describe.as_json(table.config, table, [])["faults"][0]["lost_writes"] is None
+    assert table.violations(NO_LOSS)[0].startswith("lost_writes=0 cannot be confirmed")
+
+
+def test_a_harmless_table_claims_only_what_was_measured():
+    assert summary(table_of(row({}))).startswith("None of these faults loses a write, interrupts")
+    unmeasured = row({"lost_writes": None, "stale_share_ordered": None})
+    assert describe.headline(table_of(unmeasured)) == "None of these faults interrupts writes."
+
+
+def test_a_failed_trial_ends_the_table(simulate, monkeypatch):
+    monkeypatch.setattr("capray.policies.mysql.server.Server.recover", lambda *_: 1 / 0)
+    with pytest.raises(TrialsFailed, match="the primary crashes failed: ZeroDivisionError"):
+        simulate("mysql", {}, "primary crashes", length_s=1)
+
+
+def test_the_opening_sentence_holds_the_nearest_model_and_the_deciding_assumptions():
+    table = table_of(
+        harm(outage_s=3), nearest="X is simulated as Y", deciding=["a holds", "b holds"]
+    )
+    assert describe.headline(table).startswith(
+        "X is simulated as Y; assuming that a holds and that b holds: if the leader crashes, "
+    )
+
+
+# ---- the rows ------------------------------------------------------------------------------------
+def test_a_short_fault_shows_its_duration_and_an_endless_outage_says_so():
+    stalled = {"gap_write_us": 10 * SECOND_US, "writes_resume": False}
+    assert describe.cells(row(stalled))[0] == "until it ends"
+    assert describe.cells(row(stalled, is_short=True))[0] == "10 s"
+    endless = stalled | {"time_since_last_write_us": 11 * SECOND_US}
+    assert describe.cells(row(endless, is_short=True))[0] == "over 10 s"
+
+
+def test_faults_outlast_a_slow_failover_tool_and_the_semisync_timeout():
+    def length_s(**settings) -> int:
+        [crash, *_] = usual_faults(from_dict({"policy": "mysql", "settings": settings}))
+        return crash.fault["for_us"] // SECOND_US
+
+    semisync = {"replication": "semisync", "promote_after": "100s"}
+    assert length_s(**semisync, rpl_semi_sync_source_timeout="200s") == 230
+    assert length_s(**semisync, rpl_semi_sync_source_timeout="1h") == 130
+
+
+def test_a_data_center_is_lost_as_a_whole():
+    settings = {"strategy": "network_topology", "datacenters": 2}
+    faults = usual_faults(from_dict({"policy": "cassandra", "nodes": 6, "settings": settings}))
+    [lost] = [fault.fault for fault in faults if fault.name == "a data center is lost"]
+    assert (lost["kind"], lost["nodes"]) == ("crash-host", [0, 2, 4])
+
+
+def test_a_store_outside_the_cluster_never_crashes():
+    settings = {"standbys": [1], "etcd": [2], "fsync": False}
+    faults = usual_faults(from_dict({"policy": "patroni", "nodes": 3, "settings": settings}), [2])
+    crashed = [fault.fault["nodes"] for fault in faults if "nodes" in fault.fault]
+    assert [0, 1] in crashed and not any(2 in nodes for nodes in crashed)
+
+
+@pytest.mark.parametrize(
+    ("policy", "safe", "lazy"),
+    [
+        ("mysql", {"replication": "semisync"}, {"sync_binlog": "0"}),
+        ("mysql", {"replication": "semisync"}, {"innodb_flush_log_at_trx_commit": "2"}),
+        ("postgres", {"standbys": [1, 2], "synchronous": True}, {"fsync": "false"}),
+    ],
+)
+def test_disabled_syncs_lose_writes_in_a_power_failure(simulate, policy, safe, lazy):
+    table = simulate(policy, safe | lazy, "lose power for 10 s")
+    assert table.violations(NO_LOSS) == [
+        "lost_writes=0 is violated when all nodes lose power for 10 s"
+    ]
+    assert table.fix.settings.keys() == lazy.keys() and not table.fix.rows[0].outcome.lost_us
+
+
+def test_a_silent_secondary_costs_a_group_seconds_and_not_a_whole_failover(simulate):
+    table = simulate("mysql", {"replication": "group"}, "replica crashes", length_s=12)
+    assert table.rows[0].outcome.outage_us < 5 * SECOND_US
+
+
+def test_without_failover_the_summary_says_what_a_manual_promotion_loses(simulate, monkeypatch):
+    monkeypatch.setattr("capray.configs.fault_table.find_fix", lambda *_: None)
+    table = simulate("mysql", {}, "primary is isolated")
+    assert 6 * SECOND_US < table.manual_promotion_loss_us <= 8 * SECOND_US
+    assert "If you promote a replica by hand, you lose the" in summary(table)
+    assert "Both sides" not in summary(table)
+
+
+def test_a_failover_beside_a_live_primary_is_a_split_brain_that_loses_writes(simulate):
+    table = simulate("mysql", {"promote_after": "2s"}, "primary is isolated")
+    assert "Both sides acknowledge writes (split brain) if the primary is" in summary(table)
+    assert table.violations(NO_LOSS) and table.manual_promotion_loss_us is None
+    assert table.fix.settings == {"replication": "semisync", "rpl_semi_sync_source_timeout": "1h"}
+
+
+# ---- the fixes -----------------------------------------------------------------------------------
+@pytest.mark.parametrize(
+    ("before", "mended", "other", "is_fix"),
+    [
+        (harm(lost_s=20), harm(outage_s=90), harm(), True),
+        (harm(lost_s=20), harm(), harm(lost_s=19), False),
+        (harm(lost_s=20), harm(), row({"lost_writes": None}), False),
+        (harm(lost_s=20), harm(), row({"writes_before": False}), False),
+        (harm(outage_s=20), harm(outage_s=5), harm(stale=0.3), True),
+        (harm(outage_s=20), harm(outage_s=5), harm(lost_s=1), False),
+        (harm(outage_s=20), harm(outage_s=5), harm(outage_s=30), False),
+        (harm(stale=0.4), harm(), harm(), True),
+        (harm(stale=0.4), harm(), harm(outage_s=3), False),
+    ],
+)
+def test_a_fix_never_causes_a_worse_harm(before, mended, other, is_fix):
+    column = next(at for at, value in enumerate(before.outcome) if value)
+    assert mends(before, mended, [mended, other], column) is is_fix
+
+
+def test_quorum_is_recommended_only_together_with_a_third_replica(simulate):
+    settings = {"replication_factor": 2, "write_consistency": "ONE"}
+    fix = simulate("cassandra", settings, "replica is isolated").fix
+    assert (fix.settings["replication_factor"], fix.settings["read_consistency"]) == ("3", "QUORUM")
+    assert not any(fix.rows[0].outcome)
+
+
+def test_the_price_names_each_fault_that_a_shorter_timeout_makes_worse():
+    glitch = {"name": "the leader is isolated for 6 s", "is_short": True}
+    fix = Fix({"election_timeout": "1s"}, {}, [harm(outage_s=3), harm(outage_s=12, **glitch)])
+    assert describe.fix_prices(
+        table_of(harm(outage_s=30), harm(outage_s=6, **glitch), fix=fix)
+    ) == [
+        "If the leader is isolated for 6 s, writes fail for 12 s instead of 6 s.",
+        "A disk or network stall of 1 s can cause an election.",
+    ]
+
+
+def test_a_setting_that_the_cluster_cannot_change_is_not_recommended():
+    def changed(**fields) -> set[str]:
+        config = ClusterConfig(policy="patroni", nodes=3, **fields)
+        fixes = candidate_fixes(FaultRunner(config.scenario(), None, None), config)
+        return {name for fix in fixes for name in fix}
+
+    assert changed() - changed(fixed=["ttl"]) == {"ttl", "loop_wait", "retry_timeout"}
