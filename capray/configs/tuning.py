@@ -36,7 +36,7 @@ def start_from_config(question: TuningQuestion, overridden: Collection[str]) -> 
     The settings in `overridden`, which the user gave with `--set`, stay fixed, and so do those that
     the cluster cannot change. Raises InputError if unmodelled keys make requirements undecidable.
     """
-    config = getattr(question, "config", None)
+    config = question.config
     if question.wishes and (reason := why_requirements_cannot_pass(config)):
         raise InputError(
             f"require: {question.wishes[0].text} cannot be confirmed, because {reason}"
@@ -112,7 +112,7 @@ def with_pasteable_lines(
     Only the settings that differ from `current` have lines. With `--config`, the advice also states
     its assumptions.
     """
-    config: ClusterConfig | None = getattr(question, "config", None)
+    config: ClusterConfig | None = question.config
 
     def write(candidate: Candidate, settings: Mapping[str, str]) -> dict[str, list[str]]:
         cluster = config or ClusterConfig(policy=candidate.policy, nodes=candidate.scenario.nodes)
