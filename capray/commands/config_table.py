@@ -109,7 +109,10 @@ def _inputs(config: ClusterConfig, show_all: bool) -> list[str]:
     used = describe.used_settings(config)
     width = max((len(pair) for pair, _ in used), default=0)
     lines = ["Settings used:" if used else "The files change no setting, so the defaults apply."]
-    lines += [f"  {pair.ljust(width)}  ({source})" for pair, source in used]
+    aligned = [f"  {pair.ljust(width)}  ({source})" for pair, source in used]
+    if any(len(line) > columns() for line in aligned):
+        aligned = [line for pair, source in used for line in _wrap(f"  {pair} ({source})")]
+    lines += aligned
     if config.not_modelled:
         lines += [
             "Keys that matter but are not modelled:",
@@ -120,4 +123,4 @@ def _inputs(config: ClusterConfig, show_all: bool) -> list[str]:
         lines += ["Ignored keys:", *_wrap("  " + ", ".join(config.ignored))]
     elif config.ignored:
         lines.append(f"Ignored keys: {len(config.ignored)} (--all lists them)")
-    return lines
+    return [*lines, *_wrap(describe.unlisted_keys(config))]

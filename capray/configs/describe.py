@@ -135,7 +135,9 @@ def fix_sentence(table: FaultTable) -> str:
     longest = max(table.fix.rows, key=lambda row: row.outcome.outage_us)
     cost = ""
     if longest.lasts_whole_fault or longest.outlasts_trial:
-        cost = f" If {longest.fault.name}, writes then fail {_describe_outage(longest)}."
+        before = [row for row in table.rows if row.fault == longest.fault]
+        word = "still" if all(row.lasts_whole_fault for row in before) else "then"
+        cost = f" If {longest.fault.name}, writes {word} fail {_describe_outage(longest)}."
     elif longest.outcome.outage_us and (longest is not mended or table.worst.outcome.lost_us):
         cost = f" The longest write outage is then {format_duration(longest.outcome.outage_us)}."
     return f"The change below {effect}, as a rerun of every fault confirmed.{cost}"
@@ -247,6 +249,13 @@ def used_settings(config: ClusterConfig) -> list[tuple[str, str]]:
         (f"{name} = {format_value(value)}", config.used.get(name, "derived"))
         for name, value in config.settings.items()
     ]
+
+
+def unlisted_keys(config: ClusterConfig) -> str:
+    """Return a line that counts the ignored keys whose names are never shown, or ""."""
+    if not config.unlisted:
+        return ""
+    return f"Keys that capray does not know: {config.unlisted} (not named, as they may be secrets)"
 
 
 def as_json(

@@ -13,7 +13,7 @@ from capray.configs.usual_faults import SECOND_US, UsualFault
 from capray.engines.engine import Engine
 from capray.errors import InputWarning, TrialFailure, TrialsFailed
 from capray.measures.measure import measure
-from capray.record.record import Record
+from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario, from_dict
 
 # A shorter time without a write is only the distance between two requests.
@@ -95,7 +95,8 @@ def outcome_of(metrics: Mapping[str, Any]) -> Outcome:
 
     A null metric becomes 0, so a caller that reports a 0 must ask `FaultRow.count_unmeasured`.
     """
-    outage_us = max(metrics.get("gap_write_us") or 0, metrics.get("lasting_gap_us") or 0)
+    gap_us = 0 if metrics.get("every_write_succeeds") else metrics.get("gap_write_us") or 0
+    outage_us = max(gap_us, metrics.get("lasting_gap_us") or 0)
     lost_us = max(metrics.get("lost_write_time_us") or 0, 1) if metrics.get("lost_writes") else 0
     stale = metrics.get("stale_share_ordered") or 0.0
     return Outcome(lost_us, outage_us if outage_us >= LEAST_OUTAGE_US else 0, stale)
@@ -104,23 +105,30 @@ def outcome_of(metrics: Mapping[str, Any]) -> Outcome:
 def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     """Return a trial's metrics, with more facts about acknowledged writes.
 
-    `writes_before` says whether a write succeeded before the fault. `writes_resume` says whether
-    the largest side acknowledged a write in the last quarter of the fault. If two nodes are
-    partitioned from each other, both must resume. `both_sides_acknowledge` says whether several
-    sides acknowledged writes during the fault, and `both_sides_write` whether they did so in the
-    same period. `write_time_by_side_us` says for how much of the fault each side went on
-    acknowledging writes, and `time_since_last_write_us` is the outage of the largest side at the end.
+    - `writes_before`: a write succeeded before the fault.
+    - `every_write_succeeds`: the largest side served all of its writes promptly, so even a long gap
+      between two of them is no outage.
+    - `writes_resume`: the largest side acknowledged a write in the last quarter of the fault. If two
+      nodes are partitioned from each other, both must resume.
+    - `both_sides_acknowledge`: several sides acknowledged writes during the fault.
+    - `both_sides_write`: they did so in the same period.
+    - `write_time_by_side_us`: for how much of the fault each side went on acknowledging writes.
+    - `time_since_last_write_us`: the outage of the largest side at the end of the workload.
     """
     metrics, window = measure(record), record.faults[0]
     end_us, load_us = window.until or record.end, scenario.load_us
     late_us = end_us - (end_us - window.at) // 4
     groups = window.groups or [tuple(range(scenario.nodes))]
-    writes = [op for op in record.history if op.type == "ok" and op.f not in ("read", "poll")]
+    attempts = [op for op in record.history if op.f not in ("read", "poll")]
+    writes = [op for op in attempts if op.type == "ok"]
     later = [op for op in writes if op.invoke >= window.at]
     sides = [sorted(op.complete or 0 for op in later if op.node in group) for group in groups]
     # If no side is larger than another, the outage is that of the side that waits longer.
     is_tie = scenario.nodes == len(groups) <= 2
-    serving = sides if is_tie else [sides[groups.index(max(groups, key=len))]]
+    largest = max(groups, key=len)
+    serving = sides if is_tie else [sides[groups.index(largest)]]
+    unaffected = {*range(scenario.nodes)} if is_tie else {*largest}
+    unaffected -= set(() if window.groups else window.nodes)
     if is_tie or metrics.get("gap_write_us") is None:
         spans = [span for times in serving for span in pairwise([window.at, *times, load_us])]
         metrics["gap_write_us"] = max(b - a for a, b in spans)
@@ -128,6 +136,7 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     during = list(filter(None, inside))
     return metrics | {
         "writes_before": any((op.complete or 0) < window.at for op in writes),
+        "every_write_succeeds": _all_succeed([op for op in attempts if op.node in unaffected]),
         "writes_resume": all(any(late_us <= at < end_us for at in times) for times in serving),
         "both_sides_acknowledge": len(during) > 1,
         "both_sides_write": len(during) > 1
@@ -135,6 +144,12 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
         "write_time_by_side_us": [max([window.at, *times]) - window.at for times in inside],
         "time_since_last_write_us": load_us - min(max([window.at, *times]) for times in serving),
     }
+
+
+def _all_succeed(writes: Sequence[Operation]) -> bool:
+    return bool(writes) and all(
+        op.type == "ok" and (op.complete or 0) - op.invoke < LEAST_OUTAGE_US // 2 for op in writes
+    )
 
 
 class FaultRunner(NamedTuple):

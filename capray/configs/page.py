@@ -53,6 +53,8 @@ def render_page(config: ClusterConfig, table: FaultTable, violations: Sequence[s
     if config.ignored:
         summary = f"<summary>Ignored keys ({len(config.ignored)})</summary>"
         parts.append(f"<details>{summary}<p>{escape(', '.join(config.ignored))}</p></details>")
+    if unlisted := describe.unlisted_keys(config):
+        parts.append(f'<p class="faint">{escape(unlisted)}</p>')
     return static_page(f"Faults in {describe.title(config)}", "\n".join(parts), STYLE)
 
 

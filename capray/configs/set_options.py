@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
-from capray.configs.entries import Entry, unquote
+from capray.configs.entries import unquote
 from capray.configs.values import (
     UnmodelledValue,
     UnreadableValue,
     convert_value,
+    find_keys,
     is_same_value,
-    keys_by_name,
 )
 from capray.errors import UNITS_US, invalid_value, warn_input
 from capray.policies import load
@@ -34,11 +34,10 @@ def translate_set_options(policy: object, pairs: Sequence[str]) -> list[str]:
     """
     if not isinstance(policy, str) or not config_files(policy):
         return list(pairs)
-    index = keys_by_name(policy)
     translated, dependent = [], []
     for pair in pairs:
         name, equals, value = (part.strip() for part in pair.partition("="))
-        keys = next((index[known] for known in Entry(name, "").names if known in index), None)
+        keys = find_keys(policy, name)
         if keys is None or not equals:
             translated.append(pair)
         elif not (needed := keys[0].line.needs):

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+import capray
 from capray.choose.constraints import parse_constraint
 from capray.configs import describe
 from capray.configs.advice.find_fix import Fix, candidate_fixes, mends
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable, build_fault_table
-from capray.configs.fault_trials import FaultRow, FaultRunner
+from capray.configs.fault_trials import FaultRow, FaultRunner, measure_fault_trial
 from capray.configs.requirements import accept_unmodelled_keys
 from capray.configs.usual_faults import UsualFault, usual_faults
 from capray.engines.engine import Engine, EngineConfig
@@ -138,6 +139,15 @@ def test_faults_outlast_a_slow_failover_tool_and_the_semisync_timeout():
     semisync = {"replication": "semisync", "promote_after": "100s"}
     assert length_s(**semisync, rpl_semi_sync_source_timeout="200s") == 230
     assert length_s(**semisync, rpl_semi_sync_source_timeout="1h") == 130
+
+
+def test_a_gap_between_two_successful_writes_is_no_outage():
+    crash = {"kind": "crash-host", "nodes": [0], "at": "1s", "for": "5s"}
+    writes = [{"at": at, "node": 1, "f": "write", "value": at} for at in ("2s", "7s")]
+    raw = {"policy": "cassandra", "nodes": 3, "workload": {"rate": 0}, "duration": "8s"}
+    scenario = from_dict(raw | {"faults": [crash], "requests": writes})
+    metrics = measure_fault_trial(scenario, capray.simulate(scenario, seed=0))
+    assert metrics["gap_write_us"] > 4 * SECOND_US and not row(metrics).outcome.outage_us
 
 
 def test_a_data_center_is_lost_as_a_whole():

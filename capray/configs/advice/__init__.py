@@ -53,11 +53,14 @@ class Advice:
             the nodes that hold the data. A database with row locks needs more keys, or else the
             table measures the queue for one row.
         has_manual_promotion: Whether an operator can promote a follower if no failover happens.
+        at_least: The settings whose value in a fix is a minimum, so that a larger value stays.
+        at_most: The settings whose value in a fix is a maximum, so that a smaller value stays.
         prices: For each setting in the fixes, a sentence on the costs that the table does not show.
         steps: For a setting, what the user must also do to change an existing cluster.
         also_varied: The settings that `capray choose --config` varies besides the policy's usual
             ones, each with its values. An empty tuple means all values.
         flag: The form of a setting on the server's command line.
+        group: The line that must precede the settings in the product's file, such as `[mysqld]`.
     """
 
     follower: ClassVar[str] = "follower"
@@ -65,10 +68,13 @@ class Advice:
     detection: ClassVar[tuple[str, ...]] = ()
     keys: ClassVar[int] = 1
     has_manual_promotion: ClassVar[bool] = False
+    at_least: ClassVar[tuple[str, ...]] = ()
+    at_most: ClassVar[tuple[str, ...]] = ()
     prices: ClassVar[Mapping[str, str]] = {}
     steps: ClassVar[Mapping[str, str]] = {}
     also_varied: ClassVar[Mapping[str, tuple[str, ...]]] = {}
     flag: ClassVar[str] = "--{key}={value}"
+    group: ClassVar[str] = ""
 
     def fixes(self, settings: Any) -> Sequence[Settings]:
         """Return the changes to try against the worst fault, with the smallest change first."""

@@ -8,14 +8,14 @@ harm of a worse kind in any row, is recommended.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from capray.configs.advice import advice_of
+from capray.configs.advice import Settings, advice_of
 from capray.configs.advice.placed_lines import write_settings
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_trials import FaultRow, FaultRunner, Outcome, worst_row
 from capray.configs.usual_faults import SECOND_US
-from capray.errors import InputError
+from capray.errors import InputError, duration_us
 
 IMPROVEMENT = 0.8  # A fix must reduce the problem to this fraction or less.
 
@@ -32,8 +32,9 @@ def candidate_fixes(runner: FaultRunner, config: ClusterConfig) -> list[dict[str
     """Return the database's fixes that this cluster can apply, without the values that it has."""
     candidates: list[dict[str, str]] = []
     current = runner.scenario({}).policy_settings
-    for fix in advice_of(config.policy).fixes(current):
+    for proposed in advice_of(config.policy).fixes(current):
         try:
+            fix = _without_steps_back(config.policy, current, proposed)
             whole = runner.scenario(fix).policy_settings
         except InputError:
             continue
@@ -49,6 +50,19 @@ def candidate_fixes(runner: FaultRunner, config: ClusterConfig) -> list[dict[str
         if changes and changes not in candidates and changes.keys().isdisjoint(config.fixed):
             candidates.append(changes)
     return candidates
+
+
+def _without_steps_back(policy: str, current: Any, fix: Settings) -> dict[str, str]:
+    """Return a fix without the settings in which the cluster already goes further."""
+    advice, kept = advice_of(policy), dict(fix)
+    for name in fix.keys() & {*advice.at_least, *advice.at_most}:
+        if hasattr(current, name):
+            old, new = getattr(current, name), int(fix[name])
+        else:
+            old, new = getattr(current, f"{name}_us"), duration_us(fix[name], name)
+        if old > new if name in advice.at_least else old < new:
+            del kept[name]
+    return kept
 
 
 def find_fix(runner: FaultRunner, config: ClusterConfig, rows: list[FaultRow]) -> Fix | None:

@@ -76,7 +76,8 @@ def describe_place(place: Place) -> str:
         return file
     where = f"{file}, under {'.'.join(place.path)}" if place.path else file
     # Containers repeat their settings, and the reader reports only one of the places.
-    return f"{where}, and for each other server" if place.form in ("env", "flags") else where
+    is_container = place.form in ("env", "flags")
+    return f"{where}, and likewise for every other instance" if is_container else where
 
 
 def key_value_pairs(policy: str, change: Change) -> list[tuple[str, str]]:
@@ -113,7 +114,8 @@ def format_change(policy: str, change: Change) -> list[str]:
         lines = (line.replace(old, new, 1) for line, (old, _), (new, _) in zip(lines, usual, pairs))
     if place.form == "list":
         return [f'- "{line}"' for line in lines]
-    return [*(f"[{group}]" for group in place.path[:1] if place.form == "lines"), *lines]
+    has_group = place.form == "lines" and place.path
+    return [*filter(None, [f"[{place.path[0]}]" if has_group else advice_of(policy).group]), *lines]
 
 
 def _spell_keys(place: Place, pairs: list[tuple[str, str]]) -> list[tuple[str, str]]:

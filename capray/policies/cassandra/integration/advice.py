@@ -21,15 +21,19 @@ def at_level(level: str) -> dict[str, str]:
 class CassandraAdvice(Advice):
     follower = "replica"
     prices: ClassVar = {
-        **dict.fromkeys(LEVELS, "Each request waits for a majority of the replicas."),
+        **dict.fromkeys(
+            LEVELS,
+            "Each request waits for a majority of the replicas. LOCAL_QUORUM counts only one data "
+            "center, so the others can read stale data.",
+        ),
         "replication_factor": "Each further replica needs the disk space of another copy.",
         "commitlog_sync": "Writes wait for the disk, which lowers the write throughput.",
     }
     steps: ClassVar = {
         **dict.fromkeys(LEVELS, "Set the level in every application, because clients choose it."),
         "replication_factor": (
-            "Run `nodetool repair --full` on every node afterwards. Until then, reads can miss "
-            "data, because the new replicas are empty."
+            "Use your keyspace's name, and run `nodetool repair --full` on every node afterwards. "
+            "Until then, reads can miss data, because the new replicas are empty."
         ),
         "commitlog_sync": "Remove commitlog_sync_period, and restart the nodes one at a time.",
     }

@@ -12,6 +12,7 @@ DEFAULT_TIMEOUTS = {"heartbeat_interval": "100ms", "election_timeout": "1s"}
 
 class EtcdAdvice(Advice):
     detection = ("election_timeout_us",)
+    at_most = tuple(DEFAULT_TIMEOUTS)
     prices: ClassVar = {
         "pre_vote": "An election takes one more round trip.",
         **dict.fromkeys(DEFAULT_TIMEOUTS, "A disk or network stall of 1 s can cause an election."),
@@ -19,7 +20,7 @@ class EtcdAdvice(Advice):
     steps: ClassVar = dict.fromkeys(prices, "Change every member, and restart them one at a time.")
 
     def fixes(self, settings: Any) -> Sequence[Settings]:
-        return {"pre_vote": "true"}, DEFAULT_TIMEOUTS
+        return {} if settings.asks_first else {"pre_vote": "true"}, DEFAULT_TIMEOUTS
 
 
 ADVICE = EtcdAdvice()

@@ -9,6 +9,10 @@ from capray.configs.advice import Advice, Change, Settings
 from capray.configs.cluster import ClusterConfig
 
 SAFE = {"acks": "all", "unclean_leader_election_enable": "false"}
+REASSIGN = (
+    "kafka-reassign-partitions.sh --bootstrap-server HOST:9092 --execute "
+    "--reassignment-json-file plan.json"
+)
 TOPIC_SETTINGS = ("min_insync_replicas", "unclean_leader_election_enable")
 
 
@@ -17,6 +21,8 @@ class KafkaAdvice(Advice):
     detection = ("broker_session_timeout_us",)
     also_varied: ClassVar = {"default_replication_factor": ("1", "3")}
     flag = "--override {key}={value}"
+    at_least = ("default_replication_factor", "min_insync_replicas")
+    at_most = ("replica_lag_time_max", "request_timeout")
     prices: ClassVar = {
         "acks": "Each produce request waits for all in-sync replicas.",
         "unclean_leader_election_enable": (
@@ -43,7 +49,10 @@ class KafkaAdvice(Advice):
         return SAFE, replicated, {"replica_lag_time_max": "10s", "request_timeout": "15s"}
 
     def adapt(self, change: Change, config: ClusterConfig) -> Change:
-        """Change a running topic with kafka-configs.sh, because it overrides the brokers' files."""
+        """Change a running topic with Kafka's tools, because it overrides the brokers' files."""
+        if change.is_for_running_server and change.setting == "default_replication_factor":
+            heading = f"with a plan.json that lists {change.value} brokers for each topic partition"
+            return change._replace(file=heading, lines=(REASSIGN,))
         if not (change.is_for_running_server and change.setting in TOPIC_SETTINGS):
             return change
         command = "kafka-configs.sh --bootstrap-server HOST:9092 --alter --topic TOPIC --add-config"

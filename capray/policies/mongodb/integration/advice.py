@@ -14,6 +14,7 @@ class MongoDbAdvice(Advice):
     roles: ClassVar = {"arbiters": "an arbiter"}
     has_manual_promotion = True
     detection = ("election_timeout_us",)
+    at_most = ("election_timeout",)
     prices: ClassVar = {
         "w": "Each write waits for a majority of the members, and an arbiter does not count.",
         "catch_up_timeout": (

@@ -12,13 +12,17 @@ from capray.configs.usual_faults import LONGEST_DETECTION_US
 
 SYNCED = {"sync_binlog": "1", "innodb_flush_log_at_trx_commit": "1"}
 SEMISYNC = {**SYNCED, "replication": "semisync", "rpl_semi_sync_source_timeout": "1h"}
+WORD_VALUE, QUOTED = re.compile(r"(?<== )([A-Za-z].*)"), r"'\1'"
 SYNC_PRICE = "Commits wait for the disk, which lowers the write throughput."
 
 
 class MySqlAdvice(Advice):
     follower = "replica"
     keys = 5
+    group = "[mysqld]"
     has_manual_promotion = True
+    at_least = ("rpl_semi_sync_source_timeout",)
+    at_most = ("replica_net_timeout", "source_connect_retry")
     prices: ClassVar = {
         **dict.fromkeys(SYNCED, SYNC_PRICE),
         "replication": "Each commit waits for a round trip to a replica.",
@@ -36,7 +40,8 @@ class MySqlAdvice(Advice):
         "replication": "Change every server and restart it, so that it loads the plugins.",
         "promote_after": (
             "Install a failover tool that promotes the most advanced replica and fences the old "
-            "source, because MySQL promotes no replica by itself."
+            "source, because MySQL promotes no replica by itself. To simulate the tool, add "
+            "--set promote_after=15s."
         ),
         "source_connect_retry": "Run the statement on each replica after STOP REPLICA.",
     }
@@ -71,14 +76,15 @@ class MySqlAdvice(Advice):
 
         A server does not start with a variable of the other generation of these plugins.
         """
-        lines = change.lines
+        # A shell would end the command at the semicolon between two plugins.
+        lines = tuple("\n".join(change.lines).replace(";", "\nplugin_load_add = ").splitlines())
         keys = [place.key.lower().replace("-", "_") for place in config.places.values()]
         if change.file == "my.cnf" and any("semi_sync_master" in key for key in keys):
             renamed = (line.replace("source", "master") for line in lines)
             lines = tuple(re.sub("(?<=_)replica(?=[_.])", "slave", line) for line in renamed)
         if not change.is_for_running_server or change.setting == "replication":
             return change._replace(lines=lines)
-        statements = tuple(f"SET PERSIST {line};" for line in lines)
+        statements = tuple(f"SET PERSIST {WORD_VALUE.sub(QUOTED, line)};" for line in lines)
         return change._replace(file="mysql, on every server", lines=statements)
 
 

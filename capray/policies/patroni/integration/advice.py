@@ -19,6 +19,7 @@ class PatroniAdvice(PostgresAdvice):
     roles: ClassVar = {"etcd": "an etcd member"}
     detection = ("ttl_us",)
     also_varied: ClassVar = {}
+    at_most = tuple(FAST)
     prices: ClassVar = {
         **PostgresAdvice.prices,
         "synchronous_mode": f"{STANDBY_PRICE} Only the synchronous standby can be promoted.",
@@ -26,7 +27,9 @@ class PatroniAdvice(PostgresAdvice):
         "failsafe_mode": "While the store is down, the primary must reach every member.",
         **dict.fromkeys(FAST, "The primary is demoted if the store is unreachable for 5 to 10 s."),
     }
-    steps: ClassVar = {}
+    steps: ClassVar = dict.fromkeys(
+        SYNCED, "A member's own file overrides the cluster's settings, so check every member."
+    )
 
     def fixes(self, settings: Any) -> Sequence[Settings]:
         strict = {**SYNCHRONOUS, "synchronous_mode_strict": "true"}

@@ -25,6 +25,7 @@ class PostgresAdvice(Advice):
     detection: ClassVar[tuple[str, ...]] = ("reconnect_attempts", "reconnect_interval_us")
     also_varied: ClassVar[Mapping[str, tuple[str, ...]]] = {"promotion": ()}
     flag = "-c {key}={value}"
+    at_most: ClassVar[tuple[str, ...]] = ("reconnect_attempts", "reconnect_interval")
     prices: ClassVar[Mapping[str, str]] = {
         **dict.fromkeys(SYNCED, "Commits wait for the disk, which lowers the write throughput."),
         "synchronous": f"{STANDBY_PRICE} Commits hang while no standby is connected.",

@@ -18,6 +18,8 @@ class RedisAdvice(Advice):
     has_manual_promotion = True
     detection = ("down_after_us",)
     flag = "--{key} {value}"
+    at_least = ("min_replicas_to_write",)
+    at_most = ("down_after",)
     prices: ClassVar = {
         **dict.fromkeys(
             FENCED,

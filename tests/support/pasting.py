@@ -1,0 +1,78 @@
+"""Paste recommended lines into configuration files, as a user does who follows their headings."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+HEADING = re.compile(
+    r"(?P<file>\S+?)(?: \((?P<kind>\w+)\))?(?:, under (?P<path>[^,]+))?(?P<each>, and likewise .*)?"
+)
+# The files that hold the result of the commands and of the settings that no input file has.
+OTHER_FILES = {
+    "patronictl edit-config": "show-config.yml",
+    "cqlsh": "schema.cql",
+    "your driver (for Java, in application.conf)": "application.conf",
+    "your failover tool": "my.cnf",
+    "CHANGE REPLICATION SOURCE TO": "source.cnf",
+    "settings of rs.reconfig()": "mongodb-settings.yml",
+}
+
+
+def paste(folder: Path, blocks: dict[str, list[str]]) -> list[Path]:
+    """Edit or create files in `folder`, and return all files in the order in which they apply."""
+    files = sorted(folder.iterdir())
+    for heading, lines in blocks.items():
+        text = "\n".join(lines) + "\n"
+        if heading == "the connection string":
+            heading, text = "uri.txt", f"mongodb://a,b,c/?{'&'.join(lines)}\n"
+        if heading == "cqlsh":
+            schema = (folder / "schema.cql").read_text()
+            text = text.replace(
+                "my_keyspace", re.findall(r"(?i)(\w+)\s+WITH replication", schema)[0]
+            )
+        if heading == "patronictl edit-config" and (folder / "patroni.yml") in files:
+            current = yaml.safe_load((folder / "patroni.yml").read_text())["bootstrap"]["dcs"]
+            text = yaml.safe_dump(_edit(current, [], text))
+        match = HEADING.fullmatch(OTHER_FILES.get(heading, heading))
+        assert match, heading
+        path = folder / match["file"]
+        if path.exists() and path.suffix in (".yml", ".yaml"):
+            documents = list(yaml.safe_load_all(path.read_text()))
+            # Of several topics or pools, a user changes all that need the change.
+            for document in documents:
+                if match["kind"] in (None, document.get("kind")) or "items" in document:
+                    _edit(document, match["path"].split(".") if match["path"] else [], text)
+            path.write_text(yaml.safe_dump_all(documents, sort_keys=False))
+        else:
+            path.write_text(f"{path.read_text()}\n{text}" if path.exists() else text)
+            files += [] if path in files else [path]
+    return files
+
+
+def _edit(tree: Any, path: list[str], text: str) -> Any:
+    """Add `text` below `path` as YAML, or as more lines if a string is there or it is no YAML."""
+    if path:
+        tree = {} if tree is None else tree
+        key = int(path[0]) if isinstance(tree, list) else path[0]
+        tree[key] = _edit(tree[key] if isinstance(tree, list) else tree.get(key), path[1:], text)
+        return tree
+    if text.startswith(("--", "-c ")):
+        flags = text.split()
+        return tree + flags if isinstance(tree, list) else " ".join([tree or "", *flags])
+    added = text if text.startswith("[") or isinstance(tree, str) else yaml.safe_load(text)
+    if isinstance(added, str):
+        return f"{tree or ''}\n{text}"
+    if isinstance(tree, list) and isinstance(added, dict):  # Compose's list of variables
+        added = [f"{name}={value}" for name, value in added.items()]
+    return _merge(tree, added)
+
+
+def _merge(tree: Any, added: Any) -> Any:
+    if isinstance(tree, dict) and isinstance(added, dict):
+        tree.update({key: _merge(tree.get(key), value) for key, value in added.items()})
+        return tree
+    return tree + added if isinstance(tree, list) else added
