@@ -20,6 +20,8 @@ from typing import Any
 
 Metrics = Mapping[str, Any]
 NEVER = math.inf
+# The reason why the metrics that need the replicas' versions can be null.
+NO_VERSIONS = "the trial does not record which writes the replicas hold"
 # An outage that lasts until the trial ends is recorded with its length so far. These flags show
 # that it did not end.
 _UNFINISHED = {

@@ -24,7 +24,7 @@ from capray.checkers.check import check
 from capray.checkers.verdict import describe_unknown, require_success
 from capray.checkers.weak.eventual import DOWN, check_eventual
 from capray.errors import duration_us, invalid_value, show_us
-from capray.measures.conditions import NEVER, value_in_condition
+from capray.measures.conditions import NEVER, NO_VERSIONS, value_in_condition
 from capray.measures.consistency.commuting import infer_set_or_counter
 from capray.measures.inputs.final_reads import mark_final_reads
 from capray.measures.inputs.leadership_spans import leaders_at, leadership_spans
@@ -193,7 +193,7 @@ def regroup_by_session(history: Sequence[Operation]) -> Sequence[Operation]:
 def _lost(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
     lost = seen.measurement.get("lost_writes")
     if lost is None:
-        return False, UNKNOWN + "the trial does not record which writes the replicas hold"
+        return False, UNKNOWN + NO_VERSIONS
     return (lost > 0) == (parts["no"] is None), f"{lost} lost"
 
 

@@ -42,6 +42,7 @@ from capray.guarantees.trial_levels import (
 )
 from capray.measures import story_expectations
 from capray.measures.applications.logs import lost_records
+from capray.measures.conditions import NO_VERSIONS
 from capray.measures.consistency.staleness import lost_writes_provable, stale_reads
 from capray.measures.inputs.phases import FaultTimeline, is_unanswered, kind_of
 from capray.measures.inputs.replica_version_intervals import KeyVersions, Tombstone
@@ -64,7 +65,6 @@ FUNCTIONS = {"read", "write", "delete"}  # The operations that every key-value p
 BUDGET = 20_000  # The most states that a checker explores before its verdict is "unknown".
 # The checkers of these levels see a read of siblings as several reads.
 OF_SINGLE_VALUES = ("causal", "causal-consistency", "causal-convergence", "PRAM")
-NO_VERSIONS = "the trial does not record which writes the replicas hold"
 
 
 class MissingMeasureError(InputError):

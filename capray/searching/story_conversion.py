@@ -16,6 +16,7 @@ import msgspec
 
 from capray.measures.inputs.trial_data import LOCKS
 from capray.record.record import Operation
+from capray.report.prose.trial_violation import name_nodes
 from capray.scenario.partition_shapes import SHAPES
 from capray.scenario.stories.steps import ANY, FAULTS, Step, read_step, show_time
 from capray.scenario.stories.story import AFTER_US, ASKED, LETTERS, NOTHING, Story
@@ -108,7 +109,7 @@ def _without_the_usual(setup: Raw, events: Sequence[Raw]) -> Raw:
 
 def name_nodes_by_letter(said: str) -> str:
     """Replace node numbers in a sentence with a story's letters, so "node 0" becomes "node A"."""
-    return re.sub(r"(?<=node )\d+", lambda number: LETTERS[int(number[0])], said)
+    return name_nodes(said, LETTERS)
 
 
 def _fault_lines(fault: Raw) -> Iterator[str]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from capray.measures.conditions import NO_VERSIONS
 from capray.measures.inputs.phases import FaultTimeline
 from capray.record.record import FaultWindow, Record
 from capray.report.prose.outage import describe_writes_on_both_sides
@@ -20,7 +21,6 @@ from capray.theme import format_count, format_duration, percent, with_article
 
 Pair = tuple[str, str]  # A label and its text.
 Measurement = Mapping[str, Any]
-NO_VERSIONS = "the trial does not record which writes the replicas hold"
 FAULT_NOUNS = {
     "partition": "network partition",
     "crash-process": "process crash",
