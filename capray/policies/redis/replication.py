@@ -234,6 +234,17 @@ class Server:
             self.dirty += 1
 
     def _feed(self, entries: list[Entry]) -> None:
+        """Stream entries to the replicas, in the order of their offsets.
+
+        With `appendonly = always`, a write leaves only after its sync. A ping has no sync of its own
+        and must not overtake that write, because the replicas would then skip the write.
+        """
+        if self.settings.appendonly == "always" and not any(entry.key for entry in entries):
+            self.owner.when_synced(self._send_feed, entries)
+        else:
+            self._send_feed(entries)
+
+    def _send_feed(self, entries: list[Entry]) -> None:
         if self.replicas:
             message = Feed(entries)
             for node, replica in self.replicas.items():
