@@ -1,7 +1,8 @@
 """The README's numbers and pictures match what capray computes, and its links reach every page.
 
-`python tests/test_readme.py` reruns results/ci-partition-sweep and writes the README's numbers and
-pictures from it. With `--no-sweep`, it uses the stored results as they are.
+`python tests/test_readme.py` reruns the built-in sweep into results/main-experiment and the simulated
+half of the figure of real servers, and then writes the README's numbers and pictures. With
+`--no-sweep`, it uses the stored results as they are and leaves the figure of real servers alone.
 """
 
 from __future__ import annotations
@@ -12,22 +13,29 @@ import subprocess
 import sys
 from functools import cache
 from pathlib import Path
+from tempfile import TemporaryDirectory
+from textwrap import fill
 
 from support.doc_pages import ROOT, blocks, rows
 
-from capray.rendering.curves_file import load_curves
+from capray.commands.terminal.sweep_table import SweepColumn, build_sweep_columns
+from capray.rendering.curves_file import load_curves, plot_curves
 from capray.report.curves import Curves
 from capray.report.figures.static.canvas import render_svg_versions
 from capray.report.figures.static.curves_svg import NARROW, WIDE, draw_curves_svg
 from capray.report.figures.static.headline_dots import draw_headline_dots
 from capray.report.pages.sweep_page import summarize_default_partition
+from capray.report.prose.spread import describe_hidden_results
 from capray.report.summary_by_database import BOTH, NONE_DID, PartitionSummary
+from capray.studies.partition_sweep import build_partition_sweep
+from capray.sweep.grid import key_of, points, scenario_of
 from capray.sweep.results import Results
-from capray.theme import percent
+from capray.sweep.run import rerun_row
 
-README, RESULTS = ROOT / "README.md", "results/ci-partition-sweep"
+README, RESULTS = ROOT / "README.md", "results/main-experiment"
+MANUAL = ROOT / "docs" / "main-experiment.md"
 ANEW = "run: python tests/test_readme.py"
-FEW = ("redis", "cassandra ONE, RF n", "etcd", "cassandra QUORUM, RF n")  # rows of its picture
+SHOWN = ("record", "availability_during_minority", "stale_share_ordered_during", "lost_writes")
 LOSS = r"lost ([\d,]+) \(\S+\) of the ([\d,]+) writes"  # in the output of `capray run`
 NUMBER = "The simulated Redis loses {} of the {} writes that it acknowledged during the partition."
 
@@ -45,27 +53,31 @@ def summary() -> PartitionSummary:
     return summarize_default_partition(results.ordered(), results.manifest())
 
 
-def shown() -> PartitionSummary:
-    """Return the rows of the dot figure in the manual."""
-    return summary()._replace(stores=tuple(row for row in summary().stores if row.label in FEW))
-
-
 def results_table() -> str:
-    heading = (
-        *("Configuration", "Availability, minority side", "Availability, majority side"),
-        *("Stale reads", "Acknowledged writes lost", "Seconds of writes lost"),
-    )
-    body = [
-        (
-            row.name,
-            *(percent(side.answered) for side in row.sides),
-            percent(row.stale),
-            f"{row.lost_writes:.0f}",
-            f"{(row.lost_time_us or 0) / 1e6:.0f}",
-        )
-        for row in summary().stores
-    ]
-    return rows(heading, body).replace("|---" * len(heading), "|---" + "|---:" * (len(heading) - 1))
+    """Return the table of `capray sweep` as Markdown, with each range beside its mean."""
+    headings = {
+        "minority": "Availability, minority side",
+        "majority": "Availability, majority side",
+        "reads": "Stale reads",
+        "count": "Acknowledged writes lost",
+        "from": "Shortest partition that lost a write",
+    }
+    columns = [column for column in build_sweep_columns(summary()) if column.below in headings]
+
+    def cell(column: SweepColumn, label: str) -> str:
+        spread = column.ranges.get(label, "").replace("-", "\N{EN DASH}")
+        return column.cells[label] + (f" ({spread})" if spread else "")
+
+    body = [(row.name, *(cell(each, row.label) for each in columns)) for row in summary().stores]
+    table = rows(("Configuration", *(headings[column.below] for column in columns)), body)
+    return table.replace("|---" * (len(columns) + 1), "|---" + "|---:" * len(columns))
+
+
+def with_outcomes(text: str) -> str:
+    """Return the manual's page with the distinct outcomes that `capray sweep` prints."""
+    sentences = describe_hidden_results(summary().stores)
+    items = "".join(f"{fill(f'- {each}', 100, subsequent_indent='  ')}\n" for each in sentences)
+    return re.sub(r"(?s)(?<=<!-- outcomes -->\n).*?(?=<!-- end of outcomes -->)", items, text)
 
 
 @cache
@@ -78,7 +90,7 @@ def pictures() -> dict[str, str]:
     return render_svg_versions(
         "curves", lambda wide, colours: draw_curves_svg(curves(), WIDE if wide else NARROW, colours)
     ) | render_svg_versions(
-        "headline", lambda *look: draw_headline_dots(shown(), *look, titled=False)
+        "headline", lambda *look: draw_headline_dots(summary(), *look, titled=False)
     )
 
 
@@ -97,13 +109,55 @@ def test_its_numbers_are_those_that_its_commands_print() -> None:
     assert "<!-- number -->" in text and "<!-- results -->" in text
     assert with_numbers(text) == text, ANEW
     assert summary().shows_theorem
+    assert with_outcomes(MANUAL.read_text()) == MANUAL.read_text(), ANEW
 
 
 def test_its_picture_is_what_capray_draws_and_ends_with_the_theorem() -> None:
     for name, svg in pictures().items():
         assert (ROOT / "docs" / name).read_text() == svg, ANEW
-    assert len(shown().stores) == len(FEW)
     assert BOTH in pictures()["headline.svg"] and NONE_DID in pictures()["headline.svg"]
+
+
+def test_the_stored_trials_are_those_that_the_built_in_sweep_runs() -> None:
+    sweep = build_partition_sweep("default")
+    stored = {row["key"]: row for row in Results(ROOT / RESULTS).rows()}
+    planned = {
+        key_of(point, seed): digest
+        for point in points(sweep)
+        for digest in [scenario_of(sweep, point, 0).digest()]
+        for seed in filter(point.has_seed, range(sweep.seeds))
+    }
+    assert {key: row["scenario"] for key, row in stored.items()} == planned, ANEW
+    # The first trial that loses a write is cheap, and it shows a changed policy or metric.
+    lossy = {
+        row.label: f"{row.first_loss_us / 1e6:g}s" for row in summary().stores if row.first_loss_us
+    }
+    for point in points(sweep):
+        if (point.nodes, point.duration) == (summary().nodes, lossy.get(point.variant.label)):
+            row = stored[key_of(point, 0)]
+            rerun = rerun_row(sweep, row)
+            assert [rerun[name] for name in SHOWN] == [row[name] for name in SHOWN], ANEW
+
+
+def test_the_figure_has_every_database_at_many_durations_and_sizes() -> None:
+    by_duration, by_size = (row[0].axis for row in curves().panels)
+    assert len(curves().printed_lines) == 10 and len({line.label for line in curves().lines}) == 15
+    assert all(len(ticks) >= 12 for ticks in by_duration.trials.values())
+    assert all(
+        [tick.position for tick in sorted(own)] == [3, 5, 9, 25] for own in by_size.trials.values()
+    )
+    assert sum(axis == "duration" for axis, _ in curves().marks) == 9  # One server has no timeout.
+
+
+def draw_real_servers() -> None:
+    """Simulate the sweep of the stored real trials, and plot both in light and dark."""
+    with TemporaryDirectory() as folder:
+        sweep = "experiments/real_vs_simulated.toml"
+        capray("sweep", sweep, "--seeds", "16", "--engine", "local", "--out", f"{folder}/results")
+        for name in ("real-servers.svg", "real-servers-dark.svg"):
+            real, is_dark = ROOT / "results" / "real-servers", "dark" in name
+            path = plot_curves(f"{folder}/results", f"{folder}/{name}", real=real, dark=is_dark)
+            (ROOT / "docs" / name).write_text(path.read_text())
 
 
 def linked(page: Path) -> set[Path]:
@@ -119,7 +173,9 @@ def test_every_page_is_within_two_clicks() -> None:
 
 if __name__ == "__main__":
     if "--no-sweep" not in sys.argv:
-        capray("sweep", "--scale", "ci", "--fresh", "--engine", "local")
+        capray("sweep", "--fresh", "--engine", "tasks", "--out", RESULTS)
+        draw_real_servers()
+    MANUAL.write_text(with_outcomes(MANUAL.read_text()))
     README.write_text(with_numbers(README.read_text()))
     for name, svg in pictures().items():
         (ROOT / "docs" / name).write_text(svg)

@@ -423,7 +423,7 @@ def readable_ticks(axis: CurveAxis, width_px: float) -> list[Tick]:
     """
     if axis.is_numeric and not axis.is_log and len(axis.ticks) > 6:
         left, right = axis_range(axis)
-        ticks = round_ticks(max(0, left), axis.ticks[-1].position, max(2, int(width_px / 26)))
+        ticks = round_ticks(max(0, left), axis.ticks[-1].position, max(3, int(width_px / 26)))
         return [tick for tick in ticks if tick.position <= right]
     kept: list[Tick] = []
     free_until = math.inf

@@ -328,11 +328,13 @@ def _explain(
     rows: Sequence[Row], sides: Sequence[SideSummary], truth: bool | None, lost: float
 ) -> str:
     """Return a short explanation of a configuration's behaviour during the partition, or ""."""
+    # A side with a replica of every key can serve all keys at some level, or no key at any level.
+    limits = [_mean(rows, f"allowed_availability_{kind}") or 1.0 for kind in ("read", "write")]
     facts = PartitionFacts(
         truth=truth,
         smaller=sides[0].answered or 0.0,
         reads=sides[-1].reads.answered,
-        copies_apart=(_mean(rows, "allowed_availability_read") or 1.0) < 1,
+        copies_apart=max(limits) < 1 and bool(sides[0].answered),
         lost=lost,
         no_leader_us=_mean(rows, "no_leader_us") or 0.0,
         oldest_us=_mean(rows, "staleness_max_ordered_us") or 0.0,

@@ -140,7 +140,7 @@ NOTES = {
         theory="ZooKeeper is CP. The majority stays available and the minority does not.",
         as_built="No server notices the partition for syncLimit x tickTime (10 s), so writes stop "
         "on both sides. Then the old leader steps down and the majority elects a new leader. A "
-        "partition of 7 s is enough, because TCP's backoff keeps the connections silent after it "
+        "partition of 7 s can do that, because TCP's backoff keeps connections silent after it "
         "heals. Reads in the majority are not stale, because nothing was written in the meantime. "
         "A local read just after a write on another server can violate linearizability even "
         "without a partition.",
@@ -240,8 +240,8 @@ CORE = (
 )
 # The rows of the main figure. The other configurations would double its height and its cost.
 PLOTTED = ("kafka, leader confirms", "mongodb, w=1", "mysql, semisync", PATRONI, *CORE)
-# The durations are dense up to 16 s, where most timeouts lie. TCP's retransmission after about 26 s
-# separates 26 s from 27 s: a link that misses it stays silent until the 30 s timeouts have expired.
+# The durations are dense up to 16 s, where most timeouts lie. TCP tries again after about 26 s, so a
+# partition of 27 s keeps connections silent until the timeouts of 30 s have expired.
 DENSE = tuple(f"{seconds}s" for seconds in (2, 4, 6, 8, 10, 12, 14, 16, 20, 26, 27, 32, 40))
 CLUSTER_RATE = 25  # Requests per second. Counts are comparable if every size receives this many.
 # On 3 nodes, RF=3 is the same as RF=n, and the primary is alone in the minority.
@@ -264,7 +264,7 @@ GRIDS: dict[str, tuple[Grid, ...]] = {
     ),
     "default": (
         _grid((5,), *DENSE, labels=PLOTTED, max_seeds=1),
-        # Every failover is over after 40 s, and 60 s would cost a quarter more on 25 nodes.
+        # Every timeout has expired after 40 s, and 60 s would cost a quarter more on 25 nodes.
         *(
             _grid((nodes,), "40s", rate=CLUSTER_RATE / nodes, labels=PLOTTED, max_seeds=1)
             for nodes in (3, 9, 25)

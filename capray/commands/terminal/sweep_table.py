@@ -20,7 +20,7 @@ from capray.report.prose.headline import (
     format_mean_count,
     headline,
 )
-from capray.report.prose.spread import describe_hidden_results, format_range
+from capray.report.prose.spread import describe_hidden_results, format_range, format_share_range
 from capray.report.summary_by_database import GROUPS, DatabaseSummary, PartitionSummary
 from capray.sweep.stats import mean_of
 from capray.theme import TERMINAL, format_count, format_duration, percent
@@ -97,7 +97,7 @@ def _availability_columns(cut: PartitionSummary, between: str) -> list[SweepColu
         store.label: [_format_share(side.answered) for side in store.sides] for store in cut.stores
     }
     ranges = {
-        store.label: [format_range(side.values, percent) for side in store.sides]
+        store.label: [format_share_range(side.values) for side in store.sides]
         for store in cut.stores
     }
     if len(cut.sides) < 2:
@@ -133,7 +133,10 @@ def _consistency_columns(cut: PartitionSummary) -> list[SweepColumn]:
     ) -> SweepColumn:
         by_label = {store.label: values(store) for store in stores}
         cells = {label: show(mean_of(own)) if own else UNKNOWN for label, own in by_label.items()}
-        ranges = {label: format_range(own, show) for label, own in by_label.items()}
+        ranges = {
+            label: format_share_range(own) if show is percent else format_range(own, show)
+            for label, own in by_label.items()
+        }
         return SweepColumn("", below, cells, True, ranges)
 
     table = [column("reads", lambda store: store.stale_shares, percent)._replace(above="Stale")]

@@ -12,9 +12,13 @@ from typing import Any
 from capray.report.curves import Curves, build_curves, curves_as_csv
 from capray.report.figures.interactive.sweep_figures import plot_sweep_figures
 from capray.report.figures.static.by_duration import (
+    ACROSS,
     draw_bound_panels,
     draw_duration_panels,
     tile_panels,
+)
+from capray.report.figures.static.by_duration import (
+    WIDTH as PANEL_WIDTH,
 )
 from capray.report.figures.static.canvas import render_svg_versions
 from capray.report.figures.static.curves_svg import LEAST_WIDTH, draw_curves_svg
@@ -99,11 +103,13 @@ def build_print_figures(
     lengths = durations_by_size(normalized)[nodes]
     cuts = [summarize_partition(normalized, nodes, duration, deadline_us) for duration in lengths]
     rows_of_size = [row for row in normalized if row["nodes"] == nodes]
+    # The panels are scaled to the width, so a narrow column needs fewer side by side.
+    across = max(1, round(width / PANEL_WIDTH)) if width else ACROSS
     for name, panels in (
         ("answered", draw_duration_panels(cuts, LIGHT) if len(cuts) > 1 else []),
         ("allowed", draw_bound_panels(rows_of_size, lengths, LIGHT)),
     ):
-        drawn |= {name: tile_panels(panels, KEYS[name])} if panels else {}
+        drawn |= {name: tile_panels(panels, KEYS[name], across)} if panels else {}
     default_rows = [row for row in normalized if (row["nodes"], row["duration"]) == (nodes, length)]
     named = dict.fromkeys(name for row in default_rows for name in row if MEMBERS.match(name))
     numbers = {"headline": as_csv(default_rows, [*DOTS, *named])}

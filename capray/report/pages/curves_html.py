@@ -8,6 +8,7 @@ from capray.report.curves import CurveLine, Curves
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.curves_svg import NARROW, draw_curves_svg, draw_line_sample
 from capray.report.pages.html import page_text
+from capray.theme import make_units_nonbreaking
 
 HINT = " Click a point to list its trials."
 DESKTOP = 1040  # pixels
@@ -18,7 +19,7 @@ def curves_as_html(curves: Curves, hint: str = HINT) -> str:
     drawn = render_responsive(
         lambda is_wide: draw_curves_svg(curves, DESKTOP if is_wide else NARROW, PAGE, titled=False)
     )
-    caption = f"<figcaption class=hint>{escape(curves.caption + hint)}</figcaption>"
+    caption = f"<figcaption class=hint>{escape(make_units_nonbreaking(curves.caption) + hint)}</figcaption>"
     return f"<figure class=curves id=curves>{drawn}{caption}</figure>"
 
 

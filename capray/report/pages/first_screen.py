@@ -30,7 +30,7 @@ FIRST = """
 <section id=answer>{heading}<p class=lead id=proof>{proof}</p>{curves}{dots_heading}{menus}
 <div class="figure desk"><div id=dots>{dots}</div></div><div class=phone id=dots-narrow>{narrow}</div>
 <p class=hint id=dots-notes>{notes}</p>{links}{data}</section>"""
-DOTS_HEADING = "<h2>The outcome of every request in one partition</h2>"
+DOTS_HEADING = "<h2>Outcomes of the requests in one partition</h2>"
 DOTS_HINT = "Click a configuration to see every request of one of its trials."
 NUMBERS = "<div id=numbers-at>{numbers}</div>"
 OTHERS = "<details class=fold><summary>The other configurations</summary>{others}</details>"

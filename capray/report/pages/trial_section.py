@@ -28,7 +28,7 @@ from capray.report.pages.html import as_json, embed_json, height_of
 from capray.report.prose.trial import TrialSummary, summarize_trial
 from capray.report.prose.trial_faults import UNASKED, FaultDetails
 
-TRIAL_BYTES = 4_000_000
+TRIAL_BYTES = 5_000_000  # before compression, which leaves less than a third
 KEPT = 32  # the number of cached trials, because a running sweep's report is redrawn often
 SECTION = """
 <section id=single><h2>{heading}</h2>{notes}

@@ -29,6 +29,20 @@ def format_range(values: Sequence[float], show: Callable[[float], str], dash: st
     return f"{low.removesuffix(unit)}{dash}{high}"
 
 
+def format_share_range(shares: Sequence[float], dash: str = "-") -> str:
+    """Return the range of fractions, with a decimal where a whole percentage would be 0 or 100.
+
+    >>> format_share_range([0.97, 0.9934]), format_share_range([0.0004, 0.03])
+    ('97-99.3%', '0.1-3%')
+    """
+
+    def show(share: float) -> str:
+        text = percent(share)
+        return f"{min(99.9, max(0.1, 100 * share)):.1f}%" if text[0] in "<>" else text
+
+    return format_range(shares, show, dash) if format_range(shares, percent) else ""
+
+
 def split_outcomes(shares: Sequence[float]) -> tuple[list[float], list[float]] | None:
     """Return the lower and the upper group of fractions, or None if they form a single group.
 
@@ -60,7 +74,7 @@ def _describe_outcomes(store: DatabaseSummary) -> Iterator[str]:
         if groups := split_outcomes(side.values):
             usual, rare = sorted(groups, key=len, reverse=True)
             often, seldom = (
-                format_range(own, percent, " to ") or percent(own[0]) for own in (usual, rare)
+                format_share_range(own, " to ") or percent(own[0]) for own in (usual, rare)
             )
             name = SIDE_NAMES[index] if is_split else f"the {side.machines}-node side"
             where = f" in {name}" if len(store.sides) > 1 else ""

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from capray.report.prose.sweep_faults import Place
-from capray.sweep.grid import points, sweep_of
+from capray.sweep.grid import points, raw_scenario, sweep_of
 from capray.sweep.planned_faults import OfferedLoad, planned_load
 from capray.theme import format_count, format_duration, percent
 
@@ -41,6 +41,12 @@ def describe_sweep_workloads(manifest: Mapping[str, Any]) -> dict[Place, str]:
     sweep = sweep_of(dict(manifest))
     return {
         (point.variant.label, point.nodes, point.duration): describe_workload(load)
+        + _describe_scheduled(raw_scenario(sweep, point, 0))
         for point in points(sweep)
         if (load := planned_load(sweep, point)) is not None
     }
+
+
+def _describe_scheduled(scenario: Mapping[str, Any]) -> str:
+    count = len(scenario.get("requests") or ())
+    return f", and {format_count(count, 'request')} at fixed times" if count else ""

@@ -108,17 +108,22 @@ def test_a_configuration_with_one_point_gets_no_row_and_the_caption_says_so() ->
 @pytest.mark.parametrize("width", [900, 372])
 def test_a_row_has_both_sides_and_labels_from_the_settings_and_the_results(width: int) -> None:
     variant = Variant(label="mine", policy="redis", settings={"down_after": "7s"})
-    sweep = Sweep(name="", variants=(variant,), grids=(Grid(nodes=(7,), durations=("4s", "8s")),))
+    sweep = Sweep(name="", variants=(variant,), grids=(Grid(nodes=(7,), durations=("6s", "8s")),))
     sides = {"availability_during_minority": 1.0, "availability_during_majority": 0.25}
     rows = [
         row
-        for seconds, lost in ((4, 0), (8, 5))
+        for seconds, lost in ((6, 0), (8, 5))
         for row in trials("mine", 7, seconds, policy="redis", lost_writes=lost, **sides)
     ]
     curves = build_curves(rows, manifest_of(sweep, "local", ""))
     assert [side.points["mine"][0].estimate.mean for side in curves.panels[0][0].sides] == [1, 0.25]
     labels = {"Minority side", "Majority side", "down-after, 7 s", "from 8 s"}
     assert labels <= texts_of(curves, width)
+
+
+def test_a_threshold_between_distant_durations_is_given_as_a_range() -> None:
+    rows = trials("mine", 7, 20, lost_writes=0) + trials("mine", 7, 60, lost_writes=9)
+    assert "from 20\N{EN DASH}60 s" in texts_of(load_curves(rows))
 
 
 def test_an_anomaly_that_no_trial_had_gets_a_sentence_instead_of_a_column() -> None:
@@ -172,7 +177,7 @@ def test_every_part_of_the_report_counts_trials_that_never_converged(tmp_path: P
     write_report(rows[:6], {}, [], tmp_path / "report.html")
     assert "2 of 3 trials<br>never converged" in (tmp_path / "report.html").read_text()
     html = render_comparison_panels((rows, rows), ("a", "b"), {}, ["convergence_us"])
-    assert ">2/3<" in html and "10 of 18 trials never converged" in html
+    assert ">never<" in html and ">2<" in html and "10 of 18 trials never converged" in html
 
 
 def test_a_mean_that_omits_trials_is_labelled_with_their_number(tmp_path: Path) -> None:

@@ -7,6 +7,7 @@ cluster size and duration, which the report uses to list the trials when the poi
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping, Sequence
 from itertools import cycle
 from typing import Any, NamedTuple
@@ -118,7 +119,7 @@ def plot_measures_vs_axis(
     layout["xaxis"] |= {
         "title": {"text": escape_for_plotly(axis.title), "standoff": 8},
         "tickvals": list(axis.places),
-        "ticktext": list(map(escape_for_plotly, axis.values)),
+        "ticktext": _tick_texts(axis),
     }
     for trace, label in zip(data, cycle(styles)):
         trace["visible"] = True if label in shown else "legendonly"
@@ -126,6 +127,16 @@ def plot_measures_vs_axis(
     for menu in layout.get("updatemenus", ()):  # The menu takes the place of the title.
         menu |= {"x": 0, "xanchor": "left", "pad": {"b": 12}, "showactive": True}
     return figure
+
+
+def _tick_texts(axis: Axis) -> list[str]:
+    """Return the text of each tick, or "" for a tick that is too close to the previous text."""
+    texts: list[str] = []
+    least, previous = (axis.places[-1] - axis.places[0]) / 40, -math.inf
+    for place, value in zip(axis.places, axis.values):
+        texts.append(escape_for_plotly(value) if place - previous >= least else "")
+        previous = place if texts[-1] else previous
+    return texts
 
 
 def _values(rows: Sequence[Row], measure: MeasureColumn) -> list[float]:

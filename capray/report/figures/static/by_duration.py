@@ -8,16 +8,18 @@ point has a tooltip with its confidence interval, and a click lists its trials.
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Mapping, Sequence
 from html import escape
 from typing import NamedTuple
 
+from capray.errors import duration_us
 from capray.report.figures.interactive.style import format_estimate_briefly
 from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
 from capray.report.plot_series import Estimate, Row, estimate, names_by_label
 from capray.report.prose.headline import format_partition_duration
 from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
-from capray.theme import LIGHT
+from capray.theme import LIGHT, format_count
 
 WIDTH, HEIGHT = 246.0, 162.0
 LEFT, RIGHT, TOP, HIGH = 36.0, 234.0, 44.0, 96.0  # the plot area of a panel, in pixels
@@ -46,6 +48,7 @@ class PanelSubject(NamedTuple):
     label: str
     nodes: int
     lengths: Sequence[str]
+    omitted: int = 0  # The most trials without a value that any mean in the panel omits.
 
 
 def draw_duration_panels(
@@ -78,7 +81,16 @@ def draw_duration_panels(
         if any(summary.lost for summary in by_duration.values()):
             lost = {length: _lost(summary) for length, summary in by_duration.items()}
             lines.append(PanelLine("stale", 3, "of acknowledged writes were lost", lost, DASHED))
-        place = PanelSubject(stores[label].name, label, cuts[0].nodes, lengths)
+        omitted = (
+            max(
+                by_duration[length].trials - value.trials
+                for line in lines
+                for length, value in line.points.items()
+            )
+            if any(line.points for line in lines)
+            else 0
+        )
+        place = PanelSubject(stores[label].name, label, cuts[0].nodes, lengths, omitted)
         panels.append(draw_panel(place, lines, colours))
     return panels
 
@@ -119,7 +131,12 @@ def draw_bound_panels(
                 }
                 lines.append(PanelLine("answered", width, tooltip, points, more))
         if any(line.points for line in lines if line.look == BOUND):
-            place = PanelSubject(name, label, rows[0]["nodes"], lengths)
+            omitted = max(
+                len(by_duration[length]) - value.trials
+                for line in lines
+                for length, value in line.points.items()
+            )
+            place = PanelSubject(name, label, rows[0]["nodes"], lengths, omitted)
             panels.append(draw_panel(place, lines, colours))
     return panels
 
@@ -133,8 +150,7 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
         y = _height(share)
         figure.path(f"M{LEFT:g} {y:g}H{RIGHT:g}", "rule", 1)
         figure.text(LEFT - 5, f"{share:.0%}", 10, "faint", anchor="end", down=y + 4)
-    step = (RIGHT - LEFT - 8) / max(1, len(place.lengths) - 1)
-    places = {length: LEFT + 4 + i * step for i, length in enumerate(place.lengths)}
+    places = _horizontal_places(place.lengths)
     for line in lines:
         spots = [(places[length], length, value) for length, value in line.points.items()]
         path = "L".join(f"{x:.1f} {_height(value.mean):.1f}" for x, _, value in spots)
@@ -151,17 +167,29 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
     if len(measured) == 1 < len(place.lengths):
         text = f"only measured at {format_partition_duration(measured.pop())}"
         figure.text(LEFT, text, 11, "faint", down=TOP - 5)
-    every = -(-LABEL // step)
-    for i, (length, x) in enumerate(places.items()):
-        if not i % every:
+    elif place.omitted:
+        text = f"means omit up to {format_count(place.omitted, 'trial')}"
+        figure.text(LEFT, text, 11, "faint", down=TOP - 5)
+    previous = math.inf
+    for length, x in reversed(places.items()):
+        if previous - x >= LABEL:
             figure.text(x, length, 10, "faint", anchor="middle", down=TOP + HIGH + 16)
+            previous = x
     figure.y = HEIGHT
     return figure.svg(f"{place.name}, by partition duration")
 
 
-def tile_panels(panels: Sequence[str], key: str) -> str:
+def _horizontal_places(lengths: Sequence[str]) -> dict[str, float]:
+    """Return the pixel of each duration: to scale, or evenly spaced if some are distributions."""
+    is_fixed = all(length[:1].isdigit() for length in lengths)
+    positions = list(map(duration_us, lengths)) if is_fixed else range(len(lengths))
+    scale = (RIGHT - LEFT - 8) / max([1, *positions])
+    return {length: round(LEFT + 4 + scale * at, 1) for length, at in zip(lengths, positions)}
+
+
+def tile_panels(panels: Sequence[str], key: str, most_across: int = ACROSS) -> str:
     """Arrange SVG panels in a grid as one SVG, with the explanation `key` below them."""
-    across = min(ACROSS, len(panels))
+    across = min(most_across, len(panels))
     sheet = Drawing(across * (WIDTH + 16) - 16, LIGHT)
     for i, panel in enumerate(panels):
         place = f'x="{i % across * (WIDTH + 16):g}" y="{i // across * (HEIGHT + 10):g}"'

@@ -8,7 +8,7 @@ the cluster size becomes a block of tiles.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from textwrap import wrap
 from typing import NamedTuple
 
@@ -120,7 +120,7 @@ class RowsDrawing:
             return LineStyle(colour, marker, "solid")
 
         if metric in (MINORITY, WORST_NODE):
-            return Pen(solid(LINES["sky"]), 5, 2.3, opacity=0.55)
+            return Pen(solid(LINES["sky"], "square"), 5, 2, opacity=0.55)
         if metric.title in NONE_SEEN:
             colour = LINES["red"] if metric.title == LOST_WRITES.title else colours["stale"]
             return Pen(solid(colour), 1.8, radius, fills=True)
@@ -281,8 +281,7 @@ class RowsDrawing:
             elif (
                 harmful and panel.metric.title == LOST_WRITES.title and panel.axis.name == DURATION
             ):
-                first = min(harmful).text
-                text = f"from {first} s" if first[:1].isdigit() else ""
+                text = _describe_first_loss(min(harmful), panel.axis.trials[label])
                 self.figure.text(right, text, 11, "said", 700, "end", frame.area.top - 5)
 
     def draw_mark(self, frame: PlotFrame, line: CurveLine, has_text: bool) -> None:
@@ -298,6 +297,17 @@ class RowsDrawing:
             self.figure.path(f"M{x:g} {frame.top - 2:g}V{frame.bottom:g}", "faint", 1, DOTTED)
         if has_text:
             half = text_width(mark.text, 10.5) / 2
-            centre = max(left + half, min(x, right - half))
-            centre = min(centre, self.figure.width - half - 2)
+            # A text that is wider than the panel extends to the left first, above the scale.
+            centre = max(left + half - SCALE_WIDTH + 4, min(max(x, left + half), right - half))
             frame.write(centre, frame.top - 5, mark.text, 10.5, "faint", "middle")
+
+
+def _describe_first_loss(first: Tick, ticks: Collection[Tick]) -> str:
+    """Say from which duration on writes were lost, as a range if the ticks do not resolve that."""
+    last_safe = max((tick for tick in ticks if tick < first), default=Tick(0, "0"))
+    if not (first.text[:1].isdigit() and last_safe.text[:1].isdigit()):
+        return ""  # Each seed drew its own duration from a distribution.
+    is_resolved = last_safe.position >= 0.75 * first.position
+    return (
+        f"from {first.text} s" if is_resolved else f"from {last_safe.text}\N{EN DASH}{first.text} s"
+    )

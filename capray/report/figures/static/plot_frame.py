@@ -11,7 +11,7 @@ import json
 import math
 from collections.abc import Sequence
 from html import escape
-from itertools import groupby
+from itertools import groupby, pairwise
 from typing import NamedTuple
 
 from capray.report.curve_axes import CurveAxis, Tick
@@ -179,10 +179,12 @@ class PlotFrame:
                 parts.append(pen.marker(x, y))
             if trials < len(point.trials):
                 self.write(x, y - 7, f"{trials} of {len(point.trials)}", 9, "faint", "middle")
-        small, large = pen._replace(radius=max(1.8, 0.7 * pen.radius)), pen._replace(radius=4)
+        small = pen._replace(radius=max(1.8, 0.7 * pen.radius))
         parts += [small.marker(*self._place(panel, p), True) for p in panel.singles.get(label, ())]
-        parts += [large.marker(*self._place(panel, p)) for p in panel.real_points.get(label, ())]
         self.figure.parts.append(pen.group("".join(parts), "curve"))
+        for point in panel.real_points.get(label, ()):  # The outline sets it off from its line.
+            marker = pen._replace(radius=3.6).marker(*self._place(panel, point))
+            self.figure.parts.append(f'<g stroke="{self.figure.colours["ink"]}">{marker}</g>')
         self._draw_censored(panel, label, name, pen)
         for point in points if self.figure.in_page else ():
             value = format_estimate_briefly(point.estimate, panel.metric.how)
@@ -207,13 +209,16 @@ class PlotFrame:
 
     def _draw_censored(self, panel: Panel, label: str, name: str, pen: Pen) -> None:
         """Put a marker into the line's lane at each tick with censored trials, and count them."""
+        places = [self.x(tick.position) for tick in self.axis.ticks]
+        is_crowded = any(right - left < 28 for left, right in pairwise(places))
         for tick, count, trials in panel.censored.get(label, ()):
             x, y = self.x(tick.position), self.top + 1 + LANE * (self.lanes.index(label) + 0.5)
             self.figure.parts.append(pen._replace(radius=3.2).marker(x, y, True))
             if len(trials) > 1:
-                is_last = x + 30 > self.area.left + self.area.width
+                is_last = x + (12 if is_crowded else 24) > self.area.left + self.area.width
                 place, anchor = (x - 6, "end") if is_last else (x + 6, "start")
-                self.write(place, y + 3.2, f"{count}/{len(trials)}", 9, "ink", anchor)
+                text = str(count) if is_crowded else f"{count}/{len(trials)}"
+                self.write(place, y + 3.2, text, 9, "ink", anchor)
             if self.figure.in_page:
                 self._add_tooltip(x, y, panel, trials, name)
 
