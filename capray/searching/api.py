@@ -12,12 +12,14 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+from msgspec.structs import replace
+
 from capray.engines.engine import Engine, EngineConfig
 from capray.errors import InputError, TrialFailure, duration_us, invalid_value
 from capray.policies import load
 from capray.replica.replica import Replica
 from capray.replica.user_modules import name_functions
-from capray.searching.claims import OWN
+from capray.searching.claims import OWN, claim_named
 from capray.searching.counterexample import (
     Counterexample,
     make_counterexample,
@@ -31,9 +33,11 @@ from capray.searching.generate import (
     Raw,
     Schedule,
     build_search_space,
+    harmless_settings,
     parse_scenario_quietly,
 )
 from capray.searching.guided_search import BATCH, Search
+from capray.searching.invariant_monitor import invariants_of
 from capray.searching.setting_notes import note_unused_settings
 from capray.searching.story_conversion import humanize_durations
 from capray.sweep.replay_command import format_toml
@@ -72,7 +76,7 @@ def search(
         policy: The policy's name or class.
         claims: The properties to check. Each property is a name such as `"linearizable"`, a
             condition on a metric as scripted scenarios (stories) write it, such as `"gap_write <
-            3s"`, or a custom function. The default is the policy's own guarantees.
+            3s"`, or a custom function. The default is the policy's own guarantees and invariants.
         budget: The wall-clock time for searching and minimizing.
         schedules: The maximum number of fault schedules to try. A number above 0 replaces the time
             limit in the argument `budget`.
@@ -192,6 +196,9 @@ def _prepare_search(
         )
     promises = Promises(load(name), base["settings"])
     named, also = claims
+    invariants_of(load(name))  # Reject a wrong entry before any trial runs.
+    for claim in (*named, *also):
+        claim_named(claim, load(name))
     for_good = promises.for_good if not named else "answers-with-a-majority" in named
     base_scenario = parse_scenario_quietly(base)
     has_locks, transacts = "acquire" in base_scenario.answers, promises.transacts
@@ -201,7 +208,10 @@ def _prepare_search(
     }
     plan = build_search_space(load(name), base, faults or promises.kinds, for_good, **loads)
     note_unused_settings(base_scenario, plan)
-    return ClaimChecker(promises, named, against, also), Search(plan, seed)
+    if not (named or also or against):  # Other properties and policies may depend on any setting.
+        plan = replace(plan, variants=harmless_settings(load(name)))
+    state = Search(plan, seed, None if named else promises.of)
+    return ClaimChecker(promises, named, against, also), state
 
 
 def _workload_period(

@@ -22,6 +22,8 @@ import msgspec
 from msgspec.structs import replace
 
 from capray.errors import InputError, InputWarning
+from capray.policies import load as load_policy
+from capray.policies.profiles import profile_of_settings
 from capray.replica.random_streams import Stream
 from capray.replica.replica import Replica, majority
 from capray.scenario.parse_settings import settings_of
@@ -85,6 +87,7 @@ class SearchSpace(msgspec.Struct, frozen=True, kw_only=True):
     locks: int = 0  # One in this many schedules uses locks. 0 means none.
     transacts: int = 0  # One in this many schedules uses transactions. 0 means none.
     takeover_ms: int = 0  # The failover time, or 0 if the policy does not fail over.
+    variants: tuple[Raw, ...] = ()  # Other values of settings, which weaken no guarantee.
     short: SearchSpace | None = None  # The same space with short timeouts, if the policy has any.
 
     def of(self, raw: Raw) -> SearchSpace:
@@ -114,7 +117,7 @@ def build_search_space(
     """
     plan = replace(_plan_for(policy, base, kinds, for_good), **loads)
     user_settings = base.get("settings", {})
-    if short := short_timeout_settings(policy.name, user_settings):
+    if short := short_timeout_settings(policy, user_settings):
         with suppress(InputError):  # The short timeouts may conflict with the user's settings.
             raw = {**base, "settings": {**short, **user_settings}}
             return replace(plan, short=replace(_plan_for(policy, raw, kinds, for_good), **loads))
@@ -128,8 +131,11 @@ def _plan_for(
     sizes = [base["nodes"]] if "nodes" in base else SIZES
     complaints = {nodes: settings.problems(nodes) for nodes in sizes}
     fitting = tuple(nodes for nodes in sizes if not complaints[nodes])
-    if not fitting and "nodes" not in base:  # For example, each data centre needs three replicas.
-        fitting = tuple(nodes for nodes in MORE if not settings.problems(nodes))[:1]
+    if "nodes" not in base:  # Prefer sizes that suit the settings, such as three per data centre.
+        valid = [nodes for nodes in (*sizes, *MORE) if not settings.problems(nodes)]
+        suitable = [nodes for nodes in valid if not any(settings.cluster_notes(nodes))]
+        fitting = tuple(n for n in suitable if n in sizes) or tuple(suitable[:1]) or fitting
+        fitting = fitting or tuple(valid[:1])
     if not fitting:
         raise InputError(complaints[sizes[-1]][0])
     lasts = [getattr(settings, name) for name in settings.__struct_fields__ if name[-3:] == "_us"]
@@ -222,6 +228,30 @@ def generate_schedule(dice: Stream, plan: SearchSpace, length_s: int) -> Schedul
     return Schedule({**raw, "faults": faults}, dice.below(1_000))
 
 
+def harmless_settings(policy: type[Replica]) -> tuple[Raw, ...]:
+    """Return the changes of settings that a policy's profile lists as weakening no guarantee."""
+    return tuple(
+        getattr(profile_of_settings(policy).part("search_settings"), "HARMLESS_SETTINGS", ())
+    )
+
+
+def vary_schedule(dice: Stream, plan: SearchSpace, schedule: Schedule) -> Schedule:
+    """Turn on torn writes in half of the schedules, and change harmless settings in half of them.
+
+    Some bugs need a setting or a behaviour of the disk that the defaults never show. Fields and
+    settings that the schedule already has stay as they are.
+    """
+    raw = {"torn_writes": True, **schedule.raw} if dice.below(2) else schedule.raw
+    if plan.variants and dice.below(2):
+        variant, given = pick_random(dice, plan.variants), raw.get("settings", {})
+        if {name.removesuffix("_us") for name in given}.isdisjoint(variant):
+            varied = {**variant, **given}
+            with suppress(InputError):  # The policy's own `Settings` may lack one of the names.
+                if not settings_of(load_policy(raw["policy"]), varied).problems(raw["nodes"]):
+                    raw = {**raw, "settings": varied}
+    return schedule._replace(raw=raw)
+
+
 def _pick_environment(dice: Stream, plan: SearchSpace, nodes: int, length_s: int) -> Raw:
     """Sample the links, the disk and the workload. Links and disk often keep their defaults."""
     slow = {"shape": "exponential", "mean": pick_random(dice, ("5ms", "60ms"))}
@@ -293,7 +323,8 @@ def _leader_faults(dice: Stream, plan: SearchSpace, nodes: int) -> list[Raw]:
             blow |= {"at_us": blows[-1]["at_us"] + MS, "on": "role:leader", "nth": 1}
         elif number and dice.below(2):  # Inject any fault after the failover.
             blow = {**_fault_kind(dice, plan, nodes), "at_us": at_ms * MS}
-            blow["for_us"] = _pick_duration_ms(dice, plan) * MS
+            # A membership change is permanent, so it keeps its duration of 0.
+            blow.setdefault("for_us", _pick_duration_ms(dice, plan) * MS)
         blows.append(blow)
         at_ms += pick_random(dice, (plan.takeover_ms, lasts_ms)) + dice.below(
             plan.takeover_ms + 1_500

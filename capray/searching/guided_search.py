@@ -8,10 +8,11 @@ in the order of the schedules, so the same seed finds the same counterexamples o
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from capray.replica.random_streams import Stream
+from capray.scenario.scenario import Scenario
 from capray.searching.evaluate import Outcome
 from capray.searching.generate import (
     LENGTHS_S,
@@ -21,10 +22,14 @@ from capray.searching.generate import (
     SearchSpace,
     generate_schedule,
     mutate_schedule,
+    parse_scenario_quietly,
+    vary_schedule,
 )
 
 BATCH = 16
 MOST_LEADS = 200
+# Some faults void these claims, so a schedule is sampled up to `DRAWS` times until one of them applies.
+LOSSLESS, DRAWS = {"no-lost-writes", "keeps-acknowledged"}, 3
 
 
 class CorpusEntry(NamedTuple):
@@ -36,10 +41,20 @@ class CorpusEntry(NamedTuple):
 
 
 class Search:
-    """The state of a search: its corpus of schedules, the states reached and the claims checked."""
+    """The state of a search: its corpus of schedules, the states reached and the claims checked.
 
-    def __init__(self, plan: SearchSpace, seed: int = 0) -> None:
+    `promised` returns the claims that apply to a scenario. It is None if the user named the claims,
+    because no fault voids those.
+    """
+
+    def __init__(
+        self,
+        plan: SearchSpace,
+        seed: int = 0,
+        promised: Callable[[Scenario], Sequence[str]] | None = None,
+    ) -> None:
         self.plan = plan
+        self.promised = promised
         self.seed = seed
         self.tried = 0
         self.found = ""  # The claim whose counterexample is being minimized.
@@ -56,11 +71,22 @@ class Search:
 
     def _next(self, number: int) -> Schedule:
         dice = Stream(self.seed, "search", number)
+        variation = Stream(self.seed, "variation", number)
+        for _ in range(DRAWS - 1):
+            schedule = self._sample(dice, variation)
+            if self.promised is None:
+                return schedule
+            if LOSSLESS.intersection(self.promised(parse_scenario_quietly(schedule.raw))):
+                return schedule
+        return self._sample(dice, variation)
+
+    def _sample(self, dice: Stream, variation: Stream) -> Schedule:
         if self.leads and dice.below(2):
             # Take the newer of two random entries, because new entries are the least explored.
             lead = self.leads[max(dice.below(len(self.leads)), dice.below(len(self.leads)))]
             return mutate_schedule(dice, self.plan, lead.schedule, lead.moments)
-        return generate_schedule(dice, self.plan, self._length(dice))
+        schedule = generate_schedule(dice, self.plan, self._length(dice))
+        return vary_schedule(variation, self.plan, schedule)
 
     def _length(self, dice: Stream) -> int:
         """Sample a workload duration in seconds, weighted by new states per simulated second."""

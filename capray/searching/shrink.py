@@ -12,15 +12,16 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from capray.policies import load as load_policy
 from capray.scenario.workload import Workload
-from capray.searching.generate import DRIVERS, EVENT, MS, SECOND, Raw, Schedule
+from capray.searching.generate import DRIVERS, EVENT, MS, SECOND, Raw, Schedule, harmless_settings
 from capray.searching.short_timeouts import default_short_timeouts
 
 KEYS = "xyz"
 MOST = 300  # The most candidates that one call of `shrink` tests.
 Breaks = Callable[[Schedule], bool]
 Way = Callable[[Schedule], Iterator[Schedule]]  # A pass, which yields simpler schedules.
-USUAL = ("link", "disk", "clients", "update_share", "delete_share")
+USUAL = ("link", "disk", "torn_writes", "clients", "update_share", "delete_share")
 
 
 def shrink(schedule: Schedule, breaks: Breaks, first: tuple[Way, ...] = ()) -> Schedule:
@@ -64,7 +65,7 @@ def _fewer_faults(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def _usual_surroundings(schedule: Schedule) -> Iterator[Schedule]:
-    """Yield schedules with default timeouts, links, disk, clients or mix of operations.
+    """Yield schedules with default timeouts, settings, links, disk, clients or mix of operations.
 
     The longer client timeout is removed only after the slow links and disk that needed it.
     """
@@ -74,12 +75,13 @@ def _usual_surroundings(schedule: Schedule) -> Iterator[Schedule]:
             name: us for name, us in raw.get("settings", {}).items() if DRIVERS.get(name) != us
         }
         yield _with(schedule, workload=_without(load, "deadline_us"), settings=settings)
-    current = raw.get("settings", {})
-    short = default_short_timeouts(raw["policy"], current)
-    if short and short.items() <= current.items():
-        yield _with(
-            schedule, settings={name: current[name] for name in current if name not in short}
-        )
+    current, policy = raw.get("settings", {}), load_policy(raw["policy"])
+    short = default_short_timeouts(policy, current)
+    for added in (short, *harmless_settings(policy)):
+        if added and added.items() <= current.items():
+            yield _with(
+                schedule, settings={name: current[name] for name in current if name not in added}
+            )
     for name in USUAL:
         if name in raw:
             yield schedule._replace(raw=_without(raw, name))

@@ -153,6 +153,8 @@ class Machine:
     # ---- down ------------------------------------------------------------------------------------
     def _crash(self, host: bool) -> int:
         """Crash the process or the whole host, and return the number of unsynced records lost."""
+        if host and self.scenario.torn_writes:  # The disk had written some of the pending records.
+            self.disk.synced += self.stream.below(len(self.disk.journal) - self.disk.synced + 1)
         unsynced = self.disk.crash(host)
         self.host_up = self.host_up and not host
         self.up = self.plain = False

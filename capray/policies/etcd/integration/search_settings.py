@@ -1,0 +1,9 @@
+"""The settings of etcd that `capray search` varies, because they weaken no guarantee."""
+
+HARMLESS_SETTINGS = (
+    {"version": "3.5"},
+    {"version": "3.6"},
+    {"pre_vote": True},
+    {"snapshot_count": 8, "snapshot_catchup_entries": 2},  # Followers often need a snapshot.
+    {"max_entries": 1, "max_inflight": 2},
+)

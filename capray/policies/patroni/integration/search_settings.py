@@ -1,0 +1,3 @@
+"""The settings of Patroni that `capray search` varies, because they weaken no guarantee."""
+
+HARMLESS_SETTINGS = ({"failsafe_mode": True},)
