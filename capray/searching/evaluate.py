@@ -16,30 +16,28 @@ import msgspec
 from capray.checkers.value_equality import canonical
 from capray.engines.pickle_by_value import make_portable
 from capray.engines.watchdog import watch_for_stall
-from capray.errors import InputError, error_text, show_us, summarize_traceback
+from capray.errors import InputError, error_text, summarize_traceback
 from capray.record.record import Record
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import resolve
 from capray.scenario.scenario import Scenario
 from capray.searching.claims import (
-    INVARIANTS,
     OWN,
-    Invariant,
     MissingMeasureError,
     claim_named,
     excluded_nodes,
     needs_quiescence,
 )
 from capray.searching.default_claims import Promises
-from capray.searching.finished_trial import FinishedTrial
+from capray.searching.finished_trial import FinishedTrial, Undecided
 from capray.searching.generate import SECOND, FaultOpportunity
+from capray.searching.invariant_monitor import Checkable, InvariantMonitor, promised_invariants
 from capray.simulation.events import DELIVERY, FINAL, REQUEST, push
 from capray.simulation.trial import Trial
 
 RUNS = "runs"  # The claim that the policy raises no exception.
 # The shortest and the longest quiet period. Every built-in policy is quiescent after the longest.
 FIRST_REST_US, REST_US = 2 * SECOND, 120 * SECOND
-LOOK_US = 20_000  # The interval at which the built-in invariants are checked.
 LAST = 30  # A client's final reads are among this many of its latest operations.
 
 
@@ -56,7 +54,8 @@ class Outcome(msgspec.Struct, kw_only=True):
 
 
 class ClaimChecker:
-    """A checker of trials against the named `claims`, or else against the policy's guarantees.
+    """A checker of trials against the named `claims`, or else against the policy's guarantees
+    and invariants.
 
     The claims in `also` are checked in either case. A violation is ignored if the baseline policy
     `against` violates the same claim on the same schedule.
@@ -73,8 +72,6 @@ class ClaimChecker:
         self.named, self.also = tuple(claims), tuple(also)
         self.against = against
         self.done: set[str] = set()  # Claims that already have a counterexample.
-        for name in (*claims, *also):
-            claim_named(name)
 
     def __getstate__(self) -> tuple[dict[str, Any], dict[str, Any]]:
         """Include the user's claim functions, because a Ray worker cannot import a lambda."""
@@ -92,7 +89,9 @@ class ClaimChecker:
 
     def owed(self, scenario: Scenario) -> list[str]:
         """Return all claims that apply to a scenario, including those with a counterexample."""
-        return list(dict.fromkeys((*(self.named or self.promises.of(scenario)), *self.also)))
+        # Invariants come last, because a violation that a client has seen is easier to understand.
+        chosen = self.named or (*self.promises.of(scenario), *promised_invariants(scenario))
+        return list(dict.fromkeys((*chosen, *self.also)))
 
     def __call__(self, scenario: Scenario, record: Record) -> Outcome:
         """Check a trial that an engine has run, by simulating it again with access to its state."""
@@ -104,7 +103,7 @@ class ClaimChecker:
         Claims that already have a counterexample are skipped, and checking stops at the first
         confirmed violation.
         """
-        claims = {name: claim_named(name) for name in self.claims(scenario)}
+        claims = {name: claim_named(name, scenario.policy_class) for name in self.claims(scenario)}
         invariants = {
             name: invariant for name, (_, invariant) in claims.items() if invariant is not None
         }
@@ -125,6 +124,12 @@ class ClaimChecker:
                 violation = claim(ended)
             except MissingMeasureError as error:
                 outcome.unmeasured[name] = str(error)
+                continue
+            if isinstance(violation, Undecided):
+                if name in (*self.named, *self.also):  # The search fails if no trial decides it.
+                    outcome.unmeasured[name] = (
+                        f"claim: {name} could not be checked in any schedule, because {violation.reason}"
+                    )
                 continue
             outcome.judged += (name,)
             if violation:
@@ -159,7 +164,9 @@ def run_and_check_claim(
     A violation that `promises` excuses is ignored. An exception violates only the claim `RUNS`.
     """
     try:
-        claim, invariant = claim_named(name) if name != RUNS else (lambda ended: "", None)
+        claim, invariant = (
+            claim_named(name, scenario.policy_class) if name != RUNS else (lambda ended: "", None)
+        )
         ended = run(scenario, seed, {} if invariant is None else {name: invariant})
         excused = promises is not None and promises.excuses(name, ended)
         return "" if excused or has_fault_after_load(ended) else claim(ended)
@@ -176,36 +183,17 @@ def has_fault_after_load(ended: FinishedTrial) -> bool:
 
 
 # ---- running -------------------------------------------------------------------------------------
-Invariants = Mapping[str, Invariant]
+Invariants = Mapping[str, Checkable]
 NONE: Invariants = {}
 
 
 def run(scenario: Scenario, seed: int, invariants: Invariants = NONE) -> FinishedTrial:
     """Run a scenario for its full length, and check the invariants on the way."""
-    trial, noticed = Trial(scenario, seed), dict[str, str]()
+    trial = Trial(scenario, seed)
+    monitor = InvariantMonitor(trial, invariants)
     with watch_for_stall(lambda: trial.now):
-        _advance(trial, scenario.end_us, invariants, noticed)
-    return FinishedTrial(trial, scenario.end_us, noticed)
-
-
-def _advance(trial: Trial, until_us: int, invariants: Invariants, noticed: dict[str, str]) -> None:
-    """Advance a trial to `until_us`, and store the first violation of each invariant in `noticed`.
-
-    Custom invariants are checked after every event time, and built-in ones every `LOOK_US`.
-    """
-    pace_us = LOOK_US if INVARIANTS.keys() >= invariants.keys() else 0
-    while invariants and (due := trial.soonest()) is not None and due <= until_us:
-        trial.advance(min(until_us, max(due, trial.now + pace_us)))
-        replicas = [_replica(node) for node in trial.nodes[: trial.scenario.nodes]]
-        for name, invariant in invariants.items():
-            if name not in noticed and (violation := invariant(replicas)):
-                noticed[name] = f"{violation}, at {show_us(trial.now)}"
-    trial.advance(until_us)
-
-
-def _replica(node: Any) -> Any:
-    """Return a node's replica, or None while its process is down."""
-    return getattr(node.replica, "replica", node.replica) if node.up else None
+        monitor.advance(scenario.end_us)
+    return FinishedTrial(trial, scenario.end_us, monitor.noticed)
 
 
 def run_until_quiescent(
@@ -217,23 +205,24 @@ def run_until_quiescent(
     faults begin are added to `states`.
     """
     scenario = msgspec.structs.replace(scenario, quiet_us=REST_US)
-    trial, noticed = Trial(scenario, seed), dict[str, str]()
+    trial = Trial(scenario, seed)
+    monitor = InvariantMonitor(trial, invariants)
     with watch_for_stall(lambda: trial.now):
         before = ""
         for fault in sorted(scenario.faults, key=lambda planned: planned.at_us):
             if fault.at_us > trial.now:
-                _advance(trial, fault.at_us - 1, invariants, noticed)
+                monitor.advance(fault.at_us - 1)
             whom, met = _describe_fault_target(trial, fault)
             states.update(met, [f"{before}, then {whom}" if before else whom])
             before = whom
         rest_us = FIRST_REST_US
         while rest_us < REST_US:
-            _advance(trial, scenario.load_us + rest_us, invariants, noticed)
-            if (not patient or _agree(trial)) and _all_answer(trial):
-                return FinishedTrial(trial, trial.now, noticed)
+            monitor.advance(scenario.load_us + rest_us)
+            if (not patient or _agree(trial)) and _all_answer(monitor):
+                return FinishedTrial(trial, trial.now, monitor.noticed)
             rest_us *= 3
-        _advance(trial, scenario.end_us, invariants, noticed)
-    return FinishedTrial(trial, scenario.end_us, noticed)
+        monitor.advance(scenario.end_us)
+    return FinishedTrial(trial, scenario.end_us, monitor.noticed)
 
 
 def _agree(trial: Trial) -> bool:
@@ -246,18 +235,19 @@ def _agree(trial: Trial) -> bool:
     return True
 
 
-def _all_answer(trial: Trial) -> bool:
+def _all_answer(monitor: InvariantMonitor) -> bool:
     """Make the nodes issue their final reads, and return whether each had a successful read.
 
     Nodes that are not required to respond (`excluded_nodes`) are skipped.
     """
+    trial = monitor.trial
     gone = excluded_nodes(trial)
     nodes = [node for node in trial.nodes[: trial.scenario.nodes] if node.id not in gone]
     asked = trial.now + 1
     for node in nodes:
         push(trial.node_events, (asked, node.id, REQUEST, node.id, 0, FINAL))
     for wait_us in (20_000, 200_000, trial.scenario.workload.deadline_us):
-        trial.advance(asked + wait_us)
+        monitor.advance(asked + wait_us)
         if not any(node.client.open for node in nodes):
             break
     return all(
