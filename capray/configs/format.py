@@ -35,6 +35,7 @@ class Chart(NamedTuple):
         signature: Dotted paths of values that only this one of the database's charts has.
         counts: The dotted paths of all values that give a number of servers. Values with any other
             count belong to another chart.
+        foreign: Dotted paths of values that only older versions or similar charts have.
     """
 
     names: str
@@ -42,6 +43,7 @@ class Chart(NamedTuple):
     read: Reader
     signature: tuple[str, ...] = ()
     counts: tuple[str, ...] = ("replicaCount",)
+    foreign: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -58,9 +60,12 @@ class ConfigFormat:
         prefixes: A pattern for what images and Ansible roles put before a key, without the `_`.
         client_keys: A pattern for the dotted path of a client's key in an application's
             configuration. Its first group is the key.
+        publishers: A pattern for the owners of the images whose defaults are known, besides the
+            official images and Bitnami's.
         servers: A pattern for the names of the server's programs.
         clients: A pattern for the names of client programs. A container that runs one is no server.
         tools: A pattern for the names of images and services that only accompany a server.
+        other_files: A pattern for the names of the database's files that hold no relevant key.
         is_yaml: Whether the database's own file is in YAML.
         not_modelled: The keys that affect behaviour under faults but have no setting. Each key has
             the value that the policy behaves like, or None if every value is worth reporting. A
@@ -95,9 +100,11 @@ class ConfigFormat:
     server_keys: str = NEVER
     prefixes: str = NEVER
     client_keys: str = NEVER
+    publishers: str = NEVER
     servers: str = NEVER
     clients: str = NEVER
     tools: str = NEVER
+    other_files: str = NEVER
     is_yaml: bool = False
     not_modelled: Mapping[str, str | None] = field(default_factory=dict)
     harmless: str = ""

@@ -170,9 +170,10 @@ def _adopt_remarks(draft: Draft, loaders: Sequence[Loader]) -> None:
             draft.decide("the variables set the product's keys of the same names")
     unread = {name for section in draft.sections if section.product for name in section.unread}
     if unread := unread - {name for one in loaders for name in (one.name, one.path.parent.name)}:
-        draft.notes.append(
+        draft.decide(
+            "the configuration that was not read changes no setting",
             f"The servers use configuration that was not read ({', '.join(sorted(unread))}). Pass "
-            "its files with --config."
+            "its files with --config.",
         )
     draft.unread = [*sorted(unread), *(name for loader in loaders for name in loader.unread)]
     for name in draft.unread:

@@ -26,12 +26,13 @@ from capray.configs.products import (
 # A service or an image with one of these words in its name is a tool or a client, not a server.
 _TOOL = (
     r"exporter|express|proxy|setup|admin|registry|console|manager|backup|benchmark|producer"
-    r"|consumer|migrat|operator|(?<![a-z])(?:ui|gui|web|init|connect|rest|cli|client|seed-data|app"
-    r"|api|monitor|metrics|test(?:s|er)?|check(?:er)?|load(?:er)?|gen|job|create|topics?|tools?"
+    r"|consumer|migrat|operator|sidecar|(?<![a-z])(?:ui|gui|web|init|connect|rest|cli|client|seed-data|app"
+    r"|api|monitor(?:ing)?|metrics|test(?:s|er)?|check(?:er)?|load(?:er)?|gen|job|create|topics?|tools?"
     r"|cat|shell)(?![a-z])"
 )
 _STARTS_SERVER = re.compile(r"entrypoint|docker/run|server-start")
-_CONFIG_FILE = re.compile(r"[\w.-]{1,60}\.(?:conf|cfg|cnf|properties|ya?ml|env|js|cql)|conf\.d")
+_CONFIG_FILE = re.compile(r"[\w.-]{1,60}\.(?:conf|cfg|cnf|properties|ya?ml|env|js|cql)")
+_CONFIG_DIRECTORY = re.compile(r"conf(?:ig)?(?:\.d)?")
 
 
 def is_tool(name: str) -> bool:
@@ -55,7 +56,6 @@ def container_sections(
     probe = " ".join(scalars(container["healthcheck"].tree))
     scripts = [command, probe, *(f"{entry.key}={entry.value}" for entry in environment)]
     code = code_sections("\n".join(scripts), container.loader.name)
-    mounts = [PurePosixPath(m.partition(":")[0]).name for m in scalars(container["volumes"].tree)]
     targets = " ".join(scalars(container["volumes"].tree))
     # The build directory and the mounted files reveal what an image of the user's own runs.
     files = [] if image else _CONFIG_FILE.findall(targets)
@@ -69,7 +69,14 @@ def container_sections(
     role = f"{name} {image} {build} | {command}".lower()
     server = Section([*environment, *flags], product, 1, role, image, "container")
     server.hints, server.refused = hints, refused
-    server.unread = [file for file in mounts if _CONFIG_FILE.fullmatch(file)]
+    mounts = _mounted_configuration(container["volumes"])
+    server.unread = [file for file in mounts if not re.search(any_format("other_files"), file)]
+    if (
+        container["build"]
+        or not _is_known_image(image, product)
+        or re.search(r"\.(?:sh|sql)\b|initdb", hints)
+    ):
+        server.deciding.append("the images and their scripts change no setting")
     _set_count(server, count)
     for pattern, file, prefix in formats()[product].container_homes:
         if re.search(pattern, image):
@@ -79,6 +86,27 @@ def container_sections(
             home = holder.place("env", prefix) if prefix else last.place("flags")
             server.homes.setdefault(file, home)
     return [server, *code]
+
+
+def _mounted_configuration(volumes: Cursor) -> list[str]:
+    """Return the names of the files and directories with configuration that a service mounts."""
+    names = []
+    for volume in volumes.children():
+        source, _, rest = volume.text.partition(":")
+        name = PurePosixPath(source or volume["source"].text).name
+        target = PurePosixPath(rest.partition(":")[0] or volume["target"].text).name
+        is_file = _CONFIG_FILE.fullmatch(target) or _CONFIG_FILE.fullmatch(name)
+        is_client_file = target.startswith(".")
+        if (is_file or _CONFIG_DIRECTORY.fullmatch(target)) and not is_client_file:
+            names.append(name if re.fullmatch(r"[\w.-]{1,60}", name) else "volumes")
+    return names
+
+
+def _is_known_image(image: str, product: str) -> bool:
+    """Return whether an image is an official one or comes from a publisher that is known."""
+    owner = ["", *image.split("/")][-2]
+    pattern = rf"|library|bitnami\w*|.*[.:].*|{formats()[product].publishers}"
+    return "$" not in image.partition(":")[0] and bool(re.fullmatch(pattern, owner))
 
 
 def _set_count(server: Section, count: Cursor | int) -> None:
@@ -109,7 +137,8 @@ def _server_product(
     by_keys, by_image = product_by_keys(variables), nearest or product_by_name(image_name)
     if is_tool(image_name) and not by_keys:
         return "", ""
-    if is_tool(name) and not by_keys and (command or not by_image):
+    has_other_command = command.strip()[:1] not in "-" and not _STARTS_SERVER.search(command)
+    if is_tool(name) and (has_other_command or not (by_keys or by_image)):
         return "", ""
     if by_keys and (not by_image or by_image in formats()[by_keys].manages):
         return by_keys, refused

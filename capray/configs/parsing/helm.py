@@ -71,7 +71,9 @@ def values_sections(values: Cursor, chart_name: str = "", origin: str = "") -> l
         if _is_subchart(block, values)
         for section in _chart_sections(block, block.key, "")
     ]
-    return subcharts or own or [_unknown(chart_name, "")]
+    if own and all(section.product != own[0].product for section in subcharts):
+        return own  # The subcharts only serve a database whose chart is unknown.
+    return subcharts or [_unknown(chart_name, "")]
 
 
 def _is_subchart(block: Cursor, values: Cursor) -> bool:
@@ -79,7 +81,7 @@ def _is_subchart(block: Cursor, values: Cursor) -> bool:
     if not _named_product(block.key) or not block["enabled"].is_on(True):
         return False
     paths = [path for _, chart in _charts() for path in chart.signature]
-    if any(path.startswith(f"{block.key}.") and values[path] for path in paths):
+    if not block["enabled"] and any(p.startswith(f"{block.key}.") and values[p] for p in paths):
         return False  # The block is a part of some chart's own layout.
     keys = set(map(normalize, as_mapping(block.tree)))
     return bool(keys & {"enabled", *_USUAL_KEYS} or any(block[path] for path in paths))
@@ -110,7 +112,8 @@ def _chart_sections(values: Cursor, chart_name: str, origin: str) -> list[Sectio
     hints = [chart_name or image.partition(":")[0].rpartition("/")[2]]
     if not any(hints):
         hints = [values[key].text for key in ("nameOverride", "fullnameOverride")]
-        hints += [values.loader.name, values.loader.path.resolve().parent.name]
+        if not is_tool(values.loader.name):
+            hints += [values.loader.name, values.loader.path.resolve().parent.name]
     hint = next(filter(_named_product, hints), "")
     nearest, refused = refused_by_name(f"{hint} {image}")
     if refused:
@@ -123,12 +126,12 @@ def _chart_sections(values: Cursor, chart_name: str, origin: str) -> list[Sectio
         if chart_name:
             fits = is_plausible and bool(re.fullmatch(chart.names, chart_name))
         elif hint:
-            is_named = is_plausible and re.search(chart.names, hint) and not _has_blocks(values)
+            is_named = is_plausible and re.search(chart.names, hint) and _has_usual_layout(values)
             is_related = product_by_name(hint) in (policy, *formats()[policy].manages)
             fits = is_related and bool(score or is_named)
         else:
             fits = score + (is_published and any(inner)) > 1 and not image
-        if fits and not _has_other_count(chart, values):
+        if fits and not (_has_other_count(chart, values) or any(values[p] for p in chart.foreign)):
             fitting.append((score, is_published, policy, chart))
     if not fitting:
         return [_unknown(chart_name, hint)] if hint else []
@@ -141,9 +144,11 @@ def _chart_sections(values: Cursor, chart_name: str, origin: str) -> list[Sectio
     return sections
 
 
-def _has_blocks(values: Cursor) -> bool:
-    """Return whether values have a block with a database's name, as a parent chart's values do."""
-    return any(_named_product(one.key) and as_mapping(one.tree) for one in values.children())
+def _has_usual_layout(values: Cursor) -> bool:
+    """Return whether values have a chart's usual keys, and no block with a database's name."""
+    if any(_named_product(one.key) and as_mapping(one.tree) for one in values.children()):
+        return False
+    return bool({normalize(one.key) for one in values.children()} & {"auth", *_USUAL_KEYS})
 
 
 def _has_other_count(chart: Chart, values: Cursor) -> bool:

@@ -89,7 +89,9 @@ class Cursor:
         if not self.text:
             return default
         if not re.fullmatch("[0-9]{1,9}", self.text):
-            raise self.loader.refusal(f"the value of {self.key} is not a whole number")
+            raise self.loader.refusal(
+                f"the value of {self.key} is a placeholder or is not a whole number"
+            )
         if int(self.text) > MAX_NODES:
             raise self.loader.refusal(f"it starts more than {MAX_NODES} servers")
         return int(self.text)

@@ -93,6 +93,7 @@ def _read_cass_operator(resource: Cursor) -> list[Section]:
     spec = resource["spec"]
     section = _read_datacenter(spec, resource["metadata.name"].text, spec["clusterName"].text, [])
     section.homes["cassandra.yaml"] = spec["config"].child("cassandra-yaml").place("mapping")
+    section.unsafe += ["additionalSeeds"] * bool(spec["additionalSeeds"])
     return [section]
 
 

@@ -46,6 +46,7 @@ FORMAT = ConfigFormat(
     priority=10,
     server_keys=r"(?:initial_cluster|listen_peer_urls|listen_client_urls)$",
     prefixes="etcd",
+    publishers="coreos|etcd-development",
     servers="etcd",
     clients="etcdctl",
     tools="etcdkeeper",

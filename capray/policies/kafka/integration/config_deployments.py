@@ -103,6 +103,8 @@ def read_strimzi_topic(resource: Cursor) -> list[Section]:
     topic = _topic(spec["replicas"].entry(FACTOR), spec["config"].mapping())
     topic.cluster = _strimzi_cluster(resource)
     topic.homes["default_replication_factor"] = spec["replicas"].own_place()
+    for setting in ("min_insync_replicas", "unclean_leader_election_enable"):
+        topic.homes[setting] = spec["config"].place("mapping")
     return [topic]
 
 

@@ -19,6 +19,7 @@ from capray.policies.kafka.integration import config_deployments as deployments
 from capray.policies.kafka.integration.config_deployments import FACTOR
 
 _MIN_IN_SYNC, _UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
+_BROKER_KEYS = ("process.roles", "zookeeper.connect", "listeners", "advertised.listeners")
 _PRODUCER_SETTINGS = ("acks", "linger", "request_timeout", "retry_backoff", "metadata_max_age")
 
 
@@ -27,6 +28,15 @@ def prepare_kafka(draft: Draft) -> None:
     if draft.has_kind("pool"):
         for section in draft.sections:
             section.nodes = 0 if section.kind == "strimzi" else section.nodes
+    containers = [section for section in draft.servers if section.kind == "container"]
+    if any(draft.value(*_BROKER_KEYS, section=section) for section in containers):
+        for section in containers:  # Kafka's images also run the scripts that set up a cluster.
+            has_command = section.role.partition("|")[2].strip()
+            if has_command and not draft.value(*_BROKER_KEYS, section=section):
+                section.nodes = 0
+    for section in containers:
+        if draft.value("process.roles", section=section) == "controller":
+            section.homes = {}
     keep_largest_cluster(draft)
     keep_weakest(draft, "acks", ("0", "1", "-1", "all"))
     topics = [section for section in draft.sections if section.role == "topic"]
@@ -186,8 +196,10 @@ FORMAT = ConfigFormat(
     server_keys=r"(?:process_roles|broker_id|advertised_listeners|quorum_voters|log_dirs|^acks)$",
     prefixes=r"kafka(?:_cfg)?",
     client_keys=r"\bkafka\.(?:producer\.(?:properties\.)?|(?=(?:properties\.)?acks$)(?:properties\.)?)(.+)",
+    publishers="apache|confluentinc|wurstmeister|strimzi",
     clients=r"kafka-topics|kafka-console-\w+|cub",
     tools=r"kafdrop|ksql|kafkacat|kafka-?magic|mirror",
+    other_files=r"log4j|jaas|jmx|client|connect",
     not_modelled=_HARMLESS,
     harmless=" ".join(_HARMLESS),
     known_keys="""listeners advertised.listeners listener.security.protocol.map log.dirs log.dir

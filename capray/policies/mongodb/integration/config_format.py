@@ -33,7 +33,7 @@ def _members(section: Section) -> list[dict[str, str]]:
 def prepare_mongodb(draft: Draft) -> None:
     """Keep one replica set that holds data, and the weakest write concern of its clients."""
     keep_largest_cluster(draft, "replica sets")
-    is_sharded = any(re.search("shardsvr|configsvr|mongos", s.hints) for s in draft.sections)
+    is_sharded = any(re.search("shardsvr|configsvr|mongos\\b", s.hints) for s in draft.sections)
     if is_sharded or draft.value("clusterRole"):
         draft.nearest = "One shard is simulated, without the routers and the config servers"
     data = [
@@ -53,7 +53,11 @@ def prepare_mongodb(draft: Draft) -> None:
     else:
         separate_unlinked_servers(draft, _REPLICATION)
         for server in draft.servers:
-            server.cluster = draft.value("replSet", "replica_set_name", section=server)
+            if server.kind == "container":
+                name = draft.value("replSet", "replica_set_name", section=server)
+                server.cluster = name or (
+                    "set" if re.search(_REPLICATION, server.hints) else "none"
+                )
         keep_largest_cluster(draft, "replica sets")
     # The server's default applies only to the clients that give no write concern.
     clients = [section for section in draft.sections if section.role == "client"]
@@ -127,6 +131,7 @@ FORMAT = ConfigFormat(
     priority=50,
     server_keys=r"replsetname$|^mongodb_replica_set_mode$|^storage_dbpath$",
     prefixes="mongodb",
+    publishers="mongodb|percona",
     servers="mongod",
     clients="mongosh|mongos|mongo",
     tools=r"mongos\b",
@@ -160,6 +165,7 @@ FORMAT = ConfigFormat(
             deployments.read_bitnami_chart,
             ("architecture", "arbiter", "replicaSetName", "auth.replicaSetKey"),
             ("replicaCount", "hidden.replicaCount"),
+            ("replicaSet",),
         ),
     ),
     prepare=prepare_mongodb,

@@ -127,6 +127,7 @@ FORMAT = ConfigFormat(
     server_keys=r"(?:gtid_mode|log_bin|semi_sync_\w+_enabled|group_replication_group_name)$"
     r"|^(?:mysqld|galera|mariadbd?)_(?!exporter)|^wsrep_",
     prefixes="mysql",
+    publishers="mysql|percona",
     servers="mysqld",
     clients="mysqlsh|mysqlrouter",
     tools="router|orchestrator",
@@ -158,7 +159,7 @@ FORMAT = ConfigFormat(
     refused={
         r"galera|xtradb|pxc": "Galera",
         r"mariadb": "MariaDB",
-        r"mysql-cluster$|ndb": "NDB Cluster",
+        r"mysql-cluster$|\bndb": "NDB Cluster",
         r"vitess": "Vitess",
         r"tidb": "TiDB",
     },
@@ -178,6 +179,7 @@ FORMAT = ConfigFormat(
             deployments.read_bitnami_chart,
             ("secondary", "primary.configuration", "auth.rootPassword", "architecture"),
             ("secondary.replicaCount",),
+            ("replication", "slave", "master"),
         ),
         Chart(
             "mysql-innodbcluster",

@@ -58,6 +58,10 @@ def prepare_patroni(draft: Draft) -> None:
         # If every service has several replicas, each service is a cluster of its own.
         scope = [draft.value(key, section=section) for key in ("scope", "citus_group")]
         section.cluster = str(number if all(other.nodes > 1 for other in services) else scope)
+    for section in draft.sections:  # A short dynamic configuration has only PostgreSQL's keys.
+        has_parameters = any(e.parents == ("postgresql", "parameters") for e in section.entries)
+        if section.kind == "variables" and has_parameters:
+            section.product, section.kind = "patroni", "file"
     files = [section for section in draft.sections if section.kind == "file"]
     current = [s for s in files if s.product == "patroni" and not _is_member_file(s)]
     for section in files:
@@ -114,6 +118,12 @@ def complete_patroni(draft: Draft) -> None:
     servers = len(draft.servers) or len(members)
     # A single member's file says nothing about the others.
     _place_store(draft, servers if servers > 1 or is_operated else 0, is_operated)
+    has_dynamic = any(draft.is_set(setting) for setting in _CLUSTER_WIDE)
+    if not (has_dynamic or is_operated):
+        draft.decide(
+            "the dynamic configuration has the defaults",
+            "The files lack the dynamic configuration. Pass the output of `patronictl show-config`.",
+        )
     if draft.has_image("spilo"):
         note = "The Spilo image enables use_pg_rewind, and allows a lag of 32 MB, by default."
         lag = operators.SPILO["maximum_lag_on_failover"]
@@ -168,6 +178,8 @@ def _place_store(draft: Draft, servers: int, is_operated: bool) -> None:
             draft.notes.append("The Kubernetes API is simulated by an etcd on one further node.")
         else:
             draft.decide("the consensus store runs on other hosts than the two servers")
+    elif words.intersection(_OTHER_STORES):
+        draft.decide("every node runs a member of the consensus store, which behaves like etcd")
     else:
         draft.decide(
             "every node runs an etcd member",
@@ -182,8 +194,10 @@ def _spell(key: ConfigKey, text: str) -> str | None:
 FORMAT = ConfigFormat(
     names=r"patroni|spilo|acid\.zalan|crunchydata|cnpg|cloudnative",
     priority=90,
-    server_keys=r"^patroni_(?:name|scope)|^spilo_|bootstrap_dcs|loop_wait$|^restapi_listen",
+    server_keys=r"^patroni_(?:name|scope)|^spilo_|bootstrap_dcs|loop_wait$|^restapi_listen"
+    r"|^(?:synchronous_mode|maximum_lag_on_failover|postgresql_use_slots)$",
     prefixes=r"patroni_postgresql|patroni|postgresql|postgres",
+    publishers="zalando|acid",
     servers="patroni",
     tools="cloudnative-pg$",
     is_yaml=True,

@@ -86,6 +86,8 @@ def complete_postgres(draft: Draft) -> None:
             "Bitnami's repmgr image fails over automatically, by default after 3 attempts of 5 s."
         )
         draft.assume(note, promotion="automatic", reconnect_attempts=3, reconnect_interval="5s")
+    if draft.has_kind("bitnami") and not draft.is_set("promotion"):  # The chart lacks repmgr.
+        draft.fixed += ["promotion", "reconnect_attempts", "reconnect_interval", "monitor_interval"]
     if draft.settings.get("promotion") == "automatic":
         draft.notes.append("An old primary is assumed to be rewound when it meets the new primary.")
     elif "promotion" not in draft.overridden:
@@ -130,6 +132,7 @@ def _read_ha_chart(values: Cursor) -> list[Section]:
     section.unsafe += ["repmgrFenceOldPrimary"] * server["repmgrFenceOldPrimary"].is_on()
     section.homes = {
         "postgresql.conf": server["extendedConf"].place("text"),
+        "synchronous": server["syncReplication"].own_place({"true": "true"}),
         "reconnect_attempts": server["repmgrReconnectAttempts"].own_place(),
         "reconnect_interval": server["repmgrReconnectInterval"].own_place(),
     }
@@ -141,8 +144,11 @@ FORMAT = ConfigFormat(
     priority=30,
     server_keys=r"(?:^wal_level|^conninfo|^repmgr_node_name|^postgresql_replication_mode)$",
     prefixes=r"postgresql|postgres|repmgr",
+    publishers="postgis|timescale|pgvector",
+    servers=r"pg_ctl|pg_basebackup(?=.{0,300}\s-R)|postgres(?= +-D| +-c +\w+=)",
     clients=r"psql|pg_dump",
     tools=r"pgpool|bouncer|postgrest|pgbackrest",
+    other_files=r"pg_(?:hba|ident)\.conf",
     not_modelled={
         **SERVER_NOT_MODELLED,
         "priority": "100",
@@ -174,6 +180,7 @@ FORMAT = ConfigFormat(
                 "primary.extendedConfiguration",
             ),
             ("readReplicas.replicaCount",),
+            ("replication.enabled", "replication.readReplicas", "replication.slaveReplicas"),
         ),
         Chart(
             "postgresql-?ha",

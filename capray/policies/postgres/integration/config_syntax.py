@@ -18,7 +18,7 @@ from capray.errors import UNITS_US
 from capray.policies.common.render_config_files import ConfigKey
 
 _LINE = re.compile(r"\s*([A-Za-z_][\w.]*)(?:\s*=\s*|\s+|(?='))(.*)")
-_VALUE = re.compile(r"""(?:'((?:[^'\\]|\\.|'')*)'|"([^"]*)"|([^\s'#]+))\s*(?:#.*)?""")
+_VALUE = re.compile(r"""(?:'((?:[^'\\]|\\.|'')*)'|([^\s'#]+))\s*(?:#.*)?""")
 _NUMBER = re.compile(r"\+?(0[xX][0-9a-fA-F]{1,15}|[0-9]{1,18}(?:\.[0-9]{0,9})?) *([a-zA-Z]*)")
 _TIME_UNITS_US = {unit: UNITS_US[unit] for unit in ("us", "ms", "s", "min", "h")}
 _TIME_UNITS_US["d"] = 24 * UNITS_US["h"]

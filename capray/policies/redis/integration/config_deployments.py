@@ -81,8 +81,10 @@ def _opstree_sentinels(block: Cursor, count: int, cluster: str) -> Section:
 
 def read_bitnami_chart(values: Cursor) -> list[Section]:
     """Read the values of Bitnami's chart for Redis or Valkey."""
+    names = f"{values['image.repository'].text} {values.key} {values.loader.name}"
+    is_valkey = bool(values["primary"]) or "valkey" in names
     primary, replica, sentinel = (
-        values["master"] or values["primary"],
+        values["primary" if is_valkey else "master"],
         values["replica"],
         values["sentinel"],
     )

@@ -125,6 +125,7 @@ FORMAT = ConfigFormat(
     server_keys=r"^sentinel_(?:\w+_)?monitor$|^(?:appendonly|appendfsync|replicaof|slaveof)$"
     r"|redis_replication_mode$",
     prefixes=r"(?:redis|valkey)(?:_sentinel)?|sentinel",
+    publishers="redis|valkey",
     servers=r"(?:redis|valkey)-(?:server|sentinel)",
     clients=r"(?:redis|valkey)-cli",
     tools=r"commander|insight",
@@ -173,6 +174,7 @@ FORMAT = ConfigFormat(
                 "sentinel.masterSet",
             ),
             ("replica.replicaCount", "primary.replicaCount"),
+            ("cluster", "slave", "replica.enabled"),
         ),
         Chart(
             "redis-ha",

@@ -85,6 +85,7 @@ FORMAT = ConfigFormat(
     priority=20,
     server_keys=r"^ticktime$|^zoo_(?:my_id|server_id|servers)$|^zookeeper_server_id$",
     prefixes=r"(?:zookeeper|zoo)(?:_cfg)?",
+    publishers="confluentinc|wurstmeister",
     tools="navigator",
     not_modelled={
         "forceSync": "yes",

@@ -1,0 +1,103 @@
+"""capray's parsers agree with the real programs. A test is skipped if its program is missing."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+
+import pytest
+
+import capray
+from capray.configs.parsing.loader import Loader
+from capray.errors import InputError, duration_us
+from capray.policies.mysql.integration.config_syntax import parse_options
+
+
+def program(name: str) -> str:
+    installed = sorted(Path("/usr/lib/postgresql").glob(f"*/bin/{name}"))
+    path = str(installed[-1]) if installed else shutil.which(name)
+    if path is None:
+        pytest.skip(f"{name} is not installed")
+    return path
+
+
+def run(*command: object) -> subprocess.CompletedProcess[str]:
+    words = list(map(str, command))
+    return subprocess.run(words, capture_output=True, text=True, timeout=60, check=False)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        *(f"wal_sender_timeout = {value}" for value in ("010000", "0x2710", "1m", "'1.5 s'", "09")),
+        *(f"wal_sender_timeout = {value}" for value in ("1d", "2500us", "5S", "5 s", '"5s"')),
+        "WAL_SENDER_TIMEOUT'7s'# no space",
+        "# a path C:\\\nwal_sender_timeout 4000",
+        "wal_sender_timeout = 1s\ninclude_dir 'conf.d'",
+        "include 'conf.d/a.conf'\ninclude_if_exists 'absent.conf'\nwal_sender_timeout = 8s",
+        *(f"fsync = {value}" for value in ("of", "F", "y", "o", "0")),
+    ],
+)
+def test_postgresql_conf_is_read_as_postgres_reads_it(tmp_path, text):
+    (tmp_path / "conf.d").mkdir()
+    for name, seconds in {"a.conf": 2, "b.conf": 3, ".z.conf": 4, "z.txt": 5}.items():
+        (tmp_path / "conf.d" / name).write_text(f"wal_sender_timeout = {seconds}s")
+    (tmp_path / "postgresql.conf").write_text(text + "\n")
+    key = "fsync" if "fsync" in text else "wal_sender_timeout"
+    real = run(program("postgres"), "-C", key, "-D", tmp_path).stdout.strip()
+    try:
+        value = capray.read_config(tmp_path / "postgresql.conf").settings[key]
+        ours = ("off", "on")[value] if key == "fsync" else str(duration_us(value, key) // 1000)
+    except InputError:
+        ours = ""
+    assert ours == real
+
+
+def test_my_cnf_is_read_as_my_print_defaults_reads_it(tmp_path):
+    (tmp_path / "conf.d").mkdir()
+    (tmp_path / "conf.d/b.cnf").write_text("[mysqld]\nsync_binlog=2\n[client]\nport=1\n")
+    (tmp_path / "conf.d/a.cnf").write_text("[server]\nsync_binlog=3\n")
+    (tmp_path / "conf.d/c.conf").write_text("[mysqld]\nsync_binlog=4\n")
+    (tmp_path / "my.cnf").write_text(
+        "[client]\nport=2\n[MySQLd] # the server\n; a remark\n  log-bin\nwait_timeout = 5 # s\n"
+        f'report_host = "a#b" # c\nplugin_load = a.so;b.so\n!includedir {tmp_path}/conf.d\n'
+        "max_connections='7'\n[mysqld2]\nsync_binlog=9\n"
+    )
+    path = tmp_path / "my.cnf"
+    real = run(program("my_print_defaults"), f"--defaults-file={path}", "mysqld", "server").stdout
+    entries = parse_options(path.read_text(), Loader(path), path)
+    assert [f"--{e.key}={e.value}".removesuffix("=ON") for e in entries] == real.splitlines()
+
+
+def test_redis_conf_and_config_get_give_the_same_settings(tmp_path):
+    server, client = program("redis-server"), program("redis-cli")
+    (tmp_path / "more.conf").write_text("repl-timeout 35\nmin-slaves-to-write 2\n")
+    (tmp_path / "redis.conf").write_text(
+        f'repl-timeout 20\ninclude {tmp_path}/more.conf\n# a path C:\\\nAppendOnly "yes"\n'
+        "\tappendfsync  'always'\nrepl-backlog-size 3M\nmin-replicas-to-write 1\n"
+    )
+    with tempfile.TemporaryDirectory() as short:  # The path of a socket has at most 107 bytes.
+        socket = Path(short, "socket")
+        options = ["--port", "0", "--unixsocket", socket, "--dir", tmp_path]
+        process = subprocess.Popen(
+            [server, tmp_path / "redis.conf", *options], stdout=subprocess.DEVNULL
+        )
+        try:
+            while process.poll() is None and "PONG" not in run(client, "-s", socket, "PING").stdout:
+                time.sleep(0.02)
+            forms = (["--raw"], ["--no-raw"], ["--no-raw", "-3"])
+            outputs = [
+                run(client, "-s", socket, *form, "CONFIG", "GET", "*").stdout for form in forms
+            ]
+        finally:
+            process.kill()
+            process.wait()
+    from_file = capray.read_config(tmp_path / "redis.conf").settings
+    assert len(from_file) == 4
+    for output in outputs:
+        (tmp_path / "output").write_text(output)
+        running = capray.read_config(tmp_path / "output")
+        assert from_file.items() <= running.settings.items() and not running.unsafe
