@@ -65,9 +65,10 @@ def _sections(resource: Cursor, maps: dict[str, Cursor]) -> list[Section]:
     if re.search(any_format("companions"), label.lower()):
         return []
     nearest, refused = refused_by_name(label)
+    if refused:
+        return [Section(product=nearest, kind="operator", refused=refused)]
     name = f"the custom resource {kind} of {label.partition('/')[0]}"
-    product = nearest or product_by_name(label)
-    return [Section(product=product, kind="unknown", refused=refused or name)]
+    return [Section(product=product_by_name(label), kind="unknown", refused=name)]
 
 
 def _pods(workload: Cursor, maps: dict[str, Cursor]) -> list[Section]:

@@ -54,6 +54,8 @@ class Loader:
                 raise
             # Keys and values are ASCII, so a comment in an 8-bit encoding does no harm.
             text = data.decode("cp1252", "replace").replace("\r\n", "\n")
+        if text.count("\n") > MAX_ITEMS:
+            raise self.refusal(f"it has more than {MAX_ITEMS:,} lines")
         return normalize_typography(text)
 
     def count_item(self, depth: int = 0) -> None:

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from capray.configs.entries import Place, Section
 from capray.configs.parsing import compose, helm
 from capray.configs.parsing.kubernetes import read_resources, unwrap_lists
-from capray.configs.parsing.loader import Loader
+from capray.configs.parsing.loader import MAX_FILES, Loader
 from capray.configs.parsing.texts import (
     client_sections,
     code_sections,
@@ -31,7 +31,7 @@ from capray.configs.parsing.yaml_files import (
 )
 
 _YAML_NAME = re.compile(r"(?i)\.ya?ml\b")
-_CONDITION = re.compile(r"\{%-?\s*if\b|\{\{-?\s*if\b|<%-?\s*if\b")
+_CONDITION = re.compile(r"(?m)^[^#\n]*?(?:\{%|\{\{|<%)-? *if\b")
 
 
 def parse_file(loader: Loader) -> list[Section]:
@@ -125,6 +125,8 @@ def _plain_yaml_sections(document: Cursor) -> list[Section]:
 
 def _merge_values(documents: list[Cursor], found: dict[Loader, list[Section]]) -> list[Cursor]:
     """Merge files of values as `helm install -f a -f b` does, unless their products differ."""
+    if len(documents) > MAX_FILES:
+        raise documents[-1].loader.refusal(f"it has more than {MAX_FILES} documents of Helm values")
     merged: list[Cursor] = []
     for document in documents:
         pair = [*merged[-1:], document]

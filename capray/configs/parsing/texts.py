@@ -11,8 +11,10 @@ from capray.configs.parsing.line_files import parse_lines, without_templates
 from capray.configs.parsing.loader import Loader
 from capray.configs.products import client_entries, formats, product_of_file
 from capray.configs.values import keys_by_name
+from capray.errors import InputError
 from capray.policies.common.render_config_files import config_files, config_keys
 
+MAX_SCRIPT_VALUES = 5_000
 _SCRIPT_NAME = re.compile(r"(?i)\.(?:env|sh|bash|service|sql)\b|dockerfile")
 _CODE_NAME = re.compile(r"(?i)\.(?:js|cql)\b")
 _SCRIPT_LINE = re.compile(
@@ -38,7 +40,11 @@ def code_sections(text: str, file: str) -> list[Section]:
     text = re.sub(r"(?m)^[ \t]*#.*", "", without_templates(text))
     sections = []
     for policy, one in formats().items():
-        for section in one.find_in_code(text) if one.find_in_code else ():
+        found = one.find_in_code(text) if one.find_in_code else []
+        if sum(len(section.entries) for section in found) > MAX_SCRIPT_VALUES:
+            problem = f"its scripts set more than {MAX_SCRIPT_VALUES:,} values"
+            raise InputError(f"config: {file!r} is not accepted, because {problem}")
+        for section in found:
             section.product, section.kind = policy, "code"
             section.entries = placed(section.entries, Place(file, "lines"))
             sections.append(section)

@@ -57,10 +57,9 @@ def parse_keyspaces(text: str) -> list[Entry]:
 def _find_statements(text: str) -> list[Section]:
     entries = parse_keyspaces(text)
     # A driver's application.conf may nest the key in braces.
-    nested = (
-        r"(?s)datastax-java-driver\s*\{(?:(?!profiles).){0,5000}?\bconsistency\s*[=:]\s*\"?(\w+)"
-    )
-    entries += [Entry(_DRIVER_LEVEL, level) for level in re.findall(nested, text)[:1]]
+    block = text.partition("datastax-java-driver {")[2].partition("profiles")[0]
+    if level := re.search(r"(?<![\w-])consistency ?[=:] ?\"?(\w+)", block):
+        entries.append(Entry(_DRIVER_LEVEL, level[1]))
     return [Section(entries)] if entries else []
 
 

@@ -19,7 +19,7 @@ from capray.configs.parsing.tables import parse_bare_rows, parse_table
 from capray.policies.common.render_config_files import ConfigKey
 
 _SERVER_GROUP = re.compile(r"|mysqld|server|mysqld-\d+\.\d+|galera|mariadbd?(?:-[\d.]+)?")
-_BEFORE_COMMENT = re.compile(r"""(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[^#])*""")
+_BEFORE_COMMENT = re.compile(r"""(?:"(?:\\.|[^"\\])*"?|'(?:\\.|[^'\\])*'?|[^#])*""")
 _MODIFIER = re.compile(r"(?i)(?:loose[-_])?(?:(skip|disable|enable)[-_])?(.*)")
 _STATEMENT = re.compile(
     r"(?i)\bSET\s+(?:GLOBAL\s+|PERSIST(?:_ONLY)?\s+|@@(?:GLOBAL|PERSIST)\.)(\w+)\s*=\s*"

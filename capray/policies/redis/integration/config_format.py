@@ -49,6 +49,9 @@ def complete_redis(draft: Draft) -> None:
         draft.settings["sentinel_only"] = list(range(servers, sentinels))
     if draft.value("appendfsync").lower() == "no" and parse_boolean(draft.value("appendonly")):
         draft.report("appendfsync no (simulated as appendonly no)", is_unsafe=False)
+    evicts = draft.value("maxmemory-policy") not in ("", "noeviction")
+    if evicts and draft.value("maxmemory") not in ("", "0"):
+        draft.report("maxmemory-policy")
     if any(re.search(r"bitnami\w*/(?:redis|valkey)(?::|$)", s.image) for s in draft.servers):
         draft.assume("Bitnami's image enables appendonly by default.", appendonly="everysec")
     if draft.has_image("bitnami", "-sentinel"):
@@ -132,7 +135,6 @@ FORMAT = ConfigFormat(
     not_modelled={
         "save": None,
         "no-appendfsync-on-rewrite": "no",
-        "maxmemory-policy": "noeviction",
         **dict.fromkeys(("replica-read-only", "slave-read-only"), "yes"),
         **dict.fromkeys(("replica-serve-stale-data", "slave-serve-stale-data"), "yes"),
         **dict.fromkeys(("replica-priority", "slave-priority"), "100"),

@@ -19,7 +19,7 @@ _SENTINEL = re.compile(
     rf"|known-replica|known-slave) +(\S+) +{_VALUE}"
 )
 _NUMBERED = re.compile(r'(?m)^ *\d+\) +"(.*)"$')
-_MAPPED = re.compile(r'(?m)^ *\d+# +"(.*?)" +=> +"(.*)"$')
+_MAPPED = re.compile(r'(?m)^ *\d+# +"([^"\n]*)" +=> +"(.*)"$')
 _TYPICAL_KEYS = {"appendonly", "min-replicas-to-write", "repl-timeout", "maxmemory", "quorum"}
 
 
