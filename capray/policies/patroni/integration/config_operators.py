@@ -104,13 +104,14 @@ def _cloudnativepg(resource: Cursor, spec: Cursor, count: int) -> Section:
     switches = {"failsafe_mode": "true", "use_pg_rewind": "true"}
     server = {"wal_sender_timeout": "5s", "wal_receiver_timeout": "5s"}
     synchronous, parameters = spec["postgresql.synchronous"], spec["postgresql.parameters"]
-    entries = [*defaults("CloudNativePG", {**derived, **switches, **server}), *parameters.mapping()]
+    entries = defaults("CloudNativePG's nearest model", {**derived, **switches})
+    entries += [*defaults("CloudNativePG", server), *parameters.mapping()]
     waits = synchronous["number"] or spec["maxSyncReplicas"]
     if waits.count(0):
         entries += (synchronous or waits).entry("synchronous_mode", "true")
         entries += waits.entry("synchronous_node_count")
         if synchronous and synchronous["dataDurability"].text != "preferred":
-            entries += defaults("CloudNativePG", {"synchronous_mode_strict": "true"})
+            entries += defaults("dataDurability", {"synchronous_mode_strict": "true"})
     section = _cluster(resource, "cloudnativepg", "CloudNativePG 1.30", entries, count)
     probe = spec["probes.liveness"]
     if not probe["isolationCheck.enabled"].is_on(True):
