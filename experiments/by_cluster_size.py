@@ -10,12 +10,18 @@ By default every node is a Ray actor, and all messages pass through a network ac
 the partition. Every engine gives identical results, and `--engine local` needs no Ray cluster.
 """
 
-import argparse
+import polars as pl
 
 import capray
 
 REQUESTS_PER_SECOND = 25
-METRICS = ["availability_during", "stale_share_ordered_during", "messages_per_op"]
+TITLE = "Availability, stale reads and message cost by cluster size"
+METRICS = [
+    "availability_during_majority",
+    "availability_during_minority",
+    "stale_share_ordered_during",
+    "messages_per_op",
+]
 
 
 def cassandra(level: str) -> capray.Variant:
@@ -57,36 +63,28 @@ def build_sweep(small: bool) -> capray.Sweep:
     )
 
 
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument(
-        "--engine",
-        default="actors",
-        choices=["actors", "mixed", "tasks", "local"],
-        help="where the trials run (default: actors)",
-    )
-    parser.add_argument("--address", help="the Ray cluster to use (default: start a local cluster)")
-    parser.add_argument(
-        "--scale",
-        default="default",
-        choices=["default", "ci"],
-        help="ci runs only a few short trials",
-    )
-    parser.add_argument(
-        "--out", help="the results directory (default: results/ plus the sweep's name)"
-    )
-    args = parser.parse_args()
+def answer(trials: pl.DataFrame) -> str:
+    """Name the databases whose message cost and whose availability suffer most from more nodes."""
+    few, many = trials["nodes"].min(), trials["nodes"].max()
 
-    sweep = build_sweep(small=args.scale == "ci")
-    out = args.out or f"results/{sweep.name}"
-    command = f"python experiments/by_cluster_size.py --scale {args.scale} --engine {args.engine}"
-    try:
-        digest, rows = capray.run_sweep(
-            sweep, out, engine=args.engine, address=args.address, command=command
-        )
-    except capray.InputError as error:
-        parser.exit(2, f"{parser.prog}: {error}\n")
-    plot = capray.plot_curves(out, f"{out}/plot.html", metrics=METRICS)
-    print(f"{len(rows)} trials, digest {digest}. Plot: {plot}")
+    def ends(label: str, column: str) -> list[float]:
+        return [trials.filter(label=label, nodes=nodes)[column].mean() for nodes in (few, many)]
+
+    labels = [variant.label for variant in CONFIGURATIONS]
+    costs = {label: ends(label, "messages_per_op") for label in labels}
+    served = {label: ends(label, "availability_during_majority") for label in labels}
+    costly = max(labels, key=lambda label: costs[label][1] - costs[label][0])
+    fragile = max(labels, key=lambda label: served[label][0] - served[label][1])
+    return (
+        f"From {few} to {many} nodes, the messages per request grow most for {costly} "
+        f"(from {costs[costly][0]:.0f} to {costs[costly][1]:.0f}), and the majority side's "
+        f"availability falls most for {fragile} "
+        f"(from {served[fragile][0]:.0%} to {served[fragile][1]:.0%})."
+    )
+
+
+if __name__ == "__main__":
+    results = capray.run_sweep_script(build_sweep, __doc__)
+    print(answer(results.frame()))
+    plot = results.path / "plot.html"
+    print("Plot:", capray.plot_curves(results, plot, metrics=METRICS, title=TITLE))

@@ -3,14 +3,15 @@
     python experiments/by_partition_duration.py
 
 The script isolates 2 of 5 nodes, including the leader if there is one, for 2 to 60 s. It plots
-availability, stale reads and lost writes against the duration of the partition. Redis loses writes
-only if the partition outlasts down-after-milliseconds (30 s), because no failover happens earlier.
+availability, stale reads and lost writes against the duration of the partition. Redis can lose writes in
+a partition shorter than down-after-milliseconds (30 s), because TCP's backoff keeps its connections
+silent after the partition heals. `capray sweep` runs more databases and more cluster sizes.
 
 By default every node is a Ray actor, and all messages pass through a network actor, which applies
 the partition. Every engine gives identical results, and `--engine local` needs no Ray cluster.
 """
 
-import argparse
+import polars as pl
 
 import capray
 
@@ -35,7 +36,8 @@ CONFIGURATIONS = (
 
 def build_sweep(small: bool) -> capray.Sweep:
     """Return the trials to run: configurations x partition durations x seeds."""
-    durations = ("2s", "5s") if small else ("2s", "10s", "20s", "40s", "60s")
+    seconds = (2, 5) if small else (2, 5, 10, 15, 20, 26, 27, 32, 40, 60)
+    durations = tuple(f"{length}s" for length in seconds)
     return capray.Sweep(
         name="by-partition-duration-ci" if small else "by-partition-duration",
         variants=CONFIGURATIONS,
@@ -47,38 +49,28 @@ def build_sweep(small: bool) -> capray.Sweep:
     )
 
 
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+def answer(trials: pl.DataFrame) -> str:
+    """Say what each database gives up in the longest partition, and when it starts to lose writes."""
+    longest_us = trials["duration_us"].max()
+    served, losses = [], []
+    for variant in CONFIGURATIONS:
+        own = trials.filter(label=variant.label)
+        longest = own.filter(duration_us=longest_us)
+        share = f"{longest['availability_during_minority'].mean():.0%} with {variant.label}"
+        stale = longest["stale_share_ordered_during_minority"].max()
+        served.append(f"{share} (up to {stale:.0%} stale reads)" if stale else share)
+        if first_us := own.filter(pl.col("lost_writes") > 0)["duration_us"].min():
+            losses.append(
+                f"{variant.label} first loses acknowledged writes at {first_us / 1e6:g} s"
+            )
+    return (
+        f"In a {longest_us / 1e6:g} s partition, the minority side's availability is "
+        f"{', '.join(served[:-1])} and {served[-1]}. "
+        f"{', '.join(losses) or 'No trial lost an acknowledged write'}."
     )
-    parser.add_argument(
-        "--engine",
-        default="actors",
-        choices=["actors", "mixed", "tasks", "local"],
-        help="where the trials run (default: actors)",
-    )
-    parser.add_argument("--address", help="the Ray cluster to use (default: start a local cluster)")
-    parser.add_argument(
-        "--scale",
-        default="default",
-        choices=["default", "ci"],
-        help="ci runs only a few short trials",
-    )
-    parser.add_argument(
-        "--out", help="the results directory (default: results/ plus the sweep's name)"
-    )
-    args = parser.parse_args()
 
-    sweep = build_sweep(small=args.scale == "ci")
-    out = args.out or f"results/{sweep.name}"
-    command = (
-        f"python experiments/by_partition_duration.py --scale {args.scale} --engine {args.engine}"
-    )
-    try:
-        digest, rows = capray.run_sweep(
-            sweep, out, engine=args.engine, address=args.address, command=command
-        )
-    except capray.InputError as error:
-        parser.exit(2, f"{parser.prog}: {error}\n")
-    plot = capray.plot_curves(out, f"{out}/plot.html")
-    print(f"{len(rows)} trials, digest {digest}. Plot: {plot}")
+
+if __name__ == "__main__":
+    results = capray.run_sweep_script(build_sweep, __doc__)
+    print(answer(results.frame()))
+    print("Plot:", capray.plot_curves(results, results.path / "plot.html"))

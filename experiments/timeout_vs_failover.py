@@ -10,7 +10,7 @@ By default every node is a Ray actor, and all messages pass through a network ac
 the partition. Every engine gives identical results, and `--engine local` needs no Ray cluster.
 """
 
-import argparse
+from pathlib import Path
 
 import plotly.express as px
 import polars as pl
@@ -50,10 +50,15 @@ def build_sweep(small: bool) -> capray.Sweep:
     )
 
 
-def plot_failover_time(sweep: capray.Sweep, trials: pl.DataFrame, path: str) -> None:
+def plot_failover_time(results: capray.Results, path: Path) -> None:
     """Plot the mean failover time against the timeout, with the range over the seeds."""
-    timeouts = pl.DataFrame([{"label": each.label, **each.about} for each in sweep.variants])
-    seconds = pl.col("failover_write_us") / 1e6  # The value is null if no failover happened.
+    sweep, trials = results.manifest()["spec"], results.frame("failover_write_us")
+    timeouts = pl.DataFrame([{"label": it["label"], **it["about"]} for it in sweep["variants"]])
+    seconds = pl.col("failover_write_us") / 1e6
+    # The time is null if no failover happened. A mean skips such trials, so the title counts them.
+    never = trials["failover_write_us"].null_count()
+    title = f"Failover time after the leader is isolated (mean and range, n = {sweep['seeds']})"
+    title += f"<br>{never} of {len(trials)} trials never failed over" if never else ""
     means = (
         trials.join(timeouts, on="label")
         .group_by("database", "timeout_s")
@@ -73,7 +78,7 @@ def plot_failover_time(sweep: capray.Sweep, trials: pl.DataFrame, path: str) -> 
         color="database",
         symbol="database",
         template="simple_white",
-        title=f"Failover time after the leader is isolated (mean and range, n = {sweep.seeds})",
+        title=title,
         labels={
             "timeout_s": "Failure-detection timeout (s)",
             "failover_s": "Time until the first acknowledged write (s)",
@@ -84,38 +89,7 @@ def plot_failover_time(sweep: capray.Sweep, trials: pl.DataFrame, path: str) -> 
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument(
-        "--engine",
-        default="actors",
-        choices=["actors", "mixed", "tasks", "local"],
-        help="where the trials run (default: actors)",
-    )
-    parser.add_argument("--address", help="the Ray cluster to use (default: start a local cluster)")
-    parser.add_argument(
-        "--scale",
-        default="default",
-        choices=["default", "ci"],
-        help="ci runs only a few short trials",
-    )
-    parser.add_argument(
-        "--out", help="the results directory (default: results/ plus the sweep's name)"
-    )
-    args = parser.parse_args()
-
-    sweep = build_sweep(small=args.scale == "ci")
-    out = args.out or f"results/{sweep.name}"
-    command = (
-        f"python experiments/timeout_vs_failover.py --scale {args.scale} --engine {args.engine}"
-    )
-    try:
-        digest, rows = capray.run_sweep(
-            sweep, out, engine=args.engine, address=args.address, command=command
-        )
-    except capray.InputError as error:
-        parser.exit(2, f"{parser.prog}: {error}\n")
-    plot = f"{out}/plot.html"
-    plot_failover_time(sweep, rows.frame("failover_write_us"), plot)
-    print(f"{len(rows)} trials, digest {digest}. Plot: {plot}")
+    results = capray.run_sweep_script(build_sweep, __doc__)
+    plot = results.path / "plot.html"
+    plot_failover_time(results, plot)
+    print("Plot:", plot)

@@ -29,6 +29,8 @@ PACKAGE = Path(__file__).parents[1]
 USUAL_SEEDS = Sweep(name="", variants=(), grids=()).seeds
 # setup.py copies the scripts into an installed package. In a checkout they are next to it.
 PLACES = (PACKAGE / "experiments", PACKAGE.parent / "experiments")
+# The experiments that answer capray's basic questions. Lists of experiments begin with them.
+MAIN = ("by_partition_duration", "by_cluster_size", "two_nodes", "cassandra_repair")
 
 
 def scripts() -> dict[str, Path]:
@@ -38,13 +40,16 @@ def scripts() -> dict[str, Path]:
 
 
 def questions() -> dict[str, str]:
-    """Return the first paragraph of each experiment's docstring, sorted by experiment name."""
+    """Return the first paragraph of each experiment's docstring, by experiment name.
+
+    The `MAIN` experiments come first, and the others follow in alphabetical order.
+    """
     files = scripts()
     for name, place in STUDIES.items():
         files[name] = PACKAGE.joinpath(*place.split(".")[1:]).with_suffix(".py")
     summaries = {}
-    for name, path in sorted(files.items()):
-        text = ast.get_docstring(ast.parse(path.read_text(encoding="utf-8"))) or name
+    for name in dict.fromkeys([*filter(files.__contains__, MAIN), *sorted(files)]):
+        text = ast.get_docstring(ast.parse(files[name].read_text(encoding="utf-8"))) or name
         summaries[name] = " ".join(text.split("\n\n")[0].split())
     return summaries
 

@@ -18,13 +18,23 @@ import sys
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterator
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from capray.engines.interactive_cluster import Cluster
 from capray.errors import duration_us, show_us
 from capray.record.record import Operation
+from capray.report.figures.static.canvas import Drawing
+from capray.report.figures.static.request_strips import StripsDrawing
+from capray.report.prose.trial import summarize_trial
 from capray.studies.framework.study import Study
 from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.replay_command import replay
+from capray.sweep.results import Results
+from capray.sweep.stats import summarize
+from capray.theme import LIGHT, percent
+
+if TYPE_CHECKING:
+    import polars
 
 CHOICES: tuple[tuple[str, str, str, dict[str, Any]], ...] = (
     ("C", "write-all", "consistency, so a write fails unless both nodes prepare it", {}),
@@ -44,6 +54,7 @@ CHOICES: tuple[tuple[str, str, str, dict[str, Any]], ...] = (
     ),
 )
 NAMES_OF = {"C": "Read-one/write-all (2PC)", "A": "Cassandra ONE, RF=2"}
+CHOSEN = {"C": "consistency", "A": "availability"}
 NAMES = "AB"
 Seen = dict[str, Any]  # One request, its result and the nodes' values, as `--json` prints them.
 PAUSE = "100ms"  # The time from one response to the next request.
@@ -165,6 +176,47 @@ def sweep_of(given: Namespace) -> Sweep:
         ),
         grids=(Grid(nodes=(2,), durations=("0s", given.cut), base=load),),
     )
+
+
+def answer(trials: polars.DataFrame) -> str:
+    """Say how many writes each database accepted during the partition, and how stale it became."""
+    cut = trials.filter(trials["duration_us"] > 0)
+    phrases = []
+    for choice, policy, _, _ in CHOICES:
+        own = cut.filter(label=f"{choice}: {policy}")
+        writes, stale = (
+            summarize(own[column].to_list()).mean
+            for column in ("availability_during_write", "stale_share_ordered_during")
+        )
+        if writes is not None and stale is not None:
+            phrases.append(
+                f"{NAMES_OF[choice]} accepts {percent(writes)} of the writes, and {percent(stale)} "
+                "of its reads are stale"
+            )
+    return f"While A and B cannot reach each other, {', whereas '.join(phrases)}."
+
+
+def draw_plot(results: Results) -> str:
+    """Return an SVG with a timeline of the requests at A and B for each of the two databases."""
+    manifest, rows = results.manifest(), results.rows()
+    parts, top = [], 10.0
+    for choice, policy, _, _ in CHOICES:
+        own = [row for row in rows if row["label"] == f"{choice}: {policy}"]
+        row = min(own, key=lambda row: (-row["duration_us"], row["seed"]))
+        strips = StripsDrawing(summarize_trial(replay(manifest, row)), True, LIGHT)
+        strips.heading(f"Choosing {CHOSEN[choice]}: {NAMES_OF[choice]}", [])
+        strips.y += 10
+        strips.sides()
+        strips.seconds()
+        strips.legend()
+        parts.append(f'<g transform="translate(20 {top:g})">{"".join(strips.parts)}</g>')
+        top += strips.y + 20
+    figure = Drawing(strips.width + 40, LIGHT)
+    figure.parts, figure.y = (
+        [f'<rect width="100%" height="100%" fill="{LIGHT["paper"]}"/>', *parts],
+        top,
+    )
+    return figure.svg("The requests at nodes A and B before, during and after a network partition")
 
 
 STUDY = Study(

@@ -11,9 +11,11 @@ from typing import Any
 import pytest
 
 import capray
+from capray.commands.support import experiment_script_cli
+from capray.sweep.grid import points, scenario_of
 
 EXPERIMENTS = Path(__file__).parents[2] / "experiments"
-EXAMPLES = ("by_partition_duration", "by_cluster_size", "timeout_vs_failover")
+EXAMPLES = ("by_partition_duration", "by_cluster_size", "cassandra_repair", "timeout_vs_failover")
 
 
 def run_script(monkeypatch: pytest.MonkeyPatch, name: str, *options: str) -> None:
@@ -39,7 +41,7 @@ def test_an_example_uses_actors_by_default_and_reports_bad_input(name, monkeypat
         sweep.validate()
         raise capray.InputError(f"{options['engine']} at {options['address']}")
 
-    monkeypatch.setattr(capray, "run_sweep", reject)
+    monkeypatch.setattr(experiment_script_cli, "run_sweep", reject)
     with pytest.raises(SystemExit) as ended:
         run_script(monkeypatch, name, "--address", "my-cluster")
     assert ended.value.code == 2 and capsys.readouterr().err.endswith(": actors at my-cluster\n")
@@ -55,6 +57,18 @@ def test_an_example_uses_only_the_public_api(name):
     }
     assert used and used <= set(capray.__all__)
     assert not any(isinstance(node, ast.ImportFrom) and "capray" in node.module for node in nodes)
+
+
+def test_without_repair_mechanisms_nothing_else_makes_the_replicas_converge():
+    script = runpy.run_path(str(EXPERIMENTS / "cassandra_repair.py"))
+    sweep = script["build_sweep"](False)
+    converged = {}
+    for point in points(sweep):
+        if point.duration == "5s" and point.variant.label in ("Hints only", "Neither"):
+            row = capray.measure(capray.simulate(scenario_of(sweep, point, 0)))
+            assert row["operations_during_write"] == row["operations_write"] == script["KEYS"]
+            converged[point.variant.label] = not row["convergence_censored"]
+    assert converged == {"Hints only": True, "Neither": False}
 
 
 def test_every_script_states_its_question_and_its_command():

@@ -199,10 +199,8 @@ def test_the_main_job_has_every_policy_duration_and_size_that_was_asked():
     assert (
         build_partition_sweep("full").seeds == 20 and build_partition_sweep("default", 8).seeds == 8
     )
-    assert (
-        build_partition_sweep("default").until.max_seeds == 8
-        and build_partition_sweep("default", 8).until is None
-    )
+    assert {p.max_seeds for p in points(build_partition_sweep("default"))} == {0, 1}
+    assert not any(p.max_seeds for p in points(build_partition_sweep("default", 8)))
 
 
 @pytest.mark.parametrize("scale", GRIDS)
@@ -213,7 +211,7 @@ def test_the_page_of_the_main_job_opens_with_every_store(scale):
     assert opened == (5, "60s") and all(variant in there for variant in SET_UPS)
 
 
-@pytest.mark.parametrize("scale", ["ci", "default", "wide"])
+@pytest.mark.parametrize("scale", ["ci", "wide"])
 def test_the_main_job_has_a_40_second_partition_and_six_configurations_on_9_nodes(scale):
     job = points(build_partition_sweep(scale))
     assert {p.variant.label for p in job if (p.nodes, p.duration) == (5, "40s")} >= set(CORE)

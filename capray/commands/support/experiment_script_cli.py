@@ -27,7 +27,8 @@ from capray.commands.terminal.exit_status import run_to_end
 from capray.engines.engine import ENGINES, EngineConfig
 from capray.errors import InputError
 from capray.sweep.grid import Sweep, apply_until_interval
-from capray.sweep.results import LazyRows
+from capray.sweep.results import LazyRows, Results
+from capray.sweep.run import run_sweep
 
 SCALES = ("ci", "default", "full")
 CHOICES = {"engine": ENGINES, "scale": SCALES}
@@ -139,3 +140,47 @@ def main(script: Callable[[], int | None]) -> None:
     an interrupt keeps the finished trials.
     """
     run_to_end(Path(sys.argv[0]).name, script)
+
+
+def run_sweep_script(build_sweep: Callable[[bool], Sweep], description: str | None) -> Results:
+    """Parse the command line of an experiment script, run its sweep, and return the results.
+
+    The script gets the options `--engine`, `--address`, `--scale`, `--seeds`, `--out` and `--fresh`.
+    By default, every node runs as a Ray actor. Invalid input ends the process with one line of text
+    and exit code 2.
+
+    Args:
+        build_sweep: A function that returns the sweep. Its argument is true for `--scale ci`, which
+            asks for a few short trials.
+        description: The text that `--help` prints, usually the script's `__doc__`.
+
+    Returns:
+        The finished results, which are in results/NAME unless `--out` names another directory.
+
+    Example:
+        >>> results = run_sweep_script(build_sweep, __doc__)  # doctest: +SKIP
+        >>> plot_curves(results.path, "curves.html")  # doctest: +SKIP
+    """
+    options = argparse.ArgumentParser(description=description, formatter_class=Help)
+    engines, scales = ["actors", "mixed", "tasks", "local"], ["default", "ci"]
+    add = options.add_argument
+    add("--engine", default="actors", choices=engines, help="Where the trials run.")
+    add("--address", help="The Ray cluster to use. By default, a local cluster is started.")
+    add("--scale", default="default", choices=scales, help="ci runs only a few short trials.")
+    add(
+        "--seeds", type=int, help="The number of trials at each point. The script sets the default."
+    )
+    add("--out", help="The results directory, by default results/ plus the sweep's name.")
+    add("--fresh", action="store_true", help="Delete the directory's existing results first.")
+    given = options.parse_args()
+    try:
+        sweep = build_sweep(given.scale == "ci")
+        if given.seeds is not None:
+            sweep = msgspec.structs.replace(sweep, seeds=given.seeds)
+        out = given.out or f"results/{sweep.name}"
+        where = {"engine": given.engine, "address": given.address, "fresh": given.fresh}
+        digest, rows = run_sweep(sweep, out, command=command_line(), **where)
+    except InputError as error:
+        options.exit(2, f"{options.prog}: {error}\n")
+    print(f"{len(rows)} trials, digest {digest}")
+    return Results(out)

@@ -10,7 +10,9 @@ from support.tiny_sweep import TINY
 from capray import run_sweep
 from capray.commands.maintenance.results_index import (
     COMMAND,
+    compute_answer,
     find_stored_results,
+    render_experiments_index,
     render_index,
     write_index,
 )
@@ -19,19 +21,30 @@ from capray.commands.maintenance.results_index import (
 def test_the_index_and_its_plots_are_up_to_date() -> None:
     folder, advice = ROOT / "results", f"run: {COMMAND}"
     assert (folder / "README.md").read_text() == render_index(folder), advice
+    assert (ROOT / "experiments/README.md").read_text() == render_experiments_index(folder), advice
     results = find_stored_results(folder)
+    assert [result.rank for result in results[:4]] == [0, 1, 2, 3]
+    for result in results[:4]:
+        assert (result.path / "answer.txt").read_text() == compute_answer(result) + "\n", advice
     assert results and [one.path.name for one in results if not one.has_current_plot] == [], advice
 
 
 def test_a_new_result_gets_the_question_of_its_script_and_a_plot(tmp_path: Path) -> None:
     (tmp_path / "experiments").mkdir()
-    (tmp_path / "experiments" / "tiny.py").write_text('"""Does ABD\nsurvive?\n\nMore text."""')
+    script = '''"""Does ABD\nsurvive?\n\nMore text."""
+METRICS = ["messages_per_op"]
+def answer(trials): return f"It did in {len(trials)} trials."
+'''
+    (tmp_path / "experiments" / "tiny.py").write_text(script)
     folder = tmp_path / "results"
     run_sweep(TINY, folder / "ci-tiny", engine="local", command="tiny.py --scale ci")
     write_index(folder)
     index = (folder / "README.md").read_text()
-    assert "**Does ABD survive?**" in index and "python experiments/tiny.py --scale ci" in index
+    assert (
+        "## Does ABD survive?\n\nIt did in 8 trials.\n" in index
+        and "python experiments/tiny.py --scale ci" in index
+    )
     assert "(ci-tiny/plot.svg)" in index
     [result] = find_stored_results(folder)
-    assert result.has_current_plot
+    assert result.has_current_plot and "messages" in (result.path / "plot.svg").read_text().lower()
     assert not result._replace(manifest={**result.manifest, "digest": "other"}).has_current_plot

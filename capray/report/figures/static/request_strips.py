@@ -97,9 +97,10 @@ class StripsDrawing(Drawing):
         kinds = [kind for kind in ("write", "read") if kind in present]
         for i, group in enumerate(trial.groups):
             side_requests = [request for request in trial.requests if request.node in group]
-            self.text(
-                0, f"{len(group)} node{'s' if len(group) > 1 else ''}", 13, weight=700, down=12
-            )
+            side = f"{len(group)} node{'s' if len(group) > 1 else ''}"
+            if [*map(len, trial.groups)] == [1, 1]:  # The sizes would not tell the sides apart.
+                side = f"Node {'AB'[group[0] > min(map(min, trial.groups))]}"
+            self.text(0, side, 13, weight=700, down=12)
             self.y += 0 if self.wide else 17
             for kind in kinds:
                 self.strip(
