@@ -38,6 +38,7 @@ from capray.sweep.stats import (
     Difference,
     MetricSummary,
     as_bool,
+    describe_censoring,
     difference,
     independent_difference,
     is_censored,
@@ -408,12 +409,15 @@ class Comparison:
             differ, such as the time after the heal. Any of them can explain a difference.
         caveats: The reasons why the comparison cannot rule out a regression, such as missing trials.
         is_paired: Whether trials with the same seed received the same requests.
+        never_in_both: A phrase for each metric that has no mean at some points, because the event
+            that it times never happened in any trial of either result.
     """
 
     values: list[Line]
     spec_differences: list[str]
     caveats: list[str]
     is_paired: bool
+    never_in_both: list[str]
 
     @property
     def significant(self) -> list[Line]:
@@ -489,9 +493,8 @@ def compare_results(
     lacking = [("trials", place) for place in find_unmatched_points(a, b, pairs)]
     lacking += [(what, place) for place, what in find_missing_measures(a, b, wanted, pairs)]
     caveats = _list_caveats(table, lacking, bool(manifests[1].get("digest")))
-    return Comparison(
-        table, describe_spec_differences(manifests[0], manifests[1], pairs), caveats, is_paired
-    )
+    specs = describe_spec_differences(manifests[0], manifests[1], pairs)
+    return Comparison(table, specs, caveats, is_paired, _list_never_in_both(a, b, wanted, pairs))
 
 
 def resolve_metrics(
@@ -504,6 +507,23 @@ def resolve_metrics(
     own = {resolve_column(name, columns): limit for name, limit in limits.own.items()}
     names = [metrics] if isinstance(metrics, str) else metrics
     return [resolve_column(name, columns) for name in names], limits._replace(own=own)
+
+
+def _list_never_in_both(
+    a: Sequence[Row], b: Sequence[Row], measures: Sequence[str], pairs: Mapping[str, str]
+) -> list[str]:
+    first, second = points_of(a, measures), points_of(b, measures)
+    both = [(first[here], second[there]) for here, there in match_points(first, second, pairs)]
+    counts = {
+        measure: sum(all(all(it.censored[measure].values()) for it in pair) for pair in both)
+        for measure in measures
+    }
+    return [
+        f"at {count} of {len(both)} points, all trials of both results "
+        f"{describe_censoring(measure)}, so {measure} is not compared there"
+        for measure, count in counts.items()
+        if count
+    ]
 
 
 def _list_caveats(table: list[Line], lacking: list[tuple[str, Place]], complete: bool) -> list[str]:

@@ -301,8 +301,8 @@ def test_policies_lists_claims_and_settings_with_their_meaning(monkeypatch, caps
         (["run", "--policy", "abd", "--rate", "-1"], "rate"),
         (["run", "--policy", "abd", "--engine", "steam"], "engine"),
         (
-            ["run", "--policy", "cassandra", "--set", "replication_factor=7", "--nodes", "5"],
-            "replication_factor",
+            ["run", "--policy", "cassandra", "--set", "coordinator_only=7", "--nodes", "5"],
+            "coordinator_only",
         ),
         (["run", "--policy", "cassandra", "--set", "colour=red"], "colour"),
         (

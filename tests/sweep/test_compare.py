@@ -354,3 +354,10 @@ def test_the_summary_counts_censored_trials_and_names_the_changed_parameter(
     assert code == 1 and "3 of 4 trials never converged instead of 0 of 4" in said
     assert "The specifications differ in after (1min and 20s)." in said
     assert "after (1min and 20s)" in repr(compare_results(first, Results(second)))
+
+
+def test_a_point_that_never_converged_in_either_result_is_named(tmp_path: Path) -> None:
+    never = [{**row, "key": "n" + row["key"], "nodes": 9} for row in converging([None, None])]
+    results = store(tmp_path / "a", converging([S, S]) + never)
+    (note,) = compare_results(results, results, ["convergence"]).never_in_both
+    assert note.startswith("at 1 of 2 points, all trials of both results never converged")

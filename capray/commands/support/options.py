@@ -267,8 +267,8 @@ Placement = Annotated[
 OnActors = Annotated[
     str,
     Option(
-        help="The trials that the engine mixed runs on node actors: first-seed (of every point) or "
-        "sample (about one trial for each policy, which is faster)."
+        help="The trials that the engine mixed runs on node actors: first-seed (of every point "
+        "with up to 9 nodes) or sample (about one trial for each policy, which is faster)."
     ),
 ]
 RayCalls = Annotated[

@@ -162,7 +162,7 @@ def _describe_no_difference(
     places = {_place_of(line) for line in table}
     ran = _describe_scope(rows, next(iter(places)), table, table)
     if len(places) > 1:
-        runs = max(line["trials"] for line in table)
+        runs = max(map(_trials_of, table))
         ran = f"This compares {len(places)} points, using up to {_count(runs, 'trial')} per result."
     return NarratedComparison(names, summary, None, [], len(table), ran)
 
@@ -242,7 +242,7 @@ def _describe_scope(rows: Both, place: Place, table: Sequence[Line], here: Seque
     has_length = duration[:1].isdigit() and duration != "0s"
     length = format_duration(duration_us(duration)) if has_length else ""
     partition = f" with a partition of {length}" if length else ""
-    trials = _count(max((line["trials"] for line in here), default=0), "trial")
+    trials = _count(max(map(_trials_of, here), default=0), "trial")
     text = f"This compares {subject}{_count(nodes, 'node')}{partition}, using {trials} per result."
     others = {_place_of(line) for line in table} - {place}
     changed = {_place_of(line) for line in table if _is_visible_change(line)} - {place}
@@ -252,6 +252,12 @@ def _describe_scope(rows: Both, place: Place, table: Sequence[Line], here: Seque
     if others:
         return f"{text} The results do not differ at the {_count(len(others), 'other point')}."
     return text
+
+
+def _trials_of(line: Line) -> int:
+    """Return the number of trials behind a compared value, including those without a value."""
+    totals = line.get("first_total"), line.get("second_total")
+    return int(min(filter(None, totals)) if describe_left_out(line) else line["trials"])
 
 
 def _count(number: int, noun: str) -> str:
