@@ -1,0 +1,108 @@
+"""Trials that share their beginning have the same records as trials that run on their own."""
+
+from __future__ import annotations
+
+import os
+import sys
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from capray.engines import shared_prefix
+from capray.engines.early_trials import run_while_ray_starts
+from capray.engines.shared_prefix import group_families, run_family
+from capray.engines.trial_jobs import Job, run_local
+from capray.errors import TrialFailure
+from capray.policies import POLICIES
+from capray.policies.abd.replica import Abd
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario, from_dict
+
+pytestmark = [
+    pytest.mark.skipif(sys.platform != "linux", reason="trials are forked on Linux only"),
+    pytest.mark.filterwarnings("ignore:.*multi-threaded.*fork:DeprecationWarning"),
+]
+MS = 1_000
+
+
+def partitioned(for_ms: int, after_ms: int = 600, fault: Any = (), **fields: Any) -> Scenario:
+    cut = {"shape": "leader-minority", "at_us": 500 * MS, "for_us": for_ms * MS, **dict(fault)}
+    times = {"duration_us": (500 + for_ms + after_ms) * MS, "quiet_us": 100 * MS}
+    return from_dict({"policy": "abd", "nodes": 3, "faults": [cut], **times, **fields})
+
+
+def family(lengths: tuple[int, ...] = (1500, 300, 1200), **fields: Any) -> list[Job]:
+    return [(ms, partitioned(ms, **fields), 7) for ms in lengths]
+
+
+def digest(_: Scenario, record: Record) -> str:
+    return record.digest()
+
+
+def assert_shared_like_separate(jobs: list[Job], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(shared_prefix, "attempt_trial")  # No trial may run from its beginning.
+    assert group_families(jobs, len(jobs)) == [jobs]
+    assert sorted(run_family(jobs, digest)) == sorted(run_local(jobs, digest))
+
+
+@pytest.mark.parametrize("policy", POLICIES)
+def test_every_policy_has_the_same_records(policy: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    lengths = (45_000, 1_000, 12_000, 31_000) if os.environ.get("CAPRAY_FULL") else (1500, 900)
+    assert_shared_like_separate(family(lengths, policy=policy, workload={"rate": 5}), monkeypatch)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"after_ms": 0, "workload": {"rate": 3}},  # A request that is already scheduled is dropped.
+        {"fault": {"shape": "flapping", "period_us": 300 * MS}},
+        {"link": {"loss": 0.1}, "cut_mode": "hold"},
+        {"policy": "redis", "clients": [{"name": "eve"}]},
+    ],
+)
+def test_unusual_scenarios_have_the_same_records(
+    fields: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert_shared_like_separate(family(**fields), monkeypatch)
+
+
+def test_only_trials_that_differ_in_the_duration_alone_form_a_family() -> None:
+    usual = partitioned(400)
+    strangers = [
+        partitioned(400, after_ms=700),
+        partitioned(400, nodes=4),
+        partitioned(400, fault={"at_us": 600 * MS}, after_ms=700),
+        replace(usual, trace_us=(0, MS)),
+        replace(usual, faults=()),
+        replace(usual, faults=usual.faults * 2),
+        *(partitioned(ms, fault={"on_role": "leader"}, policy="etcd") for ms in (1, 2)),
+        *(replace(usual, faults=(replace(usual.faults[0], kind="pause"),)) for _ in range(2)),
+    ]
+    jobs = [*family(), (0, usual, 8), *((key, one, 7) for key, one in enumerate(strangers, 1))]
+    assert [len(found) for found in group_families(jobs, 9)] == [3] + [1] * 11
+    assert [len(found) for found in group_families(family(), 2)] == [2, 1]
+
+
+class FailsAfterTwoSeconds(Abd):
+    def on_request(self, request: Any) -> None:
+        if self.now > 2_000 * MS:
+            raise RuntimeError("too late")
+        super().on_request(request)
+
+
+def test_an_error_fails_only_the_trials_that_reach_it() -> None:
+    jobs = family((3000, 300, 1200), policy=f"{__name__}:FailsAfterTwoSeconds")
+    outcomes = {key: outcome for key, outcome, _ in run_family(jobs, digest)}
+    assert outcomes.pop(300) == next(run_local(jobs[1:], digest))[1]
+    assert [(type(one), "too late" in str(one)) for one in outcomes.values()] == [
+        (TrialFailure, True)
+    ] * 2
+
+
+def test_the_first_trials_of_a_sweep_share_their_beginning(monkeypatch: pytest.MonkeyPatch) -> None:
+    jobs = family(tuple(range(100, 900, 100)))
+    monkeypatch.delattr(shared_prefix, "attempt_trial")
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 1})
+    ended = run_while_ray_starts(jobs, digest, lambda: None)
+    assert sorted(ended) == sorted(run_local(jobs, digest))
