@@ -116,6 +116,7 @@ def ray_figures() -> Iterator[Figure]:
 # For each group of `--only`, the module and function that produce its results.
 GROUPS = {
     "main": "sweep_cpu_time:main_job_figures",
+    "actors": "sweep_cpu_time:actor_figures",
     "local": "bench:speed_figures",
     "scaling": "time_memory_growth:scaling_figures",
     "memory": "bench:memory_figures",

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -24,8 +24,9 @@ from capray.benchmarks.simpy_ray_baselines import (
     make_growth_results,
 )
 from capray.benchmarks.timing import local_rate, measure_interleaved
-from capray.engines.engine import Engine, EngineConfig
-from capray.engines.trial_jobs import Job
+from capray.engines.engine import MOST_NODE_ACTORS, Engine, EngineConfig
+from capray.engines.trial_jobs import Job, Outcome, reconcile_outcomes
+from capray.errors import TrialFailure, TrialsFailed
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.studies.partition_sweep import AT_ALL_SIZES, VARIANTS, build_partition_sweep
@@ -40,7 +41,15 @@ RATE: Final = 25.0  # Operations per second for the whole cluster, as in the swe
 
 def processor_seconds() -> float:
     """Return the CPU seconds used so far by this process and its descendants, including Ray's."""
-    spent: dict[int, float] = {}
+    return sum(map(sum, _read_cpu_seconds().values())) or time.process_time()
+
+
+def _read_cpu_seconds() -> dict[int, tuple[float, float]]:
+    """Map this process and its descendants to their own CPU seconds and those of exited children.
+
+    The result is empty on systems without `/proc`.
+    """
+    spent: dict[int, tuple[float, float]] = {}
     children: dict[int, list[int]] = {}
     for entry in Path("/proc").glob("[0-9]*/stat"):
         try:
@@ -49,13 +58,12 @@ def processor_seconds() -> float:
             continue  # The process has exited.
         process = int(entry.parent.name)
         children.setdefault(int(fields[1]), []).append(process)
-        spent[process] = sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
-    family, total = [os.getpid()], 0.0
-    while family:
-        process = family.pop()
-        total += spent.get(process, 0.0)
+        ticks = [int(field) / os.sysconf("SC_CLK_TCK") for field in fields[11:15]]
+        spent[process] = sum(ticks[:2]), sum(ticks[2:])
+    family = [os.getpid()]
+    for process in family:  # The list grows while the loop runs.
         family += children.get(process, [])
-    return total or time.process_time()
+    return {process: spent[process] for process in family if process in spent}
 
 
 def jobs_of(sweep: Sweep) -> list[Job]:
@@ -84,6 +92,57 @@ def engine_figures(share: int = 1) -> Iterator[Figure]:
     yield from make_growth_results(
         "main_job_{}_processor_seconds_a_trial", "s", "{}", costs.items()
     )
+
+
+def actor_figures() -> Iterator[Figure]:
+    """Yield the time of the engine `actors` against `tasks` on the default grid up to 9 nodes.
+
+    The first seed, which `capray sweep` runs on actors, is measured alone and then with all seeds.
+    """
+    sweep = build_partition_sweep("default")
+    jobs = [job for job in jobs_of(sweep) if job[1].nodes <= MOST_NODE_ACTORS]
+    first_seed = [job for job in jobs if job[2] == sweep.first_seed]
+    yield from compare_actors_with_tasks("first_seed", first_seed)
+    yield from compare_actors_with_tasks("all_seeds", jobs)
+
+
+def compare_actors_with_tasks(name: str, jobs: list[Job]) -> Iterator[Figure]:
+    """Run `jobs` in tasks and on actors, and yield the times and the number of identical digests.
+
+    The times include computing the metrics and starting the actors, but not starting Ray. Raises
+    TrialsFailed if a trial fails or has different results on the two engines.
+    """
+    from capray.engines.ray_cluster import start_ray
+
+    start_ray()
+    tasks, actors = _time_engine("tasks", jobs), _time_engine("actors", jobs)
+    for key, scenario, seed in jobs:
+        outcome = reconcile_outcomes(actors.rows[key], tasks.rows[key])
+        if isinstance(outcome, TrialFailure):
+            raise TrialsFailed(f"{scenario.policy} with seed {seed}: {outcome.reason}")
+    prefix = f"actors_vs_tasks_{name}"
+    yield make_bench_result(f"{prefix}_time", actors.wall_s, "s", "tasks", tasks.wall_s)
+    if tasks.cpu_s:  # Only Linux reports the CPU time of Ray's processes.
+        yield make_bench_result(f"{prefix}_cpu_time", actors.cpu_s, "s", "tasks", tasks.cpu_s)
+    yield make_bench_result(f"{prefix}_same_digest", len(jobs), "trials", "all trials", len(jobs))
+
+
+class TimedRun(NamedTuple):
+    """The outcomes of a list of jobs by their keys, and the time that an engine needed for them."""
+
+    rows: dict[int, Outcome]
+    wall_s: float
+    cpu_s: float
+
+
+def _time_engine(engine: str, jobs: list[Job]) -> TimedRun:
+    with Engine(EngineConfig(engine=engine)) as opened:
+        before, began = _read_cpu_seconds(), time.perf_counter()
+        rows = {key: row for key, row, _ in opened.run(jobs, build_default_row)}
+        wall_s, after = time.perf_counter() - began, _read_cpu_seconds()
+    # Only living processes count, because the previous run's actors may exit during this run.
+    cpu_s = sum(own - before.get(process, (0.0,))[0] for process, (own, _) in after.items())
+    return TimedRun(rows, wall_s, cpu_s)
 
 
 def simpy_figures(turns: int = 8) -> Iterator[Figure]:
