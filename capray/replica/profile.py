@@ -1,8 +1,8 @@
 """`DatabaseProfile`, which holds everything that capray knows about a database besides its model.
 
-Shared code never compares a policy's name. It asks `capray.policies.profile_of` for the profile,
-and the profile for a fact or a part. Small facts, such as display names, are attributes and methods.
-A part is a module in the package `integration` beside the profile's module. It may import the layer
+Shared code never compares a policy's name. It asks `capray.policies.profiles` for the profile, and
+the profile for a fact or a part. Small facts, such as display names, are attributes and methods. A
+part is a module in the package `integration` beside the profile's module. It may import the layer
 that uses it, and it is imported on first use, so a command pays only for the parts that it needs.
 
 This interface is provisional. See docs/adding-a-database.md.

@@ -44,6 +44,8 @@ class Guarantees(DatabaseGuarantees):
             claims,
             agrees=settings.use_pg_rewind,
             from_us=2 * settings.loop_wait_us + SETTLE_US,
+            # A primary that restarts without its unsynced WAL stays behind its own standbys.
+            unclaimed_after_restart=() if settings.fsync else ("converges",),
         )
 
     def is_known_violation(self, claim: str, trial: Trial) -> bool:
