@@ -69,6 +69,7 @@ class Quorum:
         self.guide = NOBODY  # the voter from which an observer fetches
         self.calm = 0  # the end of the backoff after a rejected fetch
         self.granted: dict[int, bool] = {}  # the responses in the current vote or pre-vote
+        self.saved_epoch = 0  # the newest epoch in which this node's vote for itself is on disk
         self.elections = 0  # consecutive elections lost
         self.ends: dict[int, int] = {}  # on the leader, each voter's log end offset
         self.heard: set[int] = set()  # on the leader, voters heard since the last quorum check
@@ -197,7 +198,22 @@ class Quorum:
     def _run(self) -> None:
         """Become a candidate in the next epoch, and request votes."""
         self._become(CANDIDATE, self.epoch + 1, NOBODY, self.owner.node)
+        self.owner.when_synced(self._own_vote_saved, self.epoch)
         self._collect()
+
+    def _own_vote_saved(self, epoch: int) -> None:
+        self.saved_epoch = epoch
+        if self.state == CANDIDATE and sum(self.granted.values()) >= self.majority:
+            self._win()
+
+    def _win(self) -> None:
+        """Lead, unless this node's own vote is not on disk yet.
+
+        Kafka's single thread blocks while it writes a vote. Here other votes can arrive meanwhile,
+        and a leader that lost its own vote in a crash could help to elect a second leader.
+        """
+        if self.saved_epoch == self.epoch or not self.others:
+            self.lead()
 
     def _collect(self) -> None:
         self._wait(self._election_us())
@@ -309,7 +325,7 @@ class Quorum:
     def _count(self, node: int, granted: bool) -> None:
         self.granted[node] = granted
         if sum(self.granted.values()) >= self.majority:
-            self._run() if self.state == PROSPECTIVE else self.lead()
+            self._run() if self.state == PROSPECTIVE else self._win()
         elif len(self.voters) - list(self.granted.values()).count(False) < self.majority:
             self._lose_election()
 
@@ -340,10 +356,15 @@ class Quorum:
         else:
             free = self.voted == src or (self.voted == self.leader == NOBODY)
         granted = asked.epoch == self.epoch and newer and free
-        if granted and not asked.pre and self.voted == NOBODY:
+        answer = src, asked, Voted, "", self.epoch, self.leader, granted
+        if granted and not asked.pre and self.voted == src:
+            # The request was repeated, so the vote may still be on its way to the disk.
+            self.owner.when_synced(self.server.answer, *answer)
+            return
+        if granted and not asked.pre:
             self._become(UNATTACHED, self.epoch, NOBODY, src)
             self._wait(self._election_us())
-        self.server.answer(src, asked, Voted, "", self.epoch, self.leader, granted)
+        self.server.answer(*answer)
 
     def on_begin(self, src: int, asked: BeginQuorumEpoch) -> None:
         if asked.epoch >= self.epoch:
