@@ -112,6 +112,7 @@ def find_unsupported(scenario: Scenario, database: type[Database]) -> Iterator[s
         "clock_offset": any(scenario.clock_offset_us),
         "clock_drift_ppm": any(scenario.clock_drift_ppm),
         "service": scenario.service_us,
+        "torn_writes": scenario.torn_writes,
         "trace": scenario.trace_us,
         "disk (the servers' files are in memory)": scenario.storage
         not in (DISKS["ssd"], DISKS["memory"]),
