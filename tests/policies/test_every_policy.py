@@ -10,7 +10,6 @@ from typing import Any, NamedTuple
 
 import pytest
 from support.policy_rules import always_available, one_order, replicas_agree
-from support.raft_invariants import figure_3
 
 from capray.policies import POLICIES, load
 from capray.replica.testing import withstands
@@ -56,8 +55,8 @@ CASES = (
     Case("one server"),
     Case("zookeeper", TICK, more=FIVE, also=one_order),
     Case("zookeeper sync", TICK, also=one_order),
-    Case("etcd", more=FIVE, also=figure_3),
-    Case("etcd serializable", {"pre_vote": "true"}, also=figure_3),
+    Case("etcd", more=FIVE),
+    Case("etcd serializable", {"pre_vote": "true"}),
     Case("omnipaxos"),
     Case("abd"),
     Case("write-all"),

@@ -69,6 +69,7 @@ def test_a_sweep_reports_the_database_by_its_profile(outputs, directory):
 def test_a_search_checks_the_guarantees_and_the_invariants(outputs):
     assert "no violation was found" in outputs["search"]
     assert "does not guarantee linearizable" in outputs["search"]
+    assert "log-is-a-prefix" in outputs["search"]
 
 
 def test_choose_recommends_lines_of_the_configuration_file(outputs):
