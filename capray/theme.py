@@ -41,6 +41,9 @@ class Theme(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     people: Mapping[str, PersonColours]
     lines: Mapping[str, str]
     words: Mapping[str, str]
+    # Only programs for released versions use these two tables. The profiles have the names now.
+    names: Mapping[str, str] = {}
+    plain_names: Mapping[str, str] = {}
 
 
 _UNIT = re.compile(r"(\d) (m?s|min)\b")

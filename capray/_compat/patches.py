@@ -80,10 +80,15 @@ def restore_duration_section(module: ModuleType) -> None:
 
 
 def restore_display_name_tables(module: ModuleType) -> None:
-    """Give `Theme` the tables `names` and `plain_names`, which are now part of the profiles."""
-    tables = "capray._compat.database_tables.display_names"
-    module.Theme.names = property(lambda _: import_module(tables).NAMES)
-    module.Theme.plain_names = property(lambda _: import_module(tables).PLAIN_NAMES)
+    """Fill the empty tables `names` and `plain_names` of a `Theme` from the profiles, on request."""
+
+    def with_fallback(field: str) -> property:
+        given, tables = getattr(module.Theme, field), "capray._compat.database_tables.display_names"
+        return property(
+            lambda it: given.__get__(it) or getattr(import_module(tables), field.upper())
+        )
+
+    module.Theme.names, module.Theme.plain_names = map(with_fallback, ("names", "plain_names"))
 
 
 PATCHES = {

@@ -18,7 +18,7 @@ class Profile(DatabaseProfile):
     conflict_winner = "primary"
     client_library = "libpq"  # for its search of a host list for the writable server
     explanations = (
-        (lambda it: it.lost > 0, "the old source continued without replicas"),
+        (lambda it: it.lost > 0, "split brain: nothing fences the old source"),
         (lambda it: it.truth is False, "isolated servers keep serving reads"),
         (always, "a write needs the primary"),
     )
