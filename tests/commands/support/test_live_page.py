@@ -195,3 +195,17 @@ def test_two_results_are_drawn_into_a_folder_or_a_page(
     assert compare_directories(whole, whole, [], [], [], False, tmp_path / out, False) == 0
     assert capsys.readouterr().out.endswith(f"Report: {tmp_path / page}\n")
     assert (tmp_path / page).read_text().startswith("<!doctype html>")
+
+
+def test_a_large_sweep_draws_its_figure_before_any_trial_is_simulated_again(
+    half: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("capray.commands.support.live_page_process.MOST_POINTS", 3)
+    renderer = LivePageRenderer(shutil.copytree(half, tmp_path / "large"))
+    renderer.run_ahead()
+    renderer.look()
+    renderer.draw({"total": 8, "failed": 0}, running=True)
+    assert "id=curves" in renderer.page.read_text() and not renderer.records
+    renderer.draw_ahead()
+    renderer.draw({"total": 8, "failed": 0}, running=True)
+    assert "id=single" in renderer.page.read_text()

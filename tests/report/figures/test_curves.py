@@ -236,6 +236,7 @@ def test_files_need_no_extra_and_a_label_stays_text(
         ("a.svg", {"metrics": ["availabilty_during"]}, "such as availability_during"),
         ("a.svg", {"labels": ["other"]}, "labels: 'other'.*one of mine"),
         ("a.svg", {"width": 3}, "100 to 5000 points"),
+        ("a.svg", {"width": "3in"}, "100 to 5000 points"),
         ("a.html", {"font": "Serif"}, "for `width` and `font`"),
         ("a.gif", {}, r"ends in \.html"),
         ("missing/a.svg", {}, "a directory that exists"),
