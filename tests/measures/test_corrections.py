@@ -20,9 +20,18 @@ def test_repair_by_the_final_reads_is_not_convergence():
     scenario = {"policy": "cassandra", "nodes": 3, "settings": settings, "faults": [partition]}
     # Until the final reads, the clients only write, and too rarely to overwrite every key.
     workload = {"rate": 1, "read_share": 0, "keys": 40}
-    row = measure(simulate({**scenario, "duration": "27s", "quiet": "40s", "workload": workload}, 1))
+    row = measure(
+        simulate({**scenario, "duration": "27s", "quiet": "40s", "workload": workload}, 1)
+    )
     assert row["divergence_final"] == 0
     assert (row["convergence_us"], row["convergence_censored"]) == (None, True)
+
+
+def test_a_primary_has_not_converged_while_it_shows_writes_that_a_later_failover_discards():
+    partition = {"shape": "leader-minority", "at": "5s", "for": "27s"}
+    scenario = {"policy": "redis", "nodes": 5, "duration": "55s", "faults": [partition]}
+    row = measure(simulate({**scenario, "workload": {"rate": 3}}, 0))
+    assert row["lost_writes"] > 50 and row["convergence_us"] > 3_000_000
 
 
 def test_an_acknowledged_compare_and_set_can_be_lost():

@@ -20,9 +20,10 @@ divergence_final: The fraction of pairs of live replicas that still differ at th
     even after any repair that the final reads triggered. It is null if replica versions are unknown
     or no key has two live replicas.
 convergence: The time from the end of the last fault until every live replica has each key's newest
-    surviving write that was acknowledged by then, or a later write, in microseconds. Only the time
-    before the final reads counts, because those reads can trigger read repair. It is null if replica
-    versions are unknown, a fault never ends, or the replicas had not converged by then.
+    surviving write that was acknowledged by then, or a later write, and shows no lost write, in
+    microseconds. Only the time before the final reads counts, because those reads can trigger read
+    repair. It is null if replica versions are unknown, a fault never ends, or the replicas had not
+    converged by then.
 """
 
 from __future__ import annotations
@@ -245,7 +246,8 @@ def converged_at(found: KeyVersions, kept: set[int], live: list[int], heal: int)
     replicas had already converged, and None if they had not converged by the end of the trial.
     """
     lost = {write for write, acked in enumerate(found.acked) if acked is not None} - kept
-    if any(lost.intersection(found.on[node].newest) for node in live if node in found.on):
+    since = max([heal, *(_shows_lost_write_until(found, node, lost) for node in live)])
+    if since == NEVER_US:
         return None
     due = [
         write
@@ -253,7 +255,7 @@ def converged_at(found: KeyVersions, kept: set[int], live: list[int], heal: int)
         if acked is not None and acked <= heal and write in kept and write not in found.removed
     ]
     if not due:
-        return heal
+        return since
     if found.siblings or found.merges:
         cover = superseded_write_masks(found)
         wanted = _union(1 << write for write in due)
@@ -264,7 +266,24 @@ def converged_at(found: KeyVersions, kept: set[int], live: list[int], heal: int)
     else:
         target = max([found.rank[write] for write in due])
         steps = [_reached(found, node, target, lost) for node in live]
-    return _settled(steps, heal)
+    return _settled(steps, since)
+
+
+def _shows_lost_write_until(holdings: KeyVersions, node: int, lost: set[int]) -> int:
+    """Return the time from which a replica has discarded or overwritten every lost write.
+
+    The result is `NEVER_US` if a lost write is still its newest version at the end.
+    """
+    if not lost:
+        return 0
+    shown_until, overwritten_at = 0, NEVER_US
+    newest_first = sorted(holdings.held.get(node, ()), key=lambda held: -holdings.rank[held[0]])
+    for write, since, until in newest_first:
+        if write in lost:
+            shown_until = max(shown_until, min(until, overwritten_at))
+        elif until == NEVER_US and not holdings.merges:
+            overwritten_at = min(overwritten_at, since)
+    return shown_until
 
 
 def _reached(

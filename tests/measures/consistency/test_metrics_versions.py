@@ -606,9 +606,7 @@ def test_convergence_is_from_heal_to_the_last_replica(
     assert (row["convergence_us"], row["convergence_censored"]) == (us, us is None), what
 
 
-def test_convergence_does_not_wait_for_a_lost_write_even_if_the_store_would_have_ordered_it_last() -> (
-    None
-):
+def test_replicas_converge_when_the_last_copy_of_a_lost_write_is_discarded() -> None:
     story = [write(1, 0, 0, 10), write(2, 0, 5 * S, 5 * S + 10)]
     versions = [
         *everywhere(5, 1, 1),
@@ -616,7 +614,7 @@ def test_convergence_does_not_wait_for_a_lost_write_even_if_the_store_would_have
         applied(HEAL + S, 0, 2, 9, kind="discard"),
     ]
     row = measure(record(story, versions, [cut(S, HEAL, (0,), (1, 2))]))
-    assert (row["lost_writes"], row["convergence_us"], row["convergence_censored"]) == (1, 0, False)
+    assert (row["lost_writes"], row["convergence_us"], row["convergence_censored"]) == (1, S, False)
 
 
 def test_convergence_of_siblings_waits_for_each_of_them_at_every_replica() -> None:
