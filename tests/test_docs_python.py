@@ -63,7 +63,7 @@ def run_page(tmp_path, monkeypatch, capsys):
 
 def test_the_python_tutorial_runs_and_is_reproduced(run_page):
     variables, output, matching_comments = run_page("python.md")
-    assert matching_comments == 4
+    assert matching_comments == 6
     assert variables["frame"].columns[5:] == ["availability_during", "stale_share_ordered"]
     assert len(variables["frame"]) == 12 and len(variables["points"]) == 4
     assert all(Path(name).exists() for name in ("mine.html", "trial.html", "curves.html"))
