@@ -50,7 +50,7 @@ def headline(table: FaultTable) -> str:
 
 def _harm(row: FaultRow, is_safe: bool) -> str:
     lost_us, outage_us, stale_share = row.outcome
-    parts = [f"{_format_loss(lost_us)} of acknowledged writes are lost"] if lost_us else []
+    parts = [f"{_format_row_loss(row)} of acknowledged writes are lost"] if lost_us else []
     parts += [f"writes fail {_describe_outage(row)}"] if outage_us else []
     if not parts:
         return f"{_format_share(stale_share)} of reads are stale"
@@ -120,9 +120,8 @@ def fix_sentence(table: FaultTable) -> str:
     mended = next(row for row in table.fix.rows if row.fault == table.worst.fault)
     remaining = worst_row(table.fix.rows)
     loss = "simulated loss" if describe_unsafe_keys(table.config) else "loss"
-    if lost_us := remaining.outcome.lost_us:
-        limit = f"at most {_format_loss(lost_us)}" if lost_us >= 1_000_000 else "under 1 s"
-        effect = f"reduces the {loss} to {limit} of writes"
+    if remaining.outcome.lost_us:
+        effect = f"reduces the {loss} to {_format_row_loss(remaining)} of writes"
     elif table.worst.outcome.lost_us:
         effect = f"prevents the {loss}"
     elif not table.worst.outcome.outage_us:
@@ -131,15 +130,19 @@ def fix_sentence(table: FaultTable) -> str:
     elif mended.outcome.outage_us:
         effect = f"shortens that outage to {format_duration(mended.outcome.outage_us)}"
     else:
-        effect = "prevents that outage"
+        effect = f"shortens that outage to less than {format_duration(LEAST_OUTAGE_US)}"
     longest = max(table.fix.rows, key=lambda row: row.outcome.outage_us)
     cost = ""
     if longest.lasts_whole_fault or longest.outlasts_trial:
         before = [row for row in table.rows if row.fault == longest.fault]
         word = "still" if all(row.lasts_whole_fault for row in before) else "then"
         cost = f" If {longest.fault.name}, writes {word} fail {_describe_outage(longest)}."
-    elif longest.outcome.outage_us and (longest is not mended or table.worst.outcome.lost_us):
+    elif longest.outcome.outage_us and not effect.endswith(
+        f"to {format_duration(longest.outcome.outage_us)}"
+    ):
         cost = f" The longest write outage is then {format_duration(longest.outcome.outage_us)}."
+    if table._replace(rows=table.fix.rows).manual_promotion_loss_us:
+        cost += " A promotion by hand would still lose writes."
     return f"The change below {effect}, as a rerun of every fault confirmed.{cost}"
 
 
@@ -183,6 +186,12 @@ def _format_loss(lost_us: int) -> str:
     return format_duration(lost_us) if lost_us >= 1_000_000 else "under 1 s"
 
 
+def _format_row_loss(row: FaultRow) -> str:
+    lost_us = row.outcome.lost_us
+    is_minimum = row.has("loses_all_writes")
+    return f"over {format_duration(lost_us)}" if is_minimum else _format_loss(lost_us)
+
+
 def _format_share(share: float) -> str:
     return "under 1%" if 0 < share < 0.01 else f"{share:.0%}"
 
@@ -196,12 +205,12 @@ def cells(row: FaultRow, config: ClusterConfig | None = None) -> tuple[str, str,
 
     A cell says "none" only if every trial has measured it and no unmodelled key could change it.
     """
-    lost_us, outage_us, stale_share = row.outcome
+    _, outage_us, stale_share = row.outcome
     outage = format_duration(outage_us)
     if row.outlasts_trial or row.lasts_whole_fault:
         outage = f"over {outage}" if row.outlasts_trial else WHOLE_FAULT
     harmless = ("unknown" if describe_unsafe_keys(config) else "none", "none", "none")
-    texts = (_format_loss(lost_us), outage, _format_share(stale_share))
+    texts = (_format_row_loss(row), outage, _format_share(stale_share))
     lost, outage, stale = (
         (text if value else "unknown") + "*"
         if row.count_unmeasured(metric)
@@ -232,7 +241,9 @@ def footnotes(table: FaultTable) -> list[str]:
     if any(row.lasts_whole_fault and not row.outlasts_trial for row in table.rows):
         notes.append(f'"{WHOLE_FAULT.capitalize()}" means that writes resume only after the fault.')
     if any(row.outlasts_trial for row in table.rows):
-        notes.append('"Over" means that writes still failed when the trial ended.')
+        notes.append('An outage of "over" some time still lasted when the trial ended.')
+    if any(row.has("loses_all_writes") for row in table.rows):
+        notes.append('A loss of "over" some time is everything that was written before the fault.')
     rows = [*table.rows, *(table.fix.rows if table.fix else ())]
     if missing := [n for row in rows for n in map(row.count_unmeasured, MEASURED_BY) if n]:
         some = str(max(missing)) if min(missing) == max(missing) else f"up to {max(missing)}"
@@ -292,6 +303,7 @@ def _row_as_json(row: FaultRow) -> dict[str, Any]:
         "outage_lasts_whole_fault": row.lasts_whole_fault,
         "outage_outlasts_trial": row.outlasts_trial,
         "lost_write_time_us": worst(row.outcome.lost_us, "lost_writes"),
+        "loses_all_writes": row.has("loses_all_writes"),
         "lost_writes": worst(lost_writes, "lost_writes"),
         "stale_share": worst(row.outcome.stale_share, "stale_share_ordered"),
         "both_sides_write": row.is_split_brain,

@@ -70,6 +70,8 @@ class FaultTable(NamedTuple):
                 violated.append(name)
             elif reason := max(map(constraint.why_unknown, row.trials.values())):
                 unknown.setdefault(reason, []).append(name)
+            elif constraint.measure.startswith("lost_write") and row.has("loses_all_writes"):
+                unknown.setdefault("every earlier write is lost", []).append(name)
         if violated:
             return f"{constraint.text} is violated when {', or '.join(violated)}"
         reasons = [f"{reason} when {', or '.join(names)}" for reason, names in unknown.items()]

@@ -106,6 +106,8 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     """Return a trial's metrics, with more facts about acknowledged writes.
 
     - `writes_before`: a write succeeded before the fault.
+    - `loses_all_writes`: a crash lost as many writes as preceded it, so a server that has run for
+      longer may lose more.
     - `every_write_succeeds`: the largest side served all of its writes promptly, so even a long gap
       between two of them is no outage.
     - `writes_resume`: the largest side acknowledged a write in the last quarter of the fault. If two
@@ -134,8 +136,10 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
         metrics["gap_write_us"] = max(b - a for a, b in spans)
     inside = [[at for at in times if at < end_us] for times in sides]
     during = list(filter(None, inside))
+    earlier = sum((op.complete or 0) < window.at for op in writes)
     return metrics | {
-        "writes_before": any((op.complete or 0) < window.at for op in writes),
+        "writes_before": earlier > 0,
+        "loses_all_writes": not window.groups and 0 < earlier <= (metrics["lost_writes"] or 0),
         "every_write_succeeds": _all_succeed([op for op in attempts if op.node in unaffected]),
         "writes_resume": all(any(late_us <= at < end_us for at in times) for times in serving),
         "both_sides_acknowledge": len(during) > 1,

@@ -47,7 +47,8 @@ def describe_unsafe_keys(config: ClusterConfig | None) -> str:
     """Return a clause that names the unmodelled keys that can lose writes, or "" if none can."""
     if config is None or not config.unsafe:
         return ""
-    return f"capray does not model {join_names(config.unsafe)}, which can cause a loss of writes"
+    verb = "is" if len(config.unsafe) == 1 else "are"
+    return f"{join_names(config.unsafe)} can cause a loss of writes and {verb} not modelled"
 
 
 def why_requirements_cannot_pass(config: ClusterConfig | None) -> str:

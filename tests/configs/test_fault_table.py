@@ -75,7 +75,7 @@ def simulate(monkeypatch):
 def test_an_unmodelled_key_blocks_every_all_clear_until_it_is_accepted():
     table = table_of(harm(outage_s=3), unsafe=["unsafe-no-fsync", "force-new-cluster"])
     assert "no acknowledged write is lost" not in summary(table)
-    assert "unknown, because capray does not model unsafe-no-fsync and" in summary(table)
+    assert "unknown, because unsafe-no-fsync and force-new-cluster can cause" in summary(table)
     assert describe.cells(table.rows[0], table.config) == ("3 s", "unknown", "none")
     partly = table._replace(config=accept_unmodelled_keys(table.config, ["unsafe_no_fsync"]))
     [violation] = partly.violations(NO_LOSS)
@@ -99,6 +99,14 @@ def test_a_trial_without_a_value_is_neither_hidden_nor_passed():
     assert "Whether writes are lost is unknown" in summary(table)
     assert describe.as_json(table.config, table, [])["faults"][0]["lost_writes"] is None
     assert table.violations(NO_LOSS)[0].startswith("lost_writes=0 cannot be confirmed")
+
+
+def test_a_loss_of_everything_meets_no_limit_on_the_loss():
+    lost = {"lost_writes": 9, "lost_write_time_us": 9 * SECOND_US}
+    limit = [parse_constraint("lost_write_time<=20s")]
+    assert table_of(row(lost)).violations(limit) == []
+    [violation] = table_of(row(lost | {"loses_all_writes": True})).violations(limit)
+    assert "every earlier write is lost when the leader crashes" in violation
 
 
 def test_a_harmless_table_claims_only_what_was_measured():
@@ -177,6 +185,8 @@ def test_disabled_syncs_lose_writes_in_a_power_failure(simulate, policy, safe, l
     assert table.violations(NO_LOSS) == [
         "lost_writes=0 is violated when all nodes lose power for 10 s"
     ]
+    # Linux writes PostgreSQL's WAL only after 30 s, which is longer than the trial has run.
+    assert describe.cells(table.rows[0])[1].startswith("over" if "fsync" in lazy else "under 1 s")
     assert table.fix.settings.keys() == lazy.keys() and not table.fix.rows[0].outcome.lost_us
 
 
