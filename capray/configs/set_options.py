@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 
+from capray.configs.advice import advice_of
 from capray.configs.entries import unquote
 from capray.configs.values import (
     UnmodelledValue,
@@ -19,7 +19,6 @@ from capray.policies.common.render_config_files import ConfigKey, config_files, 
 from capray.scenario.parse_settings import fields_of
 
 ROUND_US = 100_000
-_NUMBERED_STANDBYS = re.compile(r"(?i)(?:first|any)?[0-9(),* ]*")
 
 
 def translate_set_options(policy: object, pairs: Sequence[str]) -> list[str]:
@@ -101,7 +100,8 @@ def _translate(policy: str, keys: list[ConfigKey], name: str, value: str) -> str
     own_name = name.replace("-", "_")
     is_own_name = own_name in fields or f"{own_name}_us" in fields
     unit = next((key.unit for key in keys if key.unit), "")
-    if own_name == "synchronous_standby_names" and _NUMBERED_STANDBYS.fullmatch(value):
+    is_text = own_name in fields and fields[own_name].type is str
+    if is_text and advice_of(policy).is_in_model_terms(own_name, value):
         return f"{own_name}={value}"
     try:
         setting, converted = convert_value(policy, keys, value)

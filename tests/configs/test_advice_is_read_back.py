@@ -102,3 +102,8 @@ def test_a_number_of_milliseconds_has_the_same_unit_in_set_and_in_move():
     assert translate_set_options("mysql", [f"{name}=3600000"]) == [f"{name}=3600s"]
     moves = {f"{name} max_connections": ("3600000 9", "2s 10")}
     assert [*translate_moves("mysql", moves).values()] == [("3600s 9", "2s 10")]
+
+
+def test_a_line_that_cannot_hold_the_value_comes_with_a_note():
+    with pytest.warns(InputWarning, match="min_replicas_max_lag=1500ms is rounded up"):
+        write_settings(ClusterConfig(policy="redis", nodes=3), {"min_replicas_max_lag": "1500ms"})

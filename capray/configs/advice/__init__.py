@@ -99,6 +99,10 @@ class Advice:
         """Return the nodes of each data center."""
         return (range(nodes),)
 
+    def is_in_model_terms(self, setting: str, value: str) -> bool:
+        """Return whether `--set` must keep a text, because it already names nodes by number."""
+        return False
+
     def adapt(self, change: Change, config: ClusterConfig) -> Change:
         """Return a change with other lines or another place, if pasting it would have no effect.
 

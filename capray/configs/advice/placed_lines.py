@@ -15,6 +15,7 @@ import msgspec
 from capray.configs.advice import Change, Settings, advice_of
 from capray.configs.cluster import ClusterConfig, Place
 from capray.configs.entries import normalize, unquote
+from capray.errors import UNITS_US, duration_us, warn_input
 from capray.policies.common.render_config_files import config_keys, render_config_files
 
 _LAST_VALUE = re.compile(r"""('[^']*'|[^\s=]+?);?$""")
@@ -47,6 +48,7 @@ def place_changes(config: ClusterConfig, settings: Settings) -> list[Change]:
     for setting in sorted(filter(order.__contains__, settings), key=order.index):
         value = settings[setting]
         for file, lines in render_config_files(config.policy, {setting: value}).items():
+            _note_rounding(config.policy, setting, value)
             homes = config.homes
             place = config.places.get(setting) or homes.get(setting)
             change = Change(setting, value, file, tuple(lines), place)
@@ -55,6 +57,16 @@ def place_changes(config: ClusterConfig, settings: Settings) -> list[Change]:
             change = advice_of(config.policy).adapt(change, after)
             changes.append(change._replace(place=None) if change.is_for_running_server else change)
     return changes
+
+
+def _note_rounding(policy: str, setting: str, value: str) -> None:
+    """Print a note if the product's line cannot hold a duration exactly."""
+    keys = [key for key in config_keys(policy) if key.setting == setting]
+    unit = next((key.unit for key in keys if key.unit), "")
+    if unit and not any(key.fixed == value for key in keys):
+        us = duration_us(int(value) if value.isdecimal() else value, setting)
+        if us % UNITS_US[unit]:
+            warn_input(f"the line for {setting}={value} is rounded up to a whole number of {unit}")
 
 
 def _can_hold(place: Place, policy: str, change: Change) -> bool:

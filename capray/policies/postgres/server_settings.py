@@ -15,7 +15,18 @@ Time = Annotated[int, Meta(ge=1)]  # microseconds
 Check = tuple[str, bool, str]  # a setting's name, whether its value is valid, and what is accepted
 
 
-class ServerSettings(TransactionSettings, frozen=True):
+class DiskSettings(TransactionSettings, frozen=True, kw_only=True):
+    """The server's settings for its disk, which a constructor takes only by keyword.
+
+    fsync: Whether the server syncs its WAL. Without syncs, a host crash loses the WAL of up to 30 s,
+        which Linux has not yet written. A real server can then also be corrupted, which is not
+        modelled. The default is true (manual 20.5.1 and 30.4).
+    """
+
+    fsync: bool = True
+
+
+class ServerSettings(DiskSettings, frozen=True):
     """Server settings, with the names and defaults of postgresql.conf in PostgreSQL 15.
 
     server: The index of the node that starts as the primary. The default, 0, was chosen for capray.
@@ -27,9 +38,6 @@ class ServerSettings(TransactionSettings, frozen=True):
         waits until the synchronous standbys have flushed, replayed or written the commit. With
         `local`, it waits only for the primary's disk, and with `off` for nothing. The default is
         `on` (manual 20.5.1).
-    fsync: Whether the server syncs its WAL. Without syncs, a host crash loses the WAL of up to 30 s,
-        which Linux has not yet written. A real server can then also be corrupted, which is not
-        modelled. The default is true (manual 20.5.1 and 30.4).
     standby_reads: Whether clients on a standby's node read from that standby, which hot_standby
         allows by default (manual 20.6.3). The default, false, was chosen for capray.
     busy: Whether WAL replay and the end of a COMMIT occasionally wait milliseconds for a CPU. The
@@ -75,7 +83,6 @@ class ServerSettings(TransactionSettings, frozen=True):
     standby: int = -1
     standbys: tuple[int, ...] = ()
     synchronous_commit: Literal["on", "remote_apply", "remote_write", "local", "off"] = "on"
-    fsync: bool = True
     standby_reads: bool = False
     busy: bool = True
     query_at_us: int = 0

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar
 
@@ -10,6 +11,7 @@ from capray.configs.cluster import ClusterConfig
 
 SYNCED = {"fsync": "true", "synchronous_commit": "on"}
 FAST_REPMGR = {"promotion": "automatic", "reconnect_attempts": "3", "reconnect_interval": "5s"}
+NUMBERED_STANDBYS = re.compile(r"(?i)(?:first|any)?[0-9(),* ]*")
 STANDBY_PRICE = "Each commit waits for a round trip to a standby."
 # repmgrd refuses to start with failover=automatic unless both commands are set.
 REPMGR_COMMANDS = (
@@ -49,6 +51,9 @@ class PostgresAdvice(Advice):
         if settings.synchronous_commit == "off":
             return "With synchronous_commit = off, commits do not wait for the disk."
         return ""
+
+    def is_in_model_terms(self, setting: str, value: str) -> bool:
+        return setting == "synchronous_standby_names" and bool(NUMBERED_STANDBYS.fullmatch(value))
 
     def adapt(self, change: Change, config: ClusterConfig) -> Change:
         """Add the commands that repmgr needs, and use ALTER SYSTEM instead of editing its file."""
