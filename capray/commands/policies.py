@@ -73,7 +73,8 @@ def show_policies(name: str | None, as_json: bool) -> None:
     if not as_json:
         print(
             "Change a setting with --set NAME=VALUE, or in the [settings] table of a scenario. "
-            "Give durations with a unit (200ms, 10s, 5min, 3h). A bare number means microseconds."
+            "Give durations with a unit (200ms, 10s, 5min, 3h). A bare number means microseconds, "
+            "unless --set gives it to a key that the database spells the same way."
         )
 
 
