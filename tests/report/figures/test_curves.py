@@ -124,6 +124,7 @@ def test_a_row_has_both_sides_and_labels_from_the_settings_and_the_results(width
 def test_a_threshold_between_distant_durations_is_given_as_a_range() -> None:
     rows = trials("mine", 7, 20, lost_writes=0) + trials("mine", 7, 60, lost_writes=9)
     assert "from 20\N{EN DASH}60 s" in texts_of(load_curves(rows))
+    assert "already at 4 s" in texts_of(load_curves(grid()))
 
 
 def test_an_anomaly_that_no_trial_had_gets_a_sentence_instead_of_a_column() -> None:

@@ -307,6 +307,8 @@ def _describe_first_loss(first: Tick, ticks: Collection[Tick]) -> str:
     last_safe = max((tick for tick in ticks if tick < first), default=Tick(0, "0"))
     if not (first.text[:1].isdigit() and last_safe.text[:1].isdigit()):
         return ""  # Each seed drew its own duration from a distribution.
+    if first == min(ticks):
+        return f"already at {first.text} s"
     is_resolved = last_safe.position >= 0.75 * first.position
     return (
         f"from {first.text} s" if is_resolved else f"from {last_safe.text}\N{EN DASH}{first.text} s"
