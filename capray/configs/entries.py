@@ -91,6 +91,7 @@ class Section:
         cluster: A name that tells this section's cluster from others in the same files.
         homes: Where a missing key would go, as in `ClusterConfig.homes`.
         hints: The lower-case name, command, variables and mounts of a container.
+        is_guessed: Whether only a name suggests that the container runs a server.
         refused: The name of the product, if the section belongs to one that is not modelled.
         unread: The names of the configuration files that the servers use but the section lacks.
         unsafe: Keys of an operator or a chart that are not modelled and can cause lost writes.
@@ -107,6 +108,7 @@ class Section:
     cluster: str = ""
     homes: dict[str, Place] = field(default_factory=dict)
     hints: str = ""
+    is_guessed: bool = False
     refused: str = ""
     unread: list[str] = field(default_factory=list)
     unsafe: list[str] = field(default_factory=list)

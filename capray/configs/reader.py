@@ -168,6 +168,8 @@ def _adopt_remarks(draft: Draft, loaders: Sequence[Loader]) -> None:
             draft.report(key)
         if section.kind == "variables":
             draft.decide("the variables set the product's keys of the same names")
+    if len(draft.servers) > 1 and not draft.nodes and any(s.is_guessed for s in draft.servers):
+        draft.decide(f"{len(draft.servers)} of the containers run a server")
     unread = {name for section in draft.sections if section.product for name in section.unread}
     if unread := unread - {name for one in loaders for name in (one.name, one.path.parent.name)}:
         draft.decide(

@@ -39,7 +39,7 @@ EXPECTED = {
         },
     ),
     "percona mysql": ("mysql", 3, {"group_replication_unreachable_majority_timeout": "5s"}),
-    "strimzi": ("kafka", 3, {"default_replication_factor": 1, "controllers": None}),
+    "strimzi": ("kafka", 3, {"default_replication_factor": 1, "broker_session_timeout": None}),
     "strimzi topic": ("kafka", 3, {"default_replication_factor": 1, "min_insync_replicas": 1}),
     "mongodb community": ("mongodb", 3, {"arbiters": [2], "version": 6, "w": None}),
     "percona mongodb": ("mongodb", 3, {"arbiters": [2], "w": "majority"}),
@@ -102,6 +102,24 @@ RULES = {
             "+db.env": "CASSANDRA_SEEDS=db\n",
         },
         ("cassandra", 1, {}),
+    ),
+    "lines that a command writes apply, and a host's name makes no Sentinel": (
+        {
+            "c.yaml": services(
+                r="""{image: redis, scale: 2, command: 'echo "appendonly yes" >> a.conf && """
+                "redis-server a.conf --replicaof r.redis-sentinel.svc 1'}"
+            )
+        },
+        ("redis", 2, {"appendonly": "everysec", "down_after": "24h"}),
+    ),
+    "a container can run a Sentinel and a server, beside an application": (
+        {
+            "c.yaml": services(
+                r="{image: redis, scale: 3, command: 'redis-sentinel s.conf & redis-server'}",
+                application="{image: me/redis-demo, build: .}",
+            )
+        },
+        ("redis", 3, {"down_after": None}),
     ),
     "a witness holds no data": (
         {
@@ -206,6 +224,7 @@ GROUP = "[mysqld]\ngroup_replication_group_name=a\n"
 REFUSED = {
     "Galera": ({"my.cnf": "[galera]\nwsrep_provider=/lib/x.so"}, "mysql"),
     "MariaDB": ({"out.txt": "log_bin\tON\nversion\t10.11.6-MariaDB\n"}, "mysql"),
+    "NDB Cluster": ({"mysql.cnf": "[ndbd default]\nNoOfReplicas=2\n[mysqld]\nNodeId=4"}, "mysql"),
     "multi-primary": ({"my.cnf": GROUP + "loose-group-replication-single-primary-mode=0"}, "mysql"),
     "Redis Cluster": (
         {"c.yaml": services(r="{image: redis, command: --cluster-enabled yes}")},
@@ -293,6 +312,8 @@ def test_keys_and_unread_files_that_can_lose_writes_are_unsafe(tmp_path, files, 
 def test_assumptions_that_decide_the_result_are_stated(tmp_path):
     config = read(tmp_path, {"postgresql.conf": "wal_level = replica"})
     assert config.deciding == ["the cluster has 3 nodes", "no tool promotes a standby"]
+    guessed = {"c.yaml": services(a="{image: cassandra}", b="{image: cassandra, command: /run}")}
+    assert "2 of the containers run a server" in read(tmp_path, guessed).deciding
     assert read(tmp_path, SAMPLES["zalando"]).deciding == []
     assert "simulated as Patroni" in read(tmp_path, SAMPLES["cloudnativepg"]).nearest
 

@@ -47,7 +47,9 @@ SAMPLES: dict[str, dict[str, str]] = {
     ),
     "percona mysql": _one("ps.percona.com/v1", "PerconaServerMySQL", "{mysql: {size: 3}}"),
     "strimzi": {
-        "cluster.yaml": strimzi("Kafka", "{kafka: {config: {default.replication.factor: 1}}}")
+        "cluster.yaml": strimzi(
+            "Kafka", "{kafka: {config: {default.replication.factor: 1}}, zookeeper: {replicas: 0}}"
+        )
         + strimzi("KafkaNodePool", "{replicas: 3, roles: [broker, controller]}")
         + strimzi("KafkaConnect", "{replicas: 2}")
     },

@@ -11,7 +11,8 @@ from collections.abc import Sequence
 from pathlib import PurePosixPath
 
 from capray.configs.cluster import ASSUMED_NODES
-from capray.configs.entries import Entry, Section, apply_placeholder_defaults
+from capray.configs.entries import Entry, Place, Section, apply_placeholder_defaults, placed
+from capray.configs.parsing.line_files import parse_lines
 from capray.configs.parsing.texts import client_sections, code_sections
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.parsing.yaml_files import scalars
@@ -26,10 +27,13 @@ from capray.configs.products import (
 # A service or an image with one of these words in its name is a tool or a client, not a server.
 _TOOL = (
     r"exporter|express|proxy|setup|admin|registry|console|manager|backup|benchmark|producer"
-    r"|consumer|migrat|operator|sidecar|(?<![a-z])(?:ui|gui|web|init|connect|rest|cli|client|seed-data|app"
+    r"|consumer|migrat|operator|sidecar|application|backend|frontend|(?<![a-z])(?:ui|gui|web|init|connect|rest|cli|client|seed-data|app"
     r"|api|monitor(?:ing)?|metrics|test(?:s|er)?|check(?:er)?|load(?:er)?|gen|job|create|topics?|tools?"
     r"|cat|shell)(?![a-z])"
 )
+UNSEEN_SETTINGS = "the images and their scripts change no setting"
+_SCRIPT = re.compile(r"\.(?:sh|sql)\b|initdb|\b(?:sed|echo|cat|printf|envsubst) ")
+_ECHO = re.compile(r"""\becho +\\?(["'])([^"'\n]{1,200}?)\\?\1 *>""")
 _STARTS_SERVER = re.compile(r"entrypoint|docker/run|server-start")
 _CONFIG_FILE = re.compile(r"[\w.-]{1,60}\.(?:conf|cfg|cnf|properties|ya?ml|env|js|cql)")
 _CONFIG_DIRECTORY = re.compile(r"conf(?:ig)?(?:\.d)?")
@@ -58,7 +62,7 @@ def container_sections(
     code = code_sections("\n".join(scripts), container.loader.name)
     targets = " ".join(scalars(container["volumes"].tree))
     # The build directory and the mounted files reveal what an image of the user's own runs.
-    files = [] if image else _CONFIG_FILE.findall(targets)
+    files = [] if image else _CONFIG_FILE.findall(targets) + re.findall(r"/var/lib/\w+", targets)
     build = " ".join([*scalars(container["build"].tree), *files])
     keys = " ".join(entry.key for entry in environment)
     hints = f"{name} {image} {build} {command} {keys} {targets}".lower()
@@ -67,16 +71,16 @@ def container_sections(
         return [*code, *client_sections(environment), Section(kind="container", hints=hints)]
     flags = [entry for part in parts for entry in part.flags()]
     role = f"{name} {image} {build} | {command}".lower()
-    server = Section([*environment, *flags], product, 1, role, image, "container")
+    written = _written_lines(command, container)
+    server = Section([*written, *environment, *flags], product, 1, role, image, "container")
     server.hints, server.refused = hints, refused
     mounts = _mounted_configuration(container["volumes"])
     server.unread = [file for file in mounts if not re.search(any_format("other_files"), file)]
-    if (
-        container["build"]
-        or not _is_known_image(image, product)
-        or re.search(r"\.(?:sh|sql)\b|initdb", hints)
-    ):
-        server.deciding.append("the images and their scripts change no setting")
+    is_custom = bool(container["build"]) or not _is_known_image(image, product)
+    is_proven = _runs_server(product, command) or product_by_keys(environment)
+    server.is_guessed = not is_proven and (is_custom or _has_other_command(command))
+    if is_custom or _SCRIPT.search(hints):
+        server.deciding.append(UNSEEN_SETTINGS)
     _set_count(server, count)
     for pattern, file, prefix in formats()[product].container_homes:
         if re.search(pattern, image):
@@ -88,16 +92,29 @@ def container_sections(
     return [server, *code]
 
 
+def _written_lines(command: str, container: Cursor) -> list[Entry]:
+    """Return the entries of the lines that a command writes with `echo` or a here-document."""
+    lines = [line for _, line in _ECHO.findall(command)]
+    if here := re.search(r"""<<-? ?["']?(\w+)""", command):
+        lines.append(command[here.end() :].partition("\n")[2].partition(here[1])[0])
+    entries = parse_lines("\n".join(lines), container.loader)
+    return placed(entries, Place(container.loader.name, "lines"))
+
+
 def _mounted_configuration(volumes: Cursor) -> list[str]:
     """Return the names of the files and directories with configuration that a service mounts."""
     names = []
     for volume in volumes.children():
         source, _, rest = volume.text.partition(":")
         name = PurePosixPath(source or volume["source"].text).name
-        target = PurePosixPath(rest.partition(":")[0] or volume["target"].text).name
+        path = PurePosixPath(rest.partition(":")[0] or volume["target"].text)
+        target = path.name
+        is_directory = _CONFIG_DIRECTORY.fullmatch(target) or (
+            path.parent.name == "etc" and product_by_name(target)
+        )
         is_file = _CONFIG_FILE.fullmatch(target) or _CONFIG_FILE.fullmatch(name)
         is_client_file = target.startswith(".")
-        if (is_file or _CONFIG_DIRECTORY.fullmatch(target)) and not is_client_file:
+        if (is_file or is_directory) and not is_client_file:
             names.append(name if re.fullmatch(r"[\w.-]{1,60}", name) else "volumes")
     return names
 
@@ -119,6 +136,15 @@ def _set_count(server: Section, count: Cursor | int) -> None:
         server.nodes = count.count(1)
 
 
+def _runs_server(product: str, command: str) -> bool:
+    return bool(re.search(rf"(?:^|[\s/\"'])(?:{formats()[product].servers})(?=[\s\"']|$)", command))
+
+
+def _has_other_command(command: str) -> bool:
+    """Return whether a command replaces the image's own program, and is not only its flags."""
+    return command.strip()[:1] not in "-" and not _STARTS_SERVER.search(command)
+
+
 def _server_product(
     name: str, image: str, build: str, command: str, variables: list[Entry]
 ) -> tuple[str, str]:
@@ -128,8 +154,8 @@ def _server_product(
     """
     image_name = image.rpartition("/")[2].partition(":")[0]
     nearest, refused = refused_by_name(image.rpartition(":")[0] or image)
-    for policy, one in formats().items():
-        if re.search(rf"(?:^|[\s/\"'])(?:{one.servers})(?=[\s\"']|$)", command):
+    for policy in formats():
+        if _runs_server(policy, command):
             return policy, refused
     runs_client = re.search(rf"\b(?:haproxy|{any_format('clients')})(?:\.sh)?(?=\s|$)", command)
     if runs_client and not _STARTS_SERVER.search(command):
@@ -137,8 +163,7 @@ def _server_product(
     by_keys, by_image = product_by_keys(variables), nearest or product_by_name(image_name)
     if is_tool(image_name) and not by_keys:
         return "", ""
-    has_other_command = command.strip()[:1] not in "-" and not _STARTS_SERVER.search(command)
-    if is_tool(name) and (has_other_command or not (by_keys or by_image)):
+    if is_tool(name) and (_has_other_command(command) or not (by_keys or (by_image and not build))):
         return "", ""
     if by_keys and (not by_image or by_image in formats()[by_keys].manages):
         return by_keys, refused

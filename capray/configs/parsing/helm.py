@@ -96,7 +96,7 @@ def _charts() -> list[tuple[str, Chart]]:
 
 
 def _signature_score(chart: Chart, values: Cursor) -> int:
-    return sum(values[path].tree is not None for path in chart.signature)
+    return sum(bool(values[path]) for path in chart.signature)
 
 
 def _unknown(chart_name: str, hint: str) -> Section:
@@ -122,13 +122,14 @@ def _chart_sections(values: Cursor, chart_name: str, origin: str) -> list[Sectio
     fitting = []
     for policy, chart in _charts():
         score, is_published = _signature_score(chart, values), chart.publisher.lower() in source
-        is_plausible = bool(score or is_published or not (origin or image))
+        # Another publisher's image or repository needs more than one distinctive key.
+        is_plausible = is_published or score > 1 or not (origin or image)
         if chart_name:
             fits = is_plausible and bool(re.fullmatch(chart.names, chart_name))
         elif hint:
-            is_named = is_plausible and re.search(chart.names, hint) and _has_usual_layout(values)
+            is_named = re.search(chart.names, hint) and _has_usual_layout(values)
             is_related = product_by_name(hint) in (policy, *formats()[policy].manages)
-            fits = is_related and bool(score or is_named)
+            fits = is_related and is_plausible and bool(score or is_named)
         else:
             fits = score + (is_published and any(inner)) > 1 and not image
         if fits and not (_has_other_count(chart, values) or any(values[p] for p in chart.foreign)):

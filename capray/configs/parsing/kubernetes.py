@@ -9,7 +9,7 @@ import re
 from dataclasses import replace
 
 from capray.configs.entries import Entry, Section, is_secret_key, placed
-from capray.configs.parsing.containers import container_sections
+from capray.configs.parsing.containers import UNSEEN_SETTINGS, container_sections
 from capray.configs.parsing.helm import release_sections
 from capray.configs.parsing.texts import (
     client_sections,
@@ -85,7 +85,11 @@ def _pods(workload: Cursor, maps: dict[str, Cursor]) -> list[Section]:
         own = container_sections(container["name"].text, container, count, inherited)
         sections += own
         if own[0].nodes:
-            mounted = [volumes.get(m["name"].text) for m in container["volumeMounts"].children()]
+            # An init container often copies and edits the server's configuration.
+            users = [container, *pod["initContainers"].children()]
+            own[0].deciding += [UNSEEN_SETTINGS] * (len(users) > 1)
+            mounts = [mount for user in users for mount in user["volumeMounts"].children()]
+            mounted = [volumes.get(mount["name"].text) for mount in mounts]
             sources += [volume["configMap.name"] for volume in mounted if volume]
             missing = [source for source in sources if source and source.text not in maps]
             own[0].unread += [_word(source) or "ConfigMap" for source in missing]

@@ -68,8 +68,7 @@ def _read_datacenter(spec: Cursor, name: str, cluster: str, shared: list[Entry])
     entries = [*defaults("the operator", {**_SNITCH, "dc": name}), *shared, *options.mapping()]
     if len(spec["racks"].children()) > 1:
         entries += spec["racks"].entry("rack", "several")
-    count = 0 if spec["stopped"].is_on() else spec["size"].count(0)
-    return Section(entries, nodes=count, kind="operator", cluster=cluster)
+    return Section(entries, nodes=spec["size"].count(0), kind="operator", cluster=cluster)
 
 
 def _read_k8ssandra(resource: Cursor) -> list[Section]:

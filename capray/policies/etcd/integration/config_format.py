@@ -10,6 +10,12 @@ from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.topology import count_listed, count_servers, image_version
 
 
+def _prepare(draft: Draft) -> None:
+    """Do not count containers that only use etcd's image, if the members are listed."""
+    if draft.value("initial-cluster") and not all(server.is_guessed for server in draft.servers):
+        draft.sections = [section for section in draft.sections if not section.is_guessed]
+
+
 def complete_etcd(draft: Draft) -> None:
     """Count the members, and take the version from the image, because it decides pre-vote."""
     members = draft.value("initial-cluster")
@@ -24,7 +30,7 @@ def complete_etcd(draft: Draft) -> None:
             "initial-cluster lists only the members that existed when this member started, as in "
             "kubeadm's etcd.yaml. Use --nodes to give the current number.",
         )
-    draft.set_nodes(max(containers, listed))
+    draft.set_nodes(listed if listed > 1 and not is_joining else max(containers, listed))
     version = image_version(draft)
     if len(version) > 1 and version[0] == 3:
         modelled = f"3.{min(max(version[1], 4), 6)}"
@@ -59,5 +65,6 @@ FORMAT = ConfigFormat(
         peer-client-cert-auth log-level logger log-outputs enable-v2 enable-pprof""",
     charts=(Chart("etcd", "Bitnami", _read_chart, ("auth.rbac", "disasterRecovery")),),
     container_homes=(("", "etcd.conf.yml", "ETCD_"),),
+    prepare=_prepare,
     complete=complete_etcd,
 )

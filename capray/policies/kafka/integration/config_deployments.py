@@ -79,7 +79,8 @@ def read_strimzi_kafka(resource: Cursor) -> list[Section]:
     """Read a `Kafka` resource. Its own number of replicas counts only without node pools."""
     kafka = resource["spec.kafka"]
     entries = kafka["config"].mapping()
-    if resource["spec.zookeeper"]:
+    mode = resource["metadata.annotations"].child("strimzi.io/kraft").text
+    if resource["spec.zookeeper.replicas"].count(0) and mode != "enabled":
         entries += resource["spec.zookeeper"].entry("zookeeper.connect", "managed")
     count, image = kafka["replicas"].count(0), f"kafka:{kafka['version'].text}"
     section = Section(entries, nodes=count, image=image, kind="strimzi")

@@ -43,6 +43,8 @@ def parse_options(text: str, loader: Loader, path: Path | None) -> list[Entry]:
                 entries += parse_options(loader.read(included), loader, included)
         elif heading := re.match(r"\[([^\]]*)\]", line):
             group = heading[1].strip().lower()
+            if group.startswith(("ndb", "mysql_cluster")):
+                entries.append(Entry("ndbcluster", "ON"))
         elif line[:1].isalpha() and _SERVER_GROUP.fullmatch(group):
             content = _BEFORE_COMMENT.match(line)
             key, equals, value = (content[0] if content else line).partition("=")

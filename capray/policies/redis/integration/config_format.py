@@ -17,7 +17,10 @@ from capray.policies.redis.integration.config_syntax import (
 )
 
 _NO_FAILOVER = "24h"  # No fault in a trial lasts this long.
-_SENTINEL_COMMAND = re.compile(r"-sentinel\b|sentinel[\w.-]*\.(?:conf|sh)|sentinel monitor")
+_BOTH_COMMAND = re.compile(r"(?:-sentinel|-server)[^&\n]{0,300}&\s+\S{0,40}(?:redis|valkey)-se")
+_SENTINEL_COMMAND = re.compile(
+    r"-sentinel(?![\w.-])|sentinel[\w-]*\.(?:conf|sh)\b|sentinel monitor"
+)
 
 
 def refusal(section: Section) -> str:
@@ -64,11 +67,14 @@ def complete_redis(draft: Draft) -> None:
 def _count(draft: Draft) -> tuple[int, int]:
     """Return the numbers of servers and of Sentinels. 0 means that the files give no number."""
     sentinels = sum(map(_is_sentinel, draft.servers))
-    servers = len(draft.servers) - sentinels
+    # A command can start a Sentinel in the background, and then a server.
+    both = sum(bool(_BOTH_COMMAND.search(server.role)) for server in draft.servers)
+    servers = len(draft.servers) - sentinels + both
     replicas = sum(
         section.nodes
         for section in draft.sections
-        if not _is_sentinel(section) and draft.value("replicaof", "slaveof", section=section)
+        if (both or not _is_sentinel(section))
+        and draft.value("replicaof", "slaveof", section=section)
     )
     if 0 < replicas < servers - 1:
         servers = replicas + 1

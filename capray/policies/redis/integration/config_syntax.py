@@ -64,6 +64,7 @@ def find_directives(text: str) -> list[Section]:
 
 def parse_pairs(text: str) -> list[Section]:
     """Read a reply of names and values, as redis-cli prints it to a terminal or to a pipe."""
+    text = "\n".join(line.rstrip() for line in text.split("\n"))
     words = [word for pair in _MAPPED.findall(text) for word in pair] or _NUMBERED.findall(text)
     words = words or text.removesuffix("\n").split("\n")
     keys, values = words[::2], [*words[1::2], ""]
