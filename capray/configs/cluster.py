@@ -89,7 +89,7 @@ class Draft:
 
     Attributes:
         sections: The sections that belong to the product.
-        others: The sections of other products, such as the etcd beside Patroni.
+        others: The sections of other products, such as a consensus store beside the database.
         nodes: The number of nodes. It is 0 until the user or `set_nodes` has given it.
         overridden: The names of the settings that the user gives outside the files.
         unread: The names of files that configure the servers but were not read.

@@ -1,7 +1,6 @@
 """Apply the rules of Docker Compose: `.env`, interpolation, override files, `extends` and profiles.
 
-The rules are those of the Compose specification's chapters on interpolation, merging and services.
-The process environment is never consulted.
+The process environment is never consulted, so a variable that no file defines stays a placeholder.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ from capray.configs.entries import printable
 from capray.errors import InputError
 from capray.text_files import UnreadableFile, decode_text, normalize_typography
 
-MAX_BYTES = 1_000_000  # The stock redis.conf, with all its comments, has about 110,000 bytes.
+MAX_BYTES = 1_000_000  # A stock file, with all its comments, can have about 110,000 bytes.
 MAX_FILES = 100
 MAX_ITEMS = 50_000
 MAX_DEPTH = 40

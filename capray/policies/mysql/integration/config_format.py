@@ -91,7 +91,11 @@ def complete_mysql(draft: Draft) -> None:
 
 
 def _apply_version(draft: Draft, is_group: bool) -> None:
-    """Apply the defaults that differ before MySQL 8.4 (manual 8.0, 20.9.1 and 15.4.2.3)."""
+    """Apply the defaults that differ before MySQL 8.4.
+
+    Members wait before an expulsion and rejoin by themselves only since 8.0.21 (manual 8.0, "Expel
+    Timeout").
+    """
     reported = re.match(r"(\d)\.(\d)\.(\d{1,3})", draft.value("version"))
     version = tuple(map(int, reported.groups())) if reported else image_version(draft)
     if len(version) < 2:  # The tag 8 stands for 8.4.

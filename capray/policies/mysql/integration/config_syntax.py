@@ -1,6 +1,5 @@
 """The syntax of MySQL's option files, and the output of `SHOW VARIABLES` and `SET PERSIST`.
 
-The rules are those of the manual's sections "Using Option Files" and "Program Option Modifiers".
 Python's configparser follows neither the includes nor the comments, so the tests compare this parser
 with `my_print_defaults`.
 """

@@ -132,7 +132,6 @@ def _read_ha_chart(values: Cursor) -> list[Section]:
     section.unsafe += ["repmgrFenceOldPrimary"] * server["repmgrFenceOldPrimary"].is_on()
     section.homes = {
         "postgresql.conf": server["extendedConf"].place("text"),
-        "synchronous": server["syncReplication"].own_place({"true": "true"}),
         "reconnect_attempts": server["repmgrReconnectAttempts"].own_place(),
         "reconnect_interval": server["repmgrReconnectInterval"].own_place(),
     }

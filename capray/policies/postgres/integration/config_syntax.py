@@ -1,7 +1,6 @@
 """The syntax of postgresql.conf and repmgr.conf, and the output of `pg_settings` and `SHOW ALL`.
 
-The rules are those of the manual's section "Setting Parameters". No maintained Python package parses
-this syntax, so the tests compare the parser with `postgres -C`.
+The tests compare the parser with `postgres -C`.
 """
 
 from __future__ import annotations

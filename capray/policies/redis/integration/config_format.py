@@ -104,7 +104,7 @@ def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
         draft.decide("nothing promotes a replica", note)
         draft.fixed += ["down_after", "quorum", "failover_timeout"]
         if draft.has_kind("opstree"):
-            draft.report("the operator's own choice of a primary")
+            draft.report("RedisReplication")  # The operator itself may choose another primary.
     elif 0 < sentinels < draft.settings.get("quorum", 2) and "quorum" not in draft.overridden:
         for setting in ("down_after", "quorum"):
             draft.unset(setting)
