@@ -8,7 +8,7 @@ from typing import Any
 from capray.policies.common import log_invariants as log
 from capray.policies.common import storage_invariants as storage
 from capray.policies.common.expiring_keys import written_value
-from capray.policies.redis.failover import SELECT
+from capray.policies.redis.failover import RECONF, SELECT
 from capray.policies.redis.messages import NOBODY
 from capray.policies.redis.replica import Redis
 from capray.replica.invariant import Invariant
@@ -65,6 +65,11 @@ class OnePrimaryPerConfigEpoch(Invariant):
     """Sentinels with the same configuration epoch name the same primary.
 
     Otherwise neither would ever adopt the other's primary, because only a higher epoch wins.
+
+    Redis itself violates this in one case. A Sentinel that is still finishing its own failover can
+    hear that a later failover went back to the old primary. It then adopts the later epoch but keeps
+    announcing the replica that it promoted, because sentinelProcessHelloMessage compares the hello
+    only with the old primary's address. Such an epoch is not checked.
     """
 
     name = "one-primary-a-config-epoch"
@@ -72,6 +77,7 @@ class OnePrimaryPerConfigEpoch(Invariant):
     def __init__(self, scenario: Any) -> None:
         super().__init__(scenario)
         self.primaries: dict[int, tuple[int, int]] = {}  # epoch -> Sentinel, primary
+        self.excused: set[int] = set()
 
     @staticmethod
     def watch(replica: Redis) -> Any:
@@ -80,7 +86,10 @@ class OnePrimaryPerConfigEpoch(Invariant):
     def check_state(self, replica: Redis, before: Any, now: Any) -> str:
         epoch, primary = now
         first, theirs = self.primaries.setdefault(epoch, (replica.node, primary))
-        if primary != theirs:
+        failover = replica.sentinel.failover
+        if failover.state >= RECONF and failover.epoch < epoch:
+            self.excused.add(epoch)
+        if primary != theirs and epoch not in self.excused:
             return (
                 f"in configuration epoch {epoch}, the Sentinel on node {first} names node {theirs} "
                 f"as the primary, and the Sentinel on node {replica.node} names node {primary}"
