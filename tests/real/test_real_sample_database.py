@@ -14,7 +14,8 @@ def test_a_package_runs_its_own_servers(tmp_path):
     command = f"run --policy tinykv {cut} --engine real --json"
     code, output = run_commands(tmp_path, {"real": command})["real"]
     assert code == 0, output
-    row, _ = json.JSONDecoder().raw_decode(output, output.index("{"))
-    assert row["real_server"] == "TinyKV 1.0"
+    answer, _ = json.JSONDecoder().raw_decode(output, output.index("{"))
+    assert answer["real"]["server"] == "TinyKV 1.0"
+    row = answer["measurement"]
     assert row["availability_during_minority"] > row["availability_during_majority"]
     assert row["linearizable"] == "valid" and row["lost_writes"] == 0
