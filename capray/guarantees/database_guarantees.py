@@ -1,8 +1,8 @@
-"""`DatabaseGuarantees`, with which a database says what it promises and how to search for violations.
+"""`DatabaseGuarantees`, which says what a database promises and how to search for violations.
 
-A database's part `guarantees` defines a subclass that is named `Guarantees`. `capray search` derives
-its default claims from that class (`searching/default_claims.py`), and the ladder study tabulates
-the documented configurations. This interface is provisional.
+A database's part `guarantees` defines a subclass that is named `Guarantees`. `capray search`
+derives its default claims from that class (`searching/default_claims.py`), and the ladder study
+tabulates the documented configurations. This interface is provisional.
 """
 
 from __future__ import annotations

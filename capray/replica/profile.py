@@ -36,7 +36,8 @@ class DatabaseProfile:
     """The names, facts and parts of one database. Subclass it and override what applies.
 
     This interface is provisional and may change in the next release. A policy names its profile in
-    `Replica.database_profile`. An instance of this base class stands for a policy without a profile.
+    `Replica.database_profile`. An instance of this base class stands for a policy without a
+    profile.
 
     Attributes:
         name: The name under which the policy is registered, such as `redis`.
@@ -54,9 +55,10 @@ class DatabaseProfile:
         line_styles: The colour, marker and dash of the database's lines in figures, by a text that
             the configuration's label contains. The first match applies. A colour is a name from the
             table `lines` in theme.toml or a CSS colour, and plotly names the markers and dashes.
-        safety: A score for each setting whose values differ in safety. If two configurations perform
-            equally, `capray choose` recommends the safer one.
-        node_settings: The settings that list node numbers, which a reader could mistake for a count.
+        safety: A score for each setting whose values differ in safety. If two configurations
+            perform equally, `capray choose` recommends the safer one.
+        node_settings: The settings that list node numbers, which a reader could mistake for a
+            count.
         usual_with_transactions: The settings that `capray choose` varies if clients run
             transactions, beginning with the isolation level. By default, it varies those of the
             shared model of SQL transactions.

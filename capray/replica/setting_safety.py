@@ -1,7 +1,7 @@
 """Scores that order the values of a setting by safety, for `DatabaseProfile.safety`.
 
-A score receives a value as the user typed it. A value with a higher score risks fewer lost writes or
-stale reads. Failure detection timeouts have no safer direction, because a longer timeout causes
+A score receives a value as the user typed it. A value with a higher score risks fewer lost writes
+or stale reads. Failure detection timeouts have no safer direction, because a longer timeout causes
 fewer elections but longer outages.
 """
 

@@ -30,8 +30,9 @@ def describe_uninherited_client(scenario: Scenario) -> Iterator[str]:
         is_own_class = not policy.__module__.startswith("capray.")
         remedy = _how_to_inherit(parent) if is_own_class else f'give them library = "{usual}"'
         yield (
-            f"the remote clients of {scenario.policy} use the library {used}, but those of {parent} "
-            f"use the library {usual}, so the results differ; to use the same library, {remedy}"
+            f"the remote clients of {scenario.policy} use the library {used}, but those of "
+            f"{parent} use the library {usual}, so the results differ; to use the same library, "
+            f"{remedy}"
         )
 
 

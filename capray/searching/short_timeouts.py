@@ -1,8 +1,8 @@
 """Shortened timeouts for searches, and the measurement of a policy's failover time.
 
-A database that waits 30 s before a failover would rarely fail over in a trial of a few seconds. Most
-schedules therefore use the short timeouts that the database lists with its guarantees, which the
-real database accepts too. Timeouts that the user has set are never changed.
+A database that waits 30 s before a failover would rarely fail over in a trial of a few seconds.
+Most schedules therefore use the short timeouts that the database lists with its guarantees, which
+the real database accepts too. Timeouts that the user has set are never changed.
 """
 
 from __future__ import annotations

@@ -44,68 +44,34 @@ SOURCES = {
     ),
 }
 QUORUM = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
+CLOCKS, HOST_CRASHES = ("clock", "drift"), ("cut + host crash", "power", "rolling")
+EVENTUAL = {
+    "": Claim("eventual", SOURCES["C_ONE"]),
+    **dict.fromkeys(CLOCKS, Claim("eventual", SOURCES["C_SKEW"], loses=True)),
+    **dict.fromkeys(("power", "rolling", "crash"), Claim("eventual", SOURCES["C_LOG"], loses=True)),
+}
+SKEWED = dict.fromkeys(CLOCKS, Claim("none", SOURCES["C_SKEW"], loses=True))
+UNSYNCED = dict.fromkeys(HOST_CRASHES, Claim("none", SOURCES["C_LOG"], loses=True))
 DOCUMENTED = (
-    LadderConfig(
-        "cassandra ONE",
-        "cassandra",
-        {},
-        {
-            "": Claim("eventual", SOURCES["C_ONE"]),
-            **dict.fromkeys(("clock", "drift"), Claim("eventual", SOURCES["C_SKEW"], loses=True)),
-            **dict.fromkeys(
-                ("power", "rolling", "crash"), Claim("eventual", SOURCES["C_LOG"], loses=True)
-            ),
-        },
-    ),
-    LadderConfig(
-        "cassandra ANY",
-        "cassandra",
-        {"write_consistency": "ANY"},
-        {
-            "": Claim("eventual", SOURCES["C_ONE"]),
-            **dict.fromkeys(("clock", "drift"), Claim("eventual", SOURCES["C_SKEW"], loses=True)),
-            **dict.fromkeys(
-                ("power", "rolling", "crash"), Claim("eventual", SOURCES["C_LOG"], loses=True)
-            ),
-        },
-    ),
+    LadderConfig("cassandra ONE", "cassandra", {}, EVENTUAL),
+    LadderConfig("cassandra ANY", "cassandra", {"write_consistency": "ANY"}, EVENTUAL),
     LadderConfig(
         "cassandra QUORUM",
         "cassandra",
         QUORUM,
-        {
-            "": Claim("linearizable", SOURCES["C_QUORUM"]),
-            **dict.fromkeys(("clock", "drift"), Claim("none", SOURCES["C_SKEW"], loses=True)),
-            **dict.fromkeys(
-                ("cut + host crash", "power", "rolling"),
-                Claim("none", SOURCES["C_LOG"], loses=True),
-            ),
-        },
+        {"": Claim("linearizable", SOURCES["C_QUORUM"]), **SKEWED, **UNSYNCED},
     ),
     LadderConfig(
         "cassandra QUORUM, no read repair",
         "cassandra",
         {**QUORUM, "read_repair": "none"},
-        {
-            "": Claim("regular", SOURCES["C_NONE"]),
-            **dict.fromkeys(("clock", "drift"), Claim("none", SOURCES["C_SKEW"], loses=True)),
-            **dict.fromkeys(
-                ("cut + host crash", "power", "rolling"),
-                Claim("none", SOURCES["C_LOG"], loses=True),
-            ),
-        },
+        {"": Claim("regular", SOURCES["C_NONE"]), **SKEWED, **UNSYNCED},
     ),
     LadderConfig(
         "cassandra SERIAL",
         "cassandra",
         {"read_consistency": "SERIAL", "write_consistency": "SERIAL"},
-        {
-            "": Claim("linearizable", SOURCES["C_SERIAL"]),
-            **dict.fromkeys(
-                ("cut + host crash", "power", "rolling"),
-                Claim("none", SOURCES["C_LOG"], loses=True),
-            ),
-        },
+        {"": Claim("linearizable", SOURCES["C_SERIAL"]), **UNSYNCED},
     ),
 )
 
@@ -135,7 +101,8 @@ class Guarantees(DatabaseGuarantees):
             return self.entry_of("cassandra ONE")._replace(
                 unclaimed=() if mends else MENDED,
                 hosts=1,
-                # Hints that are not yet on disk are lost with their host, and then only a repair helps.
+                # Hints that are not yet on disk are lost with their host, and then only a repair
+                # helps.
                 unclaimed_after_restart=MENDED,
                 excluded_faults=("crash", "power", "disk-full"),
             )

@@ -29,8 +29,8 @@ class Guarantees(DatabaseGuarantees):
         loses records, and a single host may be the only in-sync replica.
         """
         loses = may_lose_writes("Kafka documentation, Replication")
-        # A topic partition is created for its first record, and a follower that fetches it too early
-        # backs off for a second.
+        # A topic partition is created for its first record, and a follower that fetches it too
+        # early backs off for a second.
         entry = PromiseEntry("kafka", {"": loses}, unclaimed=("answers",), hosts=1)
         if settings.acks != "all" or settings.unclean_leader_election_enable:
             return entry

@@ -77,9 +77,9 @@ class Guarantees(DatabaseGuarantees):
     def _for_replication(self, settings: Any) -> PromiseEntry:
         """Return MySQL's promises (manual 8.4, 19.4.10 and 20.5.3).
 
-        A group can lose its majority for good, and replicas can stop reconnecting, so convergence is
-        promised only if replicas retry quickly and without limit. Only a single server promises to
-        answer, because a client on a slow link can time out while it looks for the primary."""
+        A group can lose its majority for good, and replicas can stop reconnecting, so convergence
+        is promised only if replicas retry quickly and without limit. Only a single server promises
+        to answer, because a client on a slow link can time out while it looks for the primary."""
         mode, stalls = settings.replication, ("converges", "answers", "eventual")
         if mode == "none":
             return PromiseEntry("mysql", {"": STRICTEST})
@@ -107,7 +107,8 @@ def _only_an_outdated_primary_is_left(trial: Trial) -> bool:
 
     A group whose majority has crashed does not restart by itself (manual 20.5.2), and an expelled
     primary never learns of its expulsion then. The writes that such a primary lacks count as lost,
-    although they are in the binary log of the server from which an operator would restart the group.
+    although they are in the binary log of the server from which an operator would restart the
+    group.
     """
     servers = [getattr(node.replica, "server", None) for node in trial.nodes if node.up]
     members = [server for server in servers if isinstance(server, GroupMember)]

@@ -13,7 +13,8 @@ class Guarantees(DatabaseGuarantees):
 
     def for_settings(self, closest: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
         # A server that crashes while it collects promises may be the only one that promised its
-        # ballot. If another server then leads with a lower ballot, the first follows no leader until
-        # the next election (ballot_leader_election.rs, check_takeover: "all_neighbors_unhappy").
+        # ballot. If another server then leads with a lower ballot, the first follows no leader
+        # until the next election (ballot_leader_election.rs, check_takeover:
+        # "all_neighbors_unhappy").
         stalls = ("answers", "answers-with-a-majority", "converges")
         return closest._replace(unclaimed_after_restart=stalls)

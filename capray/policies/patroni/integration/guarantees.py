@@ -26,10 +26,10 @@ class Guarantees(DatabaseGuarantees):
     def for_settings(self, closest: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
         """Return Patroni's guarantees (Patroni documentation, Replication modes).
 
-        A failover loses the writes that only the old primary had. With synchronous_mode those writes
-        were not acknowledged, but they become visible once their client gives up. That mode takes
-        effect when the first leader names a standby, within two cycles, and until then any node may be
-        promoted. An old primary rejoins only if it is rewound.
+        A failover loses the writes that only the old primary had. With synchronous_mode those
+        writes were not acknowledged, but they become visible once their client gives up. That mode
+        takes effect when the first leader names a standby, within two cycles, and until then any
+        node may be promoted. An old primary rejoins only if it is rewound.
         """
         failed = may_lose_writes("Patroni documentation, Replication modes")
         if settings.synchronous_mode and settings.synchronous_commit in ("on", "remote_apply"):
