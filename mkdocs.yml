@@ -32,6 +32,7 @@ nav:
       - searching.md
       - latency.md
       - extending.md
+      - adding-a-database.md
       - course.md
       - troubleshooting.md
   - Reference:

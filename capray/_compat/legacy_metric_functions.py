@@ -46,3 +46,17 @@ def ordered_staleness(
 def measure_merged(record: Record, calendar: FaultTimeline, budget: int = BUDGET) -> Row:
     """Return the inconsistency metrics of a trial with counters or sets, whose updates commute."""
     return _measure(record, calendar, budget)[0]
+
+
+def count_lost_writes(record: Record, primary: int) -> int:
+    """Count the acknowledged writes that the server `primary` lacks at the end of the trial."""
+    kept: set[Any] = set()
+    for version in record.versions or ():
+        if version.node == primary:
+            (kept.discard if version.kind == "discard" else kept.add)(version.value)
+    return sum(
+        op.type == "ok" and op.f == "write" and op.value not in kept for op in record.history
+    )
+
+
+lost = count_lost_writes

@@ -39,9 +39,6 @@ class Definition(NamedTuple):
     # The metric's former names, oldest first. They still work in results, scripts, stories and
     # options, and digests use the oldest name.
     was: tuple[str, ...] = ()
-    # For a metric that times an event, what to say of a trial in which the event never happened.
-    # Such a trial has a null time, and a true flag in the column that ends with `_censored`.
-    never: str = ""
 
 
 class Censoring(NamedTuple):

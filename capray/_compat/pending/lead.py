@@ -1,2 +1,2 @@
-GIVEN_AWAY = {"capray.studies.postgres_failover.study": ("capray._compat.legacy_study_functions",)}
+GIVEN_AWAY = {"capray.studies.postgres_failover.study": ("capray._compat.legacy_metric_functions",)}
 VALUES = {"capray.studies.pbs.study": {"RECALLED": "checked against the paper"}}

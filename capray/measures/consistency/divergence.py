@@ -49,9 +49,7 @@ DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("divergence_area", "V", how="count", line="divergence (fraction x seconds)"),
     Definition("divergence_final", "V"),
-    Definition(
-        "convergence", "V", how="us", line="convergence after healing", never="never converged"
-    ),
+    Definition("convergence", "V", how="us", line="convergence after healing"),
 )
 # Replication that finishes within this time does not count as divergence. The value is above the
 # round-trip times of the network presets and equals TCP's minimum retransmission timeout.

@@ -85,15 +85,9 @@ DEFINITIONS = definitions_from_docstring(
     Definition("unanswered_share", "H", lines={"timed out": "unanswered_share*"}),
     Definition("operations", "H", how="count", lines={"operations": "operations*"}),
     Definition("boot", "H", how="us", line="time to the first {kind} after boot"),
-    Definition("failover", "H", how="us", line="{kind} failover time", never="never failed over"),
+    Definition("failover", "H", how="us", line="{kind} failover time"),
     Definition("gap", "H", how="us", line="longest {kind} outage, largest side"),
-    Definition(
-        "recovery_first",
-        "H",
-        how="us",
-        line="recovery of {kind}s on every node",
-        never="never recovered",
-    ),
+    Definition("recovery_first", "H", how="us", line="recovery of {kind}s on every node"),
     Definition("recovery_last", "H", how="us", line="last failure after healing"),
 )
 SERVED = ("availability", "unanswered_share", "latency_p50_us", "latency_p99_us", "operations")

@@ -14,13 +14,7 @@ from capray.measures.service.availability import Row
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition(
-        "first_write",
-        "H",
-        how="us",
-        line="first write after healing",
-        never="never accepted a write again",
-    ),
+    Definition("first_write", "H", how="us", line="first write after healing"),
     since="2026-12-20",
 )
 

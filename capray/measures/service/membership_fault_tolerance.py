@@ -38,9 +38,7 @@ DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("spare_members", "C", how="count", line="further failures tolerated"),
     Definition("no_quorum", "C", how="us", line="time without a quorum"),
-    Definition(
-        "newcomer", "C", how="us", line="catch-up time of a joining node", never="never caught up"
-    ),
+    Definition("newcomer", "C", how="us", line="catch-up time of a joining node"),
     Definition("moved_bytes", "C", how="count", line="bytes streamed to joining nodes"),
     Definition(
         "forgotten_writes", "C", how="count", line="acknowledged writes lost with a wiped disk"
