@@ -5,16 +5,22 @@ planned as soon as they have reported. In one turn, a host receives all the work
 accumulated for it since its last turn. Batching matters because a turn costs as much as several
 windows, since the actor's process starts with cold CPU caches. This module produces and consumes
 bytes, and does not import Ray.
+
+Trials that differ only in their partition's duration form a family. Only the longest of them, the
+leader, starts at once. Each of the others follows when the leader has reached the time at which the
+follower's partition heals, and runs up to that time in one window (`WindowedTrial.order_prefix`).
 """
 
 from __future__ import annotations
 
 import pickle
+from bisect import bisect_left
 from typing import Final
 
 import msgspec
 
 from capray.scenario.scenario import Scenario
+from capray.simulation.shorten_partition import heal_time_us
 from capray.simulation.windowed import Deed, NodeHost, Order, WindowedTrial, encode
 
 Opening = tuple[int, int, Scenario, int]  # (slot, node, scenario, seed)
@@ -28,6 +34,8 @@ _answer: Final = msgspec.msgpack.Decoder(
     tuple[list[tuple[int, int, int, list[Deed]]], list[tuple[int, int, bytes]]]
 ).decode
 REWEIGH_TURNS: Final = 128  # The trials' weights are recomputed after this many turns.
+# All followers start when their leader has stored this many arrivals, which take about 10 MB.
+MOST_ARRIVALS = 30_000
 
 
 def run_turn(host: NodeHost, orders: bytes) -> bytes:
@@ -59,6 +67,8 @@ class TrialBatch:
         self.left: dict[int, dict[int, bytes]] = {}  # Records of finished nodes, by trial and node.
         self.busy: list[int] = []  # The hosts that are working, in the order of their answers.
         self.turns = 0
+        # The trials that wait for each leader, with the shortest partition last.
+        self.followers: dict[int, list[WindowedTrial]] = {}
         self.weights: dict[int, float] = {}  # The result of `_weigh` for each trial.
         # For each host, the summed weights of its first `counted` windows.
         self.urgency = [0.0] * hosts
@@ -66,18 +76,49 @@ class TrialBatch:
 
     def begin(self, key: int, scenario: Scenario, seed: int, plain: bool = False) -> None:
         """Start or restart a trial under `key`, and plan its first window."""
+        trial = self._open(key, scenario, seed, plain)
+        if not trial.order(self.by_node):
+            self._stop(trial)
+
+    def begin_family(self, family: list[tuple[int, Scenario, int]]) -> None:
+        """Start trials (key, scenario, seed) that have the same seed and the same `prefix_key`."""
+        if len(family) == 1:
+            self.begin(*family[0])
+            return
+        longest_first = sorted(family, key=lambda job: -heal_time_us(job[1]))
+        leader, *followers = [self._open(key, one, seed) for key, one, seed in longest_first]
+        leader.arrived, self.followers[leader.slot] = [], followers
+        if not leader.order(self.by_node):
+            self._stop(leader)
+
+    def _open(self, key: int, scenario: Scenario, seed: int, plain: bool = False) -> WindowedTrial:
+        """Create a trial's network, and ask the node actors to create its nodes."""
         trial = self.trials[key] = WindowedTrial(scenario, seed, key, plain)
         for node in range(scenario.hosts):
             self.opens[node // self.nodes_per_host].append((key, node, scenario, seed))
-        if not trial.order(self.by_node):
-            self._stop(trial)
+        return trial
+
+    def _start_followers(self, leader: WindowedTrial) -> None:
+        """Start the followers whose prefix `leader` has finished, or all if it cannot go on."""
+        followers, arrived = self.followers[leader.slot], leader.arrived or []
+        starts_all = leader.over or len(arrived) > MOST_ARRIVALS
+        while followers and (starts_all or heal_time_us(followers[-1].scenario) <= leader.limit):
+            follower = followers.pop()
+            until = min(heal_time_us(follower.scenario), leader.limit)
+            follower.rounds = leader.rounds  # `_weigh` needs the pace so far.
+            follower.order_prefix(arrived[: bisect_left(arrived, (until,))], until, self.by_node)
+        if not followers:
+            del self.followers[leader.slot]
+            leader.arrived = None
 
     def _stop(self, trial: WindowedTrial) -> None:
         """Ask the node actors for the records of a trial that has ended.
 
-        If a message arrived inside an extended window that had already run, restart the trial with
-        fixed windows instead.
+        If a window that had already run had the wrong arrivals, restart the trial with fixed
+        windows instead.
         """
+        if trial.slot in self.followers:
+            self._start_followers(trial)
         if trial.overrun:
             self.begin(trial.slot, trial.scenario, trial.seed, plain=True)
             return
@@ -93,6 +134,8 @@ class TrialBatch:
         For the built-in sweep this takes a third fewer turns than serving the hosts in rotation.
         """
         if not self.turns % REWEIGH_TURNS:
+            for key in list(self.followers):
+                self._start_followers(self.trials[key])
             self.weights = {key: _weigh(trial) for key, trial in self.trials.items()}
         weights, urgency, counted = self.weights, self.urgency, self.counted
         best, highest = -1, -1.0

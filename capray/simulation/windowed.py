@@ -20,6 +20,11 @@ looking at the latencies that the links will sample next (`Transport.horizon`). 
 arrives inside a window that has already run, the trial restarts with fixed windows and gives the
 same result.
 
+A trial that begins like another trial can run that common prefix in a single window, because the
+other trial's arrivals predict its own (`WindowedTrial.order_prefix`). The network then processes
+all the nodes' deeds as usual. If the resulting arrivals equal the prediction, every node has seen
+exactly the messages of a normal run. Otherwise the trial restarts with fixed windows.
+
 This module does not import Ray. `capray.engines.actors.channels` moves the bytes. The method is
 conservative synchronisation (Chandy and Misra 1979; Nicol, "Parallel discrete-event simulation of
 FCFS stochastic queueing networks", 1988).
@@ -221,12 +226,18 @@ def _tag(body: msgspec.Raw) -> str:
     return str(items[1] if items[0] == WIDE_TAG else items[0])
 
 
+def _encode_fault(entry: Entry) -> Entry:
+    """Return a fault event in the shape of a message, in which it travels to a node actor."""
+    return (*entry[:5], encode(entry[5:]), 0, 0, 0)
+
+
 class WindowedTrial:
     """The network actor's part of one running trial: the network and the planning of windows."""
 
     __slots__ = (
         *("ahead", "awaited", "deeds", "failure", "limit", "lookahead", "network", "over"),
         *("overrun", "queue", "rounds", "scenario", "seed", "shuffled", "slot", "until", "wakes"),
+        *("arrived", "predicted"),
     )
 
     def __init__(self, scenario: Scenario, seed: int, slot: int, plain: bool = False) -> None:
@@ -252,8 +263,12 @@ class WindowedTrial:
         if self.ahead:
             # `horizon` needs latencies to be sampled singly.
             self.network.drawn_ahead.drawer = None
-        # Whether a message arrived inside a finished window, so that the trial must restart.
+        # Whether a finished window had the wrong arrivals, so that the trial must restart.
         self.overrun = False
+        # All arrivals so far in the order of their times, or None if nothing needs them.
+        self.arrived: list[Entry] | None = None
+        # The arrivals that `order_prefix` gave to the nodes, until they have been checked.
+        self.predicted: list[Entry] | None = None
 
     def plan(self) -> list[Order]:
         """Return an order for each node with work in the next window, or [] at the trial's end."""
@@ -267,7 +282,9 @@ class WindowedTrial:
         Each node's order is appended to its list in `by_node`. Returns False if the trial has no
         further window. This is one of the hottest functions of the `actors` engine.
         """
-        if self.deeds:
+        if self.predicted is not None:
+            self._check_prefix()
+        elif self.deeds:
             self._judge()
         queue, wakes, slot = self.queue, self.wakes, self.slot
         now = wake = min(wakes)
@@ -289,8 +306,10 @@ class WindowedTrial:
         while queue and queue[0][0] < limit:
             entry = pop(queue)
             node: int = entry[1]
+            if self.arrived is not None:
+                self.arrived.append(entry)
             if entry[2] == FAULT:
-                entry = (*entry[:5], encode(entry[5:]), 0, 0, 0)
+                entry = _encode_fault(entry)
             if node in inboxes:
                 inboxes[node].append(entry)
                 continue
@@ -312,6 +331,34 @@ class WindowedTrial:
         self.awaited = len(inboxes)
         self.limit = limit
         return True
+
+    def order_prefix(self, arrivals: list[Entry], until: int, by_node: list[list[Order]]) -> None:
+        """Plan a first window up to `until`, in which the nodes receive the predicted `arrivals`."""
+        inboxes: list[list[Entry]] = [[] for _ in self.wakes]
+        for entry in arrivals:
+            inboxes[entry[1]].append(_encode_fault(entry) if entry[2] == FAULT else entry)
+        for node, inbox in enumerate(inboxes):
+            by_node[node].append((self.slot, node, until, until, inbox))
+        self.predicted, self.limit, self.awaited = arrivals, until, len(inboxes)
+        self.rounds += 1
+
+    def _check_prefix(self) -> None:
+        """Run the network through the window of `order_prefix`, and check the predicted arrivals."""
+        self.arrived = []
+        self._judge()
+        while self.queue and self.queue[0][0] < self.limit and not self.failure:
+            self._run_next_event()
+        # An error does not count yet, because a wrong prediction may have caused it.
+        self.overrun = bool(self.failure) or self.arrived != self.predicted
+        self.arrived = self.predicted = None
+
+    def _run_next_event(self) -> None:
+        """Run the next event if it is the network's own, and otherwise note it as an arrival."""
+        entry = pop(self.queue)
+        if entry[1] < 0:
+            self.network.happen(entry)
+        elif self.arrived is not None:
+            self.arrived.append(entry)
 
     def _after_agenda(self, wake: int) -> int:
         """Run the network's own events that precede all node events, and return the next time.
@@ -367,17 +414,19 @@ class WindowedTrial:
         if self.shuffled:
             deeds.sort(key=_when)
             self.shuffled = False
+        in_prefix, is_noted = self.predicted is not None, self.arrived is not None
         try:
             for t, node, counter, dst, kind, size, body in deeds:
-                while queue and queue[0][1] < 0 and queue[0][0] <= t:
-                    network.happen(pop(queue))  # An earlier deed scheduled this event.
+                # Outside a prefix, only an event that an earlier deed scheduled can be due.
+                while queue and queue[0][0] <= t and (queue[0][1] < 0 or in_prefix):
+                    self._run_next_event()
                 if kind < 0:
                     assert isinstance(dst, int)
                     self._judge_other(t, node, dst, kind, _text.decode(body))
                     continue
-                # Copy a body that a partition may hold, so that it does not keep the whole round's
-                # buffer alive.
-                kept = body.copy() if network.cuts or network.dead else body
+                # Copy a body that a partition or `arrived` may hold, so that it does not keep the
+                # whole round's buffer alive.
+                kept = body.copy() if network.cuts or network.dead or is_noted else body
                 if isinstance(dst, int):
                     network.post(t, node, counter, dst, kept, kind, size)
                 else:

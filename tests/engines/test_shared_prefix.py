@@ -13,11 +13,13 @@ from capray.engines import shared_prefix
 from capray.engines.early_trials import run_while_ray_starts
 from capray.engines.shared_prefix import group_families, run_family
 from capray.engines.trial_jobs import Job, run_local
-from capray.errors import TrialFailure
 from capray.policies import POLICIES
 from capray.policies.abd.replica import Abd
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario, from_dict
+from capray.simulation import host_turn_scheduler
+from capray.simulation.host_turn_scheduler import TrialBatch, run_turn
+from capray.simulation.windowed import NodeHost
 
 pytestmark = [
     pytest.mark.skipif(sys.platform != "linux", reason="trials are forked on Linux only"),
@@ -40,10 +42,24 @@ def digest(_: Scenario, record: Record) -> str:
     return record.digest()
 
 
+def run_in_batch(jobs: list[Job], may_restart: bool = True) -> tuple[dict[int, str], int]:
+    """Run a family as a network actor does. Return the digests or errors, and the nodes' windows."""
+    host, batch, outcomes, windows = NodeHost(), TrialBatch(1, 9), {}, 0
+    batch.begin_family(jobs)
+    while batch.trials:
+        windows += len(batch.windows[0])
+        for trial, parts in batch.absorb(run_turn(host, batch.next_turn()[1])):
+            outcomes[trial.slot] = trial.failure or trial.record(parts).digest()
+        assert may_restart or not batch.opens[0]
+    return outcomes, windows
+
+
 def assert_shared_like_separate(jobs: list[Job], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(shared_prefix, "attempt_trial")  # No trial may run from its beginning.
     assert group_families(jobs, len(jobs)) == [jobs]
-    assert sorted(run_family(jobs, digest)) == sorted(run_local(jobs, digest))
+    separate = sorted(run_local(jobs, digest))
+    assert sorted(run_family(jobs, digest)) == separate
+    assert run_in_batch(jobs, may_restart=False)[0] == {key: outcome for key, outcome, _ in separate}
 
 
 @pytest.mark.parametrize("policy", POLICIES)
@@ -55,8 +71,8 @@ def test_every_policy_has_the_same_records(policy: str, monkeypatch: pytest.Monk
 @pytest.mark.parametrize(
     "fields",
     [
-        {"after_ms": 0, "workload": {"rate": 3}},  # A request that is already scheduled is dropped.
         {"fault": {"shape": "flapping", "period_us": 300 * MS}},
+        {"link": "ymmr"},  # The windows are extended.
         {"link": {"loss": 0.1}, "cut_mode": "hold"},
         {"policy": "redis", "clients": [{"name": "eve"}]},
     ],
@@ -65,6 +81,13 @@ def test_unusual_scenarios_have_the_same_records(
     fields: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert_shared_like_separate(family(**fields), monkeypatch)
+
+
+def test_a_request_that_is_due_after_the_shorter_trials_load_is_not_sent() -> None:
+    jobs = family(after_ms=0, workload={"rate": 3})
+    separate = {key: outcome for key, outcome, _ in run_local(jobs, digest)}
+    assert {key: outcome for key, outcome, _ in run_family(jobs, digest)} == separate
+    assert run_in_batch(jobs)[0] == separate
 
 
 def test_only_trials_that_differ_in_the_duration_alone_form_a_family() -> None:
@@ -93,11 +116,23 @@ class FailsAfterTwoSeconds(Abd):
 
 def test_an_error_fails_only_the_trials_that_reach_it() -> None:
     jobs = family((3000, 300, 1200), policy=f"{__name__}:FailsAfterTwoSeconds")
-    outcomes = {key: outcome for key, outcome, _ in run_family(jobs, digest)}
-    assert outcomes.pop(300) == next(run_local(jobs[1:], digest))[1]
-    assert [(type(one), "too late" in str(one)) for one in outcomes.values()] == [
-        (TrialFailure, True)
-    ] * 2
+    forked = {key: outcome for key, outcome, _ in run_family(jobs, digest)}
+    for outcomes in (forked, run_in_batch(jobs)[0]):
+        assert outcomes[300] == next(run_local(jobs[1:], digest))[1]
+        assert "too late" in outcomes[1200] and "too late" in outcomes[3000]
+
+
+def test_on_actors_a_shared_prefix_saves_windows(monkeypatch: pytest.MonkeyPatch) -> None:
+    jobs = family((3000, 2900, 2800), after_ms=100, workload={"rate": 10})
+    outcomes, shared = run_in_batch(jobs)
+    monkeypatch.setattr(host_turn_scheduler, "MOST_ARRIVALS", 10)
+    limited_outcomes, limited = run_in_batch(jobs)
+    assert outcomes == limited_outcomes and shared < limited / 1.5
+
+
+def test_on_actors_a_trial_with_wrongly_predicted_arrivals_starts_again() -> None:
+    jobs = [(0, partitioned(900), 1), (1, partitioned(300), 2)]  # The seeds differ.
+    assert run_in_batch(jobs)[0] == {key: one for key, one, _ in run_local(jobs, digest)}
 
 
 def test_the_first_trials_of_a_sweep_share_their_beginning(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -24,6 +24,7 @@ from capray.engines.actors.channels import Carrier, HostsDied, open_channel, pro
 from capray.engines.actors.node_actor import NodeActor
 from capray.engines.interactive_trial import InteractiveTrial
 from capray.engines.ray_cluster import current_machine, node_actor_options
+from capray.engines.shared_prefix import group_families
 from capray.engines.trial_jobs import Job, relax_gc
 from capray.errors import InputError
 from capray.record.record import Record
@@ -181,10 +182,13 @@ class NetworkActor(InteractiveTrial):
             hosts = self.prepare(max(scenario.hosts for _, scenario, _ in self.waiting))
             self.flight = TrialBatch(hosts, self.nodes_per_actor)
         flight, waiting = self.flight, self.waiting
-        while waiting and len(flight.trials) < in_flight:
+        starting: list[Job] = []
+        while waiting and len(flight.trials) + len(starting) < in_flight:
             if waiting[0][1].hosts > len(flight.by_node):
                 break
-            flight.begin(*waiting.popleft())
+            starting.append(waiting.popleft())
+        for family in group_families(starting, len(starting)):
+            flight.begin_family(family)
 
     def _end(self, trial: WindowedTrial, left: list[bytes]) -> TrialResult:
         del self.deaths[trial.slot]
