@@ -5,7 +5,6 @@ The joins are those of the data type, and not the replica's own, which a subclas
 
 from __future__ import annotations
 
-from collections import defaultdict
 from typing import Any
 
 from capray.policies.crdt.replica import Crdt
@@ -94,24 +93,22 @@ class ReadsOnlyDurable(LatticeInvariant):
 
     def __init__(self, scenario: Any) -> None:
         super().__init__(scenario)
-        # (node, key) -> the states that the disk has had since the last read, oldest first
-        self.states: dict[tuple[int, str], list[Any]] = defaultdict(list)
+        # A hash of each value that a node's disk has had for a key, because a set can be large.
+        self.durable: set[int] = set()
 
     def check_synced(self, node: int, record: Any) -> str:
         super().check_synced(node, record)
         if record[0] == "delta":
-            self.states[node, record[1]].append(self.saved[node][record[1]])
+            value = self.lattice.read(self.saved[node][record[1]])
+            self.durable.add(hash((node, record[1], repr(value))))
         return ""
 
     def check_response(self, node: int, operation: Any) -> str:
-        if operation.f != "read" or operation.result is None:
-            return ""
-        states = self.states[node, operation.key]
-        for index, state in enumerate(states):
-            if self.lattice.read(state) == operation.result:
-                del states[:index]
-                return ""
-        return f"node {node} reads {operation.key} = {operation.result}, which is not on its disk"
+        key, value = operation.key, operation.result
+        is_read = operation.f == "read" and value is not None
+        if is_read and hash((node, key, repr(value))) not in self.durable:
+            return f"node {node} reads {key} = {value}, which is not on its disk"
+        return ""
 
 
 class BootNumbersIncrease(Invariant):
