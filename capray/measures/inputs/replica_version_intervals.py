@@ -330,39 +330,6 @@ class KeyVersions:
                             queue.append(older)
         return survivors
 
-    def kept_by_leader(self, leader: int) -> set[int]:
-        """Return the writes that survive if the data of `leader` is the cluster's data."""
-        replica = self.on.get(leader)
-        return self._with_ancestors(leader, () if replica is None else replica.since)
-
-    def ever_had(self, node: int) -> set[int]:
-        """Return the writes that `node` held at any time, and the writes that those replaced."""
-        replica = self.on.get(node)
-        return self._with_ancestors(node, () if replica is None else replica.turns)
-
-    def _with_ancestors(self, node: int, writes: Collection[int]) -> set[int]:
-        """Add to the `writes` of a node all earlier writes in the same branch of history.
-
-        A node that received a snapshot lacks the overwritten writes, so they are looked up on the
-        replica that first applied each write. Other replicas are not asked, because a deposed leader
-        may apply a new write on top of its own abandoned writes.
-        """
-        found = self.removed.union(writes, self.purged.get(node, ()))
-        if len(found) == len(self.born):
-            return found
-        replicas = list(self.on.values())
-        origin = {write: replicas[column] for write, column in self.origins}
-        own = self.on[node].replaced if node in self.on else {}
-        queue = list(found)
-        while queue:
-            write = queue.pop()
-            at_origin = origin[write].replaced.get(write, ()) if write in origin else ()
-            for older in (*at_origin, *own.get(write, ())):
-                if older not in found:
-                    found.add(older)
-                    queue.append(older)
-        return found
-
 
 def build_key_versions(record: Record) -> dict[str, KeyVersions] | None:
     """Replay a record's versions into one `KeyVersions` per key.

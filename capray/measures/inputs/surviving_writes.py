@@ -12,12 +12,12 @@ lost, although those nodes store it and may even return it to their clients.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from capray.measures.inputs.history_columns import HistoryColumns
-from capray.measures.inputs.leadership_spans import newest_leader_at, promotions
+from capray.measures.inputs.leadership_spans import leadership_spans, newest_leader_at, promotions
 from capray.measures.inputs.phases import FaultTimeline
-from capray.measures.inputs.replica_version_intervals import KeyVersions
+from capray.measures.inputs.replica_version_intervals import KeyVersions, ReplicaVersions
 from capray.record.record import Record
 
 
@@ -32,21 +32,51 @@ def surviving_writes(
     """
     up = calendar.up_at(record.end)
     leader = newest_leader_at(record, record.end - 1, among=up)
-    if leader is not None:
-        return {key: _kept_by(holdings, leader, up) for key, holdings in keys.items()}
-    last = _last_writing_leader(record, keys)
-    return {
-        key: holdings.kept(up) & holdings.ever_had(last)
-        if last is not None and last in holdings.replicas
-        else holdings.kept(up)
-        for key, holdings in keys.items()
-    }
+    deciding = _last_writing_leader(record, keys) if leader is None else leader
+    terms = {node: list(leadership_spans(record, node)) for node in range(record.nodes)}
+
+    def applied_as_leader(node: int, version_index: int) -> bool:
+        at = (record.versions or [])[version_index].at
+        return any(start <= at < end for start, end, _ in terms.get(node, ()))
+
+    def kept(holdings: KeyVersions) -> set[int]:
+        if deciding is None or not (deciding in holdings.replicas or deciding in holdings.on):
+            return holdings.kept(up)
+        replica = holdings.on.get(deciding, ReplicaVersions())
+        if leader is not None:
+            return _branch_of(holdings, deciding, replica.since, applied_as_leader)
+        return holdings.kept(up) & _branch_of(holdings, deciding, replica.turns, applied_as_leader)
+
+    return {key: kept(holdings) for key, holdings in keys.items()}
 
 
-def _kept_by(holdings: KeyVersions, leader: int, up: frozenset[int]) -> set[int]:
-    """Return the surviving writes of a key. The leader decides only if it is one of its replicas."""
-    is_replica = leader in holdings.replicas or leader in holdings.on
-    return holdings.kept_by_leader(leader) if is_replica else holdings.kept(up)
+def _branch_of(
+    holdings: KeyVersions,
+    node: int,
+    writes: Collection[int],
+    applied_as_leader: Callable[[int, int], bool],
+) -> set[int]:
+    """Add to the `writes` of a node all earlier writes in the same branch of history.
+
+    A node that received a snapshot lacks the overwritten writes, so they are looked up on the leader
+    that first applied each write. Other replicas may have applied it on top of an abandoned write,
+    so they are asked only if a follower was first, which a snapshot can cause too.
+    """
+    found = holdings.removed.union(writes, holdings.purged.get(node, ()))
+    if len(found) == len(holdings.born):
+        return found
+    nodes, origins = list(holdings.on), dict(holdings.origins)
+    queue = [write for write in found if write in origins]
+    while queue:
+        write = queue.pop()
+        first = nodes[origins[write]]
+        by_leader = applied_as_leader(first, holdings.on[first].turns[write])
+        for witness in {first, node}.intersection(nodes) if by_leader else nodes:
+            for older in holdings.on[witness].replaced.get(write, ()):
+                if older not in found:
+                    found.add(older)
+                    queue += [older] if older in origins else []
+    return found
 
 
 def _last_writing_leader(record: Record, keys: Mapping[str, KeyVersions]) -> int | None:

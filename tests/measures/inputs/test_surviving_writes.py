@@ -80,6 +80,23 @@ def test_a_write_is_lost_unless_the_serving_cluster_has_it(
     assert row["lost_writes"] == lost
 
 
+def test_a_write_survives_in_a_snapshot_that_a_follower_applies_before_its_leader() -> None:
+    """Node 2 leads at the end, and has never seen the write 2, which the write 3 replaced."""
+    history = [write(1, 0, 0, 10), write(2, 0, S, S + 10), write(3, 0, 2 * S, None)]
+    versions = [*everywhere(5, 1, 1), applied(S + 5, 0, 2, 2, 1)]
+    versions += [applied(3 * S, 2, 3, 3, 1), applied(4 * S, 0, 3, 3, 2)]
+    roles = [FIRST_LED, (5 * S, 0, "follower"), (6 * S, 2, "leader")]
+    trial = msgspec.structs.replace(record(history, versions), roles=roles)
+    assert measure(trial)["lost_writes"] == 0
+
+
+def test_an_abandoned_write_stays_lost_if_a_replica_applies_a_newer_write_on_top() -> None:
+    versions = [*BRANCH, *OTHERS, applied(9 * S, 0, 4, (2, 2), 3)]
+    roles = [FIRST_LED, (4 * S, 1, "leader"), (8 * S, 0, "follower")]
+    trial = msgspec.structs.replace(record(STORY, versions), roles=roles)
+    assert measure(trial)["lost_writes"] == 2
+
+
 def test_a_leader_that_came_back_with_nothing_has_lost_what_its_followers_still_hold() -> None:
     """It serves, and nobody asks the others."""
     empty = Version(9 * S, 0, "", None, ())
