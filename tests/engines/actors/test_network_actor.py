@@ -123,7 +123,11 @@ def test_a_node_actor_that_dies_is_replaced_and_its_trials_begin_again(
 
     monkeypatch.setattr(node_actor, "serve_turn", dies_once)
     network = network_actor.NetworkActor()
-    run(network, jobs(6))
+    # The first trial waits for the second trial, with which it shares a prefix.
+    _, longer, seed = jobs(1)[0]
+    cut = msgspec.structs.replace(longer.faults[0], for_us=S // 8)
+    shorter = msgspec.structs.replace(longer, faults=(cut,), duration_us=S - S // 8)
+    run(network, [(6, shorter, seed), *jobs(6)])
     assert network.state() == {"hosts": 3, "replaced": 1}
 
 
