@@ -59,7 +59,9 @@ def assert_shared_like_separate(jobs: list[Job], monkeypatch: pytest.MonkeyPatch
     assert group_families(jobs, len(jobs)) == [jobs]
     separate = sorted(run_local(jobs, digest))
     assert sorted(run_family(jobs, digest)) == separate
-    assert run_in_batch(jobs, may_restart=False)[0] == {key: outcome for key, outcome, _ in separate}
+    assert run_in_batch(jobs, may_restart=False)[0] == {
+        key: outcome for key, outcome, _ in separate
+    }
 
 
 @pytest.mark.parametrize("policy", POLICIES)
