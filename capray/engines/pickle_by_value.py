@@ -24,7 +24,7 @@ import msgspec
 from capray.errors import InputError
 from capray.scenario.fault_kinds import KINDS
 from capray.scenario.faults import RECEIVED, load_user_fault_kind
-from capray.scenario.scenario import Scenario
+from capray.scenario.scenario import VALIDATED, Scenario
 
 # The names of the folders that hold installed packages.
 INSTALLED: Final = {"site-packages", "dist-packages"}
@@ -97,11 +97,16 @@ def _sent(scenario: Scenario) -> tuple[Any, ...]:
     """
     kinds = {fault.kind for fault in scenario.faults} - KINDS.keys()
     faults = {kind: pack(load_user_fault_kind(kind)) for kind in kinds}
-    return _received, (msgspec.structs.asdict(scenario), pack(scenario.policy_class), faults)
+    fields, is_validated = msgspec.structs.asdict(scenario), VALIDATED in vars(scenario)
+    return _received, (fields, pack(scenario.policy_class), faults, is_validated)
 
 
-def _received(fields: dict[str, Any], policy: bytes, faults: dict[str, bytes]) -> Scenario:
+def _received(
+    fields: dict[str, Any], policy: bytes, faults: dict[str, bytes], is_validated: bool = False
+) -> Scenario:
     scenario = Scenario(**fields)
+    if is_validated:  # Another validation would import the policy's file, which may not be here.
+        vars(scenario)[VALIDATED] = True
     if policy:
         scenario.__dict__["policy_class"] = unpack(policy)
     for kind, data in faults.items():

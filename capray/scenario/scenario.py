@@ -65,7 +65,7 @@ MAX_COPIES = 50_000_000  # The limit for writes times replicas, for the same rea
 MAX_US = 366 * 86_400_000_000  # Even an idle trial has to simulate heartbeats and timers.
 CUT_MODES = ("policy", "drop", "deliver", "hold", "tcp")
 # The key in a scenario's `__dict__` that marks it as validated. A modified copy does not have it.
-_VALIDATED = "_is_validated"
+VALIDATED = "_is_validated"
 
 
 class Scenario(
@@ -145,7 +145,7 @@ class Scenario(
         Raises:
             InputError: A field is invalid.
         """
-        if vars(self).get(_VALIDATED):
+        if vars(self).get(VALIDATED):
             return self
         # The constructor of a struct accepts values of any type, whereas `_convert` checks them.
         untyped = {"settings": self.settings, "transactions": self.transactions}
@@ -170,7 +170,7 @@ class Scenario(
             raise InputError(message)
         for message in find_contradictions(scenario):
             warn_input(message)
-        vars(scenario)[_VALIDATED] = True
+        vars(scenario)[VALIDATED] = True
         return scenario
 
     def _settings_to_keep(self) -> dict[str, Any]:

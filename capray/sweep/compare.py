@@ -411,6 +411,9 @@ class Comparison:
         is_paired: Whether trials with the same seed received the same requests.
         never_in_both: A phrase for each metric that has no mean at some points, because the event
             that it times never happened in any trial of either result.
+
+    >>> compare_results("results/mine", "results/mine", ["availability"]).significant
+    []
     """
 
     values: list[Line]

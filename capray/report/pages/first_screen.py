@@ -146,18 +146,20 @@ def build_sweep_overview(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Sw
         ]
         summaries = [summarize_partition(rows, nodes, duration, deadline_us) for duration in kept]
         for length, cut in zip(kept, summaries):
-            point_rows = [row for row in rows if (row["nodes"], row["duration"]) == (nodes, length)]
             cuts[nodes, length] = cut
-            pieces[nodes, length] = {
-                **_pieces_of(cut),
-                "numbers-at": render_summary_table(point_rows, cut),
-            }
+    for (nodes, length), cut in cuts.items():
+        point_rows = [row for row in rows if (row["nodes"], row["duration"]) == (nodes, length)]
+        at_each_size = [other for (_, duration), other in cuts.items() if duration == length]
+        pieces[nodes, length] = {
+            **_pieces_of(cut, at_each_size),
+            "numbers-at": render_summary_table(point_rows, cut),
+        }
     return SweepOverview(cuts, pieces, shown)
 
 
-def _pieces_of(cut: PartitionSummary) -> dict[str, str]:
+def _pieces_of(cut: PartitionSummary, sizes: Sequence[PartitionSummary]) -> dict[str, str]:
     """Return the HTML of the headline, the dot figure and their notes, keyed by element id."""
-    bold, proof = headline(cut)
+    bold, proof = headline(cut, sizes)
     if cut.shows_theorem:  # The last line of the dot figure says so.
         proof = ""
     first, others = draw_narrow(cut, PAGE)

@@ -258,7 +258,9 @@ def test_a_fleet_reserves_cpus_and_gives_the_same_records_with_plain_ray_calls()
     running = fleets.Fleets(1, nodes_per_actor=2, ray_calls=True)
     try:
         assert digests(running.run(jobs, sites=sites)) == expected(jobs)
-        assert sites == {4: ("actors", {raycluster.current_machine()})}
+        assert {job: site[:2] for job, site in sites.items()} == {
+            4: ("actors", {raycluster.current_machine()})
+        }
         assert reserved() == min(2, ray.cluster_resources()["CPU"] - 1)
         assert digests(tasks.run_tasks(jobs)) == expected(jobs)  # A CPU is left for tasks.
     finally:

@@ -44,9 +44,7 @@ def test_a_picture_names_the_extra_that_it_needs_and_another_name_what_is_accept
     figure: go.Figure, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(sys.modules, "kaleido", None)
-    with pytest.raises(
-        InputError, match=r"^figure: a \.pdf file needs the extra `png`.*\[png\]"
-    ):
+    with pytest.raises(InputError, match=r"^figure: a \.pdf file needs the extra `png`.*\[png\]"):
         write_figure(figure, tmp_path / "x.pdf")
     with pytest.raises(InputError, match=r"x\.gif.*\.html, \.png, \.svg, \.pdf"):
         resolve_file_format(Path("x.gif"))

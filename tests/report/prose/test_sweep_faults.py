@@ -80,5 +80,5 @@ def test_a_cut_and_other_faults_are_both_named(
         {"label": "struck", "policy": "abd"},
     ]
     said, page = told(sweep([POWER], "2s", variants=variants), tmp_path, capsys)
-    assert "during a 2 s network partition, with different faults for each" in said
+    assert "During a 2 s network partition, with different faults for each" in said
     assert ">with 2 of 5 nodes without power for 2 s<" in page
