@@ -6,5 +6,6 @@ the tables in `moved_modules.py`, `moved_definitions.py`, `renamed/` and `remove
 
 `manifests.py` and `variant_labels.py` read results that a release has stored. Apart from
 `imports.py`, they are the only modules here that the rest of capray imports. The `legacy_` modules
-and `patches.py` hold code that only programs for released versions use.
+and `patches.py` hold code that only programs for released versions use. `database_tables/` rebuilds
+the tables of databases that releases had in shared code.
 """

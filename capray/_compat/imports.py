@@ -19,7 +19,6 @@ from importlib import import_module
 from importlib.machinery import ExtensionFileLoader, ModuleSpec
 from types import ModuleType
 
-from capray._compat import pending  # noqa: F401
 from capray._compat.moved_definitions import GIVEN_AWAY
 from capray._compat.moved_modules import MOVED, SPLIT
 from capray._compat.patches import PATCHES

@@ -67,6 +67,9 @@ VALUES: dict[str, dict[str, object]] = {
         )
     },
     "capray.commands.support.narrate_story": {"FEW": 60},
+    "capray.commands.terminal.trial_text": {
+        "PRIMARY_POLICIES": ("redis", "postgres", "patroni", "mongodb", "mysql")
+    },
     "capray.commands.terminal.wrap_and_progress": {"LONGEST": 100},
     "capray.commands.terminal.single_trial_table": {
         "LONG_US": 1_000_000,
@@ -224,6 +227,7 @@ VALUES: dict[str, dict[str, object]] = {
         "NOT_LINEARIZABLE": ", and why it was not linearizable",
         "NOT_ONE_TRUTH": ", and why no single copy could have answered so",
     },
+    "capray.report.prose.policy_explanations": {"MINUTE_US": 60000000},
     "capray.report.study": {"SHORT_LEGEND": 1000},
     "capray.report.pages.theory_section": {
         "HEADING": "What theory expects, and what was measured",
@@ -249,6 +253,9 @@ VALUES: dict[str, dict[str, object]] = {
             "period_us": " (shape 'flapping' comes and goes)",
         },
     },
+    "capray.scenario.transaction_clients": {
+        "STORES": "a policy that supports transactions: rdbms, postgres, patroni or mysql"
+    },
     "capray.searching.counterexample": {
         "OF_LAST_READS": ("eventual", "fresh-in-the-end", "answers", "runs"),
         "SENTENCES": {
@@ -259,6 +266,7 @@ VALUES: dict[str, dict[str, object]] = {
             "fresh-in-the-end": "stale_reads_final = 0",
         },
     },
+    "capray.searching.evaluate": {"LOOK_US": 20000},
     "capray.simulation.batched_random": {"WIDE": 5120, "LEAST": 8, "OUTPUTS": 32},
     "capray.simulation.events": {"CALL": 2, "ASKED": 3},
     "capray.simulation.fake_link": {"TIMER": 1},
@@ -269,6 +277,7 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.studies.elections_page": {
         "TITLES": {"elections": "Time without a leader", "splits": "Split votes"}
     },
+    "capray.studies.pbs.study": {"RECALLED": "checked against the paper"},
     "capray.studies.replace_member": {"FIRST": 30, "SECOND_STEP": 70, "BETWEEN": " | "},
     "capray.studies.pacelc": _PACELC,
     "capray.studies.pacelc.page": {
