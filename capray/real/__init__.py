@@ -14,6 +14,22 @@ implementation in `policies/NAME/integration/real_server.py`. A trial passes thr
 The simulated engines never import this package's Ray actors or client libraries.
 """
 
-from capray.real.database import ConnectionPool, Database, LogEntry, Rejected
+from capray.real.database import (
+    ConnectionPool,
+    Database,
+    LogDatabase,
+    LogEntry,
+    Rejected,
+    before_sending,
+)
+from capray.real.primary_pool import PrimaryPool
 
-__all__ = ["ConnectionPool", "Database", "LogEntry", "Rejected"]
+__all__ = [
+    "ConnectionPool",
+    "Database",
+    "LogDatabase",
+    "LogEntry",
+    "PrimaryPool",
+    "Rejected",
+    "before_sending",
+]

@@ -7,16 +7,20 @@ applies the faults and records the history. docs/real-servers.md shows how to ad
 
 from __future__ import annotations
 
+import asyncio
+import os
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, contextmanager
+from pathlib import Path
 from typing import Any, ClassVar, Generic, NamedTuple, TypeVar
 
 from capray.errors import invalid_value
 
 Connection = TypeVar("Connection")
 SUBNET = "10.0.0.0/24"  # This network exists only inside a trial's private namespaces.
+UNSENT = "The request had not been sent."
 
 
 def address_of(node: int) -> str:
@@ -30,6 +34,24 @@ class Rejected(Exception):
     capray records a write that raises this error as `fail`. After any other error, the write is
     recorded as `info`, which means that it may or may not take effect.
     """
+
+
+@contextmanager
+def before_sending() -> Iterator[None]:
+    """Mark a block, such as a connection attempt, that runs before a write has left the client.
+
+    If the request's deadline interrupts the block, capray records the write as `fail`.
+    """
+    try:
+        yield
+    except asyncio.CancelledError as cancellation:
+        cancellation.add_note(UNSENT)
+        raise
+
+
+def was_unsent(error: BaseException) -> bool:
+    """Return whether `error` is a timeout that interrupted a block of `before_sending`."""
+    return isinstance(error, TimeoutError) and UNSENT in getattr(error.__context__, "__notes__", ())
 
 
 class LogEntry(NamedTuple):
@@ -52,29 +74,44 @@ class Database(ABC):
 
     capray creates one instance for each node, and a new instance when a lost host returns. The
     coroutines run in the node's network namespace, so `127.0.0.1` is the node itself. They must not
-    block the event loop, and they must not retry a write. capray cancels a request at its deadline.
+    block the event loop, and they must not retry a write unless the simulated client does. capray
+    cancels a request at its deadline. Crashes and pauses spare a process that the client starts.
 
     Attributes:
         name: The product's name, for messages.
         policy: The name of the policy that simulates this database, or `module:Class`.
         programs: The executables that must exist. `self.paths` maps each name to its full path.
         program_directories: Glob patterns of directories that are searched after `PATH`.
-        install_hint: The commands that install the programs.
+        jar: A glob pattern for one of the server's jars, if the server is a Java program.
+            `self.paths["jars"]` is then the directory that holds the jar.
+        install_hint: The commands that install the programs or the jars.
         libraries: The Python modules that the client imports.
         supported_settings: The policy's settings that this class applies. capray refuses a scenario
             that changes any other setting.
+        last_write_wins: Whether the write with the highest timestamp wins. If so, `write` returns
+            its timestamp, timestamps serve as the epochs of `read_log`, and the log may omit
+            overwritten writes.
         node: The number of this node, starting at 0.
         nodes: The number of nodes in the cluster.
         settings: The policy's settings, with durations in microseconds.
+        directory: The directory in which the node's servers run. Only the coroutines can use it.
+        is_prepared: Whether `prepare` has finished, which `is_ready` may need to know.
+        known_log: The entries that `read_log` has returned so far, including those from before the
+            loss of the host.
     """
 
     name: ClassVar[str]
     policy: ClassVar[str]
     programs: ClassVar[tuple[str, ...]]
     program_directories: ClassVar[tuple[str, ...]] = ()
+    jar: ClassVar[str] = ""
     install_hint: ClassVar[str] = ""
     libraries: ClassVar[tuple[str, ...]] = ()
     supported_settings: ClassVar[tuple[str, ...]] = ()
+    last_write_wins: ClassVar[bool] = False
+    directory: Path
+    is_prepared = False
+    known_log: Sequence[LogEntry] = ()
 
     def __init__(self, node: int, nodes: int, settings: Any, paths: Mapping[str, str]) -> None:
         """Store the arguments. A constructor must not connect, because no server runs yet."""
@@ -83,6 +120,10 @@ class Database(ABC):
     def address(self, node: int) -> str:
         """Return the IP address of `node`."""
         return address_of(node)
+
+    def installation_of(self, program: str) -> str:
+        """Return the directory in which `program` is installed, following symbolic links."""
+        return os.path.dirname(os.path.realpath(self.paths[program]))
 
     def whole_units(self, setting: str, unit_us: int) -> int:
         """Convert a duration setting to the server's unit, such as 1000 for milliseconds.
@@ -108,6 +149,10 @@ class Database(ABC):
         """Return the files, by name, to write into the node's directory before the first start."""
         return {}
 
+    def setup_commands(self) -> list[list[str]]:
+        """Return the commands that run once, in order, before the node's first start."""
+        return []
+
     @abstractmethod
     def commands(self) -> list[list[str]]:
         """Return the command line of each server process of this node.
@@ -122,7 +167,10 @@ class Database(ABC):
 
     @abstractmethod
     async def is_ready(self) -> bool:
-        """Return whether this node sees a healthy cluster. An error counts as False."""
+        """Return whether this node sees a healthy cluster. An error counts as False.
+
+        capray waits for this condition before `prepare`, and again afterwards.
+        """
 
     async def prepare(self, keys: Sequence[str], leader: int) -> None:
         """Set the cluster up for the trial, once, on node 0, after all nodes are ready.
@@ -132,13 +180,46 @@ class Database(ABC):
         """
         return
 
+    async def start_client(self, keys: Sequence[str]) -> None:
+        """Set up this node's client for requests to `keys`.
+
+        capray calls this method on every node when the prepared cluster is ready, and again when a
+        lost host returns. In the second case, the servers have only just been started.
+        """
+        return
+
+    def timer_period_us(self) -> int:
+        """Return the period of the server's timers whose phase affects the results, or 0.
+
+        capray delays time 0 by a random part of this period. Otherwise, a fault would always
+        arrive at the same phase of those timers.
+        """
+        return 0
+
+    async def describe_cluster(self) -> dict[str, str]:
+        """Return facts for the record, such as a second leader or a further program's version.
+
+        capray asks node 0 shortly before time 0.
+        """
+        return {}
+
+    async def operate(self) -> None:
+        """Run a task of this node beside its servers, such as a failover tool, from time 0 on.
+
+        capray cancels the task when the node crashes or pauses, and starts it again afterwards.
+        """
+        return
+
     @abstractmethod
     async def read(self, key: str) -> str | None:
         """Return the value of `key`, or None if the key has no value."""
 
     @abstractmethod
-    async def write(self, key: str, value: str) -> None:
+    async def write(self, key: str, value: str) -> int | None:
         """Write `value`, and return when the database has acknowledged the write.
+
+        With `last_write_wins`, return the write's timestamp. A `LogDatabase` appends `value` and
+        returns its offset. Otherwise, capray ignores the result.
 
         Raises:
             Rejected: The write certainly had no effect.
@@ -147,7 +228,8 @@ class Database(ABC):
     async def role(self) -> str | None:
         """Return `leader` if this node's server considers itself the leader, or another word.
 
-        capray asks up to ten times per second. None means that the database has no roles.
+        capray asks up to ten times per second. None means that the database has no roles. If the
+        method raises an error or takes longer than 3 s, capray records the role `down`.
         """
         return None
 
@@ -156,13 +238,30 @@ class Database(ABC):
 
         On a node that stores data, capray asks after each successful call of `role`, and derives
         lost writes and convergence from the answers. If the method returns None, the metrics that
-        need a replica's contents are null.
+        need a replica's contents are null. They are also null if the method raises an error at the
+        end of the trial.
         """
         return None
 
     async def close(self) -> None:
         """Close the client's connections and stop its threads, after a host crash or the trial."""
         return
+
+
+class LogDatabase(Database):
+    """A database whose keys are append-only logs, like Kafka's topics."""
+
+    async def read(self, key: str) -> str | None:
+        """Reject the request, because a log has no single value. capray calls `poll` instead."""
+        raise Rejected("a log can only be polled")
+
+    @abstractmethod
+    async def poll(self, key: str, start: int | None) -> list[tuple[int, str]]:
+        """Return records of the log `key` as (offset, value).
+
+        Without `start`, return the records that this node's consumer has not returned yet. With
+        `start`, return all records from that offset to the end of the log.
+        """
 
 
 class ConnectionPool(Generic[Connection]):

@@ -19,11 +19,11 @@ from typing import IO, Any, NamedTuple, Self
 
 from capray.engines.engine import EngineConfig
 from capray.engines.trial_jobs import Ending, Job, Site, Then, apply_postprocess
-from capray.errors import TrialFailure, TrialsFailed
+from capray.errors import TrialFailure, TrialsFailed, warn_input
 from capray.real import requirements
 from capray.real.plan import TrialPlan, plan_trial
-from capray.real.stored_records import store_record
-from capray.record.record import Record
+from capray.real.stored_records import store_record, store_server_logs
+from capray.record.record import RealRun, Record
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import resolve_scenario
 
@@ -41,6 +41,27 @@ class RealTrial(NamedTuple):
 
     record: Record
     server_logs: list[str]
+
+
+class RealFailure(TrialFailure):
+    """The error text of a real trial that failed, with the output of each node's servers."""
+
+    server_logs: Sequence[str] = ()
+
+    def keep_logs(self, directory: Path | None) -> TrialFailure:
+        """Write the logs into `directory` or a new temporary one, and name it in the error text."""
+        if not any(self.server_logs):
+            return TrialFailure(self)
+        directory = directory or Path(tempfile.mkdtemp(prefix="capray-logs-"))
+        store_server_logs(directory, self.server_logs)
+        return TrialFailure(f"{self}; the servers' logs are in {directory}")
+
+
+def describe_unread_replicas(real: RealRun) -> str:
+    """Return a sentence that names the replicas whose log could not be read, or "" if none."""
+    nodes = " and ".join(f"node {node} ({reason})" for node, reason in real.unread_replicas)
+    unknown = "Lost writes, convergence and the order of writes are unknown"
+    return nodes and f"{unknown}, because the log of {nodes} could not be read at the end."
 
 
 def run_real(
@@ -64,9 +85,18 @@ def run_real(
     return run_plan(plan_trial(resolve_scenario(scenario), seed, databases, server_path)).record
 
 
-def run_plan(plan: TrialPlan, show_progress: ShowProgress = lambda _: None) -> RealTrial:
-    """Run one planned trial in a sandbox of its own. Raises TrialsFailed if the trial fails."""
+def run_plan(
+    plan: TrialPlan, show_progress: ShowProgress = lambda _: None, logs: Path | None = None
+) -> RealTrial:
+    """Run one planned trial in a sandbox of its own.
+
+    Raises:
+        TrialsFailed: The trial failed. The servers' logs are then in the directory `logs`, or in a
+            temporary directory that the message names.
+    """
     [(_, outcome)] = run_side_by_side([plan], show_progress)
+    if isinstance(outcome, RealFailure):
+        outcome = outcome.keep_logs(logs)
     if isinstance(outcome, TrialFailure):
         raise TrialsFailed(f"the real trial failed: {outcome}")
     return outcome
@@ -92,7 +122,12 @@ def run_side_by_side(
                     continue
                 index, *result = details
                 pending.remove(index)
-                yield index, RealTrial(*result) if event == "finished" else TrialFailure(*result)
+                if event == "finished":
+                    yield index, RealTrial(*result)
+                    continue
+                failure = RealFailure(result[0])
+                failure.server_logs = result[1]
+                yield index, failure
         output.seek(0)
         last_line = output.read().decode(errors="replace").strip().rpartition("\n")[2]
     for index in sorted(pending):
@@ -189,10 +224,15 @@ class RealEngine:
         for batch in split_into_batches(jobs, len(os.sched_getaffinity(0)), self.where.fleets):
             plans = [self._plan(job) for job in batch]
             for index, outcome in run_side_by_side(plans, self.show_progress):
-                key, scenario, _ = batch[index]
+                key, scenario, seed = batch[index]
+                if isinstance(outcome, RealFailure):
+                    name = f"{scenario.digest()}-{seed}"
+                    outcome = outcome.keep_logs(self.directory / "logs" / name)
                 if isinstance(outcome, TrialFailure):
                     yield (key, outcome, 0), REAL
                     continue
+                if (real := outcome.record.real) and real.unread_replicas:
+                    warn_input(f"{real.server}, seed {seed}: {describe_unread_replicas(real)}")
                 store_record(self.directory, outcome.record)
                 yield (key, apply_postprocess(scenario, outcome.record, then), 0), REAL
 

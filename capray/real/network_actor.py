@@ -14,6 +14,7 @@ import sched
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
+from datetime import UTC, datetime
 from functools import partial
 from itertools import count
 from operator import attrgetter, itemgetter
@@ -29,7 +30,9 @@ from capray.real.node import NodeResult
 from capray.real.plan import TrialPlan
 from capray.real.real_fault import FAULT_BEGINS, REQUEST, RealFault
 from capray.real.relay import Relay
-from capray.record.record import FaultWindow, RealRun, Record
+from capray.real.replica_log import add_overwritten_writes
+from capray.record.record import FaultWindow, Operation, RealRun, Record, Version
+from capray.replica.random_streams import Stream
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import Pairs
 from capray.scenario.workload import LEADER, ScheduledRequest
@@ -46,6 +49,23 @@ def read_cpu_ticks() -> tuple[int, int]:
     # The columns are user, nice, system, idle, iowait, irq, softirq and steal. See proc_stat(5).
     cores = [[int(ticks) for ticks in line[1:9]] for line in lines if line[0] in usable]
     return sum(core[3] + core[4] for core in cores), sum(map(sum, cores))
+
+
+def merge_versions(
+    results: Sequence[NodeResult], history: Sequence[Operation], end_us: int
+) -> list[Version] | None:
+    """Return the versions of all replicas in order of time, or None if they are not fully known.
+
+    An outdated log would make the last writes count as lost, and discarded writes as surviving.
+    """
+    if any(each.log_error for each in results) or not any(each.is_log_current for each in results):
+        return None
+    versions = [
+        msgspec.structs.replace(version, at=min(version.at, end_us))
+        for result in results
+        for version in result.versions
+    ]
+    return add_overwritten_writes(sorted(versions, key=attrgetter("at")), history)
 
 
 class NetworkActor:
@@ -65,7 +85,8 @@ class NetworkActor:
         # Faults can overlap, so a node recovers only when the last fault that holds it has ended.
         self.holds: Counter[tuple[int, str]] = Counter()
         self.isolating_rules: dict[int, int] = {}  # The rule that silences each lost host.
-        self.origin_s = 0.0
+        self.origin_s, self.started_at = 0.0, ""
+        self.cluster: dict[str, str] = {}  # The result of `Database.describe_cluster`.
         self.max_lag_us = 0
         self.cpu_usage = 0.0
 
@@ -78,12 +99,18 @@ class NetworkActor:
         self._call("boot")
         self._call("prepare", nodes=[0])
         self._call("settle")
+        period_us = self.plan.database_on(0).timer_period_us()
+        if period_us and self.plan.first_leader is not None:
+            time.sleep(Stream(self.plan.seed, "phase", 0).below(period_us) / 1e6)
+        [self.cluster] = self._call("describe_cluster", nodes=[0])
         gc.freeze()
 
     def run(self, origin_s: float) -> tuple[Record, list[str]]:
         """Run the trial from the monotonic time `origin_s`. Return its record and server logs."""
         self.origin_s = origin_s
-        self._call("begin", origin_s)
+        origin = datetime.fromtimestamp(time.time() - time.monotonic() + origin_s, UTC)
+        self.started_at = origin.isoformat(timespec="milliseconds")
+        self._call("begin", origin_s, self.started_at)
         for fault in self.scenario.faults:
             self.schedule(fault.at_us, FAULT_BEGINS, partial(self._start_fault, fault))
         for request in self.scenario.requests:
@@ -184,16 +211,10 @@ class NetworkActor:
         scenario, plan, end_us = self.scenario, self.plan, self.scenario.end_us
         history = [operation for result in results for operation in result.history]
         history.sort(key=attrgetter("invoke", "node", "process"))
-        versions = [
-            msgspec.structs.replace(version, at=min(version.at, end_us))
-            for result in results
-            for version in result.versions
-        ]
         roles = [change for result in results for change in result.roles]
         keys = [f"k{number}" for number in range(scenario.workload.keys)]
         keys += [request.key for request in scenario.requests]
-        # If no log could be read at the end, the last writes would wrongly count as lost.
-        are_versions_known = any(result.is_log_current for result in results)
+        errors = {node: each.log_error for node, each in enumerate(results) if each.log_error}
         return Record(
             policy=scenario.policy,
             nodes=scenario.nodes,
@@ -201,7 +222,7 @@ class NetworkActor:
             scenario=scenario.digest(),
             history=history,
             faults=self.windows,
-            versions=sorted(versions, key=attrgetter("at")) if are_versions_known else None,
+            versions=merge_versions(results, history, end_us),
             placement={key: scenario.placement(key) for key in keys},
             counters={"requests": len(history)},
             end=end_us,
@@ -211,6 +232,9 @@ class NetworkActor:
             real=RealRun(
                 server=f"{plan.database.name} {plan.version}",
                 network=plan.network,
+                started_at=self.started_at,
+                cluster=self.cluster,
+                unread_replicas=tuple(errors.items()),
                 cpu_usage=self.cpu_usage,
                 max_lag_us=max(self.max_lag_us, *(result.max_lag_us for result in results)),
                 lag_limit_us=min(

@@ -15,13 +15,14 @@ import json
 import signal
 import threading
 import time
-from collections.abc import Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from capray.real.database import Rejected
+from capray.measures.inputs.leadership_spans import STOPPED
+from capray.real.database import Database, LogDatabase, Rejected, was_unsent
 from capray.real.namespaces import enter_new_network, start_own_session
 from capray.real.plan import TrialPlan
 from capray.real.replica_log import ReplicaLog
@@ -31,6 +32,7 @@ from capray.simulation.nodes.client import Client, request_schedule
 
 POLL_INTERVAL_S = 0.1
 POLL_TIMEOUT_S = 3.0
+LAST_POLL_RETRY_S = 0.5
 LAG_INTERVAL_US = 50_000
 BOOT_TIMEOUT_S = 180.0
 MAX_ERROR_LENGTH = 80
@@ -45,6 +47,7 @@ class NodeResult(NamedTuple):
     roles: list[tuple[int, int, str]]
     max_lag_us: int
     server_log: str
+    log_error: str = ""  # Why the log of a replica that no fault has crashed could not be read.
 
 
 class NodeActor:
@@ -66,11 +69,14 @@ class Node:
 
     def __init__(self, plan: TrialPlan, number: int, directory: Path) -> None:
         self.plan, self.scenario, self.number = plan, plan.scenario, number
-        self.database = plan.database_on(number)
+        self.directory, self.log = directory, ReplicaLog(number)
+        self.database = self._new_database()
         self.servers = ServerProcesses(directory, self.database.files())
         self.client = Client(self.scenario.workload, number, self.scenario.nodes, plan.seed)
-        self.has_replica = number in self.scenario.placement(self.client.names[0])
-        self.log = ReplicaLog(number)
+        self.client.of_logs = self.scenario.keeps_logs
+        self.keys = sorted({*self.client.names, *(each.key for each in self.scenario.requests)})
+        self.has_replica = any(number in self.scenario.placement(key) for key in self.keys)
+        self.is_client_new = False  # Whether the host was lost, and has not been restarted yet.
         self.roles: list[tuple[int, int, str]] = []
         self.role: str | None = None
         self.outage = ""  # While the node is down, this is the error that its client gets.
@@ -79,12 +85,19 @@ class Node:
         self.polling = asyncio.Lock()
         self.poll_error = ""
         self.tasks: set[asyncio.Task[None]] = set()
+        self.attempts: set[asyncio.Task[None]] = set()  # The tasks of the pending requests.
+        self.operator: asyncio.Task[None] | None = None  # The task of `Database.operate`.
         self.origin_s = 0.0  # The reading of the monotonic clock at the trial's time 0.
         self.max_lag_us = 0
 
     def now_us(self) -> int:
         """Return the microseconds since the start of the trial."""
         return round((time.monotonic() - self.origin_s) * 1e6)
+
+    def _new_database(self) -> Database:
+        database = self.plan.database_on(self.number)
+        database.directory, database.known_log = self.directory, self.log.entries
+        return database
 
     # ---- starting the cluster --------------------------------------------------------------------
     async def power_on(self) -> int:
@@ -101,14 +114,17 @@ class Node:
 
         The node does not wait if the plan has no first leader.
         """
+        for command in self.database.setup_commands():
+            if await asyncio.to_thread(self.servers.run_once, command):
+                raise self._start_error("could not be set up")
         leader = self.plan.first_leader
         if leader is None:
-            await self.restart()
+            self.servers.start(self.database.commands())
             return
         with suppress(TimeoutError):
             async with asyncio.timeout(BOOT_TIMEOUT_S):
                 await self.database.before_first_start(leader)
-        await self.restart()
+        self.servers.start(self.database.commands())
         await self.wait_until_ready()
 
     async def wait_until_ready(self) -> None:
@@ -121,13 +137,19 @@ class Node:
             except ImportError:  # Waiting cannot repair a broken installation of the client.
                 raise
             except Exception as error:  # noqa: BLE001 (A starting server causes many errors.)
-                last_error = f", and its client reports {describe_error(error)!r}"
+                report = f", and its client reports {describe_error(error)!r}"
+                if report != last_error:
+                    self.servers.note(f"the server is not ready yet{report}")
+                last_error = report
             await asyncio.sleep(POLL_INTERVAL_S)
         problem = (
             "exited" if self.servers.has_exited() else f"was not ready in {BOOT_TIMEOUT_S:g} s"
         )
-        raise RuntimeError(
-            f"{self.database.name} on node {self.number} {problem}{last_error}; "
+        raise self._start_error(problem + last_error)
+
+    def _start_error(self, problem: str) -> RuntimeError:
+        return RuntimeError(
+            f"{self.database.name} on node {self.number} {problem}; "
             f"the server's log says: {self.servers.summarize_log()}"
         )
 
@@ -135,22 +157,36 @@ class Node:
         """Let the database create what the trial's keys need, and move its leadership. Nothing
         happens if the plan has no first leader.
         """
-        keys = sorted({*self.client.names, *(request.key for request in self.scenario.requests)})
         if self.plan.first_leader is not None:
             async with asyncio.timeout(BOOT_TIMEOUT_S):
-                await self.database.prepare(keys, self.plan.first_leader)
+                await self.database.prepare(self.keys, self.plan.first_leader)
 
     async def settle(self) -> None:
-        """Wait for a healthy cluster after `prepare` if the plan has a first leader, and exempt all
-        objects so far from garbage collection.
+        """Wait for a healthy cluster after `prepare` if the plan has a first leader, start the
+        client, and exempt all objects so far from garbage collection.
         """
+        self.database.is_prepared = True
         if self.plan.first_leader is not None:
             await self.wait_until_ready()
+        async with asyncio.timeout(BOOT_TIMEOUT_S):
+            await self.database.start_client(self.keys)
         gc.freeze()  # A full collection of Ray's objects would stall the client for 50 ms.
 
-    async def begin(self, origin_s: float) -> None:
-        """Start the workload and the observations. `origin_s` is the trial's time 0."""
+    async def describe_cluster(self) -> dict[str, str]:
+        """Return the database's facts about the cluster, or none if no leader was waited for."""
+        if self.plan.first_leader is None:
+            return {}
+        async with asyncio.timeout(BOOT_TIMEOUT_S):
+            return await self.database.describe_cluster()
+
+    async def begin(self, origin_s: float, started_at: str) -> None:
+        """Start the workload and the observations.
+
+        `origin_s` is the trial's time 0 on the monotonic clock, and `started_at` on the wall clock.
+        """
         self.origin_s = origin_s
+        self.servers.note(f"time 0 of the trial is {started_at}")
+        self._start_operator()
         for job in (self._send_workload(), self._poll_forever(), self._measure_lag()):
             self._spawn(job)
 
@@ -162,26 +198,51 @@ class Node:
         """
         self.outage = "host down" if is_host_lost else self.outage or "connection refused"
         self.role = None
+        self._stop_operator()
         self.servers.kill()
+        for attempt in self.attempts:  # A pending poll must not consume records that nobody sees.
+            attempt.cancel()
         self.client.lose(self.now_us(), "host down" if is_host_lost else "connection reset")
         if is_host_lost:
             self._spawn(self.database.close())
-            self.database = self.plan.database_on(self.number)
+            self.database = self._new_database()
+            self.database.is_prepared = self.is_client_new = True
 
     async def restart(self) -> None:
         """Start the servers on the files that they left."""
         self.outage = ""
         self.servers.start(self.database.commands())
+        if self.is_client_new:
+            self.is_client_new = False
+            self._spawn(self._note_failure("client", lambda: self.database.start_client(self.keys)))
+        self._start_operator()
 
     async def pause(self) -> None:
         """Stop the servers with SIGSTOP. New requests wait, as they do in the simulation."""
         self.unpaused.clear()
+        self._stop_operator()
         self.servers.send_signal(signal.SIGSTOP)
 
     async def resume(self) -> None:
         """Continue the servers after `pause`."""
         self.servers.send_signal(signal.SIGCONT)
         self.unpaused.set()
+        if not self.outage:
+            self._start_operator()
+
+    def _start_operator(self) -> None:
+        self._stop_operator()
+        self.operator = self._spawn(self._note_failure("operator", self.database.operate))
+
+    def _stop_operator(self) -> None:
+        if self.operator is not None:
+            self.operator.cancel()
+
+    async def _note_failure(self, name: str, job: Callable[[], Awaitable[None]]) -> None:
+        try:
+            await job()
+        except Exception as error:  # noqa: BLE001 (Nobody awaits this task.)
+            self.servers.note(f"the {name} failed at {self.now_us() / 1e6:.3f} s: {error!r}")
 
     # ---- the client ------------------------------------------------------------------------------
     async def _send_workload(self) -> None:
@@ -204,7 +265,9 @@ class Node:
         request_id = self.client.begin(due_us, function, key, value, is_final)
         operation = self.client.open[request_id]
         operation.invoke = max(due_us, self.now_us())
-        self._spawn(self._attempt(request_id, operation, due_us + self.client.deadline_us))
+        task = self._spawn(self._attempt(request_id, operation, due_us + self.client.deadline_us))
+        self.attempts.add(task)
+        task.add_done_callback(self.attempts.discard)
 
     async def _attempt(self, request_id: int, operation: Operation, deadline_us: int) -> None:
         outcome, result, error = "ok", None, None
@@ -214,15 +277,26 @@ class Node:
                     await self.unpaused.wait()
                 if self.outage:
                     raise Rejected(self.outage)
-                if operation.f == "read":
-                    result = json.loads(await self.database.read(str(operation.key)) or "null")
-                else:
-                    await self.database.write(str(operation.key), json.dumps(operation.value))
+                result = await self._perform(operation)
         except Rejected as rejection:
             outcome, error = "fail", str(rejection)[:MAX_ERROR_LENGTH]
-        except Exception as failure:  # noqa: BLE001 (The outcome is then unknown.)
-            outcome, error = "info", describe_error(failure)
+        except Exception as failure:  # noqa: BLE001 (A client library can raise anything.)
+            outcome, error = "fail" if was_unsent(failure) else "info", describe_error(failure)
         self.client.finish(max(self.now_us(), operation.invoke), request_id, outcome, result, error)
+
+    async def _perform(self, operation: Operation) -> Any:
+        """Pass an operation to the database's client, and return the operation's result."""
+        key, database = str(operation.key), self.database
+        if operation.f == "read":
+            return json.loads(await database.read(key) or "null")
+        if operation.f == "poll":
+            assert isinstance(database, LogDatabase)
+            records = await database.poll(key, operation.value)
+            return [[offset, json.loads(value)] for offset, value in records]
+        position = await database.write(key, json.dumps(operation.value))
+        if database.last_write_wins:
+            operation.ts = position
+        return position if operation.f == "append" else None
 
     # ---- observations ----------------------------------------------------------------------------
     async def _poll_forever(self) -> None:
@@ -232,20 +306,27 @@ class Node:
 
     async def _poll(self) -> bool:
         """Record the server's role and its log, and return whether the log could be read."""
-        self.poll_error = ""
+        has_responded = False
         try:
             async with self.polling, asyncio.timeout(POLL_TIMEOUT_S):
-                if self.outage or not self.unpaused.is_set():
+                self.poll_error = "" if self.unpaused.is_set() else "paused"
+                if self.outage or self.poll_error:
                     return False
-                role = await self.database.role()
-                if role is not None and role != self.role and not self.outage:
-                    self.role = role
-                    self.roles.append((max(0, self.now_us()), self.number, role))
+                self._record_role(await self.database.role())
+                has_responded = True
                 if self.has_replica:
                     return await self.log.refresh(self.database.read_log, self.now_us)
-        except Exception as error:  # noqa: BLE001 (The server's last known state remains valid.)
+        except Exception as error:  # noqa: BLE001 (The next poll tries again.)
             self.poll_error = describe_error(error)
+            # A paused server keeps its role, as in the simulation.
+            if self.roles and not has_responded and self.unpaused.is_set():
+                self._record_role(STOPPED)
         return False
+
+    def _record_role(self, role: str | None) -> None:
+        if role is not None and role != self.role and not self.outage:
+            self.role = role
+            self.roles.append((max(0, self.now_us()), self.number, role))
 
     async def _measure_lag(self) -> None:
         while (due_us := max(0, self.now_us()) + LAG_INTERVAL_US) < self.scenario.end_us:
@@ -261,13 +342,20 @@ class Node:
         end_us = self.scenario.end_us
         history = self.client.history + self.client.unfinished(end_us)
         roles = [change for change in self.roles if change[0] <= end_us]
-        is_log_current = await self._poll()
+        # A replica can be unreadable for an instant, such as Redis while it loads a snapshot.
+        give_up_s = time.monotonic() + LAST_POLL_RETRY_S
+        while not (is_log_current := await self._poll()) and self.poll_error:
+            if time.monotonic() >= give_up_s:
+                break
+            await asyncio.sleep(POLL_INTERVAL_S)
+        error = "" if self.outage else self.poll_error
         for task in self.tasks:
             task.cancel()
-        log = self.servers.read_log()
-        if self.poll_error:
-            log += f"capray could not read this node's role or log at the end: {self.poll_error}\n"
-        return NodeResult(history, self.log.versions, is_log_current, roles, self.max_lag_us, log)
+        if error:
+            self.servers.note(f"this node's role or log could not be read at the end: {error}")
+        has_log = self.has_replica and type(self.database).read_log is not Database.read_log
+        observed = (history, self.log.versions, is_log_current, roles, self.max_lag_us)
+        return NodeResult(*observed, self.servers.read_log(), error if has_log else "")
 
     async def shut_down(self) -> None:
         """Kill the servers, so that they do not disturb the other clusters in the sandbox."""
@@ -277,10 +365,11 @@ class Node:
     async def _sleep_until(self, due_us: int) -> None:
         await asyncio.sleep((due_us - self.now_us()) / 1e6)
 
-    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
+    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         task = asyncio.create_task(coroutine)
         self.tasks.add(task)  # The loop itself keeps only a weak reference to a task.
         task.add_done_callback(self.tasks.discard)
+        return task
 
 
 def describe_error(error: BaseException) -> str:

@@ -14,7 +14,7 @@ import msgspec
 
 from capray.errors import InputError
 from capray.real import requirements
-from capray.real.database import Database
+from capray.real.database import Database, LogDatabase
 from capray.real.database_lookup import find_database
 from capray.replica.random_streams import Stream
 from capray.replica.user_modules import MAIN
@@ -79,10 +79,11 @@ def require_supported(scenario: Scenario, databases: Sequence[str] = ()) -> type
             "change the scenario or use a simulated engine"
         )
     # Building the configuration raises InputError for a value that the server cannot express.
-    paths = {program: f"/usr/bin/{program}" for program in database.programs}
+    paths = {program: f"/usr/bin/{program}" for program in (*database.programs, "jars")}
     for node in range(scenario.nodes):
         instance = database(node, scenario.nodes, scenario.policy_settings, paths)
         instance.files()
+        instance.setup_commands()
         instance.commands()
     return database
 
@@ -97,8 +98,13 @@ def find_unsupported(scenario: Scenario, database: type[Database]) -> Iterator[s
             yield f"the fault {fault.kind}"
         if fault.event:
             yield f"a fault that waits for the event {fault.event}"
+    has_logs = issubclass(database, LogDatabase)
+    if scenario.keeps_logs and not has_logs:
+        yield "keys that are logs (the class must extend capray.real.LogDatabase)"
+    if has_logs and not scenario.keeps_logs:
+        yield "keys that are registers"
     for request in scenario.requests:
-        if request.f not in ("read", "write"):
+        if request.f not in ("read", "write", *(("append", "poll") if has_logs else ())):
             yield f"the request {request.f}"
         if request.level or request.to is not None:
             yield "a request with its own level or server"

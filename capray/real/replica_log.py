@@ -10,11 +10,14 @@ A write that is applied and rolled back between two readings is not recorded.
 from __future__ import annotations
 
 import json
-from collections.abc import Awaitable, Callable
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Sequence
 from itertools import takewhile
 
+from msgspec.structs import replace
+
 from capray.real.database import LogEntry
-from capray.record.record import Version
+from capray.record.record import Operation, Version
 
 ReadLog = Callable[[int], Awaitable[list[LogEntry] | None]]
 
@@ -65,3 +68,28 @@ class ReplicaLog:
         )
         self.entries.append(entry)
         self.newest[key] = value
+
+
+def add_overwritten_writes(
+    versions: Sequence[Version], history: Sequence[Operation]
+) -> list[Version]:
+    """Add the acknowledged writes that a higher timestamp replaced before any reading saw them.
+
+    Such a write is placed just before the first version of its key that has a higher timestamp. A
+    write without such a version is not added, and therefore counts as lost.
+    """
+    seen = {(version.key, json.dumps(version.value)) for version in versions}
+    missed: defaultdict[str | None, list[tuple[int, Operation]]] = defaultdict(list)
+    for op in sorted(history, key=lambda op: op.ts or 0, reverse=True):
+        if op.type == "ok" and op.ts is not None and (op.key, json.dumps(op.value)) not in seen:
+            missed[op.key].append((op.ts, op))
+    completed = []
+    for version in versions:
+        waiting, replaced = missed[version.key], version.superseded
+        while waiting and version.kind == "apply" and waiting[-1][0] < version.order[0]:
+            timestamp, write = waiting.pop()
+            order = (timestamp, 0)
+            completed.append(replace(version, value=write.value, order=order, superseded=replaced))
+            replaced = (write.value,)
+        completed.append(replace(version, superseded=replaced))
+    return completed

@@ -93,15 +93,34 @@ def find_programs(database: type[Database], server_path: Sequence[str]) -> dict[
     paths = {}
     for program in database.programs:
         if (path := shutil.which(program, path=directories)) is None:
-            install = (
-                f"install it with {database.install_hint}, or " if database.install_hint else ""
-            )
+            hint = database.install_hint
+            if database.jar and program == "java":
+                hint = "`sudo apt-get install default-jre-headless`"
+            install = f"install it with {hint}, or " if hint else ""
             raise InputError(
                 f"engine: real {database.name} servers need the program `{program}`; "
                 f"{install}name its directory with --server-path"
             )
         paths[program] = os.path.abspath(path)
+    if database.jar:
+        paths["jars"] = find_jars(database, [*server_path, *installed])
     return paths
+
+
+def find_jars(database: type[Database], directories: Sequence[str]) -> str:
+    """Return the directory with the database's jar, or raise InputError.
+
+    The search covers each of `directories` and its `lib` and `libs`, as in Apache's archives.
+    """
+    for directory in directories:
+        for candidate in (os.path.join(directory, name) for name in ("", "lib", "libs")):
+            if glob(database.jar, root_dir=candidate):
+                return os.path.abspath(candidate)
+    install = f"{database.install_hint}, and " if database.install_hint else ""
+    raise InputError(
+        f"engine: real {database.name} servers need the jar `{database.jar}`; "
+        f"{install}name its directory with --server-path"
+    )
 
 
 def read_version(database: Database) -> str:

@@ -42,14 +42,19 @@ def run_clusters(plans: list[TrialPlan], caller: Connection) -> None:
     """Boot one cluster for each plan, run the trials side by side, and send events to the caller.
 
     The events are `("started", origin_s)`, `("finished", index, record, server_logs)` and
-    `("failed", index, message)`. No trial starts before all clusters have booted, because a
-    starting JVM would take CPU time away from a running trial.
+    `("failed", index, message, server_logs)`. No trial starts before all clusters have booted,
+    because a starting JVM would take CPU time away from a running trial.
     """
     import ray
 
     from capray.engines.ray_cluster import start_ray
     from capray.real.network_actor import NetworkActor
     from capray.real.node import NodeActor
+    from capray.real.server_processes import read_node_log
+
+    def directories_of(index: int) -> list[Path]:
+        numbers = range(plans[index].scenario.nodes)
+        return [Path(PRIVATE_DIRECTORY, f"trial{index}", f"node{node}") for node in numbers]
 
     def results_of(calls: dict[Any, int]) -> Any:
         while calls:
@@ -58,15 +63,14 @@ def run_clusters(plans: list[TrialPlan], caller: Connection) -> None:
             try:
                 yield index, ray.get(call)
             except ray.exceptions.RayError as error:
-                caller.send(("failed", index, describe_root_cause(error)))
+                logs = [read_node_log(directory) for directory in directories_of(index)]
+                caller.send(("failed", index, describe_root_cause(error), logs))
 
     start_ray()
     node_actor, network_actor = (ray.remote(num_cpus=0)(cls) for cls in (NodeActor, NetworkActor))
     networks = []
     for index, plan in enumerate(plans):
-        directory = Path(PRIVATE_DIRECTORY, f"trial{index}")
-        numbers = range(plan.scenario.nodes)
-        nodes = [node_actor.remote(plan, node, directory / f"node{node}") for node in numbers]
+        nodes = [node_actor.remote(plan, *place) for place in enumerate(directories_of(index))]
         networks.append(network_actor.remote(plan, nodes))
     boots = {network.boot.remote(): index for index, network in enumerate(networks)}
     booted = [index for index, _ in results_of(boots)]

@@ -6,6 +6,7 @@ change the trial's network, and PostgreSQL, which refuses to run as root, accept
 
 from __future__ import annotations
 
+import os
 import re
 import signal
 import subprocess
@@ -21,6 +22,22 @@ from capray.real.requirements import server_environment
 AS_NOBODY = ("unshare", "--user", "--map-user=65534", "--map-group=65534")
 MAX_LOG_BYTES = 1_000_000
 MAX_SUMMARY_LENGTH = 500
+EXIT_TIMEOUT_S = 10
+OUTPUT, NOTES = "server.log", "capray.log"
+
+
+def read_node_log(directory: Path) -> str:
+    """Return capray's notes about a node, followed by the last megabyte of its servers' output."""
+    if not (directory / OUTPUT).exists():
+        return ""
+    notes, output = (directory / NOTES).read_text(), (directory / OUTPUT).read_bytes()
+    if len(output) > MAX_LOG_BYTES:
+        notes += f"capray: the first {len(output) - MAX_LOG_BYTES:,} bytes of output are left out\n"
+    return notes + output[-MAX_LOG_BYTES:].decode(errors="replace")
+
+
+def _namespace(process: int | str, kind: str) -> str:
+    return os.readlink(f"/proc/{process}/ns/{kind}")
 
 
 class ServerProcesses:
@@ -28,9 +45,10 @@ class ServerProcesses:
 
     def __init__(self, directory: Path, files: Mapping[str, str]) -> None:
         """Create the directory with the configuration files, which servers may later rewrite."""
-        self.directory, self.log_path = directory, directory / "server.log"
+        self.directory, self.log_path = directory, directory / OUTPUT
         self.processes: list[subprocess.Popen[bytes]] = []
         directory.mkdir(parents=True)
+        (directory / NOTES).touch()
         self.log_path.touch()
         for name, text in files.items():
             (directory / name).parent.mkdir(parents=True, exist_ok=True)
@@ -53,38 +71,71 @@ class ServerProcesses:
                 for command in commands
             ]
 
+    def run_once(self, command: Sequence[str]) -> int:
+        """Run a command in the way of a server, wait until it ends, and return its exit code."""
+        self.start([command])
+        return self.processes.pop().wait()
+
     def has_exited(self) -> bool:
         """Return whether a server has exited although nobody killed it."""
         return any(process.poll() is not None for process in self.processes)
 
-    def send_signal(self, number: int) -> None:
-        """Send a signal to the servers and to all their descendants.
-
-        A signal to the process group would miss PostgreSQL's children, which leave the group.
-        """
-        running = [process for process in self.processes if process.poll() is None]
-        for process in running:
-            process.send_signal(signal.SIGSTOP)  # A stopped server cannot fork another child.
-        for process in running:
+    def send_signal(self, number: int) -> list[psutil.Process]:
+        """Send a signal to the servers and to all processes that they started, and return them."""
+        stopped: list[psutil.Process] = []
+        while found := [process for process in self._find_processes() if process not in stopped]:
+            for process in found:
+                with suppress(psutil.NoSuchProcess):
+                    process.send_signal(signal.SIGSTOP)  # A stopped server cannot fork a child.
+            stopped += found
+        for process in stopped:
             with suppress(psutil.NoSuchProcess):
-                for child in psutil.Process(process.pid).children(recursive=True):
-                    with suppress(psutil.NoSuchProcess):
-                        child.send_signal(number)
-            process.send_signal(number)
+                process.send_signal(number)
+        return stopped
 
     def kill(self) -> None:
         """Kill the servers with SIGKILL, and wait until they have released their ports."""
-        self.send_signal(signal.SIGKILL)
+        killed = self.send_signal(signal.SIGKILL)
         for process in self.processes:
             process.wait()
+        psutil.wait_procs(killed, EXIT_TIMEOUT_S)
         self.processes = []
 
+    def note(self, text: str) -> None:
+        """Add a line of capray's own to the node's log."""
+        with (self.directory / NOTES).open("a") as notes:
+            notes.write(f"capray: {text}\n")
+
     def summarize_log(self) -> str:
-        """Return the first lines of the log that report an error, or else its last lines."""
-        lines = [line.strip() for line in self.read_log().splitlines() if line.strip()]
+        """Return the first and the last errors in the servers' output, or else its last lines.
+
+        The first error is often a harmless one from a server that was waiting for another server.
+        """
+        output = self.log_path.read_text(errors="replace")
+        lines = [line.strip() for line in output.splitlines() if line.strip()]
         errors = [line for line in lines if re.search("error|exception|fatal", line, re.IGNORECASE)]
-        return " | ".join(errors[:3] or lines[-3:])[:MAX_SUMMARY_LENGTH] or "nothing"
+        chosen = [*errors[:1], *errors[1:][-2:]] or lines[-3:]
+        return " | ".join(line[: MAX_SUMMARY_LENGTH // len(chosen)] for line in chosen) or "nothing"
 
     def read_log(self) -> str:
-        """Return the last megabyte of the servers' output."""
-        return self.log_path.read_bytes()[-MAX_LOG_BYTES:].decode(errors="replace")
+        """Return capray's notes and the last megabyte of the servers' output."""
+        return read_node_log(self.directory)
+
+    def _find_processes(self) -> list[psutil.Process]:
+        """Return the processes in the calling thread's network that have a server's user namespace.
+
+        A process group would miss PostgreSQL's children, which leave the group. A search for
+        descendants would miss PostgreSQL under Patroni, which detaches it.
+        """
+        network, own_user = _namespace("thread-self", "net"), _namespace("self", "user")
+        if network == _namespace("self", "net"):
+            raise RuntimeError("only a node's own thread may signal the node's servers")
+        # A server that has only just been started is not in its user namespace yet.
+        started = {process.pid for process in self.processes if process.poll() is None}
+        found = []
+        for pid in psutil.pids():
+            with suppress(OSError, psutil.NoSuchProcess):
+                is_here = _namespace(pid, "net") == network
+                if pid in started or (is_here and _namespace(pid, "user") != own_user):
+                    found.append(psutil.Process(pid))
+        return found

@@ -7,7 +7,7 @@ real trial cannot be reproduced, so its whole record goes to `records/DIGEST.jso
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -33,6 +33,20 @@ def store_record(directory: Path, record: Record) -> None:
     path = _path_of(directory, record.digest())
     path.parent.mkdir(exist_ok=True)
     replace_file(path, lzma.compress(msgspec.json.encode(record), preset=4))
+
+
+def store_server_logs(directory: Path, server_logs: Sequence[str]) -> None:
+    """Write the output of each node's servers into `directory`."""
+    directory.mkdir(parents=True, exist_ok=True)
+    for node, text in enumerate(server_logs):
+        if text:
+            replace_file(directory / f"node{node}.log", text)
+
+
+def holds_only_server_logs(path: Path) -> bool:
+    """Return whether `path` is the folder of a trial's server logs, with nothing else in it."""
+    is_folder = path.name == "logs" and path.is_dir()
+    return is_folder and all(file.match("node[0-9]*.log") for file in path.iterdir())
 
 
 def load_record(directory: Path, digest: str) -> Record:

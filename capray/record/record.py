@@ -198,6 +198,9 @@ class RealRun(msgspec.Struct, frozen=True, kw_only=True):
         max_lag_us: The longest time by which one of capray's own timers fired late.
         lag_limit_us: The lag above which the trial's measurements cannot be trusted.
         cpu_usage: The fraction of the trial in which the machine's CPU cores were not idle.
+        started_at: The trial's time 0 on the wall clock, in the format of ISO 8601.
+        cluster: Facts about the cluster before time 0, such as the leader of its etcd.
+        unread_replicas: The nodes whose log could not be read at the end, each with the reason.
     """
 
     server: str
@@ -205,6 +208,9 @@ class RealRun(msgspec.Struct, frozen=True, kw_only=True):
     max_lag_us: int
     lag_limit_us: int
     cpu_usage: float = 0.0
+    started_at: str = ""
+    cluster: dict[str, str] = {}
+    unread_replicas: tuple[tuple[int, str], ...] = ()
 
     @property
     def was_busy(self) -> bool:

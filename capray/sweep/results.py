@@ -48,7 +48,7 @@ from capray._compat.manifests import as_of_today
 from capray.atomic_write import TEMPORARY, remove_temporary_files, replace_file
 from capray.errors import UNWRITABLE, InputError, invalid_value
 from capray.measures.measure import current_name, downgrade_row, upgrade_column_names
-from capray.real.stored_records import is_real
+from capray.real.stored_records import holds_only_server_logs, is_real
 from capray.scenario.links import inline_sample_files
 from capray.sweep.comparable_spec import deciding
 from capray.sweep.export_tables import (
@@ -448,7 +448,9 @@ class Results:
         elif self.path.exists() and not self.path.is_dir():
             raise self._refused("a directory, but this is a file")
         elif self.path.exists() and any(
-            p.name not in (".lock", "manifest.json.part", SOURCES) and not p.match(TEMPORARY)
+            p.name not in (".lock", "manifest.json.part", SOURCES)
+            and not p.match(TEMPORARY)
+            and not holds_only_server_logs(p)  # A failed start on real servers leaves these.
             for p in self.path.iterdir()
         ):
             raise self._refused("a new or empty directory, or the results directory of this sweep")

@@ -28,15 +28,16 @@ grids = [{ nodes = [2], durations = ["1s", "2s"] }]
 """
 
 
-def as_real(scenario, seed, lag_us=3000):
+def as_real(scenario, seed, lag_us=3000, unread=()):
     real = RealRun(server="Mock 1.2", network="bridge", max_lag_us=lag_us, lag_limit_us=200_000)
+    real = msgspec.structs.replace(real, unread_replicas=unread)
     return msgspec.structs.replace(capray.simulate(scenario, seed), counters={}, real=real)
 
 
 @pytest.fixture
 def servers(tmp_path, monkeypatch):
     """Replace the sandbox. `lags` holds the lag of the next trials, and None interrupts a sweep."""
-    state = SimpleNamespace(lags=[], trials=0)
+    state = SimpleNamespace(lags=[], trials=0, unread=(), failures=[])
 
     def plan_trial(scenario, seed, *_):
         mock = {"database": SimpleNamespace(name="Mock"), "version": "1.2", "first_leader": 0}
@@ -47,7 +48,9 @@ def servers(tmp_path, monkeypatch):
             if (lag_us := state.lags.pop(0) if state.lags else 3000) is None:
                 raise KeyboardInterrupt
             state.trials += 1
-            yield index, engine.RealTrial(as_real(plan.scenario, plan.seed, lag_us), ["started"])
+            record = as_real(plan.scenario, plan.seed, lag_us, state.unread)
+            trial = engine.RealTrial(record, ["started"])
+            yield index, state.failures.pop() if state.failures else trial
 
     monkeypatch.setattr(engine, "plan_trial", plan_trial)
     monkeypatch.setattr("capray.commands.support.real_trial.plan_trial", plan_trial)
@@ -114,6 +117,19 @@ def test_run_prints_the_comparison_and_flags_a_busy_machine(servers, capray_comm
     answer = json.loads(capray_command(f"{command} --json")[1])
     assert answer["real"]["machine_busy"] is False
     assert not any(metric["is_outside"] for metric in answer["comparison"])
+
+
+def test_a_failed_start_keeps_its_logs_and_can_be_repeated(servers, capray_command):
+    failure = engine.RealFailure("Mock on node 0 exited")
+    failure.server_logs = ["bad option"]
+    servers.failures, servers.unread = [failure], ((1, "timeout"),)
+    Path("short.toml").write_text('duration = "1s"')
+    command = "run short.toml --policy rdbms --nodes 2 --rate 3 --engine real --out trial"
+    code, _, err = capray_command(command)
+    assert code == 1 and "exited; the servers' logs are in trial/logs" in err
+    assert Path("trial/logs/node0.log").read_text() == "bad option"
+    code, out, _ = capray_command(command)
+    assert code == 0 and "the log of node 1 (timeout) could not be read" in out
 
 
 def test_a_real_sweep_resumes_and_its_directory_works_with_every_command(servers, capray_command):

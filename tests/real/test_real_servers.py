@@ -6,17 +6,14 @@ any speed, so they never depend on how long an election takes or on whether a tr
 
 import json
 import os
-import signal
-import subprocess
-import sys
-import time
-from pathlib import Path
 
 import pytest
 from support.doc_pages import ROOT, blocks
+from support.real_servers import assert_kill_9_leaves_nothing, start_capray, successes_within
 
 import capray
-from capray.real.engine import RealTrial, run_side_by_side
+from capray.errors import TrialsFailed
+from capray.real.engine import RealTrial, run_plan, run_side_by_side
 from capray.real.plan import plan_trial
 from capray.scenario.scenario import from_dict
 
@@ -46,24 +43,19 @@ def scenario_of(policy, faults, nodes=3):
 
 SCENARIOS = {policy: scenario_of(policy, [PARTITION]) for policy in SETTINGS}
 SCENARIOS["other faults"] = scenario_of("rdbms", OTHER_FAULTS, nodes=2)
+SCENARIOS["detached"] = scenario_of("rdbms", OTHER_FAULTS[1:3], nodes=2)
+STUBS = {"detached": ["support.stub_servers:Detached"]}
 
 
 @pytest.fixture(scope="module")
 def records():
     """Run all scenarios side by side in one sandbox."""
-    outcomes = dict(run_side_by_side([plan_trial(each, SEED) for each in SCENARIOS.values()]))
+    plans = [plan_trial(each, SEED, STUBS.get(name, ())) for name, each in SCENARIOS.items()]
+    outcomes = dict(run_side_by_side(plans))
     assert all(isinstance(outcome, RealTrial) for outcome in outcomes.values()), [
         outcome for outcome in outcomes.values() if isinstance(outcome, str)
     ]
     return {name: outcomes[index].record for index, name in enumerate(SCENARIOS)}
-
-
-def successes_within(record, window):
-    return [
-        op
-        for op in record.history
-        if op.type == "ok" and window.at <= op.invoke and op.complete <= window.until
-    ]
 
 
 @pytest.mark.parametrize("policy", SETTINGS)
@@ -116,16 +108,18 @@ def test_the_relay_delays_packets_and_a_stopped_server_does_not_respond(records)
     assert any(op.invoke > outages[-1].until for op in remote)
 
 
-def start_capray(directory, *arguments):
-    """Start the command with `directory` as its working, home and temporary directory."""
-    places = {"HOME": str(directory), "TMPDIR": str(directory), "PYTHONPATH": str(ROOT)}
-    return subprocess.Popen(
-        [sys.executable, "-B", "-m", "capray", *arguments, "--engine", "real"],
-        cwd=directory,
-        env={**os.environ, **places},
-        stdout=subprocess.PIPE,
-        text=True,
-    )
+def test_a_pause_and_a_crash_reach_a_server_that_has_detached_itself(records):
+    record = records["detached"]
+    assert [successes_within(record, window) for window in record.faults] == [[], []]
+    assert any(op.type == "ok" and op.invoke > record.faults[-1].until for op in record.history)
+
+
+def test_a_failed_start_shows_the_last_errors_and_keeps_the_logs(tmp_path):
+    scenario = from_dict({"policy": "redis", "nodes": 3})
+    plan = plan_trial(scenario, SEED, ["support.stub_servers:NeverStarts"])
+    with pytest.raises(TrialsFailed, match=r"exited.*error 1 \| error 4 \| error 5"):
+        run_plan(plan, logs=tmp_path)
+    assert any("formatted\nerror 1\nerror 2" in log.read_text() for log in tmp_path.iterdir())
 
 
 def test_the_manuals_own_database_runs_and_has_null_for_unknown_metrics(tmp_path):
@@ -143,37 +137,4 @@ def test_the_manuals_own_database_runs_and_has_null_for_unknown_metrics(tmp_path
 
 
 def test_kill_9_leaves_no_process_and_no_file(tmp_path):
-    import psutil
-
-    def is_running(process):
-        try:
-            return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
-        except psutil.NoSuchProcess:
-            return False
-
-    def name_of(process):
-        try:
-            return process.name()
-        except psutil.NoSuchProcess:
-            return ""
-
-    mounts = Path("/proc/self/mountinfo").read_text()
-    scenario = ("--policy", "etcd", "--nodes", "2", "--partition", "halves", "--for", "1h")
-    with start_capray(tmp_path, "run", *scenario) as command:
-        try:
-            sandbox = []
-            while list(map(name_of, sandbox)).count("etcd") < 2:
-                assert command.poll() is None, "capray ended before its servers started"
-                time.sleep(0.2)
-                sandbox = psutil.Process(command.pid).children(recursive=True)
-            server = next(process for process in sandbox if name_of(process) == "etcd")
-            routes = Path(f"/proc/{server.pid}/net/route").read_text().splitlines()[1:]
-            files = Path(os.readlink(f"/proc/{server.pid}/cwd"))
-        finally:
-            command.send_signal(signal.SIGKILL)
-    # A namespace ends with its last process. pytest's timeout fails the test if a process stays.
-    while any(map(is_running, sandbox)):
-        time.sleep(0.1)
-    assert [route.split()[1] for route in routes] == ["0000000A"]  # The only route is 10.0.0.0.
-    assert not files.exists() and not list(tmp_path.iterdir())
-    assert Path("/proc/self/mountinfo").read_text() == mounts
+    assert_kill_9_leaves_nothing(tmp_path, "etcd", "--policy", "etcd", "--nodes", "2")

@@ -14,7 +14,6 @@ from typing import Any
 
 import msgspec
 
-from capray.atomic_write import replace_file
 from capray.commands.terminal.stdout import print_table
 from capray.commands.terminal.wrap_and_progress import show_progress_line
 from capray.engines.engine import EngineConfig
@@ -28,9 +27,9 @@ from capray.real.comparison import (
     compare_with_simulation,
     simulate_rows,
 )
-from capray.real.engine import RealTrial, run_plan
+from capray.real.engine import RealTrial, describe_unread_replicas, run_plan
 from capray.real.plan import plan_trial
-from capray.real.stored_records import store_record
+from capray.real.stored_records import store_record, store_server_logs
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.story import Story
@@ -56,8 +55,13 @@ def refuse_unsupported_options(
         raise invalid_value("out", str(used_directory), accepts)
 
 
-def run_with_progress(scenario: Scenario, seed: int, where: EngineConfig) -> RealTrial:
-    """Check and run one trial on real servers, and show its progress on standard error."""
+def run_with_progress(
+    scenario: Scenario, seed: int, where: EngineConfig, out: Path | None = None
+) -> RealTrial:
+    """Check and run one trial on real servers, and show its progress on standard error.
+
+    If the trial fails, the servers' logs are kept in the results directory `out`.
+    """
     where.validate()
     plan = plan_trial(scenario, seed, where.databases, where.server_path)
     print(
@@ -66,7 +70,7 @@ def run_with_progress(scenario: Scenario, seed: int, where: EngineConfig) -> Rea
         file=sys.stderr,
         flush=True,
     )
-    trial = run_plan(plan, show_progress_line)
+    trial = run_plan(plan, show_progress_line, None if out is None else out / "logs")
     show_progress_line("")
     first_fault_us = min((fault.at for fault in trial.record.faults), default=None)
     leaders = [] if first_fault_us is None else leaders_at(trial.record, first_fault_us - 1)
@@ -82,10 +86,7 @@ def run_with_progress(scenario: Scenario, seed: int, where: EngineConfig) -> Rea
 def store_trial(directory: Path, record: Record, server_logs: Sequence[str]) -> None:
     """Write a real trial's record and its servers' output into a results directory."""
     store_record(directory, record)
-    (directory / "logs").mkdir(exist_ok=True)
-    for node, text in enumerate(server_logs):
-        if text:
-            replace_file(directory / "logs" / f"node{node}.log", text)
+    store_server_logs(directory / "logs", server_logs)
 
 
 def compare_trial(
@@ -122,7 +123,12 @@ def _describe_conditions(record: Record, table: Sequence[ComparedMetric]) -> Ite
         f"This trial ran on real {real.server} servers, with their files in memory and "
         f"{NETWORKS[real.network]}. Real trials are not deterministic."
     )
-    if not record.versions and any(op.f == "write" and op.type == "ok" for op in record.history):
+    if real.cluster:
+        facts = "; ".join(f"{name}: {value}" for name, value in real.cluster.items())
+        yield f"The cluster began with this state: {facts}."
+    if real.unread_replicas:
+        yield describe_unread_replicas(real)
+    elif not record.versions and any(op.f == "write" and op.type == "ok" for op in record.history):
         yield "Lost writes and convergence are unknown, because no replica's log could be read."
     if any(metric.is_outside for metric in table):
         yield (

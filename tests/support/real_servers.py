@@ -1,0 +1,68 @@
+"""The steps that the tests on real servers share."""
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from support.doc_pages import ROOT
+
+
+def successes_within(record, window):
+    return [
+        op
+        for op in record.history
+        if op.type == "ok" and window.at <= op.invoke and op.complete <= window.until
+    ]
+
+
+def start_capray(directory, *arguments):
+    """Start the command with `directory` as its working, home and temporary directory."""
+    places = {"HOME": str(directory), "TMPDIR": str(directory), "PYTHONPATH": str(ROOT)}
+    return subprocess.Popen(
+        [sys.executable, "-B", "-m", "capray", *arguments, "--engine", "real"],
+        cwd=directory,
+        env={**os.environ, **places},
+        stdout=subprocess.PIPE,
+        text=True,
+    )
+
+
+def assert_kill_9_leaves_nothing(tmp_path, program, *options):
+    """Kill capray once two processes of `program` run, and check that nothing remains."""
+    import psutil
+
+    def is_running(process):
+        try:
+            return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
+        except psutil.NoSuchProcess:
+            return False
+
+    def name_of(process):
+        try:
+            return process.name()
+        except psutil.NoSuchProcess:
+            return ""
+
+    mounts = Path("/proc/self/mountinfo").read_text()
+    scenario = (*options, "--partition", "halves", "--for", "1h")
+    with start_capray(tmp_path, "run", *scenario) as command:
+        try:
+            sandbox = []
+            while list(map(name_of, sandbox)).count(program) < 2:
+                assert command.poll() is None, "capray ended before its servers started"
+                time.sleep(0.2)
+                sandbox = psutil.Process(command.pid).children(recursive=True)
+            server = next(process for process in sandbox if name_of(process) == program)
+            routes = Path(f"/proc/{server.pid}/net/route").read_text().splitlines()[1:]
+            files = Path(os.readlink(f"/proc/{server.pid}/cwd"))
+        finally:
+            command.send_signal(signal.SIGKILL)
+    # A namespace ends with its last process. pytest's timeout fails the test if a process stays.
+    while any(map(is_running, sandbox)):
+        time.sleep(0.1)
+    assert [route.split()[1] for route in routes] == ["0000000A"]  # The only route is 10.0.0.0.
+    assert not files.exists() and not list(tmp_path.iterdir())
+    assert Path("/proc/self/mountinfo").read_text() == mounts
