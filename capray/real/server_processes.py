@@ -23,7 +23,7 @@ AS_NOBODY = ("unshare", "--user", "--map-user=65534", "--map-group=65534")
 MAX_LOG_BYTES = 1_000_000
 MAX_SUMMARY_LENGTH = 500
 EXIT_TIMEOUT_S = 10
-OUTPUT, NOTES = "server.log", "capray.log"
+OUTPUT, NOTES = "server.log", "notes.log"
 
 
 def read_node_log(directory: Path) -> str:

@@ -40,7 +40,7 @@ def fault(kind, **fields):
         ({"disk": "disk"}, "disk"),
         ({"link": "lnkd-disk"}, "link.by_class"),
         ({"cut_mode": "hold", "clock_drift_ppm": [0, 9, 0]}, "clock_drift_ppm, cut_mode hold"),
-        ({"policy": "kafka"}, "policy: 'kafka' .* rdbms, zookeeper, etcd, redis"),
+        ({"policy": "abd"}, "policy: 'abd' .* zookeeper, .*redis"),
     ],
 )
 def test_an_unsupported_part_is_refused_by_name(fields, name):

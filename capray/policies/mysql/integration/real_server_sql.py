@@ -1,0 +1,37 @@
+"""The connections and queries that MySQL's real client and its operator share."""
+
+from __future__ import annotations
+
+from typing import Any
+
+PORT = 3306
+
+
+async def connect(host: str, port: int = PORT, user: str = "admin") -> Any:
+    """Open a connection on which each statement is a transaction of its own."""
+    import aiomysql
+
+    return await aiomysql.connect(host=host, port=port, user=user, autocommit=True)
+
+
+async def query(connection: Any, statement: str, *arguments: object) -> list[Any]:
+    """Run a statement, and return its rows."""
+    cursor = await connection.cursor()
+    await cursor.execute(statement, arguments or None)
+    return list(await cursor.fetchall())
+
+
+async def is_writable(connection: Any) -> bool:
+    """Return whether the server accepts the writes of ordinary users."""
+    return await query(connection, "select @@read_only") == [(0,)]
+
+
+async def is_broken(connection: Any) -> bool:
+    """Return whether an idle connection has been closed."""
+    # aiomysql has no public test that leaves a healthy connection untouched.
+    return bool(connection.closed or connection._reader.at_eof() or connection._reader.exception())
+
+
+async def close(connection: Any) -> None:
+    """Close a connection without waiting for the server."""
+    connection.close()

@@ -1,0 +1,83 @@
+"""Trials on the real servers that CI does not install. Each takes a few minutes.
+
+Run them with CAPRAY_REAL=1. CAPRAY_SERVER_PATH lists the directories for `--server-path`, separated
+by colons. A test is skipped if its server is missing.
+"""
+
+import os
+
+import pytest
+from support.real_servers import assert_kill_9_leaves_nothing, successes_within
+
+import capray
+from capray.errors import InputError
+from capray.real.engine import run_plan
+from capray.real.plan import plan_trial
+from capray.real.stored_records import store_record, store_server_logs
+from capray.scenario.scenario import from_dict
+
+pytestmark = [
+    pytest.mark.skipif(not os.environ.get("CAPRAY_REAL"), reason="needs CAPRAY_REAL=1 and servers"),
+    pytest.mark.timeout(600),
+]
+
+SERVER_PATH = [*filter(None, os.environ.get("CAPRAY_SERVER_PATH", "").split(os.pathsep))]
+# The timeouts are shortened, so that the partition causes a failover.
+CONFIGURATIONS = {
+    "mysql-semisync": {
+        "replication": "semisync",
+        "rpl_semi_sync_source_timeout": "1s",
+        "promote_after": "5s",
+        "errant_transactions": "discard",
+    },
+    "mysql-group": {"replication": "group", "group_replication_member_expel_timeout": "0s"},
+}
+SERVER_PROCESSES = {"mysql": "mysqld"}
+LOSES_WRITES = {"mysql-semisync"}
+FAULTS = [
+    {"kind": "pause", "nodes": [0], "at": "3s", "for": "2s"},
+    {"kind": "partition", "shape": "0|rest", "at": "8s", "for": "24s"},
+    {"kind": "crash-process", "nodes": [0], "at": "40s", "for": "2s"},
+    {"kind": "crash-host", "nodes": [2], "at": "55s", "for": "2s"},
+]
+
+
+def plan_or_skip(policy, **fields):
+    try:
+        return plan_trial(from_dict({"policy": policy, "nodes": 3, **fields}), 0, (), SERVER_PATH)
+    except InputError as error:
+        if " servers need " in str(error):
+            pytest.skip(str(error))
+        raise
+
+
+@pytest.mark.parametrize("name", CONFIGURATIONS)
+def test_the_servers_suffer_and_survive_a_pause_a_partition_and_crashes(name, tmp_path):
+    load = {"workload": {"rate": 3, "keys": 3}, "duration": "85s", "quiet": "2s"}
+    plan = plan_or_skip(name.split("-")[0], settings=CONFIGURATIONS[name], faults=FAULTS, **load)
+    record, logs = run_plan(plan, logs=tmp_path)
+    store_record(tmp_path, record)  # The record and the logs help to explain a failure.
+    store_server_logs(tmp_path, logs)
+    row, (pause, partition, _, last_crash) = capray.measure(record), record.faults
+
+    def writes(operations):
+        return [op for op in operations if op.f in ("write", "append") and op.type == "ok"]
+
+    def requests(record):
+        return sorted((op.intended, op.node, op.key, op.f, op.value) for op in record.history)
+
+    assert requests(record) == requests(capray.simulate(plan.scenario, plan.seed))
+    assert not [op for op in writes(successes_within(record, pause)) if op.node == 0]
+    assert partition.touched["dropped"] > 0
+    assert {op.node for op in writes(successes_within(record, partition))} >= {1, 2}
+    assert {op.node for op in writes(record.history) if op.invoke > last_crash.until} == {0, 1, 2}
+    assert record.real.unread_replicas == () and row["lost_writes"] is not None
+    assert (row["lost_writes"] > 0) == (name in LOSES_WRITES)
+
+
+@pytest.mark.parametrize("policy", SERVER_PROCESSES)
+def test_kill_9_leaves_no_process_and_no_file(policy, tmp_path):
+    plan_or_skip(policy)
+    paths = [option for directory in SERVER_PATH for option in ("--server-path", directory)]
+    options = ("--policy", policy, "--nodes", "3", *paths)
+    assert_kill_9_leaves_nothing(tmp_path, SERVER_PROCESSES[policy], *options)
