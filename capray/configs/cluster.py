@@ -43,6 +43,8 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
             Kubernetes API.
         unlisted: The number of other keys. They are not named, because a name that is not a known
             key might be part of a secret.
+        accepts_manual_promotion: Whether the user has accepted that a promotion by hand loses
+            writes, so that conditions on lost writes apply only to the table.
 
     >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
     >>> simulate(config.scenario(duration="1s"), seed=1).nodes
@@ -65,6 +67,7 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
     fixed: list[str] = []
     external_nodes: list[int] = []
     unlisted: int = 0
+    accepts_manual_promotion: bool = False
 
     def scenario(self, **fields: Any) -> dict[str, Any]:
         """Return a scenario for this cluster, as plain data that `simulate` takes.

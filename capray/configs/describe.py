@@ -14,8 +14,9 @@ from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable
 from capray.configs.fault_trials import LEAST_OUTAGE_US, MEASURED_BY, FaultRow, worst_row
 from capray.configs.requirements import describe_unsafe_keys
-from capray.configs.usual_faults import leader_word
+from capray.configs.usual_faults import LONGEST_DETECTION_US, leader_word
 from capray.policies.common.render_config_files import format_value
+from capray.scenario.scenario import Scenario
 from capray.theme import format_duration, join_names, policy_name
 
 HEADINGS = (("Write outage", "(RTO)"), ("Writes lost", "(RPO)"), ("Stale", "reads"))
@@ -88,7 +89,29 @@ def caveats(table: FaultTable) -> list[str]:
             f"Both sides acknowledge writes{' (split brain)' if is_split else ''} if "
             f"{' or '.join(names) or both[0].fault.name}{levels and f' at {levels}'}."
         )
-    return [*sentences, *filter(None, [_describe_manual_promotion(table)])]
+    sentences += [_describe_manual_promotion(table), _describe_unexpired_timeout(table)]
+    if not table.worst.outcome.lost_us:
+        sentences.append(_describe_power_failure(table.scenario))
+    return list(filter(None, sentences))
+
+
+def _describe_unexpired_timeout(table: FaultTable) -> str:
+    timeout_us = advice_of(table.scenario.policy).longest_timeout_us(table.scenario.policy_settings)
+    if timeout_us <= LONGEST_DETECTION_US or table.scenario.nodes == 1:
+        return ""
+    return (
+        f"A timeout of {format_duration(timeout_us)} never expires in the table, so a longer fault "
+        "may lose writes that the table does not show."
+    )
+
+
+def _describe_power_failure(scenario: Scenario) -> str:
+    reason = advice_of(scenario.policy).describe_unsynced_default(scenario.policy_settings)
+    if not reason or scenario.nodes == 1:
+        return ""
+    return (
+        f"A power failure of all nodes is not in the table and can lose writes, because {reason}."
+    )
 
 
 def _describe_manual_promotion(table: FaultTable) -> str:
@@ -98,8 +121,8 @@ def _describe_manual_promotion(table: FaultTable) -> str:
     leader, follower = leader_word(table.scenario), advice_of(table.scenario.policy).follower
     if not lost_us:
         return (
-            f"No failover happens during the fault. An isolated {leader} acknowledges no write, so you can promote "
-            f"the most advanced {follower} by hand without a loss."
+            f"No failover happens during the fault. An isolated {leader} acknowledges no write in "
+            f"that time, so you can promote the most advanced {follower} by hand without a loss."
         )
     return (
         f"No failover happens during the fault. If you promote a {follower} by hand, you lose the "
@@ -143,6 +166,8 @@ def fix_sentence(table: FaultTable) -> str:
         cost = f" The longest write outage is then {format_duration(longest.outcome.outage_us)}."
     if table._replace(rows=table.fix.rows).manual_promotion_loss_us:
         cost += " A promotion by hand would still lose writes."
+    if table.fix.scenario and table.worst.outcome.lost_us and not remaining.outcome.lost_us:
+        cost = f"{cost} {_describe_power_failure(table.fix.scenario)}".rstrip()
     return f"The change below {effect}, as a rerun of every fault confirmed.{cost}"
 
 

@@ -15,7 +15,11 @@ from capray.configs.advice import advice_of
 from capray.configs.advice.find_fix import Fix, find_fix
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_trials import FaultRow, FaultRunner, Progress, Raw, worst_row
-from capray.configs.requirements import why_requirements_cannot_pass
+from capray.configs.requirements import (
+    ACCEPT_OPTION,
+    MANUAL_PROMOTION,
+    why_requirements_cannot_pass,
+)
 from capray.configs.usual_faults import LEADER_ALONE, usual_faults
 from capray.engines.engine import Engine
 from capray.scenario.scenario import Scenario
@@ -76,6 +80,13 @@ class FaultTable(NamedTuple):
             return f"{constraint.text} is violated when {', or '.join(violated)}"
         reasons = [f"{reason} when {', or '.join(names)}" for reason, names in unknown.items()]
         reasons += filter(None, [why_requirements_cannot_pass(self.config)])
+        is_accepted = self.config is not None and self.config.accepts_manual_promotion
+        is_on_loss = constraint.measure.startswith("lost_write")
+        if is_on_loss and self.manual_promotion_loss_us and not is_accepted:
+            reasons.append(
+                "a promotion by hand would lose writes (to accept that risk, add "
+                f"{ACCEPT_OPTION} {MANUAL_PROMOTION})"
+            )
         because = ", and because ".join(reasons)
         return because and f"{constraint.text} cannot be confirmed, because {because}"
 

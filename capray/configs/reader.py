@@ -7,8 +7,9 @@ their keys, and the format adds the nodes, the roles and the defaults.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any
 
 from capray.configs.cluster import ClusterConfig, Draft
@@ -168,10 +169,10 @@ def _adopt_remarks(draft: Draft, loaders: Sequence[Loader]) -> None:
             draft.report(key)
         if section.kind == "variables":
             draft.decide("the variables set the product's keys of the same names")
-    if len(draft.servers) > 1 and not draft.nodes and any(s.is_guessed for s in draft.servers):
-        draft.decide(f"{len(draft.servers)} of the containers run a server")
-    unread = {name for section in draft.sections if section.product for name in section.unread}
-    if unread := unread - {name for one in loaders for name in (one.name, one.path.parent.name)}:
+    if not draft.nodes and any(server.is_guessed for server in draft.servers):
+        count = len(draft.servers)
+        draft.decide(f"{count} of the containers {'run' if count > 1 else 'runs'} a server")
+    if unread := _unread_names(draft, loaders):
         draft.decide(
             "the configuration that was not read changes no setting",
             f"The servers use configuration that was not read ({', '.join(sorted(unread))}). Pass "
@@ -180,6 +181,17 @@ def _adopt_remarks(draft: Draft, loaders: Sequence[Loader]) -> None:
     draft.unread = [*sorted(unread), *(name for loader in loaders for name in loader.unread)]
     for name in draft.unread:
         draft.report(name)
+
+
+def _unread_names(draft: Draft, loaders: Sequence[Loader]) -> set[str]:
+    """Return the names of the files and directories that the servers use but the user left out.
+
+    Servers often mount different files of the same name, so each name needs as many files.
+    """
+    used = {path for section in draft.sections if section.product for path in section.unread}
+    files = {loader.path.absolute() for loader in loaders}
+    given = Counter(path.name for path in files | {file.parent for file in files})
+    return set(Counter(PurePosixPath(path).name for path in used) - given)
 
 
 def _homes(sections: Sequence[Section]) -> dict[str, Place]:

@@ -1,7 +1,8 @@
 """Decide the conditions of `--require` for a cluster whose files hold keys that are not modelled.
 
 Such a key, for example etcd's `unsafe-no-fsync`, can make the real cluster lose writes that the
-simulated cluster keeps. No condition passes until the user has accepted each such key by name.
+simulated cluster keeps. No condition passes until the user has accepted each such key by name. The
+same holds for the writes that a promotion by hand would lose, which no row of the table shows.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from capray.errors import warn_input
 from capray.theme import join_names
 
 ACCEPT_OPTION = "--accept-unmodelled"
+MANUAL_PROMOTION = "manual-promotion"
 
 
 def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> ClusterConfig:
@@ -25,6 +27,9 @@ def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> Cluste
     A key that is not unsafe only causes a note, so that a CI job keeps working after the key has
     been removed from the files or has been modelled.
     """
+    if MANUAL_PROMOTION in keys:
+        config = msgspec.structs.replace(config, accepts_manual_promotion=True)
+        keys = [key for key in keys if key != MANUAL_PROMOTION]
     unsafe = {normalize(key): key for key in config.unsafe}
     for key in keys:
         if normalize(key) not in unsafe:

@@ -9,6 +9,9 @@ from collections.abc import Callable, Sequence
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section, normalize
 
+# Some tags start with the version of Scala, as in `2.13-2.8.1`.
+_VERSION = re.compile(r":(?:2\.1\d-(?=\d+\.\d))?v?(\d{1,3}(?:\.\d{1,3}){0,2})\b")
+
 
 def complete_plain(draft: Draft) -> None:
     """Set the number of nodes to the number of servers that the files start.
@@ -32,7 +35,7 @@ def count_servers(draft: Draft, member_list: str) -> int:
 def image_version(draft: Draft) -> tuple[int, ...]:
     """Return the numbers in the tag of the servers' image, such as (8, 0, 39), or else ()."""
     for section in reversed(draft.sections):
-        if tag := re.search(r":v?(\d{1,3}(?:\.\d{1,3}){0,2})\b", section.image.rpartition("/")[2]):
+        if tag := _VERSION.search(section.image.rpartition("/")[2]):
             return tuple(map(int, tag[1].split(".")))
     return ()
 

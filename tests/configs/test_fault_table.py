@@ -201,6 +201,30 @@ def test_without_failover_the_summary_says_what_a_manual_promotion_loses(simulat
     assert 6 * SECOND_US < table.manual_promotion_loss_us <= 8 * SECOND_US
     assert "If you promote a replica by hand, you lose the" in summary(table)
     assert "Both sides" not in summary(table)
+    [violation] = table.violations(NO_LOSS)
+    assert violation.endswith("add --accept-unmodelled manual-promotion)")
+    assert not table.violations([parse_constraint("gap_write<=60s")])
+    accepted = accept_unmodelled_keys(table.config, ["manual-promotion"])
+    assert not table._replace(config=accepted).violations(NO_LOSS)
+
+
+@pytest.mark.parametrize(
+    ("policy", "settings", "risk"),
+    [
+        ("kafka", {}, "A power failure of all nodes"),
+        ("cassandra", {}, "A power failure of all nodes"),
+        ("cassandra", {"commitlog_sync": "batch"}, ""),
+        ("redis", {"appendonly": "everysec"}, "A power failure of all nodes"),
+        ("redis", {"appendonly": "always", "down_after": "24h"}, ""),
+        ("redis", {"appendonly": "always", "down_after": "1h"}, "never expires"),
+        ("mysql", {"replication": "semisync", "rpl_semi_sync_source_timeout": "1h"}, "never exp"),
+        ("mysql", {"replication": "semisync"}, ""),
+    ],
+)
+def test_a_table_without_a_loss_names_the_faults_that_it_lacks(policy, settings, risk):
+    config = ClusterConfig(policy=policy, nodes=3, settings=settings)
+    caveats = describe.caveats(FaultTable(from_dict(config.scenario()), [harm()], None, config))
+    assert [risk in sentence for sentence in caveats] == ([True] if risk else [])
 
 
 def test_a_failover_beside_a_live_primary_is_a_split_brain_that_loses_writes(simulate):

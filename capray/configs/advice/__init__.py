@@ -95,6 +95,18 @@ class Advice:
         """
         return ""
 
+    def describe_unsynced_default(self, settings: Any) -> str:
+        """Return a clause on why a power failure loses writes, if that is the database's default.
+
+        The table has no row for such a failure, because the database relies on its replicas by
+        design. The summary states the risk instead.
+        """
+        return ""
+
+    def longest_timeout_us(self, settings: Any) -> int:
+        """Return the longest timeout whose expiry changes how the cluster treats a failure."""
+        return self.detection_us(settings)
+
     def datacenters(self, settings: Any, nodes: int) -> Sequence[Sequence[int]]:
         """Return the nodes of each data center."""
         return (range(nodes),)

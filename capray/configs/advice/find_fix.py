@@ -16,16 +16,18 @@ from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_trials import FaultRow, FaultRunner, Outcome, worst_row
 from capray.configs.usual_faults import SECOND_US
 from capray.errors import InputError, duration_us
+from capray.scenario.scenario import Scenario
 
 IMPROVEMENT = 0.8  # A fix must reduce the problem to this fraction or less.
 
 
 class Fix(NamedTuple):
-    """A change of settings, its lines by file, and the rows of the table after the change."""
+    """A change of settings, its lines by file, and the rows and the cluster after the change."""
 
     settings: dict[str, str]
     lines: dict[str, list[str]]
     rows: list[FaultRow]
+    scenario: Scenario | None = None
 
 
 def candidate_fixes(runner: FaultRunner, config: ClusterConfig) -> list[dict[str, str]]:
@@ -81,7 +83,9 @@ def find_fix(runner: FaultRunner, config: ClusterConfig, rows: list[FaultRow]) -
         wanted = [(row, settings, list(row.trials)) for row in same_level]
         verified = runner.run("Verifying the fix", wanted)
         if mends(worst, verified[same_level.index(worst)], verified, column):
-            return Fix(settings, write_settings(config, settings), verified)
+            return Fix(
+                settings, write_settings(config, settings), verified, runner.scenario(settings)
+            )
     return None
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from dotenv import dotenv_values
 
 from capray.configs.entries import Entry, Place, Section, placed, printable
-from capray.configs.parsing.containers import container_sections
+from capray.configs.parsing.containers import container_sections, is_configuration
 from capray.configs.parsing.loader import MAX_DEPTH, Loader
 from capray.configs.parsing.texts import text_sections
 from capray.configs.parsing.yaml_cursor import Cursor
@@ -102,6 +102,7 @@ def project_sections(
     services: Mapped = {}
     owners: dict[str, Loader] = {}
     sections: list[Section] = []
+    mounted: dict[str, str] = {}  # The file of each entry of `configs` that is not inline.
     for document, loader in [*files, *_override_file(files)]:
         document = as_mapping(_interpolated(document, variables, loader))
         for name, tree in _services(document, loader.path, loader, variables, 0).items():
@@ -110,10 +111,12 @@ def project_sections(
         for config in Cursor(document, loader)["configs"].children():
             if content := config["content"]:
                 sections += text_sections(config.key, content.text, loader, content.place("text"))
+            else:
+                mounted[config.key] = config["file"].text or config.key
     started: dict[bool, list[Section]] = {True: [], False: []}
     for name, tree in services.items():
         service = Cursor(tree, owners[name], ("services", name))
-        started[not service["profiles"]] += _service_sections(service)
+        started[not service["profiles"]] += _service_sections(service, mounted)
     if not any(section.nodes for section in started[True]):
         return [*sections, *started[True], *started[False]]
     if any(section.nodes for section in started[False]):
@@ -121,7 +124,7 @@ def project_sections(
     return [*sections, *started[True]]
 
 
-def _service_sections(service: Cursor) -> list[Section]:
+def _service_sections(service: Cursor, configs: Mapping[str, str]) -> list[Section]:
     loader, inherited, unread = service.loader, [], []
     for item in service["env_file"].children() or [service["env_file"]]:
         target = item.text or item["path"].text
@@ -131,6 +134,10 @@ def _service_sections(service: Cursor) -> list[Section]:
             inherited += placed(entries, Place(printable(path.name), "env"))
         elif target and item["required"].is_on(True):
             unread.append(printable(Path(target).name))
+    for item in service["configs"].children():
+        source = configs.get(item.text or item["source"].text, "")
+        if source and (is_configuration(source) or is_configuration(item["target"].text)):
+            unread.append(printable(str(Path(source))))
     count = service["deploy.replicas"] or service["scale"]
     sections = container_sections(service.key, service, count, inherited)
     sections[0].unread += unread

@@ -36,7 +36,13 @@ _SCRIPT = re.compile(r"\.(?:sh|sql)\b|initdb|\b(?:sed|echo|cat|printf|envsubst) 
 _ECHO = re.compile(r"""\becho +\\?(["'])([^"'\n]{1,200}?)\\?\1 *>""")
 _STARTS_SERVER = re.compile(r"entrypoint|docker/run|server-start")
 _CONFIG_FILE = re.compile(r"[\w.-]{1,60}\.(?:conf|cfg|cnf|properties|ya?ml|env|js|cql)")
-_CONFIG_DIRECTORY = re.compile(r"conf(?:ig)?(?:\.d)?")
+_CONFIG_DIRECTORY = re.compile(r"(?:mysql\.)?conf(?:ig)?(?:\.d)?|my\.cnf\.d")
+# Only these places count, because a password in a command can look like the name of a file.
+_NAMED_FILE = re.compile(
+    r"(?:(?:config[-_]file|defaults-(?:extra-)?file|--config|-f)[= ]|-server |-sentinel |patroni )"
+    r"(/[\w./-]{1,200})"
+)
+_DATA_DIRECTORY = re.compile(r"(?:/var/lib|/bitnami)/[\w/-]+|/(?:[\w-]*data(?:log)?)(?:/db)?")
 
 
 def is_tool(name: str) -> bool:
@@ -74,8 +80,9 @@ def container_sections(
     written = _written_lines(command, container)
     server = Section([*written, *environment, *flags], product, 1, role, image, "container")
     server.hints, server.refused = hints, refused
-    mounts = _mounted_configuration(container["volumes"])
-    server.unread = [file for file in mounts if not re.search(any_format("other_files"), file)]
+    server.unread = _unread_files(container, command)
+    if any(map(is_data_directory, _memory_mounts(container))):
+        server.unsafe.append("tmpfs")
     is_custom = bool(container["build"]) or not _is_known_image(image, product)
     is_proven = _runs_server(product, command) or product_by_keys(environment)
     server.is_guessed = not is_proven and (is_custom or _has_other_command(command))
@@ -101,22 +108,47 @@ def _written_lines(command: str, container: Cursor) -> list[Entry]:
     return placed(entries, Place(container.loader.name, "lines"))
 
 
-def _mounted_configuration(volumes: Cursor) -> list[str]:
-    """Return the names of the files and directories with configuration that a service mounts."""
-    names = []
-    for volume in volumes.children():
+def is_data_directory(path: str) -> bool:
+    """Return whether a path in a container is a usual place for a database's files."""
+    return bool(_DATA_DIRECTORY.fullmatch(path.rstrip("/")))
+
+
+def is_configuration(target: str) -> bool:
+    """Return whether a path in a container is that of a server's configuration or its directory."""
+    path = PurePosixPath(target)
+    if path.name.startswith(".") or re.search(any_format("other_files"), path.name):
+        return False
+    is_own = path.parent.name == "etc" and product_by_name(path.name)
+    return bool(
+        is_own or _CONFIG_DIRECTORY.fullmatch(path.name) or _CONFIG_FILE.fullmatch(path.name)
+    )
+
+
+def _memory_mounts(service: Cursor) -> list[str]:
+    """Return the paths at which a Compose service mounts a tmpfs."""
+    volumes = [one for one in service["volumes"].children() if one["type"].text == "tmpfs"]
+    short = [text.partition(":")[0] for text in scalars(service["tmpfs"].tree)]
+    return [*short, *(volume["target"].text for volume in volumes)]
+
+
+def _unread_files(service: Cursor, command: str) -> list[str]:
+    """Return the paths of the configuration that a Compose service mounts or its command names."""
+    paths, targets = [], set()
+    for volume in service["volumes"].children():
         source, _, rest = volume.text.partition(":")
-        name = PurePosixPath(source or volume["source"].text).name
-        path = PurePosixPath(rest.partition(":")[0] or volume["target"].text)
-        target = path.name
-        is_directory = _CONFIG_DIRECTORY.fullmatch(target) or (
-            path.parent.name == "etc" and product_by_name(target)
-        )
-        is_file = _CONFIG_FILE.fullmatch(target) or _CONFIG_FILE.fullmatch(name)
-        is_client_file = target.startswith(".")
-        if (is_file or is_directory) and not is_client_file:
-            names.append(name if re.fullmatch(r"[\w.-]{1,60}", name) else "volumes")
-    return names
+        path = PurePosixPath(source or volume["source"].text)
+        target = PurePosixPath(rest.partition(":")[0] or volume["target"].text)
+        is_file = _CONFIG_FILE.fullmatch(path.name) and not target.name.startswith(".")
+        is_other = re.search(any_format("other_files"), path.name)
+        if (is_file or is_configuration(str(target))) and not is_other:
+            paths.append(str(path) if re.fullmatch(r"[\w.-]{1,60}", path.name) else "volumes")
+            targets.add(target)
+    # A command that writes or copies a file may name one that no user has.
+    if not (service.resource or service["configs"] or re.search(r">|\b(?:cp|tee) ", command)):
+        for path in map(PurePosixPath, _NAMED_FILE.findall(command)):
+            if targets.isdisjoint([path, *path.parents]) and is_configuration(str(path)):
+                paths.append(path.name)
+    return paths
 
 
 def _is_known_image(image: str, product: str) -> bool:

@@ -33,6 +33,8 @@ def parse_flags(command: str, depth: int = 0) -> list[Entry]:
         ):
             entries.append(Entry(pair[1], unquote(pair[2])))
             is_value = True
+        elif pair := re.fullmatch(r"-c(\w{5,60})=(.*)", word):
+            entries.append(Entry(pair[1], unquote(pair[2])))
         elif flag and flag[2] is not None:
             entries.append(Entry(flag[1], unquote(flag[2])))
         elif flag:

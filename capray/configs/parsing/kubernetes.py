@@ -9,7 +9,12 @@ import re
 from dataclasses import replace
 
 from capray.configs.entries import Entry, Section, is_secret_key, placed
-from capray.configs.parsing.containers import UNSEEN_SETTINGS, container_sections
+from capray.configs.parsing.containers import (
+    UNSEEN_SETTINGS,
+    container_sections,
+    is_configuration,
+    is_data_directory,
+)
 from capray.configs.parsing.helm import release_sections
 from capray.configs.parsing.texts import (
     client_sections,
@@ -90,12 +95,25 @@ def _pods(workload: Cursor, maps: dict[str, Cursor]) -> list[Section]:
             own[0].deciding += [UNSEEN_SETTINGS] * (len(users) > 1)
             mounts = [mount for user in users for mount in user["volumeMounts"].children()]
             mounted = [volumes.get(mount["name"].text) for mount in mounts]
-            sources += [volume["configMap.name"] for volume in mounted if volume]
+            for mount, volume in zip(mounts, mounted):
+                if volume:
+                    _inspect_mount(own[0], mount["mountPath"].text, volume)
+                    parts = [volume, *volume["projected.sources"].children()]
+                    sources += [part["configMap.name"] for part in parts]
             missing = [source for source in sources if source and source.text not in maps]
             own[0].unread += [_word(source) or "ConfigMap" for source in missing]
             if workload.resource == "DaemonSet":
                 own[0].nodes = 0  # The cluster's size is that of the Kubernetes cluster.
     return sections
+
+
+def _inspect_mount(server: Section, path: str, volume: Cursor) -> None:
+    """Record a volume that holds the server's configuration unseen, or its data only briefly."""
+    is_hidden = volume["secret"] or volume["hostPath"]
+    if is_hidden and is_configuration(path):
+        server.unread.append(_word(volume["name"]) or "volumes")
+    if volume["emptyDir"].tree is not None and is_data_directory(path):
+        server.unsafe.append("emptyDir")
 
 
 def _config_map_sections(resource: Cursor) -> list[Section]:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import csv
 import re
+from itertools import pairwise
 
-from capray.configs.entries import Entry
+from capray.configs.entries import Entry, Section
 
 _NAME = re.compile(r"[A-Za-z][\w.]*")
 _RULE = re.compile(r"[-+=|\s]*|\(\d+ rows?\)|\d+ rows? in set.*")
@@ -19,16 +20,31 @@ def parse_table(text: str, name: str, value: str) -> list[Entry]:
     The result is empty if the text has no such table.
     """
     lines = text.replace("│", "|").split("\n")
-    if any(_RECORD.fullmatch(line.strip()) for line in lines):
-        pair = rf"(?im)^ *{name} *[:|] *(\S+) *\n *{value} *[:|](.*)$"
-        return [Entry(key, cell.strip()) for key, cell in re.findall(pair, "\n".join(lines))]
     for separator in "|\t,":
         rows = _split(lines, separator)
         for number, row in enumerate(rows):
             headings = [cell.lower() for cell in row]
             if name in headings and value in headings:
                 return _entries(rows[number + 1 :], headings.index(name), headings.index(value))
-    return []
+    return _records(lines, name, value)
+
+
+def _records(lines: list[str], name: str, value: str) -> list[Entry]:
+    """Return the rows of a table that has one line for each cell."""
+    separator = "[:|]" if any(_RECORD.fullmatch(line.strip()) for line in lines) else "[|]"
+    cells = re.findall(rf"(?im)^ *({name}|{value}) *{separator}(.*)$", "\n".join(lines))
+    return [
+        Entry(key.strip(), cell.strip())
+        for (first, key), (second, cell) in pairwise(cells)
+        if (first.lower(), second.lower()) == (name, value)
+    ]
+
+
+def output_section(entries: list[Entry], usual_key: str) -> list[Section]:
+    """Return the section of a server's output. Only a complete output has the key `usual_key`."""
+    is_whole = any(entry.key == usual_key for entry in entries)
+    deciding = [] if is_whole else ["the settings that the output lacks have their defaults"]
+    return [Section(entries, deciding=deciding)] if entries else []
 
 
 def parse_bare_rows(text: str, separator: str) -> list[Entry]:

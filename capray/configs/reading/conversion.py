@@ -123,3 +123,5 @@ def _apply_key(policy: str, keys: list[ConfigKey], found: Occurrences, draft: Dr
         draft.notes.append(note)
     else:  # The values may belong to different servers, which the model cannot tell apart.
         draft.decide(f"the last value of {name} applies to every node", note)
+        if not keys[0].unit and name not in product.harmless.split():
+            draft.report(name)  # The server with the other value may be the one that loses writes.

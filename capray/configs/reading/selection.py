@@ -74,11 +74,11 @@ def _is_understood(section: Section, policy: str) -> bool:
     product = section.product or policy
     if section.refused or not product:
         return False
-    if section.product and section.kind not in ("file", "variables"):
+    if section.product and section.kind not in ("file", "variables", "running"):
         return True
     one = formats()[product]
     names = {name for entry in section.entries for name in one.mark_prefix(entry).names}
     if names & {*keys_by_name(product), *one.unmodelled}:
         return True
-    is_own_file = section.product and section.kind == "file"
+    is_own_file = section.product and section.kind != "variables"
     return bool(is_own_file and (names & {*one.known} or product_by_keys(section.entries)))

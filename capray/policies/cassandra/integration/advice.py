@@ -48,6 +48,10 @@ class CassandraAdvice(Advice):
         copies = {"replication_factor": "3"} if 0 < settings.replication_factor < 3 else {}
         return copies, *quorums, {**copies, **quorums[0]}, {"commitlog_sync": "batch"}
 
+    def describe_unsynced_default(self, settings: Any) -> str:
+        is_periodic = settings.commitlog_sync == "periodic"
+        return "commitlog_sync is periodic" if is_periodic else ""
+
     def datacenters(self, settings: Any, nodes: int) -> Sequence[Sequence[int]]:
         count = settings.centres
         return [[n for n in range(nodes) if datacenter(n, count) == dc] for dc in range(count)]

@@ -48,6 +48,9 @@ class KafkaAdvice(Advice):
         # A request that times out before a slow follower has left the ISR is retried in vain.
         return SAFE, replicated, {"replica_lag_time_max": "10s", "request_timeout": "15s"}
 
+    def describe_unsynced_default(self, settings: Any) -> str:
+        return "Kafka by default acknowledges messages before they are on disk"
+
     def adapt(self, change: Change, config: ClusterConfig) -> Change:
         """Change a running topic with Kafka's tools, because it overrides the brokers' files."""
         if change.is_for_running_server and change.setting == "default_replication_factor":

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section
 from capray.configs.format import Chart, ConfigFormat
@@ -20,6 +22,7 @@ from capray.policies.kafka.integration.config_deployments import FACTOR
 
 _MIN_IN_SYNC, _UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
 _BROKER_KEYS = ("process.roles", "zookeeper.connect", "listeners", "advertised.listeners")
+_DERIVED_IMAGE = re.compile(r"kafka-(?!native|broker|server|kraft|\d)[\w.-]+(?::[^/]*)?$")
 _PRODUCER_SETTINGS = ("acks", "linger", "request_timeout", "retry_backoff", "metadata_max_age")
 
 
@@ -28,6 +31,7 @@ def prepare_kafka(draft: Draft) -> None:
     if draft.has_kind("pool"):
         for section in draft.sections:
             section.nodes = 0 if section.kind == "strimzi" else section.nodes
+    _drop_tools(draft)
     containers = [section for section in draft.servers if section.kind == "container"]
     if any(draft.value(*_BROKER_KEYS, section=section) for section in containers):
         for section in containers:  # Kafka's images also run the scripts that set up a cluster.
@@ -38,6 +42,11 @@ def prepare_kafka(draft: Draft) -> None:
         if draft.value("process.roles", section=section) == "controller":
             section.homes = {}
     keep_largest_cluster(draft)
+    for section in draft.sections:  # librdkafka has a second name for acks.
+        section.entries = [
+            entry._replace(key="acks") if entry.key == "request.required.acks" else entry
+            for entry in section.entries
+        ]
     keep_weakest(draft, "acks", ("0", "1", "-1", "all"))
     topics = [section for section in draft.sections if section.role == "topic"]
     if not topics:
@@ -65,6 +74,22 @@ def prepare_kafka(draft: Draft) -> None:
     draft.sections.append(weakest)
     if len(topics) > 1:
         draft.notes.append("The topic with the smallest replication factor is simulated.")
+
+
+def _drop_tools(draft: Draft) -> None:
+    """Drop the containers that have only a word of their image's name in common with a broker.
+
+    Kafka has more consoles than a list could name, whereas a broker needs some configuration.
+    """
+    draft.sections = [
+        section
+        for section in draft.sections
+        if not (section.is_guessed and _DERIVED_IMAGE.search(section.image))
+        or section.unread
+        or draft.value(*_BROKER_KEYS, section=section)
+    ]
+    if not draft.sections:
+        raise InputError("config: no container in the files is configured as a Kafka broker")
 
 
 def complete_kafka(draft: Draft) -> None:
@@ -163,8 +188,15 @@ def _apply_version(draft: Draft) -> None:
         draft.assume(note, eligible_leader_replicas=False)
     if has_zookeeper:
         session = draft.value("zookeeper.session.timeout.ms")
-        timeout = f"{int(session)}ms" if session.isdecimal() and len(session) < 10 else "18s"
-        note = "A broker's session lasts as long as its ZooKeeper session, by default 18 s."
+        # The upgrade notes of Kafka 2.5 raise the defaults of the session and of the lag time.
+        is_old = len(version) > 1 and version < ((5, 5) if draft.has_image("cp-") else (2, 5))
+        if is_old:
+            draft.assume(
+                "Before Kafka 2.5, followers may lag for 10 s.", replica_lag_time_max="10s"
+            )
+        usual = 6 if is_old else 18
+        timeout = f"{int(session)}ms" if session.isdecimal() and len(session) < 10 else f"{usual}s"
+        note = f"A broker's session lasts as long as its ZooKeeper session, by default {usual} s."
         draft.assume(note, broker_session_timeout=timeout)
         draft.fixed += ["broker_session_timeout", "broker_heartbeat_interval"]
         draft.nearest = (

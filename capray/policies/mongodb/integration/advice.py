@@ -33,7 +33,13 @@ class MongoDbAdvice(Advice):
         if change.file == "the connection string":
             return change._replace(place=None)
         is_managed = change.place is not None and change.place.resource
-        return change if is_managed else change._replace(place=None)
+        if is_managed:
+            return change
+        lines = tuple(
+            f"cfg = rs.conf(); cfg.settings.{line.replace(':', ' =')}; rs.reconfig(cfg)"
+            for line in change.lines
+        )
+        return change._replace(file="mongosh on the primary", lines=lines, place=None)
 
 
 ADVICE = MongoDbAdvice()

@@ -63,6 +63,8 @@ def prepare_mongodb(draft: Draft) -> None:
     clients = [section for section in draft.sections if section.role == "client"]
     if clients and all(draft.value("w", section=client) for client in clients):
         drop_entries([s for s in draft.sections if s.role == "default"], lambda e: e.key == "w")
+    else:  # A client that asks for a majority must not hide the clients with the default.
+        drop_entries(clients, lambda entry: (entry.key, entry.value) == ("w", "majority"))
     keep_weakest(draft, "w", (*"01234567", "majority"))
 
 
@@ -91,7 +93,11 @@ def complete_mongodb(draft: Draft) -> None:
         modelled = min(max(version[0], 4), 8)
         draft.assume(f"The image's tag selects the model of MongoDB {modelled}.", version=modelled)
     elif not draft.is_set("version"):
-        draft.notes.append("The files do not give the version, so MongoDB 8 is assumed.")
+        note = "The files do not give the version, so MongoDB 8 is assumed."
+        if draft.is_set("w"):
+            draft.notes.append(note)
+        else:  # The default write concern was w=1 before version 5.
+            draft.decide("the version is 5 or later", note)
     if not draft.is_set("w") or draft.used.get("w", "").startswith("default of"):
         draft.decide(
             "clients use the default write concern",

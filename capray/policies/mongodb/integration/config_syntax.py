@@ -32,6 +32,8 @@ def find_in_scripts(text: str) -> list[Section]:
             sections.append(
                 Section(entries, role="members", hints="configsvr" if is_config else "")
             )
+    if _ASSIGNED_FIELD.search(text) and not _MEMBERS.search(text) and "rs.initiate" not in text:
+        sections.append(Section(unsafe=["rs.reconfig"]))  # It changes another file's members.
     concerns = []
     for kind, body in _DEFAULT_CONCERN.findall(text):
         names = (

@@ -16,6 +16,13 @@ WORD_VALUE, QUOTED = re.compile(r"(?<== )([A-Za-z].*)"), r"'\1'"
 SYNC_PRICE = "Commits wait for the disk, which lowers the write throughput."
 
 
+def _timeouts_us(settings: Any) -> list[int]:
+    if settings.replication == "group":
+        return [settings.group_replication_member_expel_timeout_us]
+    is_semisync = settings.replication == "semisync"
+    return [settings.promote_after_us, settings.rpl_semi_sync_source_timeout_us * is_semisync]
+
+
 class MySqlAdvice(Advice):
     follower = "replica"
     keys = 5
@@ -54,14 +61,11 @@ class MySqlAdvice(Advice):
         return SYNCED, SEMISYNC, reconnecting, *failover
 
     def detection_us(self, settings: Any) -> int:
-        if settings.replication == "group":
-            return int(settings.group_replication_member_expel_timeout_us)
-        timeouts = [settings.promote_after_us]
-        timeouts += [settings.rpl_semi_sync_source_timeout_us] * (
-            settings.replication == "semisync"
-        )
         # A timeout that no fault can outlast must not hide the other timeout.
-        return int(max((us for us in timeouts if us <= LONGEST_DETECTION_US), default=0))
+        return max((us for us in _timeouts_us(settings) if us <= LONGEST_DETECTION_US), default=0)
+
+    def longest_timeout_us(self, settings: Any) -> int:
+        return max(_timeouts_us(settings))
 
     def describe_disabled_syncs(self, settings: Any) -> str:
         if settings.syncs_each_commit:

@@ -75,6 +75,10 @@ def complete_mysql(draft: Draft) -> None:
             draft.decide("the servers form a single-primary replication group")
     is_group = draft.settings.get("replication") == "group"
     _apply_version(draft, is_group)
+    if draft.value("innodb_flush_method").lower() in ("nosync", "littlesync"):
+        draft.report("innodb_flush_method")
+    if draft.value("sync_relay_log") == "1":  # This is safer than the default.
+        draft.unsafe = [key for key in draft.unsafe if key != "sync_relay_log"]
     if draft.has_kind("orchestrator") and draft.nodes > 1:
         note = "Orchestrator is assumed to rebuild servers that have errant transactions."
         draft.assume(note, promote_after=ORCHESTRATOR_DELAY, errant_transactions="discard")
@@ -108,6 +112,8 @@ def _apply_version(draft: Draft, is_group: bool) -> None:
         return
     note = f"The defaults are those of MySQL {version[0]}.{version[1]}."
     patch = (*version, 99)[:3]  # A tag without the third number is the latest of its series.
+    if patch < (5, 7, 7):  # See "Replication Defaults in MySQL-5.7.7" in the MySQL blog.
+        draft.assume(note, sync_binlog=0)
     if is_group:
         action = "READ_ONLY"
         draft.assume(
@@ -143,20 +149,22 @@ FORMAT = ConfigFormat(
         "group_replication_bootstrap_group": "off",
         "gtid_mode": "on",
         "innodb_doublewrite": "on",
-        "sync_relay_log": None,
+        "sync_relay_log": "10000",
+        "default_storage_engine": "innodb",
         "relay_log_recovery": "off",
         **dict.fromkeys(("replica_skip_errors", "slave_skip_errors"), "off"),
         **dict.fromkeys(("binlog_do_db", "binlog_ignore_db")),
         **dict.fromkeys(("replicate_do_db", "replicate_ignore_db")),
         **dict.fromkeys(("replicate_do_table", "replicate_wild_do_table")),
     },
-    harmless="group_replication_member_weight group_replication_start_on_boot gtid_mode",
+    harmless="group_replication_member_weight group_replication_start_on_boot gtid_mode "
+    "max_connections transaction_isolation",
     known_keys="""server_id port socket datadir basedir tmpdir pid_file user bind_address log_bin
         log_error binlog_format binlog_checksum binlog_expire_logs_seconds expire_logs_days
         max_binlog_size relay_log log_replica_updates log_slave_updates enforce_gtid_consistency
         read_only super_read_only report_host plugin_load plugin_load_add character_set_server
         collation_server name_resolve host_cache_size max_allowed_packet sql_mode slow_query_log
-        long_query_time default_storage_engine default_authentication_plugin table_open_cache
+        long_query_time default_authentication_plugin table_open_cache
         innodb_buffer_pool_size innodb_log_file_size innodb_file_per_table innodb_flush_method
         rpl_semi_sync_replica_enabled rpl_semi_sync_slave_enabled group_replication_local_address
         root_password""",

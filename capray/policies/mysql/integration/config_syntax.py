@@ -14,7 +14,7 @@ import msgspec
 from capray.configs.entries import Entry, Section, printable, unquote
 from capray.configs.parsing.line_files import without_templates
 from capray.configs.parsing.loader import Loader
-from capray.configs.parsing.tables import parse_bare_rows, parse_table
+from capray.configs.parsing.tables import output_section, parse_bare_rows, parse_table
 from capray.policies.common.render_config_files import ConfigKey
 
 _SERVER_GROUP = re.compile(r"|mysqld|server|mysqld-\d+\.\d+|galera|mariadbd?(?:-[\d.]+)?")
@@ -65,14 +65,13 @@ def parse_variables(text: str) -> list[Section]:
     """Read `SHOW VARIABLES` in the client's formats, or the file mysqld-auto.cnf."""
     if text.lstrip().startswith("{") and '"mysql_' in text:
         entries = _persisted_variables(text)
-    else:
-        entries = parse_table(text, "variable_name", "value")
-        entries = entries or parse_table(text, "variable_name", "variable_value")
-        bare = [] if entries else parse_bare_rows(text, "\t")
-        if any(re.match("log_bin|innodb_|rpl_semi|group_repl|wsrep_", e.key) for e in bare):
-            entries = bare
-    entries = [entry for entry in entries if entry.value != "NULL"]
-    return [Section(entries)] if entries else []
+        return [Section(entries)] if entries else []
+    entries = parse_table(text, "variable_name", "value")
+    entries = entries or parse_table(text, "variable_name", "variable_value")
+    bare = [] if entries else parse_bare_rows(text, "\t")
+    if any(re.match("log_bin|innodb_|rpl_semi|group_repl|wsrep_", e.key) for e in bare):
+        entries = bare
+    return output_section([entry for entry in entries if entry.value != "NULL"], "sync_binlog")
 
 
 def _persisted_variables(text: str) -> list[Entry]:

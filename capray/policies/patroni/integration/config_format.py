@@ -5,6 +5,7 @@ The precedence follows `_build_effective_configuration` in config.py of Patroni 
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 from capray.configs.cluster import Draft
@@ -66,6 +67,9 @@ def prepare_patroni(draft: Draft) -> None:
     current = [s for s in files if s.product == "patroni" and not _is_member_file(s)]
     for section in files:
         section.homes = {}  # Patroni writes postgresql.conf, and reads bootstrap.dcs only once.
+        if custom := draft.value("custom_conf", section=section):
+            name = custom.rpartition("/")[2]
+            section.unread.append(name if re.fullmatch(r"[\w.-]{1,60}", name) else "custom_conf")
     for section in current:
         section.entries = as_running(section.entries)
     if current:

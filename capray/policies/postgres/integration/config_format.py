@@ -11,6 +11,7 @@ from capray.configs.parsing.bitnami import chart_section
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.topology import count_listed, separate_unlinked_servers
 from capray.policies.postgres.integration.config_syntax import (
+    find_short_options,
     parse_conf,
     parse_settings_table,
     spell_value,
@@ -166,6 +167,7 @@ FORMAT = ConfigFormat(
     },
     parse=parse_conf,
     parse_output=parse_settings_table,
+    find_in_code=find_short_options,
     charts=(
         Chart(
             "postgresql",

@@ -11,7 +11,7 @@ from pathlib import Path
 from capray.configs.entries import UNRESOLVED, Entry, Section, printable
 from capray.configs.parsing.line_files import without_templates
 from capray.configs.parsing.loader import Loader
-from capray.configs.parsing.tables import parse_bare_rows, parse_table
+from capray.configs.parsing.tables import output_section, parse_bare_rows, parse_table
 from capray.configs.values import UnmodelledValue, UnreadableValue
 from capray.errors import UNITS_US
 from capray.policies.common.render_config_files import ConfigKey
@@ -42,9 +42,15 @@ def parse_conf(text: str, loader: Loader, path: Path | None) -> list[Entry]:
 
 
 def parse_settings_table(text: str) -> list[Section]:
-    """Read `pg_settings` or `SHOW ALL`, as psql prints them aligned, unaligned or as CSV."""
+    """Read `pg_settings` or `SHOW ALL`, as psql prints them aligned, expanded or as CSV."""
     entries = parse_table(text, "name", "setting") or parse_bare_rows(text, "|")
-    return [Section(entries)] if entries else []
+    return output_section(entries, "fsync")
+
+
+def find_short_options(text: str) -> list[Section]:
+    """Return the setting of the server's option -F, which switches off fsync."""
+    is_off = re.search(r"(?m)(?:^|[\s/])postgres(?: +-\w \S+| +-\S+){0,20} +-F(?!\S)", text)
+    return [Section([Entry("fsync", "off")])] if is_off else []
 
 
 def spell_value(key: ConfigKey, text: str) -> str | None:

@@ -9,7 +9,10 @@ from capray.configs.advice import Advice, Change, Settings
 from capray.configs.advice.placed_lines import key_value_pairs
 from capray.configs.cluster import ClusterConfig
 from capray.configs.usual_faults import MAX_LENGTH_US
+from capray.errors import duration_us
+from capray.policies.redis.integration.config_format import NO_FAILOVER
 
+NO_FAILOVER_US = duration_us(NO_FAILOVER, "down_after")
 FENCED = {"min_replicas_to_write": "1", "min_replicas_max_lag": "2s"}
 
 
@@ -43,6 +46,12 @@ class RedisAdvice(Advice):
         has_sentinel = settings.down_after_us < MAX_LENGTH_US
         faster = [{**FENCED, "down_after": "5s"}] if has_sentinel else []
         return FENCED, {"appendonly": "always"}, *faster
+
+    def describe_unsynced_default(self, settings: Any) -> str:
+        return "" if settings.appendonly == "always" else "Redis does not sync each write"
+
+    def longest_timeout_us(self, settings: Any) -> int:
+        return 0 if settings.down_after_us == NO_FAILOVER_US else int(settings.down_after_us)
 
     def adapt(self, change: Change, config: ClusterConfig) -> Change:
         """Use commands for a running server, and an operator's short form of Sentinel's lines."""

@@ -16,7 +16,7 @@ from capray.policies.redis.integration.config_syntax import (
     parse_pairs,
 )
 
-_NO_FAILOVER = "24h"  # No fault in a trial lasts this long.
+NO_FAILOVER = "24h"  # No fault in a trial lasts this long.
 _BOTH_COMMAND = re.compile(r"(?:-sentinel|-server)[^&\n]{0,300}&\s+\S{0,40}(?:redis|valkey)-se")
 _SENTINEL_COMMAND = re.compile(
     r"-sentinel(?![\w.-])|sentinel[\w-]*\.(?:conf|sh)\b|sentinel monitor"
@@ -60,6 +60,11 @@ def complete_redis(draft: Draft) -> None:
     if draft.has_image("bitnami", "-sentinel"):
         note = "Bitnami's image sets down-after-milliseconds to 60000 by default."
         draft.assume(note, down_after="60s")
+    containers = [s for s in draft.servers if s.kind == "container" and not _is_sentinel(s)]
+    for key in ("appendonly", "appendfsync"):
+        if len({bool(draft.value(key, section=section)) for section in containers}) > 1:
+            draft.decide(f"{key} applies to every server, although only some of them set it")
+            draft.report(key)
     if draft.nodes > 1:
         _decide_failover(draft, servers, sentinels)
 
@@ -99,7 +104,7 @@ def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
     has_keys = any("sentinel" in entry.parents for entry in draft.entries)
     is_monitored = sentinels or has_keys or draft.is_set("quorum") or draft.is_set("down_after")
     if draft.servers and not is_monitored:
-        draft.settings["down_after"] = _NO_FAILOVER
+        draft.settings["down_after"] = NO_FAILOVER
         note = "capray found no Sentinel in the files, so no replica is promoted."
         draft.decide("nothing promotes a replica", note)
         draft.fixed += ["down_after", "quorum", "failover_timeout"]
@@ -108,7 +113,7 @@ def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
     elif 0 < sentinels < draft.settings.get("quorum", 2) and "quorum" not in draft.overridden:
         for setting in ("down_after", "quorum"):
             draft.unset(setting)
-        draft.settings["down_after"] = _NO_FAILOVER
+        draft.settings["down_after"] = NO_FAILOVER
         draft.fixed += ["down_after", "failover_timeout"]
         draft.decide("the quorum exceeds the number of Sentinels, so no replica is promoted")
     else:
