@@ -76,6 +76,8 @@ def separate_unlinked_servers(draft: Draft, link: str) -> None:
             "Nothing in the files makes the servers replicate, so only the first is simulated. "
             "Use --nodes if they form a cluster.",
         )
+        if servers[0].nodes > 1:  # A script or a sidecar may link the replicas of one workload.
+            draft.report("replicas")
         servers[0].nodes = 1
         draft.sections = [s for s in draft.sections if not s.nodes or s is servers[0]]
 

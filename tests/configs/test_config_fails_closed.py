@@ -39,9 +39,10 @@ UNSAFE = [
     (TWO_FILES | FIRST | SECOND, []),
     (compose("mysql, configs: [c]", rest="configs: {c: {file: ./db.cnf}}"), ["db.cnf"]),
     (compose("postgres, command: -c config_file=/x/db.conf"), ["db.conf"]),
-    (compose("redis, command: redis-server --requirepass /x/word.conf"), []),
+    (compose("redis, command: redis-server --requirepass 'a -f /word.conf'"), []),
     (compose("postgres, tmpfs: /var/lib/postgresql/data"), ["tmpfs"]),
     (compose("postgres, tmpfs: /tmp"), []),
+    (compose("mysql, scale: 3"), ["replicas"]),
     (pod("/var/lib/mysql", "emptyDir: {}"), ["emptyDir"]),
     (pod("/tmp", "emptyDir: {}"), []),
     (pod("/etc/mysql/conf.d", "secret: {secretName: s}"), ["v"]),
@@ -80,6 +81,11 @@ def test_an_unknown_console_is_not_a_kafka_broker(tmp_path):
     assert read(tmp_path, compose(f"apache/kafka, {BROKER}", "acme/kafka-viewer")).nodes == 1
     with pytest.raises(InputError, match="no container"):
         read(tmp_path, compose("acme/kafka-viewer"))
+
+
+def test_a_name_alone_does_not_outrank_a_real_server(tmp_path):
+    with pytest.raises(InputError, match="--policy"):
+        read(tmp_path, compose("postgres", rest="  watch-patroni: {build: .}"))
 
 
 def test_a_table_without_a_known_key_is_refused_and_a_partial_table_is_stated(tmp_path):

@@ -168,7 +168,8 @@ AcceptUnmodelled = Annotated[
     list[str],
     Option(
         help="A key in the files of --config that can cause lost writes but is not modelled. "
-        "--require passes only if you accept each such key. Repeatable.",
+        "--require passes only if you accept each such key. manual-promotion accepts the loss of "
+        "a promotion by hand. Repeatable.",
         metavar="KEY",
     ),
 ]

@@ -31,6 +31,8 @@ def select_product(
             section.refused = section.refused or refusal(section)
         servers[section.refused or section.product] += section.nodes
     policy = requested or _detect([s for s in sections if not s.refused], servers)
+    if policy and not requested:
+        _refuse_weak_guess(policy, sections, servers)
     related = (policy, *formats()[policy].manages[:1]) if policy else ()
     has_cluster = any(s.product in related and not s.refused for s in sections)
     notes = []
@@ -63,6 +65,24 @@ def _detect(sections: list[Section], servers: Counter[str]) -> str:
     managed = {other for policy in present for other in formats()[policy].manages}
     candidates = [policy for policy in present if policy not in managed]
     return max(candidates, key=lambda policy: servers[policy], default="")
+
+
+def _refuse_weak_guess(policy: str, sections: list[Section], servers: Counter[str]) -> None:
+    """Raise InputError if only names suggest a product, beside as many real servers of another."""
+    if not all(section.is_guessed for section in sections if section.product == policy):
+        return
+    stores = formats()[policy].manages[1:]
+    for section in sections:
+        is_real = section.nodes and not (section.is_guessed or section.refused)
+        if (
+            is_real
+            and section.product not in stores
+            and servers[section.product] >= servers[policy]
+        ):
+            raise InputError(
+                f"config: the files run {section.product}, and only a container's name suggests "
+                f"{policy}. Select one of them with --policy"
+            )
 
 
 def _is_understood(section: Section, policy: str) -> bool:

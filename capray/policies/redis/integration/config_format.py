@@ -119,8 +119,8 @@ def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
     else:
         if 0 < sentinels < servers:
             draft.nearest = (
-                f"The cluster has {sentinels} Sentinels for {servers} servers, but is simulated "
-                "with a Sentinel beside each server"
+                f"The cluster has a Sentinel for only {sentinels} of {servers} servers, but is "
+                "simulated with a Sentinel beside each server"
             )
             draft.report("fewer Sentinels than Redis servers", is_unsafe=False)
         elif not sentinels:
