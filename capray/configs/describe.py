@@ -43,7 +43,8 @@ def headline(table: FaultTable) -> str:
             harms.append("causes a stale read")
         result = f"none of these faults {join_names(harms, 'or')}"
     if config and config.deciding:
-        result = f"assuming that {join_names(config.deciding, 'and that')}: {result}"
+        clauses = [f"that {clause}" for clause in config.deciding]
+        result = f"assuming {join_names(clauses)}: {result}"
     if config and config.nearest:
         return f"{config.nearest}; {result}."
     return f"{_capitalize(result)}."

@@ -26,8 +26,10 @@ def compose(*services: str, rest: str = "") -> dict[str, str]:
     return {"compose.yaml": f"services:\n{lines}{rest}"}
 
 
-def pod(path: str, volume: str) -> dict[str, str]:
-    container = f"{{name: db, image: mysql, volumeMounts: [{{name: v, mountPath: {path}}}]}}"
+def pod(path: str, volume: str, data: str = "{name: claim, mountPath: /d}") -> dict[str, str]:
+    container = (
+        f"{{name: db, image: mysql, volumeMounts: [{{name: v, mountPath: {path}}}, {data}]}}"
+    )
     spec = f"{{containers: [{container}], volumes: [{{name: v, {volume}}}]}}"
     return {"pod.yaml": f"apiVersion: v1\nkind: Pod\nspec: {spec}\n"}
 
@@ -45,6 +47,7 @@ UNSAFE = [
     (compose("mysql, scale: 3"), ["replicas"]),
     (pod("/var/lib/mysql", "emptyDir: {}"), ["emptyDir"]),
     (pod("/tmp", "emptyDir: {}"), []),
+    (pod("/tmp", "emptyDir: {}", data=""), ["volumeMounts"]),
     (pod("/etc/mysql/conf.d", "secret: {secretName: s}"), ["v"]),
     (pod("/etc/mysql/conf.d", "projected: {sources: [{configMap: {name: own}}]}"), ["own"]),
     ({"patroni.yml": "scope: a\npostgresql: {custom_conf: /etc/own.conf}"}, ["own.conf"]),

@@ -18,7 +18,7 @@ OTHER_FILES = {
     "your driver (for Java, in application.conf)": "application.conf",
     "your failover tool": "my.cnf",
     "CHANGE REPLICATION SOURCE TO": "source.cnf",
-    "settings of rs.reconfig()": "mongodb-settings.yml",
+    "mongosh on the primary": "reconfig.js",
 }
 
 

@@ -100,11 +100,19 @@ def _pods(workload: Cursor, maps: dict[str, Cursor]) -> list[Section]:
                     _inspect_mount(own[0], mount["mountPath"].text, volume)
                     parts = [volume, *volume["projected.sources"].children()]
                     sources += [part["configMap.name"] for part in parts]
+            if not (own[0].unsafe or any(map(_is_persistent, mounted))):
+                own[0].unsafe.append("volumeMounts")  # A restart of the container loses its data.
             missing = [source for source in sources if source and source.text not in maps]
             own[0].unread += [_word(source) or "ConfigMap" for source in missing]
             if workload.resource == "DaemonSet":
                 own[0].nodes = 0  # The cluster's size is that of the Kubernetes cluster.
     return sections
+
+
+def _is_persistent(volume: Cursor | None) -> bool:
+    """Return whether a volume outlives its pod. One that the pod does not list is a claim."""
+    brief = {"emptyDir", "configMap", "secret", "projected", "downwardAPI", "ephemeral"}
+    return volume is None or brief.isdisjoint(part.key for part in volume.children())
 
 
 def _inspect_mount(server: Section, path: str, volume: Cursor) -> None:

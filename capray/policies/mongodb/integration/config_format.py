@@ -94,7 +94,7 @@ def complete_mongodb(draft: Draft) -> None:
         draft.assume(f"The image's tag selects the model of MongoDB {modelled}.", version=modelled)
     elif not draft.is_set("version"):
         note = "The files do not give the version, so MongoDB 8 is assumed."
-        if draft.is_set("w"):
+        if draft.is_set("w") or draft.nodes == 1:
             draft.notes.append(note)
         else:  # The default write concern was w=1 before version 5.
             draft.decide("the version is 5 or later", note)
