@@ -93,7 +93,7 @@ class Section:
         hints: The lower-case name, command, variables and mounts of a container.
         is_guessed: Whether only a name suggests that the container runs a server.
         refused: The name of the product, if the section belongs to one that is not modelled.
-        unread: The names or paths of the configuration files that the servers use but the section lacks.
+        unread: The paths of the configuration files that the servers use but the section lacks.
         unsafe: Keys of an operator or a chart that are not modelled and can cause lost writes.
         deciding: Assumptions that decide the result, as in `ClusterConfig.deciding`.
         notes: Other assumptions, as sentences.

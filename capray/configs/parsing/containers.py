@@ -39,8 +39,8 @@ _CONFIG_FILE = re.compile(r"[\w.-]{1,60}\.(?:conf|cfg|cnf|properties|ya?ml|env|j
 _CONFIG_DIRECTORY = re.compile(r"(?:mysql\.)?conf(?:ig)?(?:\.d)?|my\.cnf\.d")
 # Only these places count, because a password in a command can look like the name of a file.
 _NAMED_FILE = re.compile(
-    r"(?:(?:config[-_]file|defaults-(?:extra-)?file|--config|mongod -f)[= ]|-server |-sentinel |patroni )"
-    r"(/[\w./-]{1,200})"
+    r"(?:(?:config[-_]file|defaults-(?:extra-)?file|--config|mongod -f)[= ]"
+    r"|-server |-sentinel |patroni )(/[\w./-]{1,200})"
 )
 _DATA_DIRECTORY = re.compile(r"(?:/var/lib|/bitnami)/[\w/-]+|/(?:[\w-]*data(?:log)?)(?:/db)?")
 
