@@ -31,9 +31,10 @@ CONFIGURATIONS = {
         "errant_transactions": "discard",
     },
     "mysql-group": {"replication": "group", "group_replication_member_expel_timeout": "0s"},
+    "mongodb-w1": {"w": 1, "election_timeout": "6s", "heartbeat_interval": "1s"},
 }
-SERVER_PROCESSES = {"mysql": "mysqld"}
-LOSES_WRITES = {"mysql-semisync"}
+SERVER_PROCESSES = {"mysql": "mysqld", "mongodb": "mongod"}
+LOSES_WRITES = {"mysql-semisync", "mongodb-w1"}
 FAULTS = [
     {"kind": "pause", "nodes": [0], "at": "3s", "for": "2s"},
     {"kind": "partition", "shape": "0|rest", "at": "8s", "for": "24s"},

@@ -1,0 +1,162 @@
+"""A real MongoDB replica set, used through PyMongo's asynchronous client.
+
+Each node's client knows all members. As in the simulation, it may retry a write, which the servers
+apply at most once. A second, direct connection reads the role and the oplog of the node's member.
+
+Real secondaries often choose another secondary as their sync source. `prepare` makes all of them
+replicate from the primary, because the simulation starts in that state.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from functools import cached_property
+from typing import Any
+
+from capray.real import Database, LogEntry
+
+PORT, REPLICA_SET = 27017, "capray"
+OPTIONS = (
+    *("--replSet", REPLICA_SET, "--dbpath", "data", "--bind_ip_all", "--nounixsocket", "--quiet"),
+    # Small caches let several servers share a machine.
+    *("--oplogSize", "64", "--wiredTigerCacheSizeGB", "0.25"),
+    *("--setParameter", "diagnosticDataCollectionEnabled=false"),
+)
+
+
+class MongoDb(Database):
+    """One member of a replica set, and a client of the whole set."""
+
+    name = "MongoDB"
+    policy = "mongodb"
+    programs = ("mongod",)
+    install_hint = "`conda install conda-forge::mongodb`"
+    libraries = ("pymongo",)
+    supported_settings = (
+        *("w", "read_concern", "read_preference", "retry_writes", "retry_reads"),
+        *("election_timeout_us", "heartbeat_interval_us", "catch_up_timeout_us"),
+        "chaining_allowed",
+    )
+
+    def setup_commands(self) -> list[list[str]]:
+        self._replica_set_settings()  # This refuses a duration that the server cannot express.
+        return [["mkdir", "data"]]
+
+    def commands(self) -> list[list[str]]:
+        return [[self.paths["mongod"], *OPTIONS]]
+
+    async def is_ready(self) -> bool:
+        hello = await self._member.admin.command("hello")
+        return not self.is_prepared or "primary" in hello
+
+    async def prepare(self, keys: Sequence[str], leader: int) -> None:
+        members = [{"_id": node, "host": host} for node, host in enumerate(self._hosts)]
+        config = {"_id": REPLICA_SET, "members": members, "settings": self._replica_set_settings()}
+        async with self._connect_directly(leader) as first:
+            await first.admin.command("replSetInitiate", config)
+            while not (await first.admin.command("hello"))["isWritablePrimary"]:
+                await asyncio.sleep(1)
+                await first.admin.command("replSetStepUp", check=False)
+        async with self._connect(self._hosts, replicaSet=REPLICA_SET, w=self.nodes) as client:
+            await client.trial.kv.insert_many({"_id": key} for key in keys)
+            for node in range(self.nodes):
+                await self._replicate_from_primary(node, client.trial.scratch)
+
+    async def start_client(self, keys: Sequence[str]) -> None:
+        await self._client.admin.command("ping")  # This opens the first connection.
+
+    def timer_period_us(self) -> int:
+        return int(self.settings.heartbeat_frequency_us)
+
+    async def describe_cluster(self) -> dict[str, str]:
+        status = await self._member.admin.command("replSetGetStatus")
+        nodes = {host: str(node) for node, host in enumerate(self._hosts)}
+        sources = (nodes.get(each.get("syncSourceHost"), "none") for each in status["members"])
+        return {"sync source of each node": ", ".join(sources)}
+
+    async def read(self, key: str) -> str | None:
+        document = await self._client.trial.kv.find_one({"_id": key})
+        value: str | None = document and document.get("value")
+        return value
+
+    async def write(self, key: str, value: str) -> None:
+        await self._client.trial.kv.replace_one({"_id": key}, {"value": value})
+
+    async def role(self) -> str:
+        hello = await self._member.admin.command("hello")
+        if hello["isWritablePrimary"]:
+            return "leader"
+        return "elected" if "me" in hello and hello.get("primary") == hello["me"] else "follower"
+
+    async def read_log(self, start: int) -> list[LogEntry]:
+        writes: dict[str, Any] = {"ns": "trial.kv", "op": "u"}
+        first = start if start < len(self._timestamps) else 0
+        if first:
+            writes["ts"] = {"$gte": self._timestamps[first]}
+        entries = await self._member.local["oplog.rs"].find(writes).to_list()
+        self._timestamps[first:] = [entry["ts"] for entry in entries]
+        log = [LogEntry(each["o2"]["_id"], each["o"]["value"], int(each["t"])) for each in entries]
+        return log[start - first :]
+
+    async def close(self) -> None:
+        await self._client.close()
+        await self._member.close()
+
+    @property
+    def _hosts(self) -> list[str]:
+        return [f"{self.address(node)}:{PORT}" for node in range(self.nodes)]
+
+    @cached_property
+    def _timestamps(self) -> list[Any]:
+        """The timestamp of each write in the oplog, from which a reading can start cheaply."""
+        return []
+
+    def _replica_set_settings(self) -> dict[str, object]:
+        options: dict[str, object] = {
+            "electionTimeoutMillis": self.whole_units("election_timeout_us", 1000),
+            "heartbeatIntervalMillis": self.whole_units("heartbeat_interval_us", 1000),
+            "chainingAllowed": self.settings.chaining_allowed,
+        }
+        if self.settings.catch_up_timeout_us is not None:
+            options["catchUpTimeoutMillis"] = self.whole_units("catch_up_timeout_us", 1000)
+        return options
+
+    async def _replicate_from_primary(self, node: int, scratch: Any) -> None:
+        async with self._connect_directly(node) as member:
+            while True:
+                primary = (await member.admin.command("hello")).get("primary")
+                status = await member.admin.command("replSetGetStatus")
+                if primary in (self._hosts[node], status["syncSourceHost"]):
+                    return
+                await member.admin.command("replSetSyncFrom", primary, check=False)
+                await scratch.insert_one({})  # A member changes its source only after a batch.
+                await asyncio.sleep(0.5)
+
+    def _connect(self, hosts: Sequence[str], **options: Any) -> Any:
+        from pymongo import AsyncMongoClient
+
+        return AsyncMongoClient(hosts, **options)
+
+    def _connect_directly(self, node: int, **options: Any) -> Any:
+        return self._connect([self._hosts[node]], directConnection=True, **options)
+
+    @cached_property
+    def _member(self) -> Any:
+        return self._connect_directly(self.node)
+
+    @cached_property
+    def _client(self) -> Any:
+        settings = self.settings
+        options = {
+            "w": settings.w,
+            "readConcernLevel": settings.read_concern,
+            "readPreference": settings.read_preference,
+            "retryWrites": settings.retry_writes,
+            "retryReads": settings.retry_reads,
+        }
+        given = {name: value for name, value in options.items() if value != "default"}
+        return self._connect(self._hosts, replicaSet=REPLICA_SET, **given)
+
+
+DATABASE = MongoDb
