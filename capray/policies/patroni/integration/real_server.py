@@ -1,0 +1,192 @@
+"""Real PostgreSQL servers under Patroni, used through asyncpg.
+
+Every node runs an etcd member and Patroni, which starts PostgreSQL. As in the simulation, node 0 is
+the first primary, node 1 is the synchronous standby, and each Patroni starts with the etcd member
+on its own node. Each write also inserts a row into the table `log`, with its timeline as the epoch.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import sysconfig
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import cached_property
+from typing import Any
+
+from capray.real import ConnectionPool, Database, LogEntry, PrimaryPool, Rejected
+
+PORT, API_PORT, ETCD_PORT, PEER_PORT = 5432, 8008, 2379, 2380
+STREAMING = "select application_name, sync_state from pg_stat_replication where state = 'streaming'"
+SCHEMA = """
+create table kv (key text primary key, value text);
+create table log (id bigserial primary key, key text, value text, timeline int);
+create function put(text, text) returns void language sql as $$
+    insert into kv values ($1, $2) on conflict (key) do update set value = $2;
+    insert into log (key, value, timeline)
+        values ($1, $2, ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int);
+$$;
+"""
+TIMEOUTS = ("ttl", "loop_wait", "retry_timeout")
+MODES = ("synchronous_mode", "synchronous_mode_strict", "failsafe_mode")
+
+
+async def _connect(host: str, port: int = PORT) -> Any:
+    import asyncpg
+
+    # The servers trust every client. Giving a password stops asyncpg from looking for one.
+    return await asyncpg.connect(f"postgres://postgres:unused@{host}:{port}/postgres", ssl=False)
+
+
+async def _connect_to_primary(host: str) -> Any:
+    connection = await _connect(host)
+    if connection.get_settings().in_hot_standby == "on":
+        connection.terminate()
+        raise Rejected("read-only")
+    return connection
+
+
+async def _is_closed(connection: Any) -> bool:
+    return bool(connection.is_closed())
+
+
+class Patroni(Database):
+    """PostgreSQL, Patroni and etcd on one node, and a client that looks for the primary."""
+
+    name = "Patroni"
+    policy = "patroni"
+    programs = ("patroni", "etcd", "postgres")
+    program_directories = ("/usr/lib/postgresql/*/bin", sysconfig.get_path("scripts"))
+    install_hint = (
+        "`pip install 'patroni[etcd3]' psycopg2-binary` and "
+        "`sudo apt-get install postgresql etcd-server`"
+    )
+    libraries = ("asyncpg", "aiohttp")
+    supported_settings = (
+        *(f"{name}_us" for name in TIMEOUTS),
+        *MODES,
+        *("use_pg_rewind", "query_timeout_us", "connect_timeout_us"),
+    )
+
+    def files(self) -> dict[str, str]:
+        settings, address = self.settings, self.address(self.node)
+        users = {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}}
+        config = {
+            "scope": "capray",
+            "name": f"n{self.node}",
+            "restapi": dict.fromkeys(("listen", "connect_address"), f"{address}:{API_PORT}"),
+            "etcd3": {"host": f"{address}:{ETCD_PORT}"},
+            "tags": {"sync_priority": 2 if self.node == 1 else 1},
+            "postgresql": {
+                **dict.fromkeys(("listen", "connect_address"), f"{address}:{PORT}"),
+                "data_dir": "data",
+                "bin_dir": self.installation_of("postgres"),
+                "authentication": users,
+                "basebackup": {"checkpoint": "fast"},
+                "pg_hba": ["host all all all trust", "host replication all all trust"],
+                "parameters": {"unix_socket_directories": "", "shared_buffers": "32MB"},
+            },
+        }
+        if self.node == 0:  # A member without this section waits for a leader.
+            dynamic = {
+                **{name: self.whole_units(f"{name}_us", 1_000_000) for name in TIMEOUTS},
+                **{name: getattr(settings, name) for name in MODES},
+                "postgresql": {"use_pg_rewind": settings.use_pg_rewind},
+            }
+            config["bootstrap"] = {"dcs": dynamic, "initdb": ["data-checksums", "no-sync"]}
+        return {"patroni.yml": json.dumps(config)}
+
+    def commands(self) -> list[list[str]]:
+        peers = [f"http://{self.address(node)}:{PEER_PORT}" for node in range(self.nodes)]
+        client_url = f"http://{self.address(self.node)}:{ETCD_PORT}"
+        flags = {
+            "name": f"n{self.node}",
+            "initial-cluster": ",".join(f"n{node}={url}" for node, url in enumerate(peers)),
+            **dict.fromkeys(("listen-peer-urls", "initial-advertise-peer-urls"), peers[self.node]),
+            **dict.fromkeys(("listen-client-urls", "advertise-client-urls"), client_url),
+        }
+        etcd = [self.paths["etcd"], *(f"--{name}={value}" for name, value in flags.items())]
+        return [etcd, [self.paths["patroni"], "patroni.yml"]]
+
+    async def is_ready(self) -> bool:
+        async with self._pool.borrow() as primary:
+            standbys = dict(await primary.fetch(STREAMING))
+        needs_standby = self.settings.synchronous_mode and self.nodes > 1
+        return len(standbys) == self.nodes - 1 and (not needs_standby or standbys["n1"] == "sync")
+
+    async def prepare(self, keys: Sequence[str], leader: int) -> None:
+        async with self._observer.borrow(self.address(0), PORT) as primary:
+            await primary.execute(SCHEMA)
+        # In their next cycle, the members publish the state on which a failover relies.
+        await asyncio.sleep(self.settings.loop_wait_us / 1e6)
+
+    def timer_period_us(self) -> int:
+        return int(self.settings.loop_wait_us)
+
+    async def describe_cluster(self) -> dict[str, str]:
+        from aiohttp import ClientSession
+
+        [(postgres,)] = await self._ask_locally("show server_version")
+        facts = {"PostgreSQL version": postgres.split()[0]}
+        async with ClientSession() as http:
+            for node in range(self.nodes):
+                url = f"http://{self.address(node)}:{ETCD_PORT}/v3/maintenance/status"
+                async with http.post(url, json={}) as response:
+                    status = await response.json(content_type=None)
+                if status.get("leader") == status["header"]["member_id"]:
+                    facts |= {"etcd version": status["version"], "etcd leader": f"node {node}"}
+        return facts
+
+    async def read(self, key: str) -> str | None:
+        async with self._pool.borrow() as primary:
+            value: str | None = await primary.fetchval("select value from kv where key = $1", key)
+        return value
+
+    async def write(self, key: str, value: str) -> None:
+        async with self._pool.borrow() as primary:
+            await primary.execute("select put($1, $2)", key, value)
+
+    async def role(self) -> str:
+        [(is_standby,)] = await self._ask_locally("select pg_is_in_recovery()")
+        return "follower" if is_standby else "leader"
+
+    async def read_log(self, start: int) -> list[LogEntry]:
+        query = "select key, value, timeline from log order by id offset $1"
+        return [LogEntry(*row) for row in await self._ask_locally(query, start)]
+
+    async def close(self) -> None:
+        await self._pool.close()
+        await self._observer.close()
+
+    @cached_property
+    def _pool(self) -> PrimaryPool[Any]:
+        closing: set[asyncio.Task[None]] = set()
+
+        async def cancel_and_close(connection: Any) -> None:
+            # `terminate` would abort asyncpg's CancelRequest, which the simulated clients do send.
+            with suppress(Exception):
+                await asyncio.wait_for(connection.close(), 1)
+            connection.terminate()
+
+        async def close(connection: Any) -> None:
+            closing.add(task := asyncio.create_task(cancel_and_close(connection)))
+            task.add_done_callback(closing.discard)
+
+        hosts = [self.address(node) for node in range(self.nodes)]
+        timeouts = self.settings.connect_timeout_us, self.settings.query_timeout_us
+        return PrimaryPool(hosts, _connect_to_primary, _is_closed, close, *timeouts)
+
+    @cached_property
+    def _observer(self) -> ConnectionPool[Any]:
+        async def close(connection: Any) -> None:
+            connection.terminate()
+
+        return ConnectionPool(_connect, _is_closed, close)
+
+    async def _ask_locally(self, query: str, *arguments: object) -> list[Any]:
+        async with self._observer.borrow(self.address(self.node), PORT) as connection:
+            return list(await connection.fetch(query, *arguments))
+
+
+DATABASE = Patroni
