@@ -38,8 +38,14 @@ CONFIGURATIONS = {
         "retry_timeout": "5s",
         "use_pg_rewind": True,
     },
+    "cassandra-quorum": {"read_consistency": "QUORUM", "write_consistency": "QUORUM"},
 }
-SERVER_PROCESSES = {"mysql": "mysqld", "mongodb": "mongod", "patroni": "postgres"}
+SERVER_PROCESSES = {
+    "mysql": "mysqld",
+    "mongodb": "mongod",
+    "patroni": "postgres",
+    "cassandra": "java",
+}
 LOSES_WRITES = {"mysql-semisync", "mongodb-w1", "patroni-async"}
 FAULTS = [
     {"kind": "pause", "nodes": [0], "at": "3s", "for": "2s"},

@@ -17,6 +17,8 @@ from capray.real.plan import needs_relay, require_supported, simulate_first_lead
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
+SERIAL = {"read_consistency": "SERIAL", "write_consistency": "SERIAL"}
+
 
 def etcd(**fields):
     return from_dict({"policy": "etcd", "nodes": 3, **fields})
@@ -40,6 +42,8 @@ def fault(kind, **fields):
         ({"disk": "disk"}, "disk"),
         ({"link": "lnkd-disk"}, "link.by_class"),
         ({"cut_mode": "hold", "clock_drift_ppm": [0, 9, 0]}, "clock_drift_ppm, cut_mode hold"),
+        ({"policy": "mysql", "settings": {"replication": "none"}}, "replication: .* semisync"),
+        ({"policy": "cassandra", "settings": SERIAL}, "on real Cassandra"),
         ({"policy": "abd"}, "policy: 'abd' .* zookeeper, .*redis"),
     ],
 )
@@ -103,6 +107,20 @@ def test_a_named_directory_comes_before_path_and_the_newest_version_wins(tmp_pat
         "initdb": write_program(tmp_path / "pg/17/bin", "initdb"),
     }
     assert requirements.find_programs(Postgres, [str(tmp_path / "named")]) == expected
+
+
+def test_jars_are_found_in_apaches_layout_or_explained(tmp_path):
+    cassandra = find_database("cassandra")
+    write_program(tmp_path, "java")
+    with pytest.raises(InputError, match="unpack Cassandra 5.0 from .*--server-path"):
+        requirements.find_programs(cassandra, [str(tmp_path)])
+    write_program(tmp_path / "lib", "apache-cassandra-5.0.4.jar")
+    assert requirements.find_programs(cassandra, [str(tmp_path)])["jars"] == str(tmp_path / "lib")
+
+
+def test_a_mysql_of_another_release_is_refused():
+    with pytest.raises(InputError, match="need MySQL 8.4, but /bin/mysqld is version 10.11.6"):
+        find_database("mysql")(0, 3, None, {"mysqld": "/bin/mysqld"}).check_version("10.11.6", {})
 
 
 def answer_commands_with(monkeypatch, exit_code, output):
