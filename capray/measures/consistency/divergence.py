@@ -21,9 +21,9 @@ divergence_final: The fraction of pairs of live replicas that still differ at th
     or no key has two live replicas.
 convergence: The time from the end of the last fault until every live replica has each key's newest
     surviving write that was acknowledged by then, or a later write, and shows no lost write, in
-    microseconds. Only the time before the final reads counts, because those reads can trigger read
-    repair. It is null if replica versions are unknown, a fault never ends, or the replicas had not
-    converged by then.
+    microseconds. In a database without leaders, only the time before the final reads counts,
+    because those reads can trigger read repair. It is null if replica versions are unknown, a fault
+    never ends, or the replicas did not converge in time.
 """
 
 from __future__ import annotations
@@ -61,7 +61,9 @@ MOST_SAMPLES = 2_000
 def measure(seen: TrialData) -> Row:
     """Return the divergence and convergence columns of a trial."""
     end, ops = seen.record.end, seen.history
-    final_reads_us = int(ops.invoke[ops.final].min(initial=NEVER_US))
+    # Followers copy their leader whether or not anybody reads, so their catching up always counts.
+    reads_can_repair = not seen.record.roles
+    final_reads_us = int(ops.invoke[ops.final & reads_can_repair].min(initial=NEVER_US))
     return {
         **divergence_columns(seen.keys, seen.calendar, end),
         **convergence_columns(seen.keys, seen.calendar, end, seen.kept, final_reads_us),
