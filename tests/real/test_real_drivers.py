@@ -39,14 +39,16 @@ CONFIGURATIONS = {
         "use_pg_rewind": True,
     },
     "cassandra-quorum": {"read_consistency": "QUORUM", "write_consistency": "QUORUM"},
+    "kafka-acks1": {"acks": "1", "broker_session_timeout": "6s", "request_timeout": "4s"},
 }
 SERVER_PROCESSES = {
     "mysql": "mysqld",
     "mongodb": "mongod",
     "patroni": "postgres",
     "cassandra": "java",
+    "kafka": "java",
 }
-LOSES_WRITES = {"mysql-semisync", "mongodb-w1", "patroni-async"}
+LOSES_WRITES = {"mysql-semisync", "mongodb-w1", "patroni-async", "kafka-acks1"}
 FAULTS = [
     {"kind": "pause", "nodes": [0], "at": "3s", "for": "2s"},
     {"kind": "partition", "shape": "0|rest", "at": "8s", "for": "28s"},

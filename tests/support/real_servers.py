@@ -9,6 +9,8 @@ from pathlib import Path
 
 from support.doc_pages import ROOT
 
+FIRST_NOTES = "dev/shm/trial0/node0/notes.log"
+
 
 def successes_within(record, window):
     return [
@@ -31,7 +33,7 @@ def start_capray(directory, *arguments):
 
 
 def assert_kill_9_leaves_nothing(tmp_path, program, *options):
-    """Kill capray once two processes of `program` run, and check that nothing remains."""
+    """Kill capray once its trial with the server `program` has begun, and check that nothing remains."""
     import psutil
 
     def is_running(process):
@@ -46,12 +48,18 @@ def assert_kill_9_leaves_nothing(tmp_path, program, *options):
         except psutil.NoSuchProcess:
             return ""
 
+    def has_begun(process):
+        try:
+            return "time 0" in Path(f"/proc/{process.pid}/root", FIRST_NOTES).read_text()
+        except OSError:
+            return False
+
     mounts = Path("/proc/self/mountinfo").read_text()
     scenario = (*options, "--partition", "halves", "--for", "1h")
     with start_capray(tmp_path, "run", *scenario) as command:
         try:
             sandbox = []
-            while list(map(name_of, sandbox)).count(program) < 2:
+            while not any(name_of(each) == program and has_begun(each) for each in sandbox):
                 assert command.poll() is None, "capray ended before its servers started"
                 time.sleep(0.2)
                 sandbox = psutil.Process(command.pid).children(recursive=True)

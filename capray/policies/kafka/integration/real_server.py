@@ -1,0 +1,216 @@
+"""Real Apache Kafka 4 servers in KRaft mode, used through confluent-kafka.
+
+As in the simulation, every node is a broker and a controller, each key is a topic with one
+partition, and each node has one producer and one consumer. The producer keeps retrying a record
+after capray's deadline, as the simulated producer does.
+
+The policy models Kafka's Java client, whereas confluent-kafka uses librdkafka. librdkafka gets the
+Java client's timeouts here, but keeps its own way of finding a new leader.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import threading
+from collections.abc import Sequence
+from concurrent.futures import Future
+from contextlib import suppress
+from functools import cached_property
+from typing import Any
+
+from capray.policies.kafka.integration.real_server_consumer import BackgroundConsumer, read_to_end
+from capray.policies.kafka.integration.real_server_metadata import Metadata, ask_broker
+from capray.real import LogDatabase
+
+BROKER_PORT, CONTROLLER_PORT = 9092, 9093
+CLUSTER_ID = "Y2FwcmF5LWNsdXN0ZXItMQ"
+JVM_OPTIONS = ("-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData")
+LOG4J = """appender.out.type=Console
+appender.out.name=out
+appender.out.layout.type=PatternLayout
+appender.out.layout.pattern=%d{HH:mm:ss.SSS} %p %c{1} %m%n
+rootLogger.level=INFO
+rootLogger.appenderRef.out.ref=out
+logger.config.name=org.apache.kafka.common.config.AbstractConfig
+logger.config.level=WARN"""
+BROKER_DURATIONS = ("replica_lag_time_max", "broker_heartbeat_interval", "broker_session_timeout")
+CLIENT_DURATIONS = ("linger", "request_timeout", "delivery_timeout", "retry_backoff")
+LOOKUP_TIMEOUT_S = 10
+
+
+class Kafka(LogDatabase):
+    """One Kafka broker with its controller, and the producer and consumer on the same node."""
+
+    name = "Kafka"
+    policy = "kafka"
+    programs = ("java",)
+    jar = "kafka_2.13-4.*.jar"
+    install_hint = "unpack Kafka 4 from https://kafka.apache.org"
+    libraries = ("confluent_kafka",)
+    supported_settings = (
+        *("acks", "enable_idempotence", "default_replication_factor", "min_insync_replicas"),
+        "unclean_leader_election_enable",
+        *(f"{name}_us" for name in (*BROKER_DURATIONS, *CLIENT_DURATIONS)),
+    )
+
+    def version_command(self) -> list[str]:
+        return self._java("kafka.Kafka", "--version")
+
+    def files(self) -> dict[str, str]:
+        own, settings = self.address(self.node), self.settings
+        self._milliseconds(
+            CLIENT_DURATIONS
+        )  # This refuses a duration that a client cannot express.
+        voters = (f"{node}@{self.address(node)}:{CONTROLLER_PORT}" for node in range(self.nodes))
+        options = {
+            "process.roles": "broker,controller",
+            "node.id": self.node,
+            "controller.quorum.voters": ",".join(voters),
+            "listeners": f"PLAINTEXT://{own}:{BROKER_PORT},CONTROLLER://{own}:{CONTROLLER_PORT}",
+            "controller.listener.names": "CONTROLLER",
+            "log.dirs": "data",
+            "log.cleaner.dedupe.buffer.size": 2 << 20,
+            "auto.create.topics.enable": "false",
+            # confluent-kafka requires a consumer group, which makes the brokers create this topic.
+            "offsets.topic.num.partitions": 1,
+            "offsets.topic.replication.factor": 1,
+            "min.insync.replicas": settings.min_insync_replicas,
+            "unclean.leader.election.enable": json.dumps(settings.unclean_leader_election_enable),
+            **self._milliseconds(BROKER_DURATIONS),
+        }
+        lines = (f"{name}={value}" for name, value in options.items())
+        return {"server.properties": "\n".join(lines), "log4j2.properties": LOG4J}
+
+    def setup_commands(self) -> list[list[str]]:
+        options = ("-t", CLUSTER_ID, "-c", "server.properties")
+        return [self._java("kafka.tools.StorageTool", "format", *options)]
+
+    def commands(self) -> list[list[str]]:
+        return [self._java("kafka.Kafka", "server.properties")]
+
+    async def before_first_start(self, leader: int) -> None:
+        # The simulation's active controller is the last node. Kafka cannot be told whom to elect,
+        # so the first nodes wait until a bare majority of the last nodes has elected a controller.
+        while self.node < (self.nodes - 1) // 2:
+            with suppress(OSError, EOFError):
+                await self._metadata_of(self.nodes - 1)
+                return
+            await asyncio.sleep(0.2)
+
+    async def is_ready(self) -> bool:
+        brokers, leaders = await self._metadata_of(self.node)
+        is_preferred = all(leader == self._replicas(key)[0] for key, leader in leaders.items())
+        return brokers == self.nodes and is_preferred
+
+    async def prepare(self, keys: Sequence[str], leader: int) -> None:
+        from confluent_kafka.admin import AdminClient, NewTopic
+
+        admin = AdminClient(self._client_options())
+        topics = [NewTopic(key, 1, replica_assignment=[self._replicas(key)]) for key in keys]
+        for created in admin.create_topics(topics).values():
+            await asyncio.wrap_future(created)
+        for node in range(self.nodes):
+            while len((await self._metadata_of(node)).leaders) < len(keys):
+                await asyncio.sleep(0.1)
+
+    async def start_client(self, keys: Sequence[str]) -> None:
+        from confluent_kafka import KafkaException
+
+        self._consumer.start(self._client_options(), keys, self._closed)
+        with suppress(KafkaException):  # The producer then looks for the leaders when it sends.
+            for key in keys:
+                await asyncio.to_thread(self._producer.list_topics, key, LOOKUP_TIMEOUT_S)
+
+    def timer_period_us(self) -> int:
+        return int(self.settings.broker_heartbeat_interval_us)
+
+    async def describe_cluster(self) -> dict[str, str]:
+        state = self.directory / "data/__cluster_metadata-0/quorum-state"
+        return {"active controller": f"node {json.loads(state.read_text())['leaderId']}"}
+
+    async def write(self, key: str, value: str) -> int | None:
+        done: Future[int | None] = Future()
+        done.set_running_or_notify_cancel()  # The producer still responds after a deadline.
+
+        def report(error: Any, message: Any) -> None:
+            if error is None:
+                done.set_result(message.offset())
+            else:
+                done.set_exception(RuntimeError(error.name()))
+
+        self._producer.produce(key, value, partition=0, on_delivery=report)
+        return await asyncio.wrap_future(done)
+
+    async def poll(self, key: str, start: int | None) -> list[tuple[int, str]]:
+        if start is None:
+            return await self._consumer.poll(key, self.settings.poll_timeout_us)
+        options = self._client_options()
+        return await asyncio.to_thread(read_to_end, options, key, start, LOOKUP_TIMEOUT_S)
+
+    async def role(self) -> str:
+        """Return this broker's own view of its role for the first key, as the policy does."""
+        _, leaders = await self._metadata_of(self.node)
+        return "leader" if leaders.get("k0", leaders[min(leaders)]) == self.node else "follower"
+
+    async def close(self) -> None:
+        self._closed.set()
+
+    def _java(self, *arguments: str) -> list[str]:
+        return [self.paths["java"], *JVM_OPTIONS, "-cp", f".:{self.paths['jars']}/*", *arguments]
+
+    def _milliseconds(self, names: Sequence[str]) -> dict[str, int]:
+        """Return duration settings of the policy under Kafka's names."""
+        return {f"{n.replace('_', '.')}.ms": self.whole_units(f"{n}_us", 1000) for n in names}
+
+    def _replicas(self, key: str) -> list[int]:
+        return list(self.settings.replicas(key, self.nodes))
+
+    async def _metadata_of(self, node: int) -> Metadata:
+        return await ask_broker(self.address(node), BROKER_PORT)
+
+    def _client_options(self) -> dict[str, Any]:
+        """Return the options that all clients share, with the Java client's defaults."""
+        servers = (f"{self.address(node)}:{BROKER_PORT}" for node in range(self.nodes))
+        return {
+            "bootstrap.servers": ",".join(servers),
+            "socket.connection.setup.timeout.ms": 10_000,
+            "reconnect.backoff.ms": 50,
+            "reconnect.backoff.max.ms": 1000,
+            # The Java client uses request.timeout.ms for this purpose too.
+            "socket.timeout.ms": self.whole_units("request_timeout_us", 1000),
+            "log_level": 0,
+        }
+
+    @cached_property
+    def _closed(self) -> threading.Event:
+        return threading.Event()
+
+    @cached_property
+    def _consumer(self) -> BackgroundConsumer:
+        return BackgroundConsumer()
+
+    @cached_property
+    def _producer(self) -> Any:
+        from confluent_kafka import Producer
+
+        settings, closed = self.settings, self._closed
+        options = {
+            **self._client_options(),
+            **self._milliseconds(CLIENT_DURATIONS),
+            "acks": str(settings.acks),
+            "enable.idempotence": settings.idempotent,
+            "max.in.flight.requests.per.connection": settings.max_in_flight_requests_per_connection,
+        }
+        producer = Producer(options)
+
+        def deliver_reports() -> None:
+            while not closed.is_set():
+                producer.poll(0.1)
+            producer.purge()  # The records of a lost host must not reach a broker later.
+
+        threading.Thread(target=deliver_reports, daemon=True).start()
+        return producer
+
+
+DATABASE = Kafka
