@@ -179,7 +179,7 @@ class Node:
         async with asyncio.timeout(BOOT_TIMEOUT_S):
             return await self.database.describe_cluster()
 
-    async def begin(self, origin_s: float, started_at: str) -> None:
+    async def begin(self, origin_s: float, started_at: str = "unknown") -> None:
         """Start the workload and the observations.
 
         `origin_s` is the trial's time 0 on the monotonic clock, and `started_at` on the wall clock.

@@ -104,6 +104,14 @@ def test_a_stored_record_comes_back_equal_and_a_damaged_one_is_refused(tmp_path)
         load_record(tmp_path, record.digest())
 
 
+def test_lost_records_are_unknown_if_no_final_poll_reads_a_real_log():
+    scenario = {"policy": "kafka", "nodes": 3, "duration": "1s", "workload": {"keys": 2}}
+    record = msgspec.structs.replace(as_real(scenario, 0), versions=None)
+    assert capray.measure(record)["lost_writes"] == 0
+    history = [op for op in record.history if not (op.final and op.key == "k0")]
+    assert capray.measure(msgspec.structs.replace(record, history=history))["lost_writes"] is None
+
+
 def test_run_prints_the_comparison_and_flags_a_busy_machine(servers, capray_command):
     servers.lags = [450_000]
     Path("short.toml").write_text('duration = "2s"')

@@ -55,10 +55,11 @@ def measure(seen: TrialData) -> Row:
         return {}
     logs, lost, late = seen.logs.values(), lost_records(seen), late_polls(seen)
     gone, since = set(lost), seen.calendar.begins or 0
+    is_known = not _has_unverified_records(seen, gone)
     return {
-        "lost_writes": len(lost),
-        **lost_by_side(seen, lost),
-        "lost_write_time_us": lost_write_time_us(seen, lost),
+        "lost_writes": len(lost) if is_known else None,
+        **lost_by_side(seen, lost if is_known else None),
+        "lost_write_time_us": lost_write_time_us(seen, lost) if is_known else None,
         **stale_by_version_columns(seen, stale_polls(seen), "order"),
         "lost_writes_seen": sum(log.was_read(i) for log in logs for i in log.appends if i in gone),
         "written_twice": sum(fault.how == TWICE for log in logs for fault in log.faults),
@@ -71,6 +72,17 @@ def lost_records(seen: TrialData) -> list[int]:
     """Return the positions in the history of the acknowledged appends that were lost."""
     logs = (seen.logs or {}).values()
     return sorted(fault.at for log in logs for fault in log.faults if fault.how == LOST)
+
+
+def _has_unverified_records(seen: TrialData, lost: set[int]) -> bool:
+    """Return whether a log on real servers has acknowledged records, but was never read to its end.
+
+    Without the replicas' versions, only a final poll shows that those records have survived.
+    """
+    if not seen.from_boot or seen.record.real is None or seen.record.versions:
+        return False
+    logs = (seen.logs or {}).values()
+    return any(log.until == NEVER_US and _lasting(log, lost) for log in logs)
 
 
 def _longest(times: Iterable[int | None]) -> int | None:
