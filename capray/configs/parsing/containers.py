@@ -36,12 +36,9 @@ _SCRIPT = re.compile(r"\.(?:sh|sql)\b|initdb|\b(?:sed|echo|cat|printf|envsubst) 
 _ECHO = re.compile(r"""\becho +\\?(["'])([^"'\n]{1,200}?)\\?\1 *>""")
 _STARTS_SERVER = re.compile(r"entrypoint|docker/run|server-start")
 _CONFIG_FILE = re.compile(r"[\w.-]{1,60}\.(?:conf|cfg|cnf|properties|ya?ml|env|js|cql)")
-_CONFIG_DIRECTORY = re.compile(r"(?:mysql\.)?conf(?:ig)?(?:\.d)?|my\.cnf\.d")
+_CONFIG_DIRECTORY = re.compile(r"conf(?:ig)?(?:\.d)?|\w+\.co?nf(?:ig)?\.d")
 # Only these places count, because a password in a command can look like the name of a file.
-_NAMED_FILE = re.compile(
-    r"(?:(?:config[-_]file|defaults-(?:extra-)?file|--config|mongod -f)[= ]"
-    r"|-server |-sentinel |patroni )(/[\w./-]{1,200})"
-)
+_BEFORE_FILE = r"(?:config[-_]file|defaults-(?:extra-)?file|--config)[= ]|-server |-sentinel "
 _DATA_DIRECTORY = re.compile(r"(?:/var/lib|/bitnami)/[\w/-]+|/(?:[\w-]*data(?:log)?)(?:/db)?")
 
 
@@ -145,7 +142,9 @@ def _unread_files(service: Cursor, command: str) -> list[str]:
             targets.add(target)
     # A command that writes or copies a file may name one that no user has.
     if not (service.resource or service["configs"] or re.search(r">|\b(?:cp|tee) ", command)):
-        for path in map(PurePosixPath, _NAMED_FILE.findall(command)):
+        before = f"{_BEFORE_FILE}|(?:{any_format('servers')}) (?:-f[= ])?"
+        for named in re.finditer(rf"(?:{before})(?P<path>/[\w./-]{{1,200}})", command):
+            path = PurePosixPath(named["path"])
             if targets.isdisjoint([path, *path.parents]) and is_configuration(str(path)):
                 paths.append(path.name)
     return paths
