@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 from hypothesis import settings
+from hypothesis.internal.conjecture import providers
 
 if sys.dont_write_bytecode:
     # the suite starts some hundred commands, and each would compile all that it imports: what is not to
@@ -23,6 +24,11 @@ if sys.dont_write_bytecode:
     sys.pycache_prefix = str(Path(__file__).parents[1] / ".pytest_cache" / "bytecode")
     os.environ["PYTHONPYCACHEPREFIX"] = sys.pycache_prefix
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # `python -B` asks for it without
+
+if not os.environ.get("CAPRAY_FULL"):
+    # Hypothesis parses every imported module for constants to use as examples. In a fresh clone,
+    # that costs each worker several seconds, and the examples then depend on the order of the tests.
+    providers.is_local_module_file = lambda path: False
 
 settings.register_profile("quick", max_examples=50, deadline=None, derandomize=True)
 settings.register_profile("full", max_examples=1000, deadline=None)

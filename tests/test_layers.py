@@ -84,8 +84,13 @@ def find_imports(node: ast.AST, kind: str = "statement") -> list[Import]:
     if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
         typing = [found for child in node.body for found in find_imports(child, "typing")]
         return typing + [found for child in node.orelse for found in find_imports(child, kind)]
-    imports = [found for child in ast.iter_child_nodes(node) for found in find_imports(child, kind)]
-    called = getattr(node, "func", None)
+    imports = []
+    for child in ast.iter_child_nodes(node):
+        if not isinstance(child, (ast.Name, ast.expr_context)):  # half of all nodes
+            imports += find_imports(child, kind)
+    if not isinstance(node, ast.Call):
+        return imports
+    called = node.func
     if getattr(called, "id", getattr(called, "attr", "")) in ("import_module", "__import__"):
         argument = node.args[0]
         prefix = argument.values[0] if isinstance(argument, ast.JoinedStr) else argument
