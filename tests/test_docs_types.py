@@ -12,19 +12,20 @@ from support.doc_pages import PAGES, ROOT, blocks
 with (ROOT / "pyproject.toml").open("rb") as _settings:
     OVERRIDES = tomllib.load(_settings)["tool"]["mypy"]["overrides"]
 UNTYPED = [module for override in OVERRIDES for module in override["module"]]
-PARTS = ("contributing.md",)  # whose blocks are pieces of capray's own files
+# The blocks of these pages are excerpts from capray's files and from the sample package.
+PARTS = ("contributing.md", "adding-a-database.md")
 
 
 @pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="takes mypy a minute: CAPRAY_FULL=1")
 def test_the_pages_programs_pass_mypy_strict(tmp_path):
     for page in PAGES:
         cells = []
-        for block in blocks(page):
+        for block in () if page.name in PARTS else blocks(page):
             if block.language == "python" and block.file:
                 folder = tmp_path / page.stem
                 folder.mkdir(exist_ok=True)
                 (folder / block.file).write_text(block.text)
-            elif block.language == "python" and page.name not in PARTS:
+            elif block.language == "python":
                 cells.append(block.text)
         if cells:
             (tmp_path / page.stem).mkdir(exist_ok=True)
