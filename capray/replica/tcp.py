@@ -10,9 +10,8 @@ connection attempts. It has two simplifications:
 - There is no congestion or flow control. If only acknowledgements are blocked, a sender continues
   for one unscaled window or one retransmission timeout. After that Linux sends no new data, so real
   servers' heartbeats stop within a third of a second.
-- When a replica closes a connection, the buffers in both directions are lost. A real kernel keeps
-  sending, but the peer has usually closed its end too or has a newer connection. Data from a
-  client's closed socket is still sent, and so is a server's if its policy sets `sends_after_close`.
+- A closed socket keeps sending its unsent data, as on Linux. A server's data is lost, however, once
+  the two servers have opened a new connection under the same name.
 
 Sources:
 
@@ -21,6 +20,7 @@ Sources:
 - Linux tcp(7): TCP_RTO_MIN is 200 ms, TCP_RTO_MAX is 120 s, and tcp_retries2 is 15, so the kernel
   gives up after 924.6 s. The first five SYN retries are 1 s apart, and then the interval doubles
   (tcp_syn_linear_timeouts is 4 since Linux 6.5, as packet captures confirm).
+- The first timeout is TCP_RTO_MIN plus the smoothed round-trip time (__tcp_set_rto).
 - TCP_USER_TIMEOUT follows tcp(7) and retransmits_timed_out in net/ipv4/tcp_timer.c.
 - After tcp_close() without SO_LINGER, the kernel sends the remaining data and then a FIN. With
   tcp_orphan_retries at 8, tcp_model_timeout() allows 102.2 s from the first retransmission. On
@@ -73,6 +73,23 @@ def whole_jiffies(pause: int) -> int:
     ms.
     """
     return -(-pause // JIFFY_US) * JIFFY_US
+
+
+def first_timeout_us(round_trip_us: int, stream: Stream | None = None) -> int:
+    """Return a connection's first retransmission timeout, given its round-trip time.
+
+    Pass `stream` if the sender streams data that the receiver does not answer. The receiver then
+    delays some acknowledgements by 40 ms, and each of them raises the smoothed round-trip time for a
+    while. On Linux, a Redis primary that replicated 12.5 writes per second had a timeout of 204 ms in
+    68% of 120 samples, 208 ms in 24% and 212 ms in 8%, so each further jiffy is a third as likely.
+
+    These milliseconds decide thresholds, because the backoff multiplies them by 127. In a packet
+    capture, the seventh retransmission came 26.6 to 27.6 s after the partition began.
+    """
+    timeout_us = whole_jiffies(RTO_FIRST_US + max(1, round_trip_us))
+    while stream is not None and stream.below(3) == 0:
+        timeout_us += JIFFY_US
+    return timeout_us
 
 
 def timer_expires_at(start: int, pause: int, boot: int) -> int:

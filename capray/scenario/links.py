@@ -73,8 +73,8 @@ class Link(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     duplication: float = 0.0  # The fraction of datagrams that are delivered twice.
     # `policy` selects the transport that the real system uses.
     transport: Literal["policy", "tcp", "datagram"] = "policy"
-    # TCP's initial retransmission timeout. The default is Linux's TCP_RTO_MIN, which the kernel
-    # adds to the smoothed round-trip time.
+    # TCP's initial retransmission timeout. The default is Linux's TCP_RTO_MIN, to which the
+    # simulation adds the round-trip time as the kernel does. Any other value is used as it is.
     rto_us: int = 200_000
     # Whether the nodes are containers on one machine, so that their kernel timers tick together.
     one_kernel: bool = False

@@ -72,7 +72,6 @@ class MySql(Replica):
     )
     has_leader = True
     datagrams = False
-    sends_after_close = True
     member_changes = ()
     Settings = MySqlSettings
     MESSAGES = (Select, Update, Result, Cancel, Startup, Ready, *messages.MESSAGES)

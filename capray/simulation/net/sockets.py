@@ -16,11 +16,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from capray.replica.messages import CONTROL, Notice
+from capray.replica.random_streams import Stream
 from capray.replica.tcp import (
     GIVE_UP_US,
+    RTO_FIRST_US,
     WINDOW_BYTES,
     abandoned_at,
     connect_retry_at,
+    first_timeout_us,
     kernel_phase,
     orphan_retransmission_at,
     retransmission_at,
@@ -109,8 +112,8 @@ class Sockets:
     def close(self, t: int, connection: Connection, side: int) -> None:
         """Close one side of a connection, on request or because the process has crashed.
 
-        Messages in flight still arrive. Held messages are lost, unless they belong to clients or
-        the policy sets `sends_after_close`. The peer is notified when the network allows.
+        Messages in flight still arrive, and the kernel keeps retransmitting held messages. The peer
+        is notified when the network allows.
         """
         self.abandon(connection, side)
         closes_old = t < connection.learns[side]  # A newer connection may already exist.
@@ -254,7 +257,9 @@ class Sockets:
                 self._release(lane, t)
                 continue
             sent, boot = lane.stuck[0].sent, self._boot(lane.src)
-            again = retransmission_at(sent, t, rto_us, boot, lane.is_alone(rto_us))
+            is_alone = lane.is_alone(rto_us)
+            first_us = self._first_timeout_us(lane, sent, is_streaming=not is_alone)
+            again = retransmission_at(sent, t, first_us, boot, is_alone)
             if again < gone:
                 network.agenda.add(again, "retransmit", lane, sent)
         for number in list(self.orphans):
@@ -367,9 +372,9 @@ class Sockets:
 
     def _send_again(self, t: int, number: int) -> None:
         orphan = self.orphans[number]
-        again = orphan_retransmission_at(
-            orphan.message.sent, t, self.network.rto_us, self._boot(orphan.src)
-        )
+        sent, lane = orphan.message.sent, self.network.lane_between(orphan.src, orphan.dst)
+        first_us = self._first_timeout_us(lane, sent, is_streaming=False)
+        again = orphan_retransmission_at(sent, t, first_us, self._boot(orphan.src))
         if again >= 0:
             self.network.agenda.add(again, "orphan", number)
         else:
@@ -402,6 +407,17 @@ class Sockets:
         if not timeout:
             return sent + GIVE_UP_US
         return abandoned_at(sent, timeout, rto_us, self._boot(lane.src), lane.is_alone(rto_us))
+
+    def _first_timeout_us(self, lane: Lane, sent: int, is_streaming: bool) -> int:
+        """Return the first retransmission timeout of the segment that `lane` sent at `sent`.
+
+        A link that sets `rto` has exactly that timeout. The random part does not depend on the
+        receiver, because the same writes delay the acknowledgements of all replicas alike.
+        """
+        if self.network.rto_us != RTO_FIRST_US:
+            return self.network.rto_us
+        stream = Stream(self.seed, "timeout", lane.src, sent) if is_streaming else None
+        return first_timeout_us(2 * int(lane.floor), stream)
 
     def _user_timeout(self, lane: Lane) -> int:
         """Return a lane's TCP_USER_TIMEOUT, which is 0 on connections with remote clients."""
