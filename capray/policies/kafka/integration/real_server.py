@@ -19,7 +19,7 @@ from contextlib import suppress
 from functools import cached_property
 from typing import Any
 
-from capray.policies.kafka.integration.real_server_consumer import BackgroundConsumer, read_to_end
+from capray.policies.kafka.integration.real_server_consumer import BackgroundConsumer, TopicReader
 from capray.policies.kafka.integration.real_server_metadata import Metadata, ask_broker
 from capray.real import LogDatabase
 
@@ -145,8 +145,7 @@ class Kafka(LogDatabase):
     async def poll(self, key: str, start: int | None) -> list[tuple[int, str]]:
         if start is None:
             return await self._consumer.poll(key, self.settings.poll_timeout_us)
-        options = self._client_options()
-        return await asyncio.to_thread(read_to_end, options, key, start, LOOKUP_TIMEOUT_S)
+        return await self._reader.read_to_end(key, start)
 
     async def role(self) -> str:
         """Return this broker's own view of its role for the first key, as the policy does."""
@@ -189,6 +188,10 @@ class Kafka(LogDatabase):
     @cached_property
     def _consumer(self) -> BackgroundConsumer:
         return BackgroundConsumer()
+
+    @cached_property
+    def _reader(self) -> TopicReader:
+        return TopicReader(self._client_options(), LOOKUP_TIMEOUT_S)
 
     @cached_property
     def _producer(self) -> Any:

@@ -8,31 +8,67 @@ import threading
 import time
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
+from concurrent.futures import Future
 from contextlib import closing
 from typing import Any
 
 Records = list[tuple[int, str]]
 CHECK_INTERVAL_S = 0.02
+GATHER_S = 0.02  # How long a read of a whole topic waits for others to share its consumer.
 
 
-def _new_consumer(options: Mapping[str, Any], topics: Sequence[str], start: int) -> Any:
+def _new_consumer(options: Mapping[str, Any], topics: Sequence[str]) -> Any:
     from confluent_kafka import Consumer, TopicPartition
 
     # The library requires a group, although the consumer assigns itself its partitions.
     group = {"group.id": "unused", "enable.auto.commit": False, "auto.offset.reset": "earliest"}
     consumer = Consumer({**options, **group})
-    consumer.assign([TopicPartition(topic, 0, start) for topic in topics])
+    consumer.assign([TopicPartition(topic, 0, 0) for topic in topics])
     return consumer
 
 
-def read_to_end(options: Mapping[str, Any], topic: str, start: int, timeout_s: float) -> Records:
-    """Return all records from the offset `start` on, using a new consumer. This call blocks."""
-    with closing(_new_consumer({**options, "fetch.wait.max.ms": 10}, [topic], start)) as consumer:
-        _, end = consumer.get_watermark_offsets(consumer.assignment()[0], timeout=timeout_s)
-        messages = consumer.consume(end - start, timeout=timeout_s) if end > start else []
-        if len(messages) < end - start or any(message.error() for message in messages):
-            raise TimeoutError
-        return [(message.offset(), message.value().decode()) for message in messages]
+class TopicReader:
+    """Reads whole topics with a new consumer, as the final polls of a trial do.
+
+    Reads that begin together share one consumer. A consumer starts a thread and a connection for each
+    broker, so one for each topic made all final polls time out on a busy machine.
+    """
+
+    def __init__(self, options: Mapping[str, Any], timeout_s: float) -> None:
+        self._options = {**options, "fetch.wait.max.ms": 10, "enable.partition.eof": True}
+        self._timeout_s = timeout_s
+        self._waiting: dict[str, Future[Records]] = {}
+
+    async def read_to_end(self, topic: str, start: int) -> Records:
+        """Return all records of a topic from the offset `start` on."""
+        if not self._waiting:
+            asyncio.get_running_loop().call_later(GATHER_S, self._start_reading)
+        if topic not in self._waiting:
+            self._waiting[topic] = Future()
+            self._waiting[topic].set_running_or_notify_cancel()  # It outlasts a request's deadline.
+        records = await asyncio.wrap_future(self._waiting[topic])
+        return [record for record in records if record[0] >= start]
+
+    def _start_reading(self) -> None:
+        waiting, self._waiting = self._waiting, {}
+        threading.Thread(target=self._read, args=(waiting,), daemon=True).start()
+
+    def _read(self, waiting: dict[str, Future[Records]]) -> None:
+        """Fetch until the end of each topic. A topic without a leader is left to time out."""
+        from confluent_kafka import KafkaError
+
+        until_s = time.monotonic() + self._timeout_s
+        records: defaultdict[str, Records] = defaultdict(list)
+        with closing(_new_consumer(self._options, list(waiting))) as consumer:
+            while waiting and time.monotonic() < until_s:
+                if (message := consumer.poll(0.1)) is None or message.topic() not in waiting:
+                    continue
+                if message.error() is None:
+                    records[message.topic()].append((message.offset(), message.value().decode()))
+                elif message.error().code() == KafkaError._PARTITION_EOF:
+                    waiting.pop(message.topic()).set_result(records[message.topic()])
+        for future in waiting.values():
+            future.set_exception(TimeoutError())
 
 
 class BackgroundConsumer:
@@ -54,7 +90,7 @@ class BackgroundConsumer:
             self._fetched[message.topic()].append((message.offset(), message.value().decode()))
 
         def fetch() -> None:
-            with closing(_new_consumer({**options, **statistics}, topics, 0)) as consumer:
+            with closing(_new_consumer({**options, **statistics}, topics)) as consumer:
                 while not closed.is_set():
                     if (message := consumer.poll(0.5)) is not None and message.error() is None:
                         loop.call_soon_threadsafe(store, message)
