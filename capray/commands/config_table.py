@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from capray.atomic_write import replace_file
 from capray.commands.run import RunRequest
@@ -13,8 +13,11 @@ from capray.commands.terminal.wrap_and_progress import columns, show_progress_li
 from capray.configs import describe
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable, build_fault_table
-from capray.engines.engine import Engine
+from capray.engines.engine import REAL, Engine
 from capray.errors import TrialsFailed, invalid_value
+
+if TYPE_CHECKING:
+    from capray.configs.real_faults import RealFaultTable
 
 PAGE = "config.html"
 WIDTH = 100
@@ -26,24 +29,24 @@ def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, A
 
     Raises TrialsFailed after printing if a condition of `--require` is violated or unconfirmed.
     """
-    out, where, constraints = request.out, request.where, request.constraints
+    out, constraints = request.out, request.constraints
     files = {"history": request.history, "shiviz": request.shiviz, "figure": request.figure}
     for option, value in {**files, "measure": ", ".join(request.measures)}.items():
         if value:
             raise invalid_value(option, str(value), "a single trial, so add --fear or --partition")
     if out is not None and out.exists() and not out.is_dir():
         raise invalid_value("out", str(out), "a directory")
-    where.validate()
-    with Engine(where, "config") as engine:
-        table = build_fault_table(raw, request.seed, engine, _show_progress, config)
-    violations = table.violations(constraints)
+    request.where.validate()
+    table, real = _run_faults(request, config, raw)
+    violations = table.violations(constraints) + (real.violations(constraints) if real else [])
     if out is not None:
         from capray.configs.page import render_page
 
         out.mkdir(parents=True, exist_ok=True)
-        replace_file(out / PAGE, render_page(config, table, violations))
+        replace_file(out / PAGE, render_page(config, table, violations, real))
     if request.as_json:
-        print(json.dumps(describe.as_json(config, table, constraints)))
+        answer = describe.as_json(config, table, constraints) | {"violations": violations}
+        print(json.dumps(answer | ({"real": real.as_json()} if real else {})))
     else:
         lines = [
             *_summary(config, table),
@@ -52,10 +55,33 @@ def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, A
             "",
             *_wrap(" ".join(describe.footnotes(table))),
         ]
+        lines += ["", *_real_table(real)] if real else []
         lines += ["", *_inputs(config, request.every_measure)]
         print("\n".join(lines if out is None else [*lines, "", f"Report: {out / PAGE}"]))
     if violations:
         raise TrialsFailed("; ".join(violations))
+
+
+def _run_faults(
+    request: RunRequest, config: ClusterConfig, raw: dict[str, Any]
+) -> tuple[FaultTable, RealFaultTable | None]:
+    """Simulate the usual faults, and with `--engine real` also run them on real servers."""
+    if request.where.engine != REAL:
+        with Engine(request.where, "config") as engine:
+            return build_fault_table(raw, request.seed, engine, _show_progress, config), None
+    from capray.configs.real_faults import RealFaultRun
+
+    real = RealFaultRun(raw, config, request.seed, request.where, _show_progress)
+    table = build_fault_table(raw, request.seed, real.runner.engine, _show_progress, config)
+    return table, real.run(request.out)
+
+
+def _real_table(real: RealFaultTable) -> list[str]:
+    """Return the lines that show each real value beside the range of the simulated trials."""
+    headings, rows = real.tabulate()
+    widths = [max(map(len, column)) for column in zip(headings, *rows)]
+    table = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in (headings, *rows)]
+    return [*_wrap(real.headline), "", *table, "", *_wrap(" ".join(real.caveats))]
 
 
 def _show_progress(stage: str, done: int, total: int) -> None:

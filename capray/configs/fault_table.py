@@ -108,6 +108,17 @@ def build_fault_table(
     Raises InputError if the scenario is invalid, and TrialsFailed if a trial raises an error.
     """
     config = config or ClusterConfig(policy=raw["policy"], nodes=raw["nodes"])
+    runner, empty = plan_fault_rows(raw, engine, progress, config)
+    scenario = runner.scenario({})
+    seeds = range(first_seed, first_seed + seed_count(scenario.nodes))
+    rows = runner.run("Simulating the faults", [(row, {}, seeds) for row in empty])
+    return FaultTable(scenario, rows, find_fix(runner, config, rows), config)
+
+
+def plan_fault_rows(
+    raw: Raw, engine: Engine, progress: Progress, config: ClusterConfig
+) -> tuple[FaultRunner, list[FaultRow]]:
+    """Return the runner for the cluster `raw`, and the rows of its table without any trials."""
     advice, rate = advice_of(raw["policy"]), max(2, REQUESTS_PER_SECOND // raw["nodes"])
     workload = {"rate": min(rate, 10), "arrivals": "even", "keys": advice.keys}
     runner = FaultRunner({**raw, "workload": workload | raw.get("workload", {})}, engine, progress)
@@ -115,8 +126,5 @@ def build_fault_table(
     levels = advice.levels(scenario.policy_settings)
     if not any(name in raw["settings"] for settings in levels.values() for name in settings):
         runner = runner._replace(levels=levels)
-    seeds = range(first_seed, first_seed + seed_count(scenario.nodes))
     faults = usual_faults(scenario, config.external_nodes)
-    empty = [FaultRow(fault, level, {}) for fault in faults for level in runner.levels or [""]]
-    rows = runner.run("Simulating the faults", [(row, {}, seeds) for row in empty])
-    return FaultTable(scenario, rows, find_fix(runner, config, rows), config)
+    return runner, [FaultRow(each, level, {}) for each in faults for level in runner.levels or [""]]

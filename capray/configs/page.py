@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from html import escape
+from typing import TYPE_CHECKING
 
 from capray.configs import describe
 from capray.configs.cluster import ClusterConfig
@@ -11,6 +12,9 @@ from capray.configs.fault_table import FaultTable
 from capray.configs.fault_trials import FaultRow
 from capray.play.site.story_page import static_page
 from capray.theme import make_units_nonbreaking
+
+if TYPE_CHECKING:
+    from capray.configs.real_faults import RealFaultTable
 
 STYLE = """
 table{border-collapse:collapse;margin:14px 0}.scroll{overflow-x:auto}
@@ -23,7 +27,12 @@ thead th{color:var(--faint);vertical-align:bottom}.harmless{color:var(--faint)}
 BAR_WIDTH = 110  # pixels, for a value that equals the length of the fault
 
 
-def render_page(config: ClusterConfig, table: FaultTable, violations: Sequence[str]) -> str:
+def render_page(
+    config: ClusterConfig,
+    table: FaultTable,
+    violations: Sequence[str],
+    real: RealFaultTable | None = None,
+) -> str:
     """Return the page with the table, the fix, and what was used and assumed."""
     parts = [
         f'<p class="faint">{escape(describe.title(config))}</p>',
@@ -33,6 +42,8 @@ def render_page(config: ClusterConfig, table: FaultTable, violations: Sequence[s
         _table(table.rows, table.worst, config),
         f'<p class="faint">{_text(" ".join(describe.footnotes(table)))}</p>',
     ]
+    if real:
+        parts.append(_real_section(real))
     if sentence := describe.fix_sentence(table):
         parts.append(f"<h2>What would help</h2><p>{_text(sentence)}</p>")
     if table.fix:
@@ -56,6 +67,17 @@ def render_page(config: ClusterConfig, table: FaultTable, violations: Sequence[s
     if unlisted := describe.unlisted_keys(config):
         parts.append(f'<p class="faint">{escape(unlisted)}</p>')
     return static_page(f"Faults in {describe.title(config)}", "\n".join(parts), STYLE)
+
+
+def _real_section(real: RealFaultTable) -> str:
+    headings, rows = real.tabulate()
+    head = "".join(f"<th>{escape(heading)}" for heading in headings)
+    body = "".join("<tr>" + "".join(f"<td>{_text(cell)}" for cell in row) for row in rows)
+    return (
+        f"<h2>On real servers</h2><p>{_text(real.headline)}</p>"
+        f'<div class="scroll"><table><thead><tr>{head}</thead><tbody>{body}</tbody></table></div>'
+        f'<p class="faint">{_text(" ".join(real.caveats))}</p>'
+    )
 
 
 def _text(sentence: str) -> str:

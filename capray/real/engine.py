@@ -197,11 +197,14 @@ class RealEngine:
     def __init__(
         self,
         where: EngineConfig,
-        directory: Path,
+        directory: Path | None,
         first_jobs: Sequence[Job],
         show_progress: ShowProgress = lambda _: None,
     ) -> None:
-        """Check that real servers can run `first_jobs`, before the sweep writes anything."""
+        """Check that real servers can run `first_jobs`, before the sweep writes anything.
+
+        Without a `directory`, no record is stored, and a failed trial's logs go to a temporary one.
+        """
         self.where, self.directory, self.show_progress = where, directory, show_progress
         self.plans: dict[tuple[str, int], TrialPlan] = {}
         for job in first_jobs:
@@ -227,13 +230,14 @@ class RealEngine:
                 key, scenario, seed = batch[index]
                 if isinstance(outcome, RealFailure):
                     name = f"{scenario.digest()}-{seed}"
-                    outcome = outcome.keep_logs(self.directory / "logs" / name)
+                    outcome = outcome.keep_logs(self.directory and self.directory / "logs" / name)
                 if isinstance(outcome, TrialFailure):
                     yield (key, outcome, 0), REAL
                     continue
                 if (real := outcome.record.real) and real.unread_replicas:
                     warn_input(f"{real.server}, seed {seed}: {describe_unread_replicas(real)}")
-                store_record(self.directory, outcome.record)
+                if self.directory is not None:
+                    store_record(self.directory, outcome.record)
                 yield (key, apply_postprocess(scenario, outcome.record, then), 0), REAL
 
     def _plan(self, job: Job) -> TrialPlan:

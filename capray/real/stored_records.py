@@ -31,7 +31,7 @@ def store_record(directory: Path, record: Record) -> None:
     import lzma  # Simulated sweeps import this module too, and a browser's Python has no lzma.
 
     path = _path_of(directory, record.digest())
-    path.parent.mkdir(exist_ok=True)
+    path.parent.mkdir(parents=True, exist_ok=True)
     replace_file(path, lzma.compress(msgspec.json.encode(record), preset=4))
 
 

@@ -19,12 +19,13 @@ from capray.commands.terminal.wrap_and_progress import show_progress_line
 from capray.engines.engine import EngineConfig
 from capray.errors import InputError, invalid_value
 from capray.measures.inputs.leadership_spans import leaders_at
-from capray.measures.measure import definition_of
 from capray.real.comparison import (
     SIMULATED_SEEDS,
     TITLES,
     ComparedMetric,
     compare_with_simulation,
+    compared_metric_as_json,
+    format_comparison,
     simulate_rows,
 )
 from capray.real.engine import RealTrial, describe_unread_replicas, run_plan
@@ -34,7 +35,6 @@ from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.story import Story
 
-VERDICTS = {"valid": "linearizable", "invalid": "not linearizable"}
 NETWORKS = {
     "bridge": "a bridge that adds no latency",
     "relay": "a relay that adds the scenario's latency",
@@ -94,14 +94,14 @@ def compare_trial(
 ) -> list[ComparedMetric]:
     """Simulate the scenario under several seeds, and compare the real metrics with their range."""
     show_progress_line(f"Simulating {SIMULATED_SEEDS} seeds for comparison")
-    return compare_with_simulation(measurement, simulate_rows(scenario, seed))
+    return compare_with_simulation(measurement, simulate_rows(scenario, seed), scenario)
 
 
 def real_json_fields(record: Record, table: Sequence[ComparedMetric]) -> dict[str, Any]:
     """Return the fields `real` and `comparison` that `--json` adds for a real trial."""
     assert record.real is not None
     real = {**msgspec.structs.asdict(record.real), "machine_busy": record.real.was_busy}
-    return {"real": real, "comparison": [metric._asdict() for metric in table]}
+    return {"real": real, "comparison": list(map(compared_metric_as_json, table))}
 
 
 def print_comparison(record: Record, table: Sequence[ComparedMetric]) -> None:
@@ -132,8 +132,8 @@ def _describe_conditions(record: Record, table: Sequence[ComparedMetric]) -> Ite
         yield "Lost writes and convergence are unknown, because no replica's log could be read."
     if any(metric.is_outside for metric in table):
         yield (
-            "Even if the model is exact, about 1 value in 8 lies outside the simulated range. "
-            "Latency also depends on this machine."
+            "A value differs if it lies outside the simulated range by more than the precision of "
+            "one trial. That also happens by chance, so repeat the trial before you blame the model."
         )
     load = (
         f"capray's timers fired up to {math.ceil(real.max_lag_us / 1000)} ms late, and the CPU "
@@ -146,19 +146,4 @@ def _describe_conditions(record: Record, table: Sequence[ComparedMetric]) -> Ite
 
 
 def _cells(metric: ComparedMetric) -> list[str]:
-    real, lowest, highest = (_format(metric.column, value) for value in metric[1:4])
-    joint = " or " if isinstance(metric.lowest, str) else " to "
-    simulated = joint.join(dict.fromkeys((lowest, highest)))
-    return [TITLES[metric.column], real, simulated, "outside" if metric.is_outside else ""]
-
-
-def _format(column: str, value: Any) -> str:
-    if value is None:
-        return "no value"
-    if isinstance(value, str):
-        return VERDICTS.get(value, value)
-    if column.endswith("_us"):
-        return f"{value / 1e6:.2f} s" if value >= 100_000 else f"{value / 1e3:.2f} ms"
-    definition = definition_of(column)
-    is_fraction = definition is not None and definition.how == "share"
-    return f"{value:.1%}" if is_fraction else f"{value:,}"
+    return [TITLES[metric.column], *format_comparison(metric)]
