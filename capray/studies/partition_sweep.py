@@ -271,6 +271,13 @@ GRIDS: dict[str, tuple[Grid, ...]] = {
         ),
         _grid((5,), "60s"),
     ),
+    # Every point of this scale is also a point of the default scale, so that a real trial can be
+    # drawn on a simulated curve. The shorter partitions lie on both sides of a threshold.
+    "real": (
+        _grid((5,), "60s"),
+        _grid((5,), "20s", "26s", "27s", "32s", labels=("redis",)),
+        _grid((5,), "4s", "6s", "8s", "12s", labels=("zookeeper, leader in minority",)),
+    ),
     "wide": (
         _grid((3,), "5s", "60s", labels=_ON_THREE_NODES),
         _grid((9,), "60s", labels=CORE),
@@ -282,7 +289,7 @@ GRIDS: dict[str, tuple[Grid, ...]] = {
         _grid((25,), "0s", "5s", "20s", "90s", rate=4, labels=AT_ALL_SIZES),
     ),
 }
-SEEDS = {"ci": 3, "default": 10, "wide": 3, "full": 20}
+SEEDS = {"ci": 3, "default": 10, "real": 1, "wide": 3, "full": 20}
 
 
 def build_partition_sweep(scale: str, seeds: int | None = None) -> Sweep:
@@ -292,6 +299,7 @@ def build_partition_sweep(scale: str, seeds: int | None = None) -> Sweep:
         raise invalid_value("scale", scale, "one of " + ", ".join(GRIDS))
     names = {
         "ci": "ci-partition-sweep",
+        "real": "partition-sweep-real",
         "wide": "partition-sweep-wide",
         "full": "partition-sweep-full",
     }

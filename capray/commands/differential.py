@@ -1,0 +1,154 @@
+"""The command line of experiments/differential.py, which validates models on random schedules."""
+
+from __future__ import annotations
+
+import json
+import sys
+from argparse import Namespace
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from capray.atomic_write import replace_file
+from capray.commands.support.experiment_script_cli import Help, Parser
+from capray.commands.support.options import command_line
+from capray.commands.sweep_progress_and_report import RealProgress
+from capray.commands.terminal.stdout import print_table
+from capray.engines.engine import REAL, Engine, EngineConfig, parse_fleets
+from capray.errors import TrialsFailed, invalid_value
+from capray.real.comparison import compared_metric_as_json, format_comparison
+from capray.real.stored_records import is_real
+from capray.studies.differential.judge import (
+    METRICS,
+    ScheduleVerdict,
+    count_verdicts,
+    judge_schedules,
+)
+from capray.studies.differential.schedules import SETTINGS, build_sweep
+from capray.sweep.replay_command import scenario_toml
+from capray.sweep.results import Results
+from capray.sweep.run import run_sweep
+
+MOST_SCHEDULES = 1000  # Real trials of so many schedules of one database take about ten hours.
+VERDICTS, DISAGREEMENTS = "verdicts.jsonl", "disagreements"
+
+
+def parse_options(description: str) -> Namespace:
+    """Parse the script's command line. Raises InputError for an invalid option."""
+    parser = Parser(description=description, formatter_class=Help)
+    add = parser.add_argument
+    add("--policy", nargs="+", choices=list(SETTINGS), help="The databases. The default is all.")
+    add("--schedules", type=int, default=10, help="The number of schedules for each database.")
+    add("--first", type=int, default=0, help="The number of the first schedule.")
+    add("--out", type=Path, default=Path("results/my-differential"), help="The results directory.")
+    add("--fresh", action="store_true", help="Delete the directory's existing results first.")
+    add("--stored", action="store_true", help="Start no server, and judge the stored real trials.")
+    add("--server-path", action="append", default=[], metavar="DIR", help="A server's directory.")
+    add("--fleets", default="auto", help="The number of real clusters that run at once.")
+    add("--json", action="store_true", help="Print one line of JSON for each schedule.")
+    given = parser.parse_args()
+    if not 1 <= given.schedules <= MOST_SCHEDULES:
+        raise invalid_value("schedules", given.schedules, f"a number from 1 to {MOST_SCHEDULES}")
+    if given.first < 0:
+        raise invalid_value("first", given.first, "a number from 0")
+    for name in ("policy", "schedules", "first", "fresh", "server_path", "fleets"):
+        if given.stored and getattr(given, name) != parser.get_default(name):
+            accepts = "no --stored beside it, because that option runs no real trial"
+            raise invalid_value(name.replace("_", "-"), getattr(given, name), accepts)
+    return given
+
+
+def run_differential(description: str) -> None:
+    """Run the real trials that are missing, judge all stored ones, and print the verdicts.
+
+    Raises TrialsFailed after printing unless every schedule agrees.
+    """
+    given = parse_options(description)
+    if not given.stored:
+        _run_real_trials(given)
+    manifest = Results(given.out).manifest()
+    if not is_real(manifest) or manifest.get("name") != "differential":
+        raise invalid_value("out", str(given.out), "the results of this experiment")
+    print("Simulating the same schedules", file=sys.stderr, flush=True)
+    with Engine(EngineConfig(engine="tasks"), "differential") as engine:
+        verdicts = judge_schedules(given.out, engine)
+    lines = "".join(json.dumps(_as_json(verdict)) + "\n" for verdict in verdicts)
+    replace_file(given.out / VERDICTS, lines)
+    _write_disagreements(given.out / DISAGREEMENTS, manifest, verdicts)
+    if given.json:
+        print(lines, end="")
+    else:
+        _print_verdicts(verdicts, given.out)
+    planned, (agreeing, *_) = len(manifest["spec"]["variants"]), count_verdicts(verdicts)
+    if agreeing < planned:
+        missing = planned - len(verdicts)
+        unfinished = f", and {missing} have no real trial" if missing else ""
+        raise TrialsFailed(f"only {agreeing} of {planned} schedules agree{unfinished}")
+
+
+def _run_real_trials(given: Namespace) -> None:
+    policies = list(dict.fromkeys(given.policy or SETTINGS))
+    sweep = build_sweep(policies, range(given.first, given.first + given.schedules))
+    fleets, server_path = parse_fleets(given.fleets), tuple(given.server_path)
+    where = EngineConfig(engine=REAL, fleets=fleets, server_path=server_path)
+    progress = RealProgress()
+    try:
+        run_sweep(
+            sweep, given.out, where, progress=progress, command=command_line(), fresh=given.fresh
+        )
+    except TrialsFailed as failure:  # The other trials are still worth judging.
+        print(f"capray: note: {failure}", file=sys.stderr)
+    finally:
+        progress.close()
+
+
+def _as_json(verdict: ScheduleVerdict) -> dict[str, Any]:
+    return {
+        "schedule": verdict.row["label"],
+        "policy": verdict.row["policy"],
+        "server": verdict.row["real_server"],
+        "verdict": verdict.verdict,
+        "why_undecided": verdict.why_undecided or None,
+        "comparison": list(map(compared_metric_as_json, verdict.metrics)),
+    }
+
+
+def _describe_differences(verdict: ScheduleVerdict) -> list[str]:
+    return [
+        "{}: real {}, simulated {}".format(METRICS[metric.column], *format_comparison(metric))
+        for metric in verdict.differences
+    ]
+
+
+def _write_disagreements(
+    folder: Path, manifest: dict[str, Any], verdicts: Sequence[ScheduleVerdict]
+) -> None:
+    """Write a scenario file for each schedule that differs, and remove those of the others."""
+    for verdict in verdicts:
+        path = folder / f"{Path(verdict.row['label']).name}.toml"
+        if verdict.verdict != "differs":
+            path.unlink(missing_ok=True)
+            continue
+        folder.mkdir(exist_ok=True)
+        comments = "".join(f"# {line}\n" for line in _describe_differences(verdict))
+        replace_file(path, f"{comments}{scenario_toml(manifest, verdict.row)}")
+
+
+def _print_verdicts(verdicts: Sequence[ScheduleVerdict], directory: Path) -> None:
+    by_server: dict[str, list[ScheduleVerdict]] = {}
+    for verdict in verdicts:
+        by_server.setdefault(verdict.row["real_server"], []).append(verdict)
+    counts = [(server, *map(str, count_verdicts(own))) for server, own in by_server.items()]
+    print_table([("Server", "Agree", "Differ", "Undecided"), *counts])
+    lines = [
+        f"{verdict.row['label']}: {verdict.why_undecided or '; '.join(_describe_differences(verdict))}"
+        for verdict in verdicts
+        if verdict.verdict != "agrees"
+    ]
+    if lines:
+        print("", *lines, sep="\n")
+    if any(verdict.verdict == "differs" for verdict in verdicts):
+        print(
+            "\nA real trial can differ by chance. To see whether a difference repeats, run:\n"
+            f"capray run {directory / DISAGREEMENTS}/NAME.toml --engine real"
+        )

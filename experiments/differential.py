@@ -1,0 +1,18 @@
+"""Do the models agree with real servers under fault schedules that nobody chose?
+
+    python experiments/differential.py --policy etcd redis --schedules 3
+
+The script draws seeded random settings and one to three random faults for a cluster of three nodes.
+It runs each schedule once on real servers and 16 times in the simulation, and compares availability,
+the longest write outage, stale reads and lost writes. Each schedule that differs is written as a
+scenario file, and the exit code is 0 only if every schedule agrees.
+
+A real trial takes one to two minutes, and three run at once on two cores. To resume after an
+interruption, run the same command again. docs/real-servers.md says how to install the servers.
+"""
+
+from capray.commands.differential import run_differential
+from capray.commands.support.experiment_script_cli import main
+
+if __name__ == "__main__":
+    main(lambda: run_differential(__doc__))
