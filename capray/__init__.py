@@ -56,9 +56,9 @@ if TYPE_CHECKING:
     from capray.sweep.grid import Grid as Grid
     from capray.sweep.grid import Sweep as Sweep
     from capray.sweep.grid import Variant as Variant
-    from capray.sweep.results import VERSION as __version__  # noqa: F401 (an editor's)
     from capray.sweep.results import Results as Results
     from capray.sweep.run import run_sweep as run_sweep
+    from capray.version import VERSION as __version__  # noqa: F401 (an editor's)
 
 _FACE = {
     "Answer": "studies.framework.measured_vs_published",
@@ -93,7 +93,7 @@ _FACE = {
     "spacetime": "report.figures.interactive.spacetime",
     "timeline": "report.figures.interactive.timeline",
     "write_history": "record.history_files",
-    "__version__": "sweep.results:VERSION",
+    "__version__": "version:VERSION",
 }
 __all__ = [name for name in _FACE if name[0] != "_"]
 

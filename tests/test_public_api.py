@@ -2,6 +2,7 @@
 
 import doctest
 import inspect
+import re
 import subprocess
 import sys
 import tomllib
@@ -62,6 +63,8 @@ def test_a_name_that_is_not_there_is_an_attribute_error():
         _ = capray.Clutser
 
 
-def test_the_package_and_pyproject_have_the_same_version():
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    assert capray.__version__ == project["version"]
+def test_the_version_is_written_once_and_the_changelog_begins_with_it():
+    pyproject = tomllib.loads((ROOT / "pyproject.toml").read_text())
+    assert pyproject["tool"]["setuptools"]["dynamic"]["version"]["attr"] == "capray.version.VERSION"
+    headings = re.findall(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
+    assert headings[0] == capray.__version__

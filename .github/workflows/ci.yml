@@ -1,31 +1,58 @@
-# All checks are in .ci/run, so that they run in the same way on a developer's machine.
+# All checks are in .ci/run, so that they run in the same way on a developer's machine. Each job
+# runs some of its steps.
 name: CI
 
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 3 * * 0" # The long form of the tests runs every Sunday.
+  workflow_dispatch:
 
 permissions:
   contents: read
 
+env:
+  # The container runs as root and does not own the checkout, so git has to be told to trust it.
+  GIT_CONFIG_COUNT: 1
+  GIT_CONFIG_KEY_0: safe.directory
+  GIT_CONFIG_VALUE_0: "*"
+
 jobs:
   checks:
+    name: ${{ matrix.steps }} (Python ${{ matrix.python }})
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11"] # The oldest supported version runs every step.
+        steps: [lint types docs, releases, reproduce, floors, package, tests, real, browser]
+        include: # The newest supported version must pass the tests and give the same results.
+          - { python: "3.14", steps: tests }
+          - { python: "3.14", steps: reproduce }
     container:
       # .ci/run installs Debian's packages, and Ray keeps its objects in shared memory.
       # The step `real` creates user namespaces, mounts /proc in them and opens /dev/net/tun. Docker
       # allows all three only in a privileged container.
-      image: python:3.11-bookworm
+      image: python:${{ matrix.python }}-bookworm
       options: --init --shm-size=4g --privileged
-    env:
-      # The container runs as root and does not own the checkout, so git has to be told to trust it.
-      GIT_CONFIG_COUNT: 1
-      GIT_CONFIG_KEY_0: safe.directory
-      GIT_CONFIG_VALUE_0: "*"
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # The compatibility tests read released versions from the history.
-      - run: bash .ci/run
+      - run: bash .ci/run ${{ matrix.steps }}
+
+  full:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    container:
+      image: python:3.11-bookworm
+      options: --init --shm-size=4g --privileged
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - run: bash .ci/run full

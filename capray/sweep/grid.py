@@ -35,9 +35,10 @@ from capray.sweep.axes import (
     validate_axis,
 )
 from capray.sweep.export_tables import fill_display_name
-from capray.sweep.results import VERSION, Row
+from capray.sweep.results import Row
 from capray.sweep.study_registry import load_study
 from capray.sweep.user_measures import load_user_measure
+from capray.version import VERSION
 
 # The scenario fields that are ignored in `base`, each with a hint on where a sweep sets that field.
 OWN = {

@@ -70,12 +70,12 @@ from capray.sweep.provenance import (
 )
 from capray.sweep.user_measures import GRID
 from capray.sweep.user_sources import MAIN_FILE
+from capray.version import VERSION
 
 if TYPE_CHECKING:
     import polars
 
 FORMAT = 1
-VERSION = "0.2.0"  # The version of capray, as in pyproject.toml. Each manifest records it.
 SYNC_EVERY_S = 1.0
 FIRST = 500  # the number of trials whose labels are read along with the manifest
 SOURCES = "sources"

@@ -6,6 +6,7 @@ PACKAGE = Path(__file__).parents[2] / "capray"
 # What each folder (or file beside the folders) may import. This is the whole law: it holds for
 # every import, in functions and under TYPE_CHECKING too.
 MAY_IMPORT = {
+    "version": "",
     "errors": "",
     "text_files": "errors",
     "atomic_write": "errors",
@@ -22,18 +23,18 @@ MAY_IMPORT = {
     "measures": "errors record checkers",
     "guarantees": "plain_tables record replica policies scenario simulation checkers measures",
     "real": "errors atomic_write record replica policies scenario simulation engines measures",
-    "sweep": "errors text_files atomic_write record replica policies scenario simulation engines measures real",
+    "sweep": "version errors text_files atomic_write record replica policies scenario simulation engines measures real",
     "report": "errors text_files atomic_write theme record replica policies checkers measures sweep",
-    "studies": "errors plain_tables text_files atomic_write theme record replica policies scenario simulation engines checkers measures guarantees sweep report",
+    "studies": "errors plain_tables text_files atomic_write theme record replica policies scenario simulation engines checkers measures guarantees real sweep report",
     "benchmarks": "errors atomic_write record replica scenario simulation engines checkers sweep report studies",
     "why": "errors atomic_write theme record replica scenario simulation measures sweep report",
     "searching": "errors atomic_write record replica policies scenario simulation engines checkers measures guarantees sweep report",
     "play": "errors atomic_write theme record replica policies scenario simulation engines checkers measures",
     "rendering": "errors atomic_write theme record replica policies scenario real sweep report studies why play",
     "choose": "errors atomic_write theme record replica policies scenario engines measures sweep report play",
-    "configs": "errors text_files theme record replica policies scenario simulation engines measures play choose",
+    "configs": "errors text_files theme record replica policies scenario simulation engines measures real play choose",
     "browser": "errors text_files atomic_write theme record replica policies scenario engines measures searching play",
-    "commands": "errors text_files atomic_write theme record replica policies scenario engines checkers measures real sweep report studies benchmarks why searching play rendering choose configs browser",
+    "commands": "version errors text_files atomic_write theme record replica policies scenario engines checkers measures real sweep report studies benchmarks why searching play rendering choose configs browser",
 }
 # A module or folder in `policies/NAME/integration/` belongs to the layer that uses it, which the
 # beginning of its name selects. The rest of `policies/NAME/` is the model and its profile.
