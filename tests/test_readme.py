@@ -1,8 +1,8 @@
 """The README's numbers and pictures match what capray computes, and its links reach every page.
 
-`python tests/test_readme.py` reruns the built-in sweep into results/main-experiment and the simulated
-half of the figure of real servers, and then writes the README's numbers and pictures. With
-`--no-sweep`, it uses the stored results as they are and leaves the figure of real servers alone.
+`python tests/test_readme.py` reruns the built-in sweep into results/main-experiment, and then writes
+the README's numbers and pictures. With `--no-sweep`, it uses the stored results as they are. The
+real trials are always those in results/main-experiment-real.
 """
 
 from __future__ import annotations
@@ -13,24 +13,26 @@ import subprocess
 import sys
 from functools import cache
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from textwrap import fill
 
 from support.doc_pages import ROOT, blocks, rows
+from support.stored_real_trials import COLUMNS, REAL, compare_readme_rows
 
 from capray.commands.terminal.sweep_table import SweepColumn, build_sweep_columns
-from capray.rendering.curves_file import load_curves, plot_curves
-from capray.report.curves import Curves
+from capray.rendering.curves_file import load_curves
+from capray.report.curves import Curves, add_real_trials
 from capray.report.figures.static.canvas import render_svg_versions
 from capray.report.figures.static.curves_svg import NARROW, WIDE, draw_curves_svg
 from capray.report.figures.static.headline_dots import draw_headline_dots
 from capray.report.pages.sweep_page import summarize_default_partition
+from capray.report.plot_series import normalize_rows
 from capray.report.prose.spread import describe_hidden_results
 from capray.report.summary_by_database import BOTH, NONE_DID, PartitionSummary
 from capray.studies.partition_sweep import build_partition_sweep
 from capray.sweep.grid import key_of, points, scenario_of
 from capray.sweep.results import Results
 from capray.sweep.run import rerun_row
+from capray.theme import percent
 
 README, RESULTS = ROOT / "README.md", "results/main-experiment"
 MANUAL = ROOT / "docs" / "main-experiment.md"
@@ -54,7 +56,7 @@ def summary() -> PartitionSummary:
 
 
 def results_table() -> str:
-    """Return the table of `capray sweep` as Markdown, with each range beside its mean."""
+    """Return the table of `capray sweep` as Markdown, with each range and real value."""
     headings = {
         "minority": "Availability, minority side",
         "majority": "Availability, majority side",
@@ -66,7 +68,12 @@ def results_table() -> str:
 
     def cell(column: SweepColumn, label: str) -> str:
         spread = column.ranges.get(label, "").replace("-", "\N{EN DASH}")
-        return column.cells[label] + (f" ({spread})" if spread else "")
+        simulated = column.cells[label] + (f" ({spread})" if spread else "")
+        if (name := dict(zip(headings, COLUMNS)).get(column.below)) is None:
+            return simulated
+        metric = compare_readme_rows()[label].metrics[name]
+        real = f"{metric.real:,}" if name == "lost_writes" else percent(metric.real)
+        return f"{simulated}<br>{'**real {}**' if metric.is_outside else 'real {}'}".format(real)
 
     body = [(row.name, *(cell(each, row.label) for each in columns)) for row in summary().stores]
     table = rows(("Configuration", *(headings[column.below] for column in columns)), body)
@@ -82,7 +89,7 @@ def with_outcomes(text: str) -> str:
 
 @cache
 def curves() -> Curves:
-    return load_curves(ROOT / RESULTS)
+    return add_real_trials(load_curves(ROOT / RESULTS), normalize_rows(Results(REAL).ordered()))
 
 
 def pictures() -> dict[str, str]:
@@ -149,15 +156,26 @@ def test_the_figure_has_every_database_at_many_durations_and_sizes() -> None:
     assert sum(axis == "duration" for axis, _ in curves().marks) == 9  # One server has no timeout.
 
 
-def draw_real_servers() -> None:
-    """Simulate the sweep of the stored real trials, and plot both in light and dark."""
-    with TemporaryDirectory() as folder:
-        sweep = "experiments/real_vs_simulated.toml"
-        capray("sweep", sweep, "--seeds", "16", "--engine", "local", "--out", f"{folder}/results")
-        for name in ("real-servers.svg", "real-servers-dark.svg"):
-            real, is_dark = ROOT / "results" / "real-servers", "dark" in name
-            path = plot_curves(f"{folder}/results", f"{folder}/{name}", real=real, dark=is_dark)
-            (ROOT / "docs" / name).write_text(path.read_text())
+def test_every_row_has_a_real_trial_that_no_busy_machine_disturbed() -> None:
+    real = compare_readme_rows()
+    assert real.keys() == {row.label for row in summary().stores}
+    assert not any(row["machine_busy"] for row in Results(REAL).rows())
+    assert all(
+        row.metrics[name].is_outside is not None for row in real.values() for name in COLUMNS
+    )
+
+
+def test_the_figure_has_real_trials_of_every_database_and_on_both_sides_of_two_thresholds() -> None:
+    lost = curves().panels[0][-1]
+    assert {line.label for line in curves().printed_lines} == {
+        label for label, points in lost.real_points.items() if points
+    }
+    for label, column in (
+        ("redis", "lost_writes"),
+        ("zookeeper, leader in minority", "leader_changes"),
+    ):
+        trials = [point.trials[0] for point in lost.real_points[label]]
+        assert not trials[0][column] and all(trial[column] for trial in trials[-2:]), label
 
 
 def linked(page: Path) -> set[Path]:
@@ -174,7 +192,6 @@ def test_every_page_is_within_two_clicks() -> None:
 if __name__ == "__main__":
     if "--no-sweep" not in sys.argv:
         capray("sweep", "--fresh", "--engine", "tasks", "--out", RESULTS)
-        draw_real_servers()
     MANUAL.write_text(with_outcomes(MANUAL.read_text()))
     README.write_text(with_numbers(README.read_text()))
     for name, svg in pictures().items():

@@ -356,7 +356,7 @@ def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
 
     of_lines = curves.caption.replace("The trials are simulated", "The lines are simulated")
     of_lines = of_lines.replace("Points are means", "The lines join means")
-    caption = f"{of_lines} Each marker is one real trial. {describe_real_servers(rows)}"
+    caption = f"{of_lines} Each filled marker is one real trial. {describe_real_servers(rows)}"
     columns = (panel.metric.column for panel in curves.panels[0])
     caption = " ".join([caption, *describe_missing_values(rows, columns, "on real servers")])
     panels = [[with_real_points(panel) for panel in row] for row in curves.panels]

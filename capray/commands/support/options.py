@@ -231,7 +231,8 @@ Scale = Annotated[
     str,
     Option(
         help="The size of the built-in sweep or of an experiment: ci, default or full. `capray sweep` "
-        "also accepts wide, which runs every configuration at every partition duration."
+        "also accepts wide, which runs every configuration at every partition duration, and "
+        "real, which has the trials that the README compares with real servers."
     ),
 ]
 UntilInterval = Annotated[

@@ -34,6 +34,7 @@ from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.canvas import Drawing, wrap_evenly
 from capray.report.figures.static.plot_frame import (
     MARGIN,
+    REAL_RADIUS,
     Pen,
     PlotArea,
     PlotFrame,
@@ -134,6 +135,10 @@ class RowsDrawing:
         if metrics:
             anomalies = (panel.metric for panel in self.curves.panels[0][1:])
             entries += [(metric.title, self.pen(metric)) for metric in anomalies]
+        if any(panel.real_points for panel in panels):  # The lines then have no markers.
+            entries = [(name, pen._replace(radius=0)) for name, pen in entries]
+            style = LineStyle(self.figure.colours["ink"], "circle", "solid")
+            entries.append(("Trial on real servers", Pen(style, 0, REAL_RADIUS)))
         if any(axis == DURATION for axis, _ in self.curves.marks):
             style = LineStyle(self.figure.colours["faint"], "circle", "dot")
             entries.append(("Configured timeout", Pen(style, 1, 0)))

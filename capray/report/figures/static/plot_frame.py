@@ -59,6 +59,9 @@ class PlotArea(NamedTuple):
     height: float
 
 
+REAL_RADIUS = 3.6  # The radius of a real trial's marker, in pixels.
+
+
 class Pen(NamedTuple):
     """How a line is drawn. `radius` is that of its markers, and `fills` shades the area below it."""
 
@@ -183,7 +186,7 @@ class PlotFrame:
         parts += [small.marker(*self._place(panel, p), True) for p in panel.singles.get(label, ())]
         self.figure.parts.append(pen.group("".join(parts), "curve"))
         for point in panel.real_points.get(label, ()):  # The outline sets it off from its line.
-            marker = pen._replace(radius=3.6).marker(*self._place(panel, point))
+            marker = pen._replace(radius=REAL_RADIUS).marker(*self._place(panel, point))
             self.figure.parts.append(f'<g stroke="{self.figure.colours["ink"]}">{marker}</g>')
         self._draw_censored(panel, label, name, pen)
         for point in points if self.figure.in_page else ():
