@@ -2,11 +2,11 @@
 
 import json
 from pathlib import Path
-from types import SimpleNamespace
 
 import msgspec
 import pytest
 from support.command_line import call
+from support.mock_sandbox import as_real, replace_sandbox
 
 import capray
 from capray.errors import InputError
@@ -28,35 +28,9 @@ grids = [{ nodes = [2], durations = ["1s", "2s"] }]
 """
 
 
-def as_real(scenario, seed, lag_us=3000, unread=()):
-    real = RealRun(server="Mock 1.2", network="bridge", max_lag_us=lag_us, lag_limit_us=200_000)
-    real = msgspec.structs.replace(real, unread_replicas=unread)
-    return msgspec.structs.replace(capray.simulate(scenario, seed), counters={}, real=real)
-
-
 @pytest.fixture
 def servers(tmp_path, monkeypatch):
-    """Replace the sandbox. `lags` holds the lag of the next trials, and None interrupts a sweep."""
-    state = SimpleNamespace(lags=[], trials=0, unread=(), failures=[])
-
-    def plan_trial(scenario, seed, *_):
-        mock = {"database": SimpleNamespace(name="Mock"), "version": "1.2", "first_leader": 0}
-        return SimpleNamespace(scenario=scenario, seed=seed, **mock)
-
-    def run_side_by_side(plans, _):
-        for index, plan in enumerate(plans):
-            if (lag_us := state.lags.pop(0) if state.lags else 3000) is None:
-                raise KeyboardInterrupt
-            state.trials += 1
-            record = as_real(plan.scenario, plan.seed, lag_us, state.unread)
-            trial = engine.RealTrial(record, ["started"])
-            yield index, state.failures.pop() if state.failures else trial
-
-    monkeypatch.setattr(engine, "plan_trial", plan_trial)
-    monkeypatch.setattr("capray.commands.support.real_trial.plan_trial", plan_trial)
-    monkeypatch.setattr(engine, "run_side_by_side", run_side_by_side)
-    monkeypatch.setattr("capray.rendering.results_directory.keep_lesson", lambda _: None)
-    monkeypatch.chdir(tmp_path)
+    state = replace_sandbox(tmp_path, monkeypatch)
     (tmp_path / "small.toml").write_text(SWEEP)
     return state
 
@@ -77,7 +51,7 @@ def test_a_value_is_outside_only_if_both_sides_know_it():
         "leader_changes": 0,
         "linearizable": "invalid",
     }
-    assert compare_with_simulation(real, simulated) == [
+    assert [metric[:5] for metric in compare_with_simulation(real, simulated)] == [
         ("availability", 0.7, 0.5, 0.7, False),
         ("leader_changes", 0, 1, 1, True),
         ("lost_writes", None, 3, 4, None),

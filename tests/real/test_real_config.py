@@ -1,0 +1,64 @@
+"""`capray run --config --engine real`. A simulated record stands in for each real trial."""
+
+import json
+from pathlib import Path
+
+import msgspec
+import pytest
+from support.command_line import call
+from support.mock_sandbox import replace_sandbox
+
+from capray.configs import fault_table, real_faults, usual_faults
+from capray.errors import InputError
+from capray.real import engine
+
+COMMAND = ("run", "--config", "redis.conf", "--config", "sentinel.conf", "--engine", "real")
+
+
+@pytest.fixture
+def servers(tmp_path, monkeypatch):
+    """Describe a Redis cluster, and reduce its table to one short partition without a fix."""
+    state = replace_sandbox(tmp_path, monkeypatch)
+    Path("redis.conf").write_text("port 6379\nrepl-backlog-size 4mb\n")
+    Path("sentinel.conf").write_text(
+        "sentinel monitor main 10.0.0.1 6379 2\nsentinel down-after-milliseconds main 1000\n"
+    )
+    fault = {"shape": "leader|rest", "at_us": 1_000_000, "for_us": 5_000_000}
+    isolation = usual_faults.UsualFault("the primary is isolated", fault)
+    monkeypatch.setattr(fault_table, "usual_faults", lambda *_: [isolation])
+    monkeypatch.setattr(fault_table, "find_fix", lambda *_: None)
+    monkeypatch.setattr(real_faults, "SIMULATED_SEEDS", 2)
+    return state
+
+
+def test_each_real_value_stands_beside_the_simulated_one(servers, monkeypatch, capsys):
+    code, out, _ = call(monkeypatch, capsys, *COMMAND, "--out", "table")
+    text = " ".join(out.split())
+    assert code == 0 and "real Mock 1.2 servers. 3 of 3 real values agree" in text
+    assert "cannot apply: repl_backlog_size." in text
+    assert "3 of 3 real values agree" in Path("table/config.html").read_text()
+    assert len(list(Path("table/records").iterdir())) == servers.trials == 1
+
+
+def test_a_loss_that_only_real_servers_have_differs_and_fails_a_requirement(
+    servers, monkeypatch, capsys
+):
+    def with_quick_failover(scenario):
+        return msgspec.structs.replace(scenario, settings={"down_after": "1s"})
+
+    servers.change = with_quick_failover
+    options = ("--set", "down_after=30s", "--require", "lost_writes<=0", "--json")
+    code, out, err = call(monkeypatch, capsys, *COMMAND, *options)
+    answer = json.loads(out)
+    lost = answer["real"]["faults"][0]["comparison"][0]
+    assert answer["faults"][0]["lost_writes"] == 0 and lost["real"] > 0 and lost["is_outside"]
+    assert code == 1 and "is violated when the primary is isolated (on real servers)" in err
+
+
+def test_a_missing_server_is_reported_before_any_trial_runs(servers, monkeypatch, capsys):
+    def refuse(*_):
+        raise InputError("engine: redis-server is not installed")
+
+    monkeypatch.setattr(engine, "plan_trial", refuse)
+    code, _, err = call(monkeypatch, capsys, *COMMAND, "--out", "table")
+    assert code == 2 and "Simulating" not in err and not Path("table").exists()

@@ -1,0 +1,43 @@
+"""A stand-in for the sandbox of `--engine real`, in which a simulated record is each real trial."""
+
+from types import SimpleNamespace
+
+import msgspec
+
+import capray
+from capray.real import engine
+from capray.record.record import RealRun
+
+
+def as_real(scenario, seed, lag_us=3000, unread=()):
+    real = RealRun(server="Mock 1.2", network="bridge", max_lag_us=lag_us, lag_limit_us=200_000)
+    real = msgspec.structs.replace(real, unread_replicas=unread)
+    return msgspec.structs.replace(capray.simulate(scenario, seed), counters={}, real=real)
+
+
+def replace_sandbox(tmp_path, monkeypatch):
+    """Replace the sandbox, and return the state through which a test controls the next trials.
+
+    `lags` holds their lag, in which None interrupts a sweep, and `change` alters their scenario.
+    """
+    state = SimpleNamespace(lags=[], trials=0, unread=(), failures=[], change=lambda it: it)
+
+    def plan_trial(scenario, seed, *_):
+        mock = {"database": SimpleNamespace(name="Mock"), "version": "1.2", "first_leader": 0}
+        return SimpleNamespace(scenario=scenario, seed=seed, **mock)
+
+    def run_side_by_side(plans, _):
+        for index, plan in enumerate(plans):
+            if (lag_us := state.lags.pop(0) if state.lags else 3000) is None:
+                raise KeyboardInterrupt
+            state.trials += 1
+            record = as_real(state.change(plan.scenario), plan.seed, lag_us, state.unread)
+            trial = engine.RealTrial(record, ["started"])
+            yield index, state.failures.pop() if state.failures else trial
+
+    monkeypatch.setattr(engine, "plan_trial", plan_trial)
+    monkeypatch.setattr("capray.commands.support.real_trial.plan_trial", plan_trial)
+    monkeypatch.setattr(engine, "run_side_by_side", run_side_by_side)
+    monkeypatch.setattr("capray.rendering.results_directory.keep_lesson", lambda _: None)
+    monkeypatch.chdir(tmp_path)
+    return state
