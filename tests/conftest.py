@@ -1,9 +1,11 @@
-"""How the suite runs: a file's tests on one worker, since they share what they simulated, and all
-that start Ray on one, first, since they take longest. There is one worker more than processors, for
-many tests wait for a browser or for Ray.
+"""Settings and fixtures for the whole test suite.
 
-Property tests draw the same examples in every run, and take the time that a busy machine needs;
-with CAPRAY_FULL=1 they draw many, at random.
+pytest-xdist runs all tests of one file on the same worker, because they share the trials that they
+have simulated. All tests that need Ray share one worker too, and run first because they take
+longest. There is one more worker than CPU cores, because many tests wait for Ray or for a browser.
+
+Property tests draw the same examples in every run and have no deadline. With CAPRAY_FULL=1, they
+draw many more examples at random.
 """
 
 import gc
@@ -18,12 +20,12 @@ from hypothesis import settings
 from hypothesis.internal.conjecture import providers
 
 if sys.dont_write_bytecode:
-    # the suite starts some hundred commands, and each would compile all that it imports: what is not to
-    # lie beside the sources is kept with pytest's own notes
+    # The suite starts hundreds of commands, and without bytecode each would compile everything that it
+    # imports. The bytecode goes into pytest's cache, because the user wants none beside the sources.
     sys.dont_write_bytecode = False
     sys.pycache_prefix = str(Path(__file__).parents[1] / ".pytest_cache" / "bytecode")
     os.environ["PYTHONPYCACHEPREFIX"] = sys.pycache_prefix
-    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # `python -B` asks for it without
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # It is not set after `python -B`.
 
 if not os.environ.get("CAPRAY_FULL"):
     # Hypothesis parses every imported module for constants to use as examples. In a fresh clone,
@@ -34,8 +36,7 @@ settings.register_profile("quick", max_examples=50, deadline=None, derandomize=T
 settings.register_profile("full", max_examples=1000, deadline=None)
 settings.load_profile("full" if os.environ.get("CAPRAY_FULL") else "quick")
 
-# what is imported and collected stays: to look through it again and again takes a fifth of the time
-# that it takes to collect the tests
+# Collecting the tests creates almost no garbage, but looking for it would take a fifth of that time.
 gc.disable()
 
 
@@ -43,9 +44,12 @@ def pytest_xdist_auto_num_workers() -> int:
     return len(os.sched_getaffinity(0)) + 1 if sys.platform == "linux" else os.cpu_count() or 1
 
 
-@pytest.hookimpl(tryfirst=True)  # before xdist reads the groups
+@pytest.hookimpl(tryfirst=True)  # The groups must exist before xdist reads them.
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    items.sort(key=lambda item: item.path, reverse=True)  # the last files are many and short
+    """Order the tests, and group those that must run on the same worker."""
+    items.sort(
+        key=lambda item: item.path, reverse=True
+    )  # This leaves many short files for the end.
     items.sort(key=lambda item: item.get_closest_marker("ray") is None)
     for item in items:
         item.add_marker(
@@ -54,40 +58,42 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """Records are trees of lists and tuples: hardly any of it is in a circle, and a pass over it
-    every 700 objects takes an eighth of the time."""
+    """Run the garbage collector again, but rarely.
+
+    A trial's record has almost no reference cycles, and Python's default threshold of 700 objects
+    would cost an eighth of the suite's time.
+    """
     gc.freeze()
     gc.set_threshold(50_000, 20, 50)
     gc.enable()
 
 
 @pytest.fixture(scope="session")
-def one_ray() -> None:
-    """One Ray, as capray starts it, for all tests that need one: that takes longer than most of
-    them."""
-    # its workers give way to every other process: beside busy tests they took six times as long
+def shared_ray() -> None:
+    """Start one local Ray cluster for all tests, because a start takes longer than most tests."""
+    # With their default low priority, Ray's workers took six times as long beside other tests.
     os.environ.setdefault("RAY_worker_niceness", "0")
     pytest.importorskip("capray.engines.ray_cluster").start_ray()
 
 
-@pytest.hookimpl(trylast=True)  # the tests' own fixtures end before
+@pytest.hookimpl(trylast=True)  # The test's own fixtures may still need Ray.
 def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> None:
-    """After the last of them Ray ends: it takes a twentieth of a processor while nobody asks it."""
+    """Stop Ray after the last test that needs it, because an idle Ray uses 5% of a core."""
     last = not (nextitem and nextitem.get_closest_marker("ray"))
     if last and item.get_closest_marker("ray") and "ray" in sys.modules:
         sys.modules["ray"].shutdown()
 
 
 @pytest.fixture
-def nobody() -> Iterator[str]:
-    """An address where nobody answers: this test has its port, and does not listen."""
+def unused_address() -> Iterator[str]:
+    """Return a local address that refuses connections, because its port is bound but not listening."""
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         yield f"127.0.0.1:{taken.getsockname()[1]}"
 
 
 def forget_modules(folder: Path, known: Iterable[str] = ()) -> None:
-    """What lies in this folder will be imported anew. `known`: what does not."""
+    """Remove the modules in `folder` from `sys.modules`, except those named in `known`."""
     inside = f"{folder.resolve()}{os.sep}"
     for name in sys.modules.keys() - known:
         if (getattr(sys.modules[name], "__file__", None) or "").startswith(inside):
@@ -95,9 +101,8 @@ def forget_modules(folder: Path, known: Iterable[str] = ()) -> None:
 
 
 @pytest.fixture(autouse=True)
-def written_modules(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    """The modules that a test writes are forgotten with it, and where they were found: another's may
-    have the same name."""
+def forget_written_modules(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Restore `sys.path` and forget the modules that a test wrote, because their names recur."""
     known, path = set(sys.modules), list(sys.path)
     yield
     sys.path[:] = path
@@ -105,11 +110,13 @@ def written_modules(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
 
 
 @pytest.fixture
-def typed(
+def run_in_folder(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> Callable[..., tuple[int, str]]:
-    """What `capray` does when it is typed in a folder: its status, and what it says on standard
-    error. The user's modules in that folder are read anew for each command."""
+    """Return a function that runs `capray` in a folder, and returns its exit code and error output.
+
+    Each call imports the user's modules in that folder again.
+    """
     from capray.commands import cli
     from capray.policies import load
 

@@ -78,7 +78,7 @@ def test_mongodb_refuses_more_members_than_a_real_replica_set_has() -> None:
 @long
 @pytest.mark.ray
 @pytest.mark.timeout(1800)
-@pytest.mark.usefixtures("one_ray")
+@pytest.mark.usefixtures("shared_ray")
 def test_every_policy_gives_the_same_record_on_100_node_actors() -> None:
     """This test needs about 7 GB of memory."""
     policies = [policy for policy in POLICIES if policy not in LIMITED]

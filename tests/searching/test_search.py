@@ -64,11 +64,11 @@ class CountsTwice(Abd):
         self.signature = (0, 0)
 
 
-def test_a_find_fails_its_run_whatever_its_claim(typed: Typed, tmp_path: Path) -> None:
+def test_a_find_fails_its_run_whatever_its_claim(run_in_folder: Typed, tmp_path: Path) -> None:
     [find] = capray.search(CountsTwice, ["one-order"], schedules=20, out=tmp_path, nodes=3)
-    status, err = typed(tmp_path, "run", find.story)
+    status, err = run_in_folder(tmp_path, "run", find.story)
     assert status == 1 and read_story(find.story).story in err
-    assert typed(tmp_path, "run", find.story, "--policy", "abd")[0] == 0
+    assert run_in_folder(tmp_path, "run", find.story, "--policy", "abd")[0] == 0
 
 
 def test_a_find_is_written_first_and_made_small_while_there_is_time(
@@ -163,7 +163,9 @@ def test_claims_may_be_functions_of_ones_own_and_what_stories_expect() -> None:
         (["--schedules", "-1"], "schedules: -1 is not accepted"),
     ],
 )
-def test_bad_input_is_one_line(typed: Typed, tmp_path: Path, words: list[str], said: str) -> None:
-    status, err = typed(tmp_path, "search", "--policy", "abd", *words)
+def test_bad_input_is_one_line(
+    run_in_folder: Typed, tmp_path: Path, words: list[str], said: str
+) -> None:
+    status, err = run_in_folder(tmp_path, "search", "--policy", "abd", *words)
     assert status == 2 and err.startswith(f"capray: {said}") and err.count("\n") == 1
     assert not list(tmp_path.iterdir())

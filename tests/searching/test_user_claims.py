@@ -62,7 +62,7 @@ def test_a_violation_survives_pickling():
 
 
 @pytest.mark.ray
-def test_ray_workers_get_claims_that_they_cannot_import(one_ray):
+def test_ray_workers_get_claims_that_they_cannot_import(shared_ray):
     given = [lambda record: "", partial(limit_nodes, limit=1)]
     (counterexample,) = capray.search("abd", given, where="tasks", **SMALL)
     assert counterexample.complaint == "more than 1 nodes"

@@ -53,35 +53,41 @@ durations = ["0s"]
 """
 
 
-def test_a_gate_does_not_judge_a_changed_policy_by_its_old_trials(tmp_path, typed):
+def test_a_gate_does_not_judge_a_changed_policy_by_its_old_trials(tmp_path, run_in_folder):
     (tmp_path / "mine.py").write_text(POLICY)
     (tmp_path / "rules.py").write_text('ANSWER = "ok"\n')
     (tmp_path / "gate.toml").write_text(GATE)
     sweep = ("sweep", "gate.toml", "--engine", "local", "--out")
-    assert typed(tmp_path, *sweep, "before")[0] == typed(tmp_path, *sweep, "after")[0] == 0
+    assert (
+        run_in_folder(tmp_path, *sweep, "before")[0]
+        == run_in_folder(tmp_path, *sweep, "after")[0]
+        == 0
+    )
     (tmp_path / "rules.py").write_text('ANSWER = "fail"  # of what mine.py imports beside it\n')
-    status, said = typed(tmp_path, *sweep, "after")
+    status, said = run_in_folder(tmp_path, *sweep, "after")
     assert status == 2 and "rules.py has changed since" in said and "--fresh" in said
-    assert typed(tmp_path, *sweep, "after", "--fresh")[0] == 0
-    assert typed(tmp_path, "compare", "before", "after", "--worse")[0] == 1
+    assert run_in_folder(tmp_path, *sweep, "after", "--fresh")[0] == 0
+    assert run_in_folder(tmp_path, "compare", "before", "after", "--worse")[0] == 1
     assert (tmp_path / "after/sources/rules.py").read_text().startswith('ANSWER = "fail"')
 
 
-def test_results_carry_a_policys_source_to_who_does_not_have_it(tmp_path, typed):
+def test_results_carry_a_policys_source_to_who_does_not_have_it(tmp_path, run_in_folder):
     (tmp_path / "mine.py").write_text(POLICY)
     (tmp_path / "rules.py").write_text('ANSWER = "ok"\n')
     (tmp_path / "gate.toml").write_text(GATE)
-    assert typed(tmp_path, "sweep", "gate.toml", "--engine", "local", "--out", "out")[0] == 0
+    assert (
+        run_in_folder(tmp_path, "sweep", "gate.toml", "--engine", "local", "--out", "out")[0] == 0
+    )
     elsewhere = tmp_path / "elsewhere"
     (tmp_path / "out").rename(elsewhere)
     (tmp_path / "rules.py").write_text('ANSWER = "fail"\n')
-    status, said = typed(tmp_path, "reproduce", "elsewhere")
+    status, said = run_in_folder(tmp_path, "reproduce", "elsewhere")
     assert status == 1 and "rules.py: this code has changed" in said
     for name in ("mine.py", "rules.py"):
         (tmp_path / name).unlink()
-    status, said = typed(tmp_path, "reproduce", "elsewhere")
+    status, said = run_in_folder(tmp_path, "reproduce", "elsewhere")
     assert status == 2 and "PYTHONPATH=elsewhere/sources" in said
-    assert typed(elsewhere / "sources", "reproduce", "..")[0] == 0
+    assert run_in_folder(elsewhere / "sources", "reproduce", "..")[0] == 0
 
 
 def test_a_policys_sources_are_its_module_and_what_it_imports_beside_it(tmp_path, monkeypatch):

@@ -287,13 +287,13 @@ def test_on_actors_a_raising_constructor_ends_its_own_trial_only(monkeypatch):
 
 
 def test_a_cluster_that_is_not_there_is_told_at_once_and_nothing_is_written(
-    tmp_path, monkeypatch, nobody
+    tmp_path, monkeypatch, unused_address
 ):
     ray = pytest.importorskip("ray")
     monkeypatch.setattr(ray, "is_initialized", lambda: False)
     for engine in ("actors", "tasks"):
-        with pytest.raises(InputError, match=f"address: '{nobody}' is not accepted"):
-            run_sweep(TINY, tmp_path / "a", engine, nobody)
+        with pytest.raises(InputError, match=f"address: '{unused_address}' is not accepted"):
+            run_sweep(TINY, tmp_path / "a", engine, unused_address)
     assert not (tmp_path / "a").exists()
 
 

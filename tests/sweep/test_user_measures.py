@@ -59,20 +59,20 @@ def test_a_measure_becomes_columns_that_pages_and_compare_take_up(tmp_path):
     assert default_measures(rows, rows)[-1] == "reads"
 
 
-def test_its_source_travels_and_a_colleague_runs_it_again(mine, typed):
+def test_its_source_travels_and_a_colleague_runs_it_again(mine, run_in_folder):
     (mine / "sweep.toml").write_text(SWEEP)
-    assert typed(mine, "sweep", "sweep.toml", "--engine", "local", "--out", "a")[0] == 0
+    assert run_in_folder(mine, "sweep", "sweep.toml", "--engine", "local", "--out", "a")[0] == 0
     assert {"mine.py", "helper.py"} == {path.name for path in (mine / "a/sources").iterdir()}
     for name in ("mine.py", "helper.py"):
         (mine / name).rename(mine / f"{name}.away")
-    status, said = typed(mine, "reproduce", "a", "--engine", "local")
+    status, said = run_in_folder(mine, "reproduce", "a", "--engine", "local")
     assert status == 2 and "include its source, so set PYTHONPATH=" in said
     (mine / "a/sources/mine.py").rename(mine / "mine.py")
     (mine / "a/sources/helper.py").rename(mine / "helper.py")
-    assert typed(mine, "reproduce", "a", "--engine", "local")[0] == 0
+    assert run_in_folder(mine, "reproduce", "a", "--engine", "local")[0] == 0
     # what it says now is another sweep's
     (mine / "mine.py").write_text(MINE.replace("len(record.history)", "1"))
-    status, said = typed(mine, "sweep", "sweep.toml", "--engine", "local", "--out", "a")
+    status, said = run_in_folder(mine, "sweep", "sweep.toml", "--engine", "local", "--out", "a")
     assert status == 2 and "mine.py has changed" in said
 
 
@@ -91,7 +91,7 @@ long = pytest.mark.skipif(
 )
 def test_a_mistake_names_its_line_and_ends_its_own_trial_alone(mine, tmp_path, engine, request):
     if engine != "local":
-        request.getfixturevalue("one_ray")
+        request.getfixturevalue("shared_ray")
     line = MINE.splitlines().index('    return {"fine": 1 if record.seed == 0 else 1 / 0}') + 1
     with pytest.raises(TrialsFailed, match=rf"mine.py, line {line}: ZeroDivisionError") as caught:
         run_sweep(TINY, tmp_path / "out", engine=engine, measures=["mine:sometimes"])

@@ -507,7 +507,7 @@ def test_a_wrong_sentence_is_status_2_and_nothing_is_written(
 
 
 @pytest.mark.ray
-def test_a_story_leaves_the_same_bytes_on_actors(one_ray: None) -> None:
+def test_a_story_leaves_the_same_bytes_on_actors(shared_ray: None) -> None:
     from capray.engines.engine import run as run_on
 
     steps = """

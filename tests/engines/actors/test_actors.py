@@ -34,7 +34,7 @@ raycluster = pytest.importorskip("capray.engines.ray_cluster")
 fleets = pytest.importorskip("capray.engines.actors.fleets")
 mixed = pytest.importorskip("capray.engines.mixed_cross_check")
 tasks = pytest.importorskip("capray.engines.tasks")
-pytestmark = [pytest.mark.ray, pytest.mark.timeout(240), pytest.mark.usefixtures("one_ray")]
+pytestmark = [pytest.mark.ray, pytest.mark.timeout(240), pytest.mark.usefixtures("shared_ray")]
 
 S = 1_000_000
 FAULTS = (
@@ -77,7 +77,7 @@ def expected(jobs: list[tuple[int, Scenario, int]]) -> dict[int, str]:
 
 
 @pytest.fixture(scope="module")
-def fleet(one_ray: None) -> Iterator[object]:
+def fleet(shared_ray: None) -> Iterator[object]:
     fleet = fleets.Fleet(nodes_per_actor=1)
     yield fleet
     fleet.close()
@@ -200,9 +200,9 @@ def test_the_interactive_cluster_is_the_same_on_actors() -> None:
 
 @pytest.mark.parametrize("written", ["{}", "ray://{}", "127.0.0.1:ten"])
 def test_no_ray_cluster_at_the_address_is_one_line_at_once(
-    written: str, nobody: str, monkeypatch: pytest.MonkeyPatch
+    written: str, unused_address: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    address = written.format(nobody)
+    address = written.format(unused_address)
     monkeypatch.setattr(ray, "is_initialized", lambda: False)
     start = time.monotonic()
     with pytest.raises(

@@ -30,7 +30,7 @@ def capray(folder: Path, *words: str, path: str = "") -> subprocess.CompletedPro
 
 
 def test_the_study_of_the_page_runs_and_a_colleague_gets_the_same(
-    tmp_path: Path, typed: Typed
+    tmp_path: Path, run_in_folder: Typed
 ) -> None:
     (tmp_path / "mine.py").write_text(STUDY)
     asked = ("--seeds", "1", "--engine", "local", "--json", "--out", "results/mine")
@@ -44,7 +44,7 @@ def test_the_study_of_the_page_runs_and_a_colleague_gets_the_same(
     (tmp_path / "mine.py").unlink()
     engine = "tasks" if os.environ.get("CAPRAY_FULL") else "local"
     again = ("reproduce", str(results), "--engine", engine)
-    assert "PYTHONPATH" in typed(tmp_path, *again)[1]
+    assert "PYTHONPATH" in run_in_folder(tmp_path, *again)[1]
     done = capray(tmp_path, *again, path=str(results / "sources"))
     assert done.returncode == 0 and "equal" in done.stdout, done.stderr
 
@@ -60,18 +60,20 @@ def test_the_study_of_the_page_runs_and_a_colleague_gets_the_same(
     ],
 )
 def test_a_mistake_is_named_with_its_file_and_line(
-    there: str, wrong: str, said: str, tmp_path: Path, typed: Typed
+    there: str, wrong: str, said: str, tmp_path: Path, run_in_folder: Typed
 ) -> None:
     text = STUDY.replace(there, wrong, 1)
     (tmp_path / "mine.py").write_text(text)
     line = 1 + text[: text.index(wrong)].count("\n")
     asked = ("experiment", "./mine.py", "--seeds", "1", "--engine", "local")
-    status, answer = typed(tmp_path, *asked)
+    status, answer = run_in_folder(tmp_path, *asked)
     last = answer.splitlines()[-1]
     assert status and said in last and f"mine.py:{line}" in last, answer
 
 
-def test_a_file_that_is_no_study_is_refused_in_one_line(tmp_path: Path, typed: Typed) -> None:
+def test_a_file_that_is_no_study_is_refused_in_one_line(
+    tmp_path: Path, run_in_folder: Typed
+) -> None:
     (tmp_path / "json.py").write_text(STUDY)
     (tmp_path / "other.py").write_text("")
     for name, said in (
@@ -79,22 +81,22 @@ def test_a_file_that_is_no_study_is_refused_in_one_line(tmp_path: Path, typed: T
         ("other", "a value STUDY"),
         ("nowhere", "'./nowhere.py' is not accepted; it takes an existing file"),
     ):
-        status, answer = typed(tmp_path, "experiment", f"./{name}.py")
+        status, answer = run_in_folder(tmp_path, "experiment", f"./{name}.py")
         assert status == 2 and said in answer, answer
 
 
-def test_rows_of_ones_own_need_no_answers(tmp_path: Path, typed: Typed) -> None:
+def test_rows_of_ones_own_need_no_answers(tmp_path: Path, run_in_folder: Typed) -> None:
     text = STUDY.replace(", answers=answers", "")
     (tmp_path / "mine.py").write_text(text.replace('name="mine",', 'name="mine", seeds=1,'))
-    status, answer = typed(tmp_path, "experiment", "./mine.py", "--engine", "local")
+    status, answer = run_in_folder(tmp_path, "experiment", "./mine.py", "--engine", "local")
     assert not status, answer
     rows = (tmp_path / "results" / "mine" / "trials.jsonl").read_text().splitlines()
     assert all("slowest_us" in row and "latency" not in row for row in rows)
 
 
-def test_what_a_page_is_not_is_one_line(tmp_path: Path, typed: Typed) -> None:
+def test_what_a_page_is_not_is_one_line(tmp_path: Path, run_in_folder: Typed) -> None:
     page = "page=lambda sweep, rows, answers: 'a page'"
     (tmp_path / "mine.py").write_text(STUDY.replace("answers=answers", f"answers=answers, {page}"))
     asked = ("experiment", "./mine.py", "--seeds", "1", "--engine", "local")
-    status, answer = typed(tmp_path, *asked)
+    status, answer = run_in_folder(tmp_path, *asked)
     assert status == 2 and "'a page', but it must return a Page" in answer.splitlines()[-1]
