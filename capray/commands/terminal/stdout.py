@@ -13,6 +13,8 @@ import sys
 import threading
 from collections.abc import Sequence
 
+from capray.display_table import DisplayTable
+
 # The commands whose exit code is a verdict, which a closed pipe must not turn into 0.
 JUDGES = {"check", "compare", "course", "reproduce", "run", "search"}
 
@@ -55,9 +57,8 @@ class MainThreadStdout(io.TextIOBase):
 
 def print_table(lines: Sequence[Sequence[str]]) -> None:
     """Print rows of cells as left-aligned columns."""
-    widths = [max(map(len, column)) for column in zip(*lines)]
-    for line in lines:
-        print("  ".join(cell.ljust(width) for cell, width in zip(line, widths)).rstrip())
+    for line in DisplayTable(lines).text_lines():
+        print(line)
 
 
 def handle_closed_stdout() -> None:
