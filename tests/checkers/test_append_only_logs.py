@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 from support.operations import operation
+from support.recordings import KAFKA
 
 from capray.checkers.append_only_logs import FAULTS, judge_log, partitions
 from capray.checkers.check import check
@@ -17,7 +18,6 @@ from capray.record.history_files import read_history, write_history
 from capray.record.record import Operation
 from capray.replica.random_streams import Stream
 
-MEASURED = Path(__file__).parents[3] / "shared" / "reference" / "kafka"
 UNREAD = "No poll returned 1 of the 2 acknowledged records"
 
 
@@ -191,10 +191,8 @@ def test_every_form_gives_a_log_back(tmp_path: Path, name: str) -> None:
     ],
 )
 def test_a_real_kafka_is_judged_as_it_was_measured(run: str, says: str) -> None:
-    if not MEASURED.exists():
-        pytest.skip("the recorded operations of measured servers are not at hand")
-    index = json.loads((MEASURED / "index.json").read_text())
-    ops = read_history(MEASURED / f"{run}.jsonl.gz")
+    index = json.loads((KAFKA / "index.json").read_text())
+    ops = read_history(KAFKA / f"{run}.jsonl.gz")
     verdict = check(ops)
     assert (
         verdict.status == ("invalid" if says else "valid") and len(ops) == index[run]["operations"]

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 from support.operations import operation
+from support.recordings import REAL_SERVERS, outside_histories
 from support.register_histories import cas, hostile, op, read, write
 
 from capray.benchmarks.checkers import bench
@@ -26,7 +27,6 @@ from capray.record.history_files import write_history
 from capray.record.record import Operation
 from capray.report.figures.violation import timeline
 
-SHARED = Path(__file__).parents[3] / "shared" / "histories"
 SEEDS = 200 if os.environ.get("CAPRAY_FULL") else 80
 
 
@@ -308,14 +308,13 @@ def test_a_figure_is_written_for_the_first_invalid_history(tmp_path: Path) -> No
     assert (tmp_path / "why.svg").read_text().startswith("<svg")
 
 
-# ---- the shared histories, and speed -------------------------------------------------------------
+# ---- recorded histories, and speed ---------------------------------------------------------------
 
 
 def test_all_shared_histories_are_right_in_one_command() -> None:
-    if not SHARED.exists():
-        pytest.skip("the shared histories are not there")
-    index = json.loads((SHARED / "index.json").read_text())
-    files = [str(SHARED / f"{name}.jsonl") for name in index]
+    folder = outside_histories()
+    index = json.loads((folder / "index.json").read_text())
+    files = [str(folder / f"{name}.jsonl") for name in index]
     status, out, _ = run(*files, json=True)
     rows = dict(zip(index, map(json.loads, out.splitlines()), strict=True))
     assert status == 1
@@ -327,6 +326,16 @@ def test_all_shared_histories_are_right_in_one_command() -> None:
             entry["keys"],
             entry["model"],
         ), name
+
+
+def test_recordings_of_real_servers_are_judged_in_one_command() -> None:
+    """An independent script counted the stale reads, and one stale read refutes linearizability."""
+    index = json.loads((REAL_SERVERS / "index.json").read_text())
+    names = ["etcd_leader_cut_D10", "etcd_ser_leader_cut_D10"]
+    status, out, _ = run(*(str(REAL_SERVERS / f"{name}.jsonl.gz") for name in names), json=True)
+    assert [index[name]["measured"]["stale"] > 0 for name in names] == [False, True]
+    assert [json.loads(line)["verdict"] for line in out.splitlines()] == ["valid", "invalid"]
+    assert status == 1
 
 
 def test_the_bench_shows_linear_growth(monkeypatch: pytest.MonkeyPatch) -> None:

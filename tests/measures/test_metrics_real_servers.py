@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.recordings import REAL_SERVERS
 
 from capray.errors import InputError
 from capray.measures.consistency.stale_by_write_order import stale_by_order
@@ -15,13 +16,8 @@ from capray.measures.measure import Measurement, measure
 from capray.record.record import Record
 from capray.sweep.import_runs import real_server_index, real_server_record
 
-FOLDER = Path(__file__).parents[3] / "shared" / "reference" / "real_servers"
-INDEX: dict[str, dict[str, Any]] = real_server_index(FOLDER) if FOLDER.exists() else {}
-needs_files = pytest.mark.skipif(
-    not INDEX,
-    reason="the recorded runs of real servers are not here",
-)
-runs = pytest.mark.parametrize("name", list(INDEX) or [pytest.param("none", marks=needs_files)])
+INDEX: dict[str, dict[str, Any]] = real_server_index(REAL_SERVERS)
+runs = pytest.mark.parametrize("name", list(INDEX))
 
 SHARES = {  # index.json -> column; the same definition: by invocation, without final reads
     "av_dur": "availability_during",
@@ -52,12 +48,11 @@ COUNTS = {
 
 @lru_cache(maxsize=32)
 def run(name: str) -> tuple[Record, Measurement]:
-    record = real_server_record(name, FOLDER)
+    record = real_server_record(name, REAL_SERVERS)
     return record, measure(record)
 
 
 @runs
-@needs_files
 def test_stale_reads_and_ages_are_those_of_the_index(name: str) -> None:
     measured, row = INDEX[name]["measured"], run(name)[1]
     for theirs, ours in COUNTS.items():
@@ -70,7 +65,6 @@ def test_stale_reads_and_ages_are_those_of_the_index(name: str) -> None:
 
 
 @runs
-@needs_files
 def test_availability_failover_gap_and_recovery_are_those_of_the_index(name: str) -> None:
     measured, row = INDEX[name]["measured"], run(name)[1]
     for theirs, ours in SHARES.items():
@@ -80,7 +74,6 @@ def test_availability_failover_gap_and_recovery_are_those_of_the_index(name: str
 
 
 @runs
-@needs_files
 def test_before_differs_by_what_was_under_way_when_the_cut_came(name: str) -> None:
     """The index counts as `before` only what was over by then; capray counts by when an operation
     was due, so that every one has its phase."""
@@ -98,7 +91,6 @@ def test_before_differs_by_what_was_under_way_when_the_cut_came(name: str) -> No
 
 
 @runs
-@needs_files
 def test_healthy_latency_is_that_of_the_index_but_for_the_kind_of_quantile(name: str) -> None:
     """capray's quantiles are values that were measured (nearest rank); the index's p50 lie up to
     0.03 ms beside them."""
@@ -113,7 +105,6 @@ def test_healthy_latency_is_that_of_the_index_but_for_the_kind_of_quantile(name:
 
 
 @runs
-@needs_files
 def test_verdicts_and_what_a_history_alone_cannot_tell(name: str) -> None:
     """Every stale read breaks linearizability. ALL / ONE has none and breaks it all the same: it
     reads values of writes that never succeeded. Versions are not known, so lost writes are null;
@@ -138,10 +129,8 @@ def test_verdicts_and_what_a_history_alone_cannot_tell(name: str) -> None:
 
 @pytest.mark.parametrize(
     "name",
-    [name for name in INDEX if "stale_ts" in INDEX[name]["measured"]]
-    or [pytest.param("none", marks=needs_files)],
+    [name for name in INDEX if "stale_ts" in INDEX[name]["measured"]],
 )
-@needs_files
 def test_stale_reads_by_the_stores_own_timestamps_are_those_of_the_index(name: str) -> None:
     """Cassandra's clients set the timestamps, so the history has the store's order: a few more
     reads are stale by it than by the history alone."""
@@ -164,7 +153,6 @@ def test_stale_reads_by_the_stores_own_timestamps_are_those_of_the_index(name: s
     assert len(ages) >= run(name)[1]["stale_reads"]
 
 
-@needs_files
 def test_placement_and_sides_come_from_the_index() -> None:
     record, row = run("cassandra_rf3_one_minority2_D10")
     assert record.placement["k3"] == (3, 4, 0) and record.faults[0].groups == ((0, 1), (2, 3, 4))
@@ -172,7 +160,7 @@ def test_placement_and_sides_come_from_the_index() -> None:
     with pytest.raises(
         InputError, match="run: 'oracle' is not accepted; it takes one of etcd_leader_cut_D10"
     ):
-        real_server_record("oracle", FOLDER)
+        real_server_record("oracle", REAL_SERVERS)
 
 
 def test_a_folder_without_an_index_is_one_line(tmp_path: Path) -> None:

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 from support.operations import operation
+from support.recordings import REAL_SERVERS, outside_histories
 
 from capray.benchmarks.history_generators import KINDS, random_history, register_history
 from capray.checkers.specs.builtin import MODELS
@@ -18,7 +19,6 @@ from capray.errors import InputError
 from capray.record.history_files import read_history, write_history
 
 FULL = bool(os.environ.get("CAPRAY_FULL"))
-SHARED = Path(__file__).parents[3] / "shared"
 FORMS = ("h.jsonl", "h.jsonl.gz", "h.edn", "h.edn.gz")
 
 
@@ -144,15 +144,21 @@ def test_json_lines_have_the_fields_in_the_documented_order(tmp_path: Path) -> N
 
 
 def test_the_shared_histories_go_through_edn_and_back(tmp_path: Path) -> None:
-    files = sorted((SHARED / "histories").glob("*.jsonl"))[::19]
-    if not files:
-        pytest.skip("the shared histories are not there")
+    files = sorted(outside_histories().glob("*.jsonl"))[::19]
+    assert files
     for file in files:
         ops = read_history(file)
         write_history(tmp_path / "h.edn.gz", ops)
         assert read_history(tmp_path / "h.edn.gz") == ops
         write_history(tmp_path / "h.jsonl", ops)
         assert (tmp_path / "h.jsonl").read_bytes() == file.read_bytes()
+
+
+def test_a_recording_of_real_servers_survives_conversion_to_edn_and_back(tmp_path: Path) -> None:
+    ops = read_history(REAL_SERVERS / "etcd_leader_cut_D10.jsonl.gz")[900:1300]
+    assert {op.type for op in ops} == {"ok", "fail", "info"}
+    write_history(tmp_path / "h.edn.gz", ops)
+    assert sorted(read_history(tmp_path / "h.edn.gz"), key=str) == sorted(ops, key=str)
 
 
 # ---- Jepsen's own form ---------------------------------------------------------------------------

@@ -26,7 +26,7 @@ from pathlib import Path
 from typing import Any
 
 from broken.table import BUGS, Bug, broken_claims
-from support.search_targets import Other, chain, released
+from support.search_targets import Other, released
 
 from capray.policies import load
 from capray.replica.random_streams import Stream
@@ -155,7 +155,7 @@ def main() -> None:
     lines = given.file.read_text().splitlines() if given.file.exists() else []
     done = {json.loads(line)["target"] for line in lines}
     registers = [bug for bug in BUGS if not load(bug.policy).keeps_logs(None)]
-    targets = [*map(of_row, registers), *chain(), *released()]
+    targets = [*map(of_row, registers), *released()]
     for target in targets[:: given.every]:
         if target.name in done or given.only not in target.name:
             continue

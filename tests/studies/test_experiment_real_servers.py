@@ -13,6 +13,7 @@ from typing import Any, ClassVar
 
 import msgspec
 import pytest
+from support.recordings import REAL_SERVERS
 
 from capray.commands.experiment import parse_request, run_study
 from capray.errors import InputError
@@ -28,12 +29,7 @@ from capray.sweep.grid import points, scenario_of
 from capray.sweep.import_runs import real_server_index, real_server_record
 
 ROOT = Path(__file__).parents[2]
-FOLDER = ROOT.parent / "shared" / "reference" / "real_servers"
-INDEX: dict[str, dict[str, Any]] = real_server_index(FOLDER) if FOLDER.exists() else {}
-needs_files = pytest.mark.skipif(
-    not INDEX,
-    reason="the recorded runs of real servers are not here",
-)
+INDEX: dict[str, dict[str, Any]] = real_server_index(REAL_SERVERS)
 
 
 @lru_cache(maxsize=8)
@@ -60,7 +56,6 @@ def published(*arguments: str) -> dict[Any, Any]:
 
 
 # ---- what was measured ---------------------------------------------------------------------------
-@needs_files
 def test_the_published_values_are_those_of_the_index() -> None:
     known = published()
     assert len(known) == len(INDEX)
@@ -74,11 +69,10 @@ def test_the_published_values_are_those_of_the_index() -> None:
             ), name
 
 
-@needs_files
-@pytest.mark.parametrize("name", list(INDEX) or ["none"])
+@pytest.mark.parametrize("name", list(INDEX))
 def test_what_the_script_measures_beside_the_columns_is_what_the_index_has(name: str) -> None:
     found, measured = (
-        script.script_measures(real_server_record(name, FOLDER)),
+        script.script_measures(real_server_record(name, REAL_SERVERS)),
         INDEX[name]["measured"],
     )
     for column in ("failover_w_all", "failover_r_all", "min_last_ok_r", "min_last_ok_w"):
@@ -88,7 +82,6 @@ def test_what_the_script_measures_beside_the_columns_is_what_the_index_has(name:
     assert found["info_applied"] is None  # a history alone does not tell what was applied
 
 
-@needs_files
 def test_the_sides_are_those_of_the_measured_runs() -> None:
     """The leader and the next node, or the two after the leader; Cassandra's n1 and n2."""
     for run in INDEX.values():
@@ -184,14 +177,13 @@ class Again(Client):
         return then.f, str(then.key), then.value
 
 
-@needs_files
 def test_asked_what_the_measured_clients_asked_stale_reads_and_their_ages_are_the_measured_ones(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The oldest stale read, and how many there are, hang on who wrote which key when: over other
     requests the oldest is 1.1 s old in the median, over the recorded ones of write ANY, read ONE
     1.5 s, as recorded."""
-    measured = real_server_record("cassandra_rf3_wany_rone_minority2_D10", FOLDER)
+    measured = real_server_record("cassandra_rf3_wany_rone_minority2_D10", REAL_SERVERS)
     cut = measured.faults[0]
     assert cut.until is not None
     asked = [op for op in measured.history if not op.final]

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from support.recordings import REAL_SERVERS
 
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
@@ -20,7 +21,6 @@ from capray.sweep.grid import points, scenario_of
 from capray.sweep.import_runs import real_server_record
 
 ROOT = Path(__file__).parents[2]
-FOLDER = ROOT.parent / "shared" / "reference" / "real_servers"
 
 
 @lru_cache(maxsize=8)
@@ -85,9 +85,7 @@ def test_the_measured_cuts_of_10_s_and_longer_ones_come_out() -> None:
 
 
 def test_the_published_values_are_those_of_the_index() -> None:
-    if not FOLDER.exists():
-        pytest.skip("the recorded runs of real servers are not here")
-    index = json.loads((FOLDER / "index.json").read_text())
+    index = json.loads((REAL_SERVERS / "index.json").read_text())
     names = {
         "serves": "min_last_ok_r",
         "stale": "stale_max_s",
@@ -102,7 +100,7 @@ def test_the_published_values_are_those_of_the_index() -> None:
         for name, value in script.PUBLISHED[variant, True].items():
             assert value == run["median"][names[name]]
         assert script.minority_serving_time_s(
-            real_server_record(f"zookeeper_{variant}_D10", FOLDER)
+            real_server_record(f"zookeeper_{variant}_D10", REAL_SERVERS)
         ) == pytest.approx(run["measured"]["min_last_ok_r"], abs=0.0006)
 
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import csv
+import gzip
 from collections import defaultdict
-from pathlib import Path
 from statistics import median
 
 import pytest
+from support.recordings import KAFKA
 
 from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate
@@ -15,16 +16,14 @@ from capray.studies.kafka_cuts.real_data import EVENTS, REAL, SETTINGS, WHY, Rea
 from capray.studies.kafka_cuts.study import answers, row_of
 from capray.sweep.grid import points, scenario_of
 
-RUNS = Path(__file__).parents[3] / "shared" / "reference" / "kafka" / "runs.csv"
 HEADS = {"gap_out": "gapkept_out", "gap_min": "gapkept_min", "gap_maj": "gapkept_maj"}
 HEADS |= {"news_out": "consumer_gap_out", "news_min": "consumer_gap_min"}
 EXACT = 0.051  # they are written with one digit
 
 
-@pytest.mark.skipif(not RUNS.exists(), reason="the real runs are not on this machine")
 def test_the_facts_are_the_medians_of_the_real_runs() -> None:
     runs: dict[tuple[str, str], list[dict[str, str]]] = defaultdict(list)
-    with RUNS.open() as file:
+    with gzip.open(KAFKA / "runs.csv.gz", "rt") as file:
         for row in csv.DictReader(file):
             runs[row["fault"], row["setting"]].append(row)
     for real in REAL:

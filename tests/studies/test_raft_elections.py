@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from support.recordings import REAL_SERVERS
 
 from capray.commands.experiment import parse_request
 from capray.commands.reproduce import reproduce_directory
@@ -28,7 +29,6 @@ from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 
 ROOT = Path(__file__).parents[2]
-INDEX = ROOT.parent / "shared" / "reference" / "real_servers" / "index.json"
 FULL = bool(os.environ.get("CAPRAY_FULL"))
 ELECTIONS = 600 if FULL else 120  # of each range
 
@@ -244,7 +244,6 @@ MEASURES = {
 }
 
 
-@pytest.mark.skipif(not INDEX.exists(), reason="the measured runs of real servers are not here")
 @pytest.mark.parametrize("run", RUNS)
 def test_as_a_real_etcd_did(run: str) -> None:
     """Median of 3 seeds (with CAPRAY_FULL, 15) beside 2 or 3 real runs: inside their spread, or
@@ -253,7 +252,7 @@ def test_as_a_real_etcd_did(run: str) -> None:
     trials, median 2.9; two to four in the eight real runs of the index; 1.2 to 7.7 s, median 3.1,
     in 20 more (capray/studies/real_server_validation.py): it is held to 1 s."""
     shape, consistency = RUNS[run]
-    real = json.loads(INDEX.read_text())[run]
+    real = json.loads((REAL_SERVERS / "index.json").read_text())[run]
     link = {"floor_us": 60, "latency": {"shape": "exponential", "mean_us": 40}}
     # half as many requests as there were; evenly spaced, they tell a share as well
     load = {"rate": 10, "arrivals": "even"}

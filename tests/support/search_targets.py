@@ -2,13 +2,10 @@
 
 `released`: eight faults that reading has found in the policies of the released version c73122d,
 which this repository's history has. The ninth, hints that are sent twice, shows in no answer.
-`chain`: mistakes made while chain replication (van Renesse and Schneider, OSDI 2004) was written, put
-back into its source. That lies beside the project: without it there are none.
 """
 
 from __future__ import annotations
 
-import re
 import subprocess
 import sys
 import tempfile
@@ -16,7 +13,6 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 ROOT = Path(__file__).parents[2]
-CHAIN = ROOT.parent / "shared" / "review" / "chain.patch"
 RELEASED = "c73122d"
 
 
@@ -50,22 +46,6 @@ FAULTS = (
     ),
     ("a clock set forward ends requests", "cassandra", QUORUM, "clocks-end-nothing", ("clock",)),
 )  # fmt: skip
-# what is put back: the words of the source, and what stood there
-MISTAKES = {
-    "updates overtake each other at the disk": (
-        "for update in new:\n            self.send(self.node, Written",
-        "for update in reversed(new):\n            self.send(self.node, Written",
-    ),
-    "a link begins anew at one end": ("self.linked = self.fed = False\n        if", "self.fed = False\n        if"),
-    "a newcomer answers before its disk has all": (
-        "if self.fed and all(stamp > self.owed for stamp in self.writing):",
-        "if self.fed:",
-    ),
-    "who died before it had anything is whole": (
-        " and self.newest != NOTHING\n",
-        "\n",
-    ),
-}  # fmt: skip
 
 
 def _importable() -> Path:
@@ -92,26 +72,3 @@ def released() -> list[Other]:
         Other(f"released: {name}", POLICIES[policy], settings, policy, (claim,), kinds)
         for name, policy, settings, claim, kinds in FAULTS
     ]
-
-
-def chain() -> list[Other]:
-    """Chain replication with each mistake put back."""
-    if not CHAIN.exists():
-        return []
-    folder = _importable()
-    added = re.search(
-        r"\+\+\+ b/capray/policies/chain/replica.py\n@@.*?\n(.*?)\ndiff",
-        CHAIN.read_text(),
-        re.DOTALL,
-    )
-    assert added is not None
-    source = re.sub(r"^\+", "", added[1], flags=re.MULTILINE)
-    found = []
-    for number, (name, (there, then)) in enumerate({"": ("", ""), **MISTAKES}.items()):
-        assert there in source, name
-        (folder / f"chain_{number}.py").write_text(source.replace(there, then, 1))
-        if number:
-            policy, sound = f"chain_{number}:ChainReplication", "chain_0:ChainReplication"
-            claims = ("linearizable", "no-lost-writes", "converges")
-            found.append(Other(f"chain: {name}", policy, {}, sound, claims, ("crash",)))
-    return found

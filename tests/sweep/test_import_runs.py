@@ -8,6 +8,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from support.recordings import REAL_SERVERS
 
 from capray.commands.compare import compare_directories
 from capray.commands.reproduce import reproduce_directory
@@ -21,7 +22,6 @@ from capray.simulation.trial import simulate
 from capray.sweep.import_runs import import_runs, remeasure_runs
 from capray.sweep.results import Results
 
-REAL = Path(__file__).parents[3] / "shared" / "reference" / "real_servers"
 RUNS = """
 [[runs]]
 history = "one.jsonl.gz"
@@ -134,12 +134,11 @@ def test_a_wrong_description_is_one_line_and_writes_nothing(
     assert not (folder / "out").exists()
 
 
-@pytest.mark.skipif(not REAL.exists(), reason="no recorded runs of real servers beside the project")
 def test_real_servers_are_measured_as_their_index_says(tmp_path: Path) -> None:
-    known = json.loads((REAL / "index.json").read_text())
+    known = json.loads((REAL_SERVERS / "index.json").read_text())
     name = "redis_leader_cut_D10"
     (tmp_path / "index.json").write_text(json.dumps({name: known[name]}))
-    shutil.copy(REAL / f"{name}.jsonl.gz", tmp_path)
+    shutil.copy(REAL_SERVERS / f"{name}.jsonl.gz", tmp_path)
     import_runs([tmp_path], tmp_path / "out", "")
     [row] = Results(tmp_path / "out").rows()
     assert (row["label"], row["duration"], row["stale_reads"]) == ("redis leader_cut", "10s", 89)

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import io
 import json
+import lzma
 import os
 import random
-import runpy
-import tarfile
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pytest
+from support.recordings import TRANSACTIONS
 from support.transaction_histories import KINDS, MODES, history, holds, riddle
 
 import capray
@@ -25,8 +25,6 @@ from capray.record.history_files import read_history, write_history
 from capray.record.record import Operation
 
 FULL = bool(os.environ.get("CAPRAY_FULL"))
-SHARED = Path(__file__).parents[4] / "shared" / "prototypes" / "transactions"
-given_data = pytest.mark.skipif(not SHARED.is_dir(), reason="the histories are not at hand")
 
 
 def script(*lines: str) -> list[Operation]:
@@ -261,7 +259,6 @@ def test_what_cannot_be_judged_is_one_line(
 # ---- beside others -------------------------------------------------------------------------------
 
 
-@given_data
 @pytest.mark.parametrize(
     ("name", "strongest", "anomaly"),
     [
@@ -272,27 +269,18 @@ def test_what_cannot_be_judged_is_one_line(
     ],
 )
 def test_a_real_postgresql(name: str, strongest: str, anomaly: str) -> None:
-    found = isolation(read_history(SHARED / f"{name}-postgres-15.18.jsonl"))
+    found = isolation(read_history(TRANSACTIONS / f"{name}-postgres-15.18.jsonl.gz"))
     assert found.strongest == strongest and anomaly in (found.anomalies or [""])
 
 
-@given_data
 def test_elle_says_the_same(tmp_path: Path) -> None:
     """Elle was asked for five levels: not for sessions. In two histories it misses that two
     transactions appended to one list, each without seeing the other, since nobody read that list
     afterwards. In a third two reads of one length tell two orders, and which counts is chance."""
-    rows = [json.loads(line) for line in (SHARED / "elle-verdicts.jsonl").read_text().splitlines()]
-    made, differ = runpy.run_path(str(SHARED / "gen.py")), []
-    with tarfile.open(SHARED / "simulator-histories.tar.xz") as packed:
-        texts = {
-            Path(one.name).name: packed.extractfile(one).read() for one in packed if one.isfile()
-        }  # type: ignore[union-attr]
+    with lzma.open(TRANSACTIONS / "elle-verdicts.jsonl.xz") as lines:
+        rows, differ = [json.loads(line) for line in lines], []
     for row in rows if FULL else rows[::18]:
-        if row["from"] == "gen.py":
-            seed = int(row["file"][:4])
-            events = made["history"](seed, txns=10 + seed % 5 * 10, keys=2 + seed % 3)[1]
-            texts[row["file"]] = made["edn"](events).encode()
-        (tmp_path / "h.edn").write_bytes(texts[row["file"]])
+        (tmp_path / "h.edn").write_text(row["edn"])
         ours = isolation(read_history(tmp_path / "h.edn")).strongest
         if ours.replace("strong-session-", "") != (row["holds"] or "none"):
             differ.append((row["file"][:4], ours))

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 
 import pytest
 from support.operations import operation
+from support.recordings import KAFKA
 
 from capray.measures.inputs.register_view import as_registers
 from capray.measures.measure import measure, measure_history
@@ -14,7 +14,6 @@ from capray.record.history_files import read_history
 from capray.record.record import FaultWindow, Operation, Record
 from capray.report.prose.trial import describe_trial, summarize_trial
 
-MEASURED = Path(__file__).parents[4] / "shared" / "reference" / "kafka"
 S = 1_000_000
 
 
@@ -127,9 +126,7 @@ def test_a_trial_is_told_in_the_voice_of_all_others() -> None:
 
 @pytest.mark.parametrize("run", ["leader_10.acks1", "last_50.acks1_unclean", "leader_10.all_mi2"])
 def test_a_real_kafka_is_measured_as_it_was(run: str) -> None:
-    if not MEASURED.exists():
-        pytest.skip("the recorded operations of measured servers are not at hand")
-    index = json.loads((MEASURED / "index.json").read_text())[run]
-    row = measure_history(as_registers(read_history(MEASURED / f"{run}.jsonl.gz")))
+    index = json.loads((KAFKA / "index.json").read_text())[run]
+    row = measure_history(as_registers(read_history(KAFKA / f"{run}.jsonl.gz")))
     known = index["measured"]
     assert (row["lost_writes"], row["lost_writes_seen"]) == (known["lost"], known["lost_seen"])

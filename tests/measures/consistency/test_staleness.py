@@ -4,10 +4,9 @@ worked out by hand."""
 from __future__ import annotations
 
 import json
-from pathlib import Path
 
 import msgspec
-import pytest
+from support.recordings import REAL_SERVERS
 from support.register_histories import HISTORIES, by_definition, distinct_history, read, write
 
 from capray.checkers.linearizability.zones import build_value_clusters, check_zones
@@ -19,8 +18,6 @@ from capray.measures.consistency.staleness import (
 )
 from capray.record.history_files import read_history
 from capray.record.record import Operation
-
-REAL = Path(__file__).parents[4] / "shared" / "reference" / "real_servers"
 
 
 def stretched(ops: list[Operation], g: int) -> list[Operation]:
@@ -153,13 +150,9 @@ def test_measures_of_other_histories_are_null() -> None:
 
 
 def test_recorded_real_servers_are_as_stale_as_their_index_says() -> None:
-    if not REAL.exists():
-        pytest.skip("the recorded runs of real servers are not there")
-    index = json.loads((REAL / "index.json").read_text())
+    index = json.loads((REAL_SERVERS / "index.json").read_text())
     for name, entry in index.items():
-        file = REAL / f"{name}.jsonl.gz"
-        if not file.exists():
-            continue
+        file = REAL_SERVERS / f"{name}.jsonl.gz"
         ops = read_history(file)
         stale = stale_reads(ops)
         assert stale is not None and len(stale) == entry["measured"]["stale"], name

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import os
-from pathlib import Path
 from typing import Any
 
 import pytest
 from broken.postgres import AnswersBeforeTheStandby, ForgetsItsPromotion, ForgetsToTruncate
 from support.postgres_cluster import S, ask, cluster, lines
+from support.recordings import REAL_SERVERS
 
 from capray import Cluster
 from capray.checkers.linearizability.check import linearizable_register
@@ -27,7 +27,7 @@ FULL = bool(os.environ.get("CAPRAY_FULL"))
 
 
 def test_without_a_standby_it_is_one_server() -> None:
-    """docs/measured-servers.md: only the server's own side goes on."""
+    """tests/data/README.md: only the server's own side goes on."""
     link = cluster(standby=-1)
     assert ask(link, 2, "write", value="a") == ("ok", None) and ask(link, 1, "read") == ("ok", "a")
     link.cut([[0]])
@@ -498,12 +498,11 @@ def test_with_one_primary_it_is_linearizable_through_cuts_and_crashes(
 
 
 def test_one_server_does_in_the_engine_what_the_measured_one_did() -> None:
-    """The recorded run of docs/measured-servers.md: availability in the cut by side and kind,
+    """The recorded run of tests/data/README.md: availability in the cut by side and kind,
     unknown writes, recovery."""
-    index = Path(__file__).parents[4] / "shared" / "reference" / "real_servers" / "index.json"
-    if not index.exists():
-        pytest.skip("the recorded runs of real servers are not here")
-    measured = json.loads(index.read_text())["postgres_leader_cut_D10"]["median"]
+    measured = json.loads((REAL_SERVERS / "index.json").read_text())["postgres_leader_cut_D10"][
+        "median"
+    ]
     cut = Fault(at_us=10 * S, for_us=10 * S, shape="0,1|2,3,4")
     history = simulate(
         Scenario(

@@ -3,7 +3,6 @@ and Jepsen's arithmetic in the engine."""
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -21,8 +20,6 @@ from capray.policies.redis.sentinel import Sentinel
 from capray.policies.redis.settings import RedisSettings
 from capray.replica.random_streams import Stream
 from capray.replica.testing import FakeLink
-
-REFERENCE = Path(__file__).parents[4] / "shared" / "reference" / "real_servers" / "index.json"
 
 
 # ---- replication ---------------------------------------------------------------------------------
@@ -413,7 +410,7 @@ def test_replicas_are_told_of_the_new_primary_parallel_syncs_at_a_time(
 
 
 def test_a_slot_given_to_a_replica_that_is_cut_off_is_held() -> None:
-    """docs/measured-servers.md, Redis: parallel-syncs is 1, and the majority's other replica waits
+    """tests/data/README.md, Redis: parallel-syncs is 1, and the majority's other replica waits
     for the slot."""
     stale = []
     for seed in (0, 7):

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import json
 from functools import lru_cache
-from pathlib import Path
 from typing import Any
 
 import pytest
+from support.recordings import REAL_SERVERS
 
 from capray.measures.measure import measure
 from capray.record.record import Record
@@ -16,7 +16,6 @@ from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
 
 S = 1_000_000
-REFERENCE = Path(__file__).parents[4] / "shared" / "reference" / "real_servers" / "index.json"
 
 
 def trial(
@@ -42,11 +41,9 @@ def trial(
 
 
 def test_the_engine_shows_what_the_real_servers_did() -> None:
-    """The recorded runs of docs/measured-servers.md: availability within 3 points or inside the
+    """The recorded runs of tests/data/README.md: availability within 3 points or inside the
     spread, failover within 0.5 s, losses and staleness."""
-    if not REFERENCE.exists():
-        pytest.skip("the recorded runs of real servers are not here")
-    index = json.loads(REFERENCE.read_text())
+    index = json.loads((REAL_SERVERS / "index.json").read_text())
     rows = [measure(simulate(trial(seed=seed), seed)) for seed in range(3)]
     real = index["redis_leader_cut_D10"]
     for side, kind, name in [

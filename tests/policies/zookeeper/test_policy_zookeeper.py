@@ -6,13 +6,13 @@ from __future__ import annotations
 
 import gzip
 import json
-from pathlib import Path
 from typing import Any
 
 import pytest
 from broken.zookeeper import AckBeforeDisk, HalfIsEnough, HistoryIgnored, TruncationForgotten
 from hypothesis import given
 from hypothesis import strategies as st
+from support.recordings import REAL_SERVERS
 from support.zookeeper_cluster import (
     SECOND,
     alone,
@@ -47,8 +47,6 @@ from capray.replica.testing import FakeLink
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import simulate
-
-SHARED = Path(__file__).parents[4] / "shared" / "reference" / "real_servers"
 
 
 # ---- election ------------------------------------------------------------------------------------
@@ -475,7 +473,7 @@ def test_ensembles_of_other_sizes(nodes: int) -> None:
 # ---- silence -------------------------------------------------------------------------------------
 def test_a_follower_in_the_minority_serves_reads_for_sync_limit_ticks_then_refuses() -> None:
     """Administrator's Guide, syncLimit: "If followers fall too far behind a leader, they will be
-    dropped"; docs/measured-servers.md: 10.0 s."""
+    dropped"; tests/data/README.md: 10.0 s."""
     link = ensemble(5)
     link.wait(link.request(0, "write", "x", "old"))
     link.run_for(SECOND // 100)
@@ -516,7 +514,7 @@ def test_a_cut_off_leader_serves_on_until_its_next_tick_and_the_majority_elects_
 def test_a_cut_shorter_than_sync_limit_causes_no_election_and_its_writes_are_applied_after_heal() -> (
     None
 ):
-    """docs/measured-servers.md, ZooKeeper: writes stall meanwhile, and land after heal."""
+    """tests/data/README.md, ZooKeeper: writes stall meanwhile, and land after heal."""
     link = ensemble(5)
     link.cut([[4, 0], [1, 2, 3]])
     writes = [link.request(node, "write", f"k{node}", f"w{node}") for node in range(5)]
@@ -597,7 +595,7 @@ def test_sync_and_read_sees_what_was_committed_before() -> None:
 
 
 def test_on_a_shared_session_a_stuck_write_blocks_the_reads_behind_it() -> None:
-    """docs/measured-servers.md, ZooKeeper: a session is first in, first out."""
+    """tests/data/README.md, ZooKeeper: a session is first in, first out."""
     for sessions, answered in (("split", True), ("shared", False)):
         link = ensemble(3, sessions=sessions)
         link.cut([[0], [1, 2]])
@@ -784,9 +782,7 @@ def share(record: Record, nodes: tuple[int, ...], f: str, since: int, until: int
 
 @pytest.mark.parametrize("variant", ["leader_cut", "follower_cut"])
 def test_availability_in_a_cut_of_ten_seconds_is_that_of_real_servers(variant: str) -> None:
-    if not SHARED.exists():
-        pytest.skip("the measured runs are not here")
-    entry = json.loads((SHARED / "index.json").read_text())[f"zookeeper_{variant}_D10"]
+    entry = json.loads((REAL_SERVERS / "index.json").read_text())[f"zookeeper_{variant}_D10"]
     record = run(
         {"leader_cut": "leader-minority", "follower_cut": "majority"}[variant],
         round((entry["t_heal"] - entry["t_cut"]) * SECOND),
@@ -816,9 +812,7 @@ def test_availability_in_a_cut_of_ten_seconds_is_that_of_real_servers(variant: s
 def test_the_recorded_run_of_real_servers_breaks_no_rule_that_the_policy_keeps() -> None:
     """No acknowledged write was lost there, and failed writes were never read; test_every_policy.py
     asks the same of runs here."""
-    path = SHARED / "zookeeper_leader_cut_D10.jsonl.gz"
-    if not path.exists():
-        pytest.skip("the measured runs are not here")
+    path = REAL_SERVERS / "zookeeper_leader_cut_D10.jsonl.gz"
     with gzip.open(path, "rt") as lines:
         history = [json.loads(line) for line in lines]
     failed = {o["value"] for o in history if o["f"] == "write" and o["type"] == "fail"}
