@@ -10,8 +10,9 @@ connection attempts. It has two simplifications:
 - There is no congestion or flow control. If only acknowledgements are blocked, a sender continues
   for one unscaled window or one retransmission timeout. After that Linux sends no new data, so real
   servers' heartbeats stop within a third of a second.
-- A closed socket keeps sending its unsent data, as on Linux. A server's data is lost, however, once
-  the two servers have opened a new connection under the same name.
+- A closed socket keeps sending its unsent data for 102 s, as on Linux. A server's data is lost,
+  however, if it waits on one connection with a client's data, or once the two servers have opened a
+  new connection under the same name.
 
 Sources:
 
@@ -79,9 +80,10 @@ def first_timeout_us(round_trip_us: int, stream: Stream | None = None) -> int:
     """Return a connection's first retransmission timeout, given its round-trip time.
 
     Pass `stream` if the sender streams data that the receiver does not answer. The receiver then
-    delays some acknowledgements by 40 ms, and each of them raises the smoothed round-trip time for a
-    while. On Linux, a Redis primary that replicated 12.5 writes per second had a timeout of 204 ms in
-    68% of 120 samples, 208 ms in 24% and 212 ms in 8%, so each further jiffy is a third as likely.
+    delays some acknowledgements by 40 ms, and each of them raises the smoothed round-trip time for
+    a while. On Linux, a Redis primary that replicated 12.5 writes per second had a timeout of 204
+    ms in 68% of 120 samples, 208 ms in 24% and 212 ms in 8%, so each further jiffy is a third as
+    likely.
 
     These milliseconds decide thresholds, because the backoff multiplies them by 127. In a packet
     capture, the seventh retransmission came 26.6 to 27.6 s after the partition began.

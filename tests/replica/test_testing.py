@@ -250,22 +250,22 @@ def test_a_one_way_cut_stops_one_direction() -> None:
     assert link.replica(1).seen == ["a"] and write not in link.replies
 
 
-def test_closing_loses_both_directions_and_sending_dials_again() -> None:
+def test_closing_loses_only_incoming_data_and_sending_dials_again() -> None:
     link = FakeLink(Mirror, nodes=2)
     link.cut([[0], [1]])
-    act(link, 0, "send", 1, Stored(7))
-    act(link, 1, "send", 0, Answer("lost too"))
+    act(link, 0, "send", 1, Answer("still sent"))
+    act(link, 1, "send", 0, Answer("lost"))
     act(link, 0, "close", 1)
     link.run_for(1_000)
     assert link.replica(1).seen == [], "in a cut the peer does not learn of it"
     link.heal()
     link.run_for(1_000)
-    assert link.replica(1).seen == [("disconnected", 0)]
+    assert link.replica(1).seen == ["still sent", ("disconnected", 0)]
     write = link.request(0, "write", "x", "a")
     assert link.wait(write).at == link.now
-    assert link.replica(1).seen == [("disconnected", 0), ("connected", 0), "a"]
+    assert link.replica(1).seen[2:] == [("connected", 0), "a"]
     assert link.replica(0).seen == [("connected", 1)]
-    assert "    0.000ms 0 -x 1 Stored(id=7) closed" in link.log
+    assert "    1.000ms 1 -x 0 Answer(value='lost') closed" in link.log
 
 
 def test_a_dial_in_a_cut_waits_for_heal_and_what_was_queued_follows_it() -> None:

@@ -19,6 +19,7 @@ from capray.replica.messages import CONTROL, Notice
 from capray.replica.random_streams import Stream
 from capray.replica.tcp import (
     GIVE_UP_US,
+    ORPHAN_US,
     RTO_FIRST_US,
     WINDOW_BYTES,
     abandoned_at,
@@ -281,7 +282,21 @@ class Sockets:
     def retransmit(self, t: int, lane: Lane, sent: int) -> None:
         """Release the messages held on `lane` since `sent`, if the path is now open."""
         if lane.stuck and lane.stuck[0].sent == sent and not self.blocked(lane, t):
+            self._drop_expired(t, lane)
             self._release(lane, t)
+
+    def _drop_expired(self, t: int, lane: Lane) -> None:
+        """Drop the data that a server's closed socket has stopped retransmitting by time `t`.
+
+        The FIN stays, because it also stands for the keepalive that would tell an idle peer.
+        """
+        connection, sent = lane.connection, lane.stuck[0].sent
+        if connection is None or connection.up[int(lane.src > lane.dst)]:
+            return
+        if t - sent > ORPHAN_US and lane.stuck[-1].kind == DISCONNECTED:
+            fin = lane.stuck.pop()
+            self.let_go(t, lane)
+            lane.stuck.append(fin)
 
     def dial_again(self, t: int, key: Key, side: int, since: int) -> None:
         """Retry the connection attempt that began at `since`, if it is still in progress."""
@@ -417,7 +432,8 @@ class Sockets:
         if self.network.rto_us != RTO_FIRST_US:
             return self.network.rto_us
         stream = Stream(self.seed, "timeout", lane.src, sent) if is_streaming else None
-        return first_timeout_us(2 * int(lane.floor), stream)
+        median_latency_us = int(lane.floor) + lane.tables[CONTROL].draw(1 << 63)
+        return first_timeout_us(2 * median_latency_us, stream)
 
     def _user_timeout(self, lane: Lane) -> int:
         """Return a lane's TCP_USER_TIMEOUT, which is 0 on connections with remote clients."""

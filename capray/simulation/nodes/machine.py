@@ -33,12 +33,13 @@ class Machine:
         *("kernel_phase", "least_service_us", "offset_us", "own_offset_us", "paused", "peers"),
         *("plain", "replica", "scenario", "service_us", "skews", "slow", "slow_service_us"),
         *("slowness", "stash", "stopped", "stream", "tcp", "timers", "touched", "true_clock", "up"),
-        "unplugged",
+        *("seed", "unplugged"),
     )
 
     def __init__(self, scenario: Scenario, node: int, seed: int) -> None:
         self.scenario = scenario
         self.id = node
+        self.seed = seed
         self.unplugged = 0  # how many faults cut this node off from its outside client
         self.stream = Stream(seed, "replica", node)
         self.disk = Disk(sync_times(inverse_cdf_table(scenario.storage), seed, node))
@@ -92,6 +93,8 @@ class Machine:
         replica = self.scenario.replica_on(self.id, self.stream)
         replica.kernel_phase = self.kernel_phase
         replica.first_members = self.scenario.first_members
+        replica.trial_seed = self.seed
+        replica.workload_keys = self.scenario.workload.keys if any(self.scenario.rates) else 0
         replica.clock_set_us = self.offset_us
         return replica
 
