@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from html import escape
 
+from capray.display_table import DisplayTable, TableCell, TableRow
 from capray.play.player_page import read_web_asset, render_player_page
 from capray.play.site.incidents import Incident, incidents
 from capray.play.site.key_moments import (
@@ -56,7 +57,7 @@ FRAME = """
 PANEL = '<div class="{kind}"><h2>{name}</h2>{machines}<b>{told}</b><small>{small}</small></div>'
 HELPS = """
 <h2>What helps</h2><div class="cure"><p>{says}</p>{lines}</div>
-<table class="tried"><thead><tr><th>tried</th>{heads}</tr></thead><tbody>{rows}</tbody></table>
+{table}
 <p class="faint">{notes}</p>"""
 PREVIEW = """
 <meta property="og:title" content="{title}"><meta property="og:description" content="{line}">
@@ -174,29 +175,28 @@ def _render_mitigations(table: MitigationTable) -> str:
     lines = "\n".join(
         f"<small>{escape(file)}</small>\n" + escape("\n".join(settings)) for file, settings in files
     )
+    rows = [_row(tried, table.heads, cells) for tried, cells in zip(table.tried, table.rows)]
+    classes = [{"class": "best" if tried.best else ""} for tried in table.tried]
     return HELPS.format(
         says=f"<b>{escape(first + stop)}</b>{escape(rest)}",
         lines=f"<pre>{lines}</pre>" if lines else "",
-        heads="".join(f"<th>{escape(head)}</th>" for head in table.heads),
-        rows="".join(
-            _row(mitigation, table.heads, cells)
-            for mitigation, cells in zip(table.tried, table.rows)
-        ),
+        table=DisplayTable(rows, [("tried", *table.heads)]).html("tried", classes, scroll=False),
         notes=escape(" ".join([*table.alike, table.method])),
     )
 
 
-def _row(tried: Mitigation, heads: Sequence[str], cells: Sequence[MitigationCell]) -> str:
+def _row(tried: Mitigation, heads: Sequence[str], cells: Sequence[MitigationCell]) -> TableRow:
     # A mitigation is often named by its only configuration line, which is then not repeated.
     config = [line for settings in tried.lines.values() for line in settings if line != tried.name]
     lines = "".join(f"<code>{escape(line)}</code>" for line in config)
-    columns = "".join(
-        f'<td data-is="{escape(head)}" class="{cell.kind}">'
-        f"<span>{escape(cell.said)}<small>{escape(cell.small)}</small></span></td>"
+    results = (
+        TableCell(
+            html=f"<span>{escape(cell.said)}<small>{escape(cell.small)}</small></span>",
+            attributes={"data-is": head, "class": cell.kind},
+        )
         for head, cell in zip(heads, cells)
     )
-    kind = "best" if tried.best else ""
-    return f'<tr class="{kind}"><td>{escape(tried.name)}{lines}</td>{columns}</tr>'
+    return [TableCell(html=escape(tried.name) + lines), *results]
 
 
 def _next_incident(name: str) -> Incident:

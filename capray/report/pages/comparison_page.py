@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from capray.display_table import DisplayTable, TableCell, TableRow
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.headline_dots import draw_headline_dots
 from capray.report.pages.comparison_panels import render_comparison_panels
@@ -19,6 +20,7 @@ from capray.report.prose.comparison import NarratedComparison
 from capray.sweep.compare import describe_left_out
 
 MOST_DIFFERENCES = 500
+NUMBER = {"class": "n"}  # The attributes of a right-aligned cell.
 COLUMNS = (
     *("label", "nodes", "duration", "measure", "first", "second", "difference", "low", "high"),
     *("trials", "paired", "told_apart", "worse", "left_out"),
@@ -109,23 +111,24 @@ def comparison_section(told: NarratedComparison) -> str:
         drawn = render_responsive(
             lambda is_wide: draw_headline_dots(cut, is_wide, PAGE, titled=False, clicks=False)
         )
-    first_name, second_name = map(html.escape, told.names)
-    body = "".join(
-        f"<tr><td>{html.escape(change.name)}<td class=n>{change.first}<td class=n>{change.second}"
-        f"<td class=n>{change.change}<br><small>{change.between}</small>"
+    rows = [
+        [
+            TableCell(change.name),
+            TableCell(change.first, attributes=NUMBER),
+            TableCell(change.second, attributes=NUMBER),
+            TableCell(
+                html=f"{change.change}<br><small>{change.between}</small>", attributes=NUMBER
+            ),
+        ]
         for change in told.changes
-    )
+    ]
     interval_heading = (
         "<br><small>95% confidence interval</small>"
         if any(change.between for change in told.changes)
         else ""
     )
-    head = f"<tr><th>metric<th>{first_name}<th>{second_name}<th>change{interval_heading}"
-    table = (
-        f"<h2>Metrics that changed</h2><div class=scroll><table>{head}{body}</table></div>"
-        if body
-        else ""
-    )
+    head: TableRow = ("metric", *told.names, TableCell(html=f"change{interval_heading}"))
+    table = f"<h2>Metrics that changed</h2>{DisplayTable(rows, [head]).html()}" if rows else ""
     notes = "".join(f"<p>{html.escape(note)}</p>" for note in told.notes)
     return f"<section id=answer>{drawn}{table}{notes}</section>"
 
@@ -154,19 +157,13 @@ def _all(table: Sequence[Mapping[str, Any]]) -> str:
 
 
 def _lines(lines: Sequence[Mapping[str, Any]]) -> str:
-    head = "".join(f"<th>{HEADINGS.get(name, name)}</th>" for name in COLUMNS)
-    body = "".join(
-        f"<tr>{''.join(_cell(line.get(name)) for name in COLUMNS)}</tr>"
-        for line in ({**it, "left_out": describe_left_out(it)} for it in lines[:MOST_DIFFERENCES])
-    )
-    return (
-        "<div "
-        f"class=scroll><table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table></div>"
-    )
+    shown = ({**line, "left_out": describe_left_out(line)} for line in lines[:MOST_DIFFERENCES])
+    rows = [[_cell(line.get(name)) for name in COLUMNS] for line in shown]
+    return DisplayTable(rows, [[HEADINGS.get(name, name) for name in COLUMNS]]).html()
 
 
-def _cell(value: Any) -> str:
-    text = f"{value:.5g}" if isinstance(value, float) else html.escape(str(value))
+def _cell(value: Any) -> TableCell:
+    text = f"{value:.5g}" if isinstance(value, float) else str(value)
     if value is None or isinstance(value, bool):
         text = {None: "null", True: "yes", False: "no"}[value]
-    return f"<td class={'w' if isinstance(value, str) else 'n'}>{text}</td>"
+    return TableCell(text, attributes={"class": "w"} if isinstance(value, str) else NUMBER)

@@ -10,6 +10,7 @@ import json
 from collections.abc import Sequence
 from html import escape
 
+from capray.display_table import DisplayTable, TableCell
 from capray.report.figures.interactive.style import format_estimate_briefly, format_trial_coverage
 from capray.report.pages.labels_and_captions import (
     MeasureColumn,
@@ -32,10 +33,7 @@ SEEN = (  # the main metrics, which are shown if they were measured
 WHOLE = """<p>The table shows the results with {said}. Each value is a mean over seeds, with its 95%
 confidence interval below it if the seeds differ. A dash means that there is no value. Requests that
 neither succeeded nor timed out were rejected.</p>{seen}{others}"""
-TABLE = """
-<div class=scroll><table class=summary><thead><tr><th>configuration</th>{head}</tr></thead>
-<tbody>{lines}</tbody></table></div>"""
-TRUTH = "<th class=n><a href='#def-linearizable'>linearizable</a></th>"
+LINEARIZABLE = TableCell(html="<a href='#def-linearizable'>linearizable</a>")
 OTHERS = "<details><summary>{count} more metrics</summary>{table}</details>"
 
 
@@ -59,16 +57,17 @@ def _table(
 
     With `truth`, a further column says how many trials were linearizable.
     """
-    head = "".join(f"<th class=n>{_heading(column)}</th>" for column in columns)
+    head: list[str | TableCell] = ["configuration", *([LINEARIZABLE] if truth else [])]
+    head += [TableCell(html=_heading(column)) for column in columns]
     lines = []
     for store in cut.stores:
         trials = [row for row in rows if row["label"] == store.label]
-        verdict_cells = [f"<td class=n>{_truth(store, cut, trials)}</td>"] if truth else []
-        cells = [_estimated(column, trials) for column in columns]
+        cells = [_truth(store, cut, trials)] if truth else []
+        cells += [_estimated(column, trials) for column in columns]
         exact = f"<small>{escape(store.label)}</small>" if store.label != store.name else ""
-        shown = "".join([*verdict_cells, *(f"<td class=n>{cell}</td>" for cell in cells)])
-        lines.append(f"<tr><td class=w>{escape(store.name)}{exact}</td>{shown}</tr>")
-    return TABLE.format(head=(TRUTH if truth else "") + head, lines="".join(lines))
+        name = TableCell(html=escape(store.name) + exact, attributes={"class": "w"})
+        lines.append([name, *(TableCell(html=cell) for cell in cells)])
+    return DisplayTable(lines, [head], align="<>").html("summary")
 
 
 def _heading(column: MeasureColumn) -> str:

@@ -13,6 +13,7 @@ from itertools import permutations
 
 import msgspec
 
+from capray.display_table import DisplayTable
 from capray.measures.consistency.list_anomalous_operations import LOST, OLD
 from capray.measures.story_expectations import ExpectationResult
 from capray.record.record import FaultWindow
@@ -136,17 +137,18 @@ def print_story(title: str, told: NarratedStory, heading: str, width: int = 80) 
         console.print(title, style="bold")
     if heading:
         console.print(heading, style="dim")
-    widths = [max(map(len, column)) for column in zip(*map(_columns, told.lines))]
+    rows = [_columns(line) for line in told.lines]
+    widths = DisplayTable(rows).column_widths()
     room = width - sum(widths[:3]) - 2 * len(widths)
-    for line in told.lines:
-        at, action, answer, held = _columns(line)
-        fits = len(held) <= room
-        cells = [action.ljust(widths[1]), answer.ljust(widths[2]), held if fits else ""]
+    fitting = [(*row[:3], row[3] if len(row[3]) <= room else "") for row in rows]
+    texts = DisplayTable(fitting, align="><", gaps=(2,)).text_lines()
+    for line, (*_, held), text in zip(told.lines, rows, texts):
+        if line.kind in ACROSS:  # The line's text follows its time and spans the other columns.
+            text = f"{text[: 2 + widths[0]]}  {line.said}".rstrip()
         failed = line.judged is not None and not line.judged.holds
         style = "bold red" if failed else "yellow" if line.wrong else ACROSS.get(line.kind)
-        row = ["", at.rjust(widths[0]), *([line.said] if line.kind in ACROSS else cells)]
-        console.print("  ".join(row).rstrip(), style=style)
-        if held and not fits:
+        console.print(text, style=style)
+        if held and len(held) > room:
             below = " " * (widths[0] + widths[1] + 8) + held
             console.print(below if len(below) <= width else held.rjust(width), style=style)
         if line.judged is not None and failed:
