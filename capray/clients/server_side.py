@@ -35,6 +35,7 @@ class RemoteCallAdapter(Replica):
     def _awake(self) -> Replica:
         self.replica.now, self.replica.clock_set_us = self.now, self.clock_set_us
         self.replica.kernel_phase = self.kernel_phase
+        self.replica.is_disk_full = self.is_disk_full
         self.replica.first_members = self.first_members
         self.replica.trial_seed, self.replica.workload_keys = self.trial_seed, self.workload_keys
         return self.replica
