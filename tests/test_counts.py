@@ -46,8 +46,8 @@ def counted(policy: str) -> dict[str, int]:
     return {
         "messages": record.counters["messages"],
         "entries": calls["<built-in method _heapq.heappush>"],
-        "careful": calls.get(Transport._careful.__code__, 0),
-        "dials": calls.get(Sockets._attempt.__code__, 0),
+        "careful": calls.get(Transport._send_slow_path.__code__, 0),
+        "dials": calls.get(Sockets._send_syn.__code__, 0),
         "calls": sum(
             count
             for code, count in calls.items()

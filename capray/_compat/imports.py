@@ -24,6 +24,8 @@ from capray._compat.moved_modules import MOVED, SPLIT
 from capray._compat.patches import PATCHES
 from capray._compat.removed_constants import VALUES
 from capray._compat.renamed import RENAMED
+from capray._compat.renamed.member_aliases import add_old_members
+from capray._compat.renamed.methods import RENAMED_MEMBERS
 
 TYPE_CHECKING = False  # `import capray` is faster if it does not load the typing module.
 if TYPE_CHECKING:
@@ -141,6 +143,9 @@ def add_old_names(module: ModuleType) -> None:
             namespace[old] = namespace[current]
             ALIASES.setdefault(module.__name__, {})[old] = current
             module.__class__ = ModuleWithAliases
+    for name, members in RENAMED_MEMBERS.get(module.__name__, {}).items():
+        if name in namespace:
+            add_old_members(namespace[name], members)
     own_getattr = namespace.get("__getattr__")
     if module.__name__ in FORWARDING and not isinstance(own_getattr, NameForwarder):
         namespace["__getattr__"] = NameForwarder(module.__name__, own_getattr)

@@ -1,6 +1,6 @@
 """Sample latencies, disk sync times and requests in batches with numpy.
 
-The results are identical to sampling one by one with `Lane.draw`, `InverseCdf.drawn` and
+The results are identical to sampling one by one with `Lane.sample_latency`, `InverseCdf.drawn` and
 `Client.next_request`, but faster in plain Python. Trials with the same seed get the same latencies
 on the same link, so blocks of latencies are cached for other trials in the process.
 """
@@ -25,11 +25,13 @@ Block = tuple[list[int], int]  # Latencies in reverse order, and the stream's st
 
 # Block lengths in random numbers, each of which gives three latencies. A numpy call costs as much
 # as fifty single samples, and a long block costs little more than a short one.
-SHORT: Final = 32
-LONG: Final = 128
-KEPT: Final = 12_000  # The cache size in short blocks of about 4 KB, enough for 100 nodes.
+SHORT_BLOCK: Final = 32
+LONG_BLOCK: Final = 128
+MAX_CACHE_SIZE: Final = (
+    12_000  # The cache size in short blocks of about 4 KB, enough for 100 nodes.
+)
 
-_1, _DRAW = np.uint64(1), 0x1FFFFF
+_1, _LOW_21_BITS = np.uint64(1), 0x1FFFFF
 
 
 class BatchSampler:
@@ -40,10 +42,10 @@ class BatchSampler:
         levels = np.array(table.first, dtype=np.int64)
         self.low, self.step = levels[:-1], np.diff(levels)
         # Cached blocks, keyed by a lane's stream state and its constant latency.
-        self.drawn: dict[tuple[int, int], Block] = {}
-        self.kept = 0  # The size of the cache, counted in short blocks.
+        self.cached_blocks: dict[tuple[int, int], Block] = {}
+        self.cache_size = 0  # The size of the cache, counted in short blocks.
 
-    def times(self, z: Outputs) -> list[int]:
+    def sample_times(self, z: Outputs) -> list[int]:
         """Convert each 64-bit random number in `z` into one sampled time."""
         bins = (z >> np.uint64(52)).view(np.int64)
         part = (z >> np.uint64(20)).view(np.int64) & 0xFFFFFFFF
@@ -54,14 +56,14 @@ class BatchSampler:
             times[at] = self.table.drawn(int(z[at]))
         return times
 
-    def draw(self, lanes: list[tuple[int, int]], length: int = SHORT) -> None:
+    def sample_blocks(self, lanes: list[tuple[int, int]], length: int = SHORT_BLOCK) -> None:
         """Sample and cache a block from `length` random numbers for each lane's (state, floor)."""
-        if self.kept > KEPT:
-            self.drawn.clear()
-            self.kept = 0
-        self.kept += len(lanes) * length // SHORT
+        if self.cache_size > MAX_CACHE_SIZE:
+            self.cached_blocks.clear()
+            self.cache_size = 0
+        self.cache_size += len(lanes) * length // SHORT_BLOCK
         z = generate_outputs(np.array([[state] for state, _ in lanes], dtype=np.uint64), length)
-        times = self._thirds(z)
+        times = self._split_in_three(z)
         bins = times >> 9
         times &= 0x1FF
         times *= self.step.take(bins)
@@ -70,23 +72,23 @@ class BatchSampler:
         times += np.array([[floor] for _, floor in lanes])
         if min(floor for _, floor in lanes) + self.table.least < 1:
             np.maximum(times, 1, out=times)
-        ends = self._tails(
+        ends = self._fill_tails(
             np.nonzero(bins >= TAIL_BIN), z.view(np.int64), rows := times.tolist(), lanes
         )
         for lane, row, end in zip(lanes, rows, ends):
-            self.drawn[lane] = row[::-1], advance_state(lane[0], end)
+            self.cached_blocks[lane] = row[::-1], advance_state(lane[0], end)
 
     @staticmethod
-    def _thirds(z: Outputs) -> Integers:
+    def _split_in_three(z: Outputs) -> Integers:
         """Split each 64-bit random number into three 21-bit numbers, in the order of their use."""
         bits = (z >> _1).view(np.int64)
         draws = np.empty((*z.shape, 3), dtype=np.int64)
-        np.bitwise_and(bits, _DRAW, out=draws[..., 0])
-        np.bitwise_and(bits >> 21, _DRAW, out=draws[..., 1])
+        np.bitwise_and(bits, _LOW_21_BITS, out=draws[..., 0])
+        np.bitwise_and(bits >> 21, _LOW_21_BITS, out=draws[..., 1])
         np.right_shift(bits, 42, out=draws[..., 2])
         return draws.reshape(len(z), -1)
 
-    def _tails(
+    def _fill_tails(
         self,
         positions: tuple[Integers, ...],
         z: Integers,
@@ -100,11 +102,11 @@ class BatchSampler:
         for row, draw in zip(positions[0].tolist(), positions[1].tolist()):
             tails[row].append(draw)
         return [
-            self._tails_of(draws, z[i], rows[i], lanes[i][1]) if draws else z.shape[1]
+            self._fill_lane_tails(draws, z[i], rows[i], lanes[i][1]) if draws else z.shape[1]
             for i, draws in enumerate(tails)
         ]
 
-    def _tails_of(self, draws: list[int], z: Integers, row: list[int], floor: int) -> int:
+    def _fill_lane_tails(self, draws: list[int], z: Integers, row: list[int], floor: int) -> int:
         """Fill in one lane's tail samples, and return how many random numbers the lane has used.
 
         Each tail sample consumes the next unused random number, whose own three samples are
@@ -147,14 +149,14 @@ def _blocks_of(stream: Stream) -> Iterator[Outputs]:
 def sample_time_batches(table: InverseCdf, stream: Stream) -> Iterator[list[int]]:
     """Yield lists of times sampled from `table` with the remaining numbers of `stream`."""
     for z in _blocks_of(stream):
-        yield sampler_for(table).times(z)
+        yield sampler_for(table).sample_times(z)
 
 
 def sample_request_batches(
     client: Client, gaps: InverseCdf
 ) -> Iterator[Iterator[tuple[str, str, Any, int]]]:
     """Yield blocks of the remaining requests of a client that only reads and writes."""
-    names = client.names
+    names = client.key_names
     for z in _blocks_of(client.stream):
         asks = z[::2]
         low, high = (asks & np.uint64(0xFFFFFFFF)).view(np.int64), asks >> np.uint64(32)
@@ -167,5 +169,5 @@ def sample_request_batches(
             ["write" if value else "read" for value in values],
             [names[key] for key in keys],
             [value or None for value in values],
-            [gap or 1 for gap in sampler_for(gaps).times(z[1::2])],
+            [gap or 1 for gap in sampler_for(gaps).sample_times(z[1::2])],
         )

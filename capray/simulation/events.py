@@ -65,7 +65,7 @@ def pop(queue: list[Entry]) -> Entry:
     return least
 
 
-AS_WRITTEN = push, pop
+OWN_PUSH_AND_POP = push, pop
 
 if __file__.endswith(".py"):
     globals().update(push=heapq.heappush, pop=heapq.heappop)
@@ -80,28 +80,28 @@ REQUEST: Final = 3
 # process has crashed since the event was scheduled.
 REPLICA_TIMER: Final = 0  # generation, the timer's name
 DISK_DONE: Final = 1  # generation, how many records the disk has, the effects that waited
-SERVED: Final = 2  # generation, the delivery or BEGUN request that waited for its service
+SERVED: Final = 2  # generation, the delivery or WAITING_REQUEST request that waited for its service
 DEADLINE: Final = 3
 # The sixth item of a REQUEST event.
 ARRIVAL: Final = 0  # The workload's next request is due.
 FINAL: Final = 1  # The final reads are due.
-BEGUN: Final = 2  # Followed by the id of a request that waited for a paused or busy node.
-SCHEDULED: Final = 3  # Followed by the arguments of `Node._begin` for a scheduled request.
+WAITING_REQUEST: Final = 2  # Followed by the id of a request that waited for a paused or busy node.
+SCHEDULED: Final = 3  # Followed by the arguments of `Node._begin_request` for a scheduled request.
 
 # A message's `kind` is a bit field. Bits 0 to 2 are an index into KINDS (replica/messages.py), bits
 # 3 to 5 are the flags below, and the higher bits are the code of the connection's name, or 0 for
 # the default connection. For example, 0b1_0_01_011 is a response (3) to a client (8) on connection
-# 1. A kind below CLIENT_LANE uses the default lane, and a negative kind is a connection notice.
-CLIENT: Final = 8  # A client's request or the response to it (see `Sockets.is_own`).
-CLIENT_LANE: Final = 16  # Traffic of a client that is placed outside all partitions.
+# 1. A kind below OUTSIDE_CLIENT uses the default lane, and a negative kind is a connection notice.
+CLIENT: Final = 8  # A client's request or the response to it (see `Sockets.has_own_connection`).
+OUTSIDE_CLIENT: Final = 16  # Traffic of a client that is placed outside all partitions.
 ORPHANED: Final = 32  # The sender has closed its end of the connection.
 NAMED: Final = 64
-SPECIAL: Final = -NAMED  # This mask is nonzero for named connections and for notices.
+CONNECTION_BITS: Final = -NAMED  # This mask is nonzero for named connections and for notices.
 
 
-def answers_client(kind: int) -> bool:
+def is_client_response(kind: int) -> bool:
     """Return whether `kind` is a response to a client, for which a server never reconnects."""
-    return bool(kind & (CLIENT | CLIENT_LANE)) and kind & 7 == RESPONSE
+    return bool(kind & (CLIENT | OUTSIDE_CLIENT)) and kind & 7 == RESPONSE
 
 
 @lru_cache(maxsize=4096)

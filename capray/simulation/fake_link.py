@@ -31,7 +31,15 @@ from capray.scenario.parse_settings import parse_settings_struct
 from capray.scenario.partition_shapes import ResolvedPartition, parse_groups
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
-from capray.simulation.events import BEGUN, CONNECTED, DELIVERY, FAULT, REFUSED, REQUEST, Entry
+from capray.simulation.events import (
+    CONNECTED,
+    DELIVERY,
+    FAULT,
+    REFUSED,
+    REQUEST,
+    WAITING_REQUEST,
+    Entry,
+)
 from capray.simulation.fake_link_network_and_clients import ScriptedClient, ScriptedNetwork
 from capray.simulation.trial import Trial
 
@@ -208,7 +216,7 @@ class FakeLink:
         Raises:
             InputError: The node does not exist.
         """
-        client, number = self.clients[self._named(node)], len(self.requests) + 1
+        client, number = self.clients[self._require_node(node)], len(self.requests) + 1
         request = Request(number, f, key, value, session, timeout_us)
         self.requests[number] = (node, request, self.now)
         self.note(f"client -> {node} #{number} {f}({key}{'' if value is None else f'={value!r}'})")
@@ -225,7 +233,7 @@ class FakeLink:
             intended=self.now,
             deadline=self.now + timeout_us,
         )
-        self._handle((self.now, node, REQUEST, node, 0, BEGUN, number))
+        self._handle((self.now, node, REQUEST, node, 0, WAITING_REQUEST, number))
         return number
 
     def run(self, until_us: int) -> None:
@@ -272,7 +280,7 @@ class FakeLink:
             InputError: The groups or the mode are invalid.
         """
         named = parse_groups(groups) if isinstance(groups, str) else groups
-        sides = [sorted(map(self._named, group)) for group in named or ()]
+        sides = [sorted(map(self._require_node, group)) for group in named or ()]
         if not any(sides):
             raise invalid_value("groups", groups, "groups of nodes, such as 0|1,2 or [[0], [1, 2]]")
         side_of = {node: index for index, side in enumerate(sides) for node in side}
@@ -280,7 +288,7 @@ class FakeLink:
         sides.append([node for node in every if node not in side_of])
         self.note("cut " + " | ".join(" ".join(map(str, side)) for side in sides if side))
         apart = [(a, b) for a in every for b in every if side_of.get(a) != side_of.get(b)]
-        self._cut(apart, mode)
+        self._block_links(apart, mode)
 
     def cut_one_way(self, src: int, dst: int, mode: Mode | None = None) -> None:
         """Block messages from `src` to `dst` only.
@@ -289,12 +297,12 @@ class FakeLink:
         `drop` to lose them.
         """
         self.note(f"cut {src} -> {dst}")
-        self._cut([(self._named(src), self._named(dst))], mode)
+        self._block_links([(self._require_node(src), self._require_node(dst))], mode)
 
     def heal(self) -> None:
         """End all partitions, send the held messages in order, and retry connection attempts."""
         self.note("heal")
-        self.network.cuts.clear()
+        self.network.blocked_links.clear()
         self.network.dropping.clear()
         self.network.heal(self.now, -1)
 
@@ -311,8 +319,8 @@ class FakeLink:
                 are not notified.
         """
         self.note(f"crash {node}{' (host)' if host else ''}")
-        self.network.crash(self.now, self._named(node), host, -1)
-        self._tell(node, "crash-host" if host else "crash-process", -1)
+        self.network.crash(self.now, self._require_node(node), host, -1)
+        self._run_fault_event(node, "crash-host" if host else "crash-process", -1)
 
     def restart(self, node: int) -> None:
         """Restart a crashed node from its journal, which counts as synced afterwards.
@@ -326,16 +334,16 @@ class FakeLink:
             raise invalid_value("node", node, "a crashed node")
         self.note(f"restart {node}")
         self.network.restart(self.now, node)
-        self._tell(node, "end-crash-process")
+        self._run_fault_event(node, "end-crash-process")
 
     def skew(self, node: int, skew_us: int) -> None:
         """Set a node's wall clock to virtual time plus `skew_us` from now on."""
-        self._tell(self._named(node), "skew", -1, skew_us)
+        self._run_fault_event(self._require_node(node), "skew", -1, skew_us)
 
     # ---- what a test looks at --------------------------------------------------------------------
     def is_up(self, node: int) -> bool:
         """Return whether the process on `node` is running."""
-        return self.trial.nodes[self._named(node)].up
+        return self.trial.nodes[self._require_node(node)].up
 
     def replica(self, node: int) -> Any:
         """Return the `Replica` object on `node`, or raise AssertionError if the node is crashed."""
@@ -344,7 +352,7 @@ class FakeLink:
 
     def journal(self, node: int) -> list[Any]:
         """Return all records in a node's journal, including unsynced ones, oldest first."""
-        return list(self.trial.nodes[self._named(node)].disk.journal)
+        return list(self.trial.nodes[self._require_node(node)].disk.journal)
 
     def values(self, key: str) -> list[Any]:
         """Return each node's current value for `key` (`Replica.peek`), or None for a crashed
@@ -400,39 +408,39 @@ class FakeLink:
         self.note(f"{node} -> client #{request} {outcome}{''.join(details)}")
 
     # ---- Internals -------------------------------------------------------------------------------
-    def _named(self, node: int) -> int:
+    def _require_node(self, node: int) -> int:
         if not 0 <= node < self.nodes:
             raise invalid_value("node", node, f"a number from 0 to {self.nodes - 1}")
         return node
 
     def _step(self, until: int) -> bool:
         """Run the next event, or return False if no event is due by `until`."""
-        due = self.trial.soonest()
+        due = self.trial.next_event_time()
         if due is None or due > until:
             return False
-        self.now, event = due, self.trial.take()
+        self.now, event = due, self.trial.pop_event()
         if event[1] < 0:
-            self.network.happen(event)
+            self.network.handle_event(event)
         else:
             self._handle(event)
         return True
 
-    def _tell(self, node: int, what: str, *about: int) -> None:
+    def _run_fault_event(self, node: int, what: str, *about: int) -> None:
         """Run the fault event `what` on a node now."""
         self._handle((self.now, node, FAULT, -1, 0, what, *about))
 
-    def _cut(self, pairs: list[tuple[int, int]], mode: Mode | None) -> None:
+    def _block_links(self, pairs: list[tuple[int, int]], mode: Mode | None) -> None:
         if mode not in (None, "drop", "hold"):
             raise invalid_value("mode", mode, "drop or hold")
         network = self.network
         drops = mode == "drop" or (mode is None and not network.tcp)
         network.dropping = network.dropping.union(pairs) if drops else network.dropping - {*pairs}
-        network.cut(-1 - len(network.cuts), ResolvedPartition((), tuple(pairs)))
+        network.block_links(-1 - len(network.blocked_links), ResolvedPartition((), tuple(pairs)))
 
     def _handle(self, event: Entry) -> None:
         """Run a node's event, check its journal records, and update the transcript."""
         node = self.trial.nodes[event[1]]
-        ignored, written, reported = node.ignored.copy(), len(node.disk.journal), len(node.members)
+        ignored, written, reported = node.dropped.copy(), len(node.disk.journal), len(node.members)
         if event[2] == DELIVERY:
             self._note_arrival(*event[1:7])
         try:
@@ -440,7 +448,7 @@ class FakeLink:
         except InputError as error:
             raise ContractError(str(error)) from error
         _encoded(node.disk.journal[written:])
-        for why, _ in node.ignored.items() - ignored.items():
+        for why, _ in node.dropped.items() - ignored.items():
             self.log[-1] = self.log[-1].replace(" -> ", " -x ", 1) + f" {why}"
         for news in node.members[reported:]:
             members = [*news.voters, *news.learners]

@@ -24,9 +24,9 @@ class ScriptedNetwork(Network):
         super().__init__(scenario, seed, queue)
         self.link = link
         self.dropping: set[tuple[int, int]] = set()  # Blocked links that drop instead of holding.
-        self.look_again()
+        self.invalidate_fast_paths()
 
-    def post(
+    def send(
         self, t: int, src: int, counter: int, dst: int, body: Any, kind: int, size: int
     ) -> None:
         """Send a message with the latency and loss that the test has chosen."""
@@ -36,11 +36,11 @@ class ScriptedNetwork(Network):
         if self.link.loses(src, dst, body):
             self.drop(message, "loss")
         else:
-            self._careful(message, self.lane_under(message))
+            self._send_slow_path(message, self.lane_of_message(message))
 
-    def look_again(self) -> None:
+    def invalidate_fast_paths(self) -> None:
         """Keep all messages on the slow path."""
-        self.all_careful = True
+        self.slow_path_only = True
 
     def announce(self, t: int, node: int, name: str) -> None:
         """Add a node's new role to the transcript, and pass it on to the network."""
@@ -49,28 +49,31 @@ class ScriptedNetwork(Network):
 
     def close(self, t: int, src: int, dst: int, name: str = "") -> None:
         """Close one end of a connection, and add that to the transcript if the end was open."""
-        if self.tcp and self.sockets.changing(src, dst, name).up[int(src > dst)]:
+        if self.tcp and self.sockets.begin_state_change(src, dst, name).up[int(src > dst)]:
             self.link.note(f"{src} closes its connection with {dst}{name and f' ({name})'}")
         super().close(t, src, dst, name)
 
     def restart(self, t: int, node: int) -> None:
         """Restart a node. After a host crash, first notify the peers that its connections ended."""
-        if self.tcp and self.dead >> node & 1:
-            peers = [(peer, "") for peer in range(self.n) if peer != node]
-            for peer, name in [*peers, *self.sockets.names_of(node)]:
-                connection, side = self.sockets.changing(node, peer, name), int(node > peer)
+        if self.tcp and self.hosts_down >> node & 1:
+            peers = [(peer, "") for peer in range(self.host_count) if peer != node]
+            for peer, name in [*peers, *self.sockets.named_connections_of(node)]:
+                connection, side = (
+                    self.sockets.begin_state_change(node, peer, name),
+                    int(node > peer),
+                )
                 connection.up[side] = True
                 self.sockets.close(t, connection, side)
         super().restart(t, node)
 
-    def stop(self, message: Delivery, lane: Lane) -> None:
+    def drop_or_hold(self, message: Delivery, lane: Lane) -> None:
         """Drop or hold a blocked message, according to the mode that the test chose for its
         link.
         """
         if message.kind >= 0 and (lane.src, lane.dst) in self.dropping:
             self.drop(message, "cut")
         else:
-            super().stop(message, lane)
+            super().drop_or_hold(message, lane)
 
     def drop(self, message: Delivery, why: str) -> None:
         """Drop a message, and add the loss to the transcript."""

@@ -13,36 +13,36 @@ from capray.simulation.nodes.machine import sync_times
 from capray.simulation.nodes.node import Node
 from capray.simulation.trial import Trial
 
-SEEDS = 1 << 63
-FAR = 1 << 32  # Write counters restart here, so that written values stay unique.
+SEED_LIMIT = 1 << 63
+FORK_FIRST_WRITE = 1 << 32  # Write counters restart here, so that written values stay unique.
 
 
 def reseed_trial(trial: Trial, luck: int) -> None:
     """Reseed all random streams of `trial`. Each value of `luck` gives a different fork."""
-    seed = Stream(trial.seed, "luck", luck).bits() % SEEDS
+    seed = Stream(trial.seed, "luck", luck).bits() % SEED_LIMIT
     network = trial.network
-    network.renew(seed)
-    for pair, several in network.worse.items():
+    network.reseed(seed)
+    for pair, several in network.degradations.items():
         for worse in several:
-            _renew(worse.stream, Stream(seed, "worse", *pair, worse.index))
-    for index, active in network.active.items():
-        _renew(active.stream, Stream(seed, "fault", index))
+            _reseed_stream(worse.stream, Stream(seed, "worse", *pair, worse.index))
+    for index, active in network.active_faults.items():
+        _reseed_stream(active.stream, Stream(seed, "fault", index))
     for node in trial.nodes:
-        _renew_node(node, seed)
+        _reseed_node(node, seed)
 
 
-def _renew_node(node: Node, seed: int) -> None:
+def _reseed_node(node: Node, seed: int) -> None:
     """Reseed the random streams of a node's replica, disk and client."""
     client = node.client
-    _renew(node.stream, Stream(seed, "replica", node.id))
-    node.disk.times = sync_times(inverse_cdf_table(node.scenario.storage), seed, node.id)
-    _renew(client.stream, Stream(seed, "client", node.id))
-    if client.choices is not client.stream:
-        _renew(client.choices, Stream(seed, "level", node.id))
-    client.writes = FAR
+    _reseed_stream(node.stream, Stream(seed, "replica", node.id))
+    node.disk.sync_times = sync_times(inverse_cdf_table(node.scenario.storage), seed, node.id)
+    _reseed_stream(client.stream, Stream(seed, "client", node.id))
+    if client.level_stream is not client.stream:
+        _reseed_stream(client.level_stream, Stream(seed, "level", node.id))
+    client.writes = FORK_FIRST_WRITE
     node.requests = client.requests()
 
 
-def _renew(stream: Stream, other: Stream) -> None:
+def _reseed_stream(stream: Stream, other: Stream) -> None:
     """Make `stream` continue like `other`, in place, because other objects refer to `stream`."""
     stream.state, stream.given, stream.ahead = other.state, 0, []

@@ -49,9 +49,9 @@ def shorten_partition(trial: Trial, shorter: Scenario) -> None:
     network = trial.network
     trial.scenario = network.scenario = shorter
     network.end = shorter.end_us
-    network.active[0].fault = shorter.faults[0]
+    network.active_faults[0].fault = shorter.faults[0]
     # The later end stays on the agenda, because ending a fault twice has no effect.
-    network.agenda.add(heal_time_us(shorter), "end", 0)
+    network.timers.add(heal_time_us(shorter), "end", 0)
     for node in trial.nodes:
         node.scenario, node.load_us = shorter, shorter.load_us
     events: list[Entry] = []

@@ -19,10 +19,10 @@ S = 1_000_000
 
 
 def arrivals(client: Client, until: int) -> list[int]:
-    at, out = client.first(), []
+    at, out = client.first_request_time(), []
     while at < until:
         out.append(at)
-        at += client.gap()
+        at += client.sample_gap()
     return out
 
 
@@ -39,12 +39,12 @@ def test_even_arrivals_are_evenly_spaced_and_the_nodes_take_turns() -> None:
         150_000,
         250_000,
     ]
-    assert Client(Workload(rate=10, arrivals="even"), 1, 2, 1).first() == 100_000
+    assert Client(Workload(rate=10, arrivals="even"), 1, 2, 1).first_request_time() == 100_000
 
 
 def test_a_rate_of_zero_asks_nothing() -> None:
     for kind in ("poisson", "even"):
-        assert Client(Workload(rate=0, arrivals=kind), 0, 3, 1).first() == NEVER_US  # type: ignore[arg-type]
+        assert Client(Workload(rate=0, arrivals=kind), 0, 3, 1).first_request_time() == NEVER_US  # type: ignore[arg-type]
 
 
 def test_reads_and_writes_come_in_the_share_asked_for_and_written_values_are_distinct_and_tell_their_writer() -> (
@@ -96,7 +96,7 @@ def test_zipf_weights_do_not_depend_on_the_callers_decimal_context() -> None:
 def test_requests_do_not_depend_on_duration_or_policy_but_on_seed_and_node() -> None:
     def first(seed: int, node: int) -> list[tuple[int, tuple[str, str, object]]]:
         client = Client(Workload(), node, 3, seed)
-        return [(client.gap(), client.next_request()) for _ in range(20)]
+        return [(client.sample_gap(), client.next_request()) for _ in range(20)]
 
     assert first(1, 0) == first(1, 0) and first(1, 0) != first(2, 0) and first(1, 0) != first(1, 1)
 
@@ -132,7 +132,7 @@ def test_what_an_answer_means(
         result,
         "why",
     )
-    assert bool(client.free) == (kind != "info")
+    assert bool(client.idle_processes) == (kind != "info")
 
 
 def test_expiry_takes_what_is_due_and_leaves_the_rest() -> None:

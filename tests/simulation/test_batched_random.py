@@ -25,9 +25,9 @@ def drawn(
     """So many latencies of three lanes that leave one node, one of them seldom used; now and then
     something else (a dial, a reset) draws from a lane's stream in between."""
     network = Network(Scenario(policy="abd", nodes=40, link=link).resolved(), seed, [])
-    network.drawn_ahead.drawer = sampler_for(network.tables[0]) if ahead else None
+    network.presampler.sampler = sampler_for(network.latency_tables[0]) if ahead else None
     lanes, chance, out, blocks = (
-        [network._lane(0, peer) for peer in (1, 2, 3)],
+        [network._default_lane(0, peer) for peer in (1, 2, 3)],
         Random(seed),
         [],
         0,
@@ -35,11 +35,16 @@ def drawn(
     for _ in range(count):
         lane = lanes[chance.choice((0, 0, 0, 1, 1, 2))]
         if chance.random() < interruptions:
-            out.append((lane.dst, -lane.delay()))
+            out.append((lane.dst, -lane.sample_tcp_latency()))
         out.append(
-            (lane.dst, lane.ahead.pop() if lane.ahead else network.drawn_ahead.draw(lane, 0))
+            (
+                lane.dst,
+                lane.presampled.pop()
+                if lane.presampled
+                else network.presampler.sample_latency(lane, 0),
+            )
         )
-        blocks = max(blocks, lane.block)
+        blocks = max(blocks, lane.block_length)
     assert bool(blocks) == ahead
     return out
 
@@ -90,7 +95,7 @@ def test_drawn_ahead_or_one_by_one_a_disk_takes_the_same_times() -> None:
 def test_links_with_a_latency_for_each_class_of_message_draw_one_by_one() -> None:
     link = Link(latency=Constant(5), by_class={"write": Constant(9)})
     assert (
-        Network(Scenario(policy="abd", nodes=3, link=link).resolved(), 1, []).drawn_ahead.drawer
+        Network(Scenario(policy="abd", nodes=3, link=link).resolved(), 1, []).presampler.sampler
         is None
     )
 
@@ -101,9 +106,9 @@ def test_what_is_kept_for_other_trials_is_bounded_and_can_be_forgotten(
 ) -> None:
     link = Link(floor_us=200, latency=Exponential(75))
     drawer = sampler_for(
-        Network(Scenario(policy="abd", nodes=3, link=link).resolved(), 1, []).tables[0]
+        Network(Scenario(policy="abd", nodes=3, link=link).resolved(), 1, []).latency_tables[0]
     )
     honest = drawn(link, 1, True, 0.0)
     monkeypatch.setattr(batched_random, "KEPT", 2)
-    drawer.drawn.clear()
-    assert drawn(link, 1, True, 0.0) == honest and len(drawer.drawn) <= 2 + 3
+    drawer.cached_blocks.clear()
+    assert drawn(link, 1, True, 0.0) == honest and len(drawer.cached_blocks) <= 2 + 3

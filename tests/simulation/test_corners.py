@@ -298,7 +298,7 @@ def test_a_paused_process_serves_nobody() -> None:
     run.advance(S - 1)
     for number in range(20):
         run.nodes[1].replica.send(0, Word(str(number)))
-    run.nodes[1].carry_out(S - MS, run.nodes[1].replica.effects)
+    run.nodes[1].apply_effects(S - MS, run.nodes[1].replica.effects)
     run.advance(9 * S)
     heard: Any = run.nodes[0].replica
     times = [at for at, _ in heard.heard]

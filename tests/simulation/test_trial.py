@@ -123,11 +123,11 @@ def test_stopping_on_the_way_and_looking_changes_nothing(record: Record) -> None
 
 def test_running_event_by_event_changes_nothing(record: Record) -> None:
     trial, end = Trial(cut(), 1), cut().end_us
-    while (due := trial.soonest()) is not None and due <= end:
-        event = trial.take()
+    while (due := trial.next_event_time()) is not None and due <= end:
+        event = trial.pop_event()
         assert event[0] == due
         if event[1] < 0:
-            trial.network.happen(event)
+            trial.network.handle_event(event)
         else:
             trial.nodes[event[1]].handle(event)
     assert trial.record().digest() == record.digest()
@@ -254,10 +254,10 @@ def test_a_node_takes_the_short_way_only_while_nothing_is_wrong_with_it() -> Non
             wrong = bool(
                 node.paused
                 or not node.up
-                or node.busy
-                or node.least_service_us
+                or node.busy_until
+                or node.min_service_us
                 or node.clock(instant) != instant
             )
-            assert node.plain is not wrong
-            ways.add((node.id, node.plain))
+            assert node.is_healthy is not wrong
+            ways.add((node.id, node.is_healthy))
     assert len(ways) == 6  # each node went both ways

@@ -55,7 +55,7 @@ def test_the_nth_message_of_a_class_sets_it_off_while_that_is_on_its_way(
     untraced = trial(on="message:Store")
     after = Trial(untraced, 1)
     after.advance(2000 * MS)
-    assert after.network.windows and after.network.heard is None
+    assert after.network.fault_windows and after.network.message_observer is None
 
 
 def test_a_disk_that_has_something_sets_it_off() -> None:

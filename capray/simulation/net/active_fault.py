@@ -35,14 +35,14 @@ class ArmedFault:
     def __init__(self, fault: Fault) -> None:
         self.fault = fault
         self.event = fault.event
-        self.left = fault.nth  # How many more times the event must occur.
+        self.occurrences_left = fault.nth  # How many more times the event must occur.
 
-    def is_set_off(self, node: int, event: str) -> bool:
+    def count_trigger_event(self, node: int, event: str) -> bool:
         """Count an event at `node`, and return whether the event triggers the fault."""
         if event != self.event or self.fault.on_node not in (None, node):
             return False
-        self.left -= 1
-        return self.left == 0
+        self.occurrences_left -= 1
+        return self.occurrences_left == 0
 
 
 class ActiveFault:
@@ -65,87 +65,89 @@ class ActiveFault:
         self.network = network
         self.index = index
         self.fault = fault
-        self.window = network.windows[index]
-        self.what = fault.what
+        self.window = network.fault_windows[index]
+        self.fault_kind = fault.what
         self.nodes = network.scenario.nodes
         self.leader = network.leader
         self.struck = fault.targets(self.leader, network.roles)
         # A custom fault's random stream is named after the number of earlier custom faults.
-        earlier = sum(":" in window.kind for window in network.windows[:index])
+        earlier = sum(":" in window.kind for window in network.fault_windows[:index])
         self.stream = Stream(network.seed, "fault", earlier)
         self.now = 0
-        self.cuts = False  # Whether the fault has blocked links.
-        self.resting = False  # Whether a periodic fault is currently switched off.
-        self.hits: list[tuple[int, str]] = []  # (node, effect) for each action to undo.
+        self.has_blocked_links = False  # Whether the fault has blocked links.
+        self.is_switched_off = False  # Whether a periodic fault is currently switched off.
+        self.node_effects: list[tuple[int, str]] = []  # (node, effect) for each action to undo.
 
     # ---- Starting and ending ---------------------------------------------------------------------
     def begin(self, t: int) -> None:
         """Apply the fault at its start, or at the start of a new period."""
-        self.now, self.resting = t, False
-        self.what.begin(self)
+        self.now, self.is_switched_off = t, False
+        self.fault_kind.begin(self)
 
     def end(self, t: int) -> None:
         """Call the fault kind's `end` hook if the fault is switched on, and undo all effects."""
         self.now = t
-        if not self.resting:
-            self.what.end(self)
+        if not self.is_switched_off:
+            self.fault_kind.end(self)
         self.undo(t)
 
     def undo(self, t: int) -> None:
         """Undo the fault's effects: heal links, restart or resume nodes, and reset clocks."""
-        network, self.resting = self.network, True
-        if self.cuts:
+        network, self.is_switched_off = self.network, True
+        if self.has_blocked_links:
             network.heal(t, self.index)
-        network.mend_links(self.index)
-        hits, self.hits = self.hits, []
+        network.remove_degradations(self.index)
+        hits, self.node_effects = self.node_effects, []
         for node, how in hits:
             if how in CRASHES:
                 self._end_crash(t, node, how)
             else:
-                network.tell(t, node, "end-" + how, self.index)
+                network.notify_node(t, node, "end-" + how, self.index)
             if how == "disk-full":
                 # The network learns of a process exit one lookahead later.
-                network.agenda.add(t + network.lookahead + 1, "revive", node)
+                network.timers.add(t + network.lookahead + 1, "revive", node)
 
     def _end_crash(self, t: int, node: int, how: str) -> None:
         """Restart a crashed node. If another crash is still active, restart at most its host."""
         network = self.network
-        others = network.held_by(node, CRASHES)
+        others = network.faults_on_node(node, CRASHES)
         if not others:
             network.restart(t, node)
-            network.tell(t, node, "end-" + how, self.index)
+            network.notify_node(t, node, "end-" + how, self.index)
             return
         holder = others[0][0]
         host_up = not any(other == "crash-host" for _, other in others)
-        if host_up and network.dead >> node & 1:
+        if host_up and network.hosts_down >> node & 1:
             network.boot_host(t, node)
-        network.tell(t, node, "stays-down", holder, host_up)
+        network.notify_node(t, node, "stays-down", holder, host_up)
 
     # ---- Actions ---------------------------------------------------------------------------------
-    def _links(self, where: str) -> ResolvedPartition:
+    def _resolve_links(self, where: str) -> ResolvedPartition:
         named = self.struck if self.fault.nodes else ()
         return resolve(where, self.nodes, self.leader, named, self.network.regions)
 
     def cut(self, where: str) -> None:
         """Block all messages on the links that `where` names."""
-        network, cut, window = self.network, self._links(where), self.window
+        network, cut, window = self.network, self._resolve_links(where), self.window
         servers = tuple([node for node in cut.unplugged if node < self.nodes])
         if servers and network.clients_outside:
             network.unplug(self.index, servers)
             for node in servers:
-                network.tell(self.now, node, "unplug", self.index)
-                self.hits.append((node, "unplug"))
-        if self.index in network.cuts:  # Combine with the links that this fault already blocks.
+                network.notify_node(self.now, node, "unplug", self.index)
+                self.node_effects.append((node, "unplug"))
+        if (
+            self.index in network.blocked_links
+        ):  # Combine with the links that this fault already blocks.
             cut = partition_from_links(self.nodes, (*window.blocked, *cut.blocked))
-        self.cuts = True
+        self.has_blocked_links = True
         window.groups, window.blocked = cut.groups, cut.blocked
         window.nodes = window.nodes or cut.unplugged
         if cut.first:
-            network.cut(self.index, ResolvedPartition((), cut.first))
-            network.lulls.append((self.index, self.now, self.now + LAG_US))
-            network.agenda.add(self.now + LAG_US, "widen", self.index, cut)
+            network.block_links(self.index, ResolvedPartition((), cut.first))
+            network.partition_gaps.append((self.index, self.now, self.now + LAG_US))
+            network.timers.add(self.now + LAG_US, "widen", self.index, cut)
         else:
-            network.cut(self.index, cut)
+            network.block_links(self.index, cut)
 
     def worsen(
         self,
@@ -161,23 +163,23 @@ class ActiveFault:
 
         An empty `where` means all links of the nodes that the fault names, or else every link.
         """
-        pairs = self._links(where).blocked if where else self._all_links()
+        pairs = self._resolve_links(where).blocked if where else self._all_links()
         ppm = [round(share * 1_000_000) for share in (loss, reordering, duplication)]
         until = self.window.at + self.fault.for_us if self.fault.for_us else NEVER_US
         if self.fault.cycle_us:
             until = min(until, self.now + self.fault.cycle_us)
         if self.network.scenario.clients:
             pairs = blocked_links_with_clients(
-                ResolvedPartition((), pairs), self.network.beside(), self.nodes
+                ResolvedPartition((), pairs), self.network.remote_client_sides(), self.nodes
             )
-        worsened = self.network.worsened
+        worsened = self.network.degradation_counts
         for pair in pairs:
             earlier = worsened.get(pair, 0)
             worsened[pair] = earlier + 1
             stream = Stream(self.network.seed, "worse", *pair, earlier)
             worse = LinkDegradation(self.index, stream, ppm, delay_us, bandwidth, until)
-            self.network.worse.setdefault(pair, []).append(worse)
-        self.network.look_again()
+            self.network.degradations.setdefault(pair, []).append(worse)
+        self.network.invalidate_fast_paths()
         self.window.nodes = tuple(
             sorted({*self.window.nodes, *(n for pair in pairs for n in pair)})
         )
@@ -193,39 +195,39 @@ class ActiveFault:
         """Crash the processes on `nodes`. With `host`, crash the hosts and lose unsynced writes."""
         for node in nodes:
             self.network.crash(self.now, node, host, self.index)
-            self._strike(node, "crash-host" if host else "crash-process")
+            self._apply_to_node(node, "crash-host" if host else "crash-process")
 
     def pause(self, *nodes: int) -> None:
         """Pause the processes on `nodes`, like SIGSTOP."""
         for node in nodes:
-            self._strike(node, "pause")
+            self._apply_to_node(node, "pause")
 
     def slow(self, *nodes: int, factor: int = 1, service_us: int = 0) -> None:
         """Multiply service and sync times by `factor`. Each message takes at least `service_us`."""
         for node in nodes:
-            self._strike(node, "slow", factor, service_us)
+            self._apply_to_node(node, "slow", factor, service_us)
 
     def skew(self, *nodes: int, offset_us: int) -> None:
         """Shift the wall clocks of `nodes` by `offset_us`."""
         for node in nodes:
-            self._strike(node, "skew", offset_us)
+            self._apply_to_node(node, "skew", offset_us)
 
     def fill_disk(self, *nodes: int) -> None:
         """Fill the disks of `nodes`. A process that writes exits, and restarts after the fault."""
         for node in nodes:
-            self._strike(node, "disk-full")
+            self._apply_to_node(node, "disk-full")
 
     def change_members(self) -> None:
         """Carry out the membership change that the fault describes."""
         self.network.change_members(self.now, self)
         if self.fault.kind == "wipe" and self.window.until is None:
-            self.hits.append((self.struck[0], "wipe"))
+            self.node_effects.append((self.struck[0], "wipe"))
 
-    def _strike(self, node: int, how: str, *numbers: int) -> None:
-        """Send `node` the fault event `how`, a key of HAPPENINGS in node.py, and note it for
+    def _apply_to_node(self, node: int, how: str, *numbers: int) -> None:
+        """Send `node` the fault event `how`, a key of NODE_FAULT_HANDLERS in node.py, and note it for
         `undo`.
         """
-        self.network.tell(self.now, node, how, self.index, *numbers)
-        self.hits.append((node, how))
+        self.network.notify_node(self.now, node, how, self.index, *numbers)
+        self.node_effects.append((node, how))
         if node not in self.window.nodes:
             self.window.nodes = (*self.window.nodes, node)

@@ -24,14 +24,25 @@ class Connection:
         no     start time  past       Connecting. `pending[s]` is sent after the handshake.
         yes    -1          future     Reopened by the peer, but the node still uses the old one.
 
-    `ready[s]` is the time from which the side can send, and `died[s]` says whether its process has
-    crashed. `hung_up[s]` counts how often it has closed the connection, and `lanes[s]` is its
+    `ready_at[s]` is the time from which the side can send, and `crashed[s]` says whether its process has
+    crashed. `close_count[s]` counts how often it has closed the connection, and `lanes[s]` is its
     outgoing lane.
     """
 
     __slots__ = (
-        *("dialing", "died", "epoch", "high", "hung_up", "key", "lanes", "learns", "low", "name"),
-        *("pending", "ready", "up"),
+        *(
+            "connecting_since",
+            "crashed",
+            "epoch",
+            "high",
+            "close_count",
+            "key",
+            "lanes",
+            "notified_at",
+            "low",
+            "name",
+        ),
+        *("pending", "ready_at", "up"),
     )
 
     def __init__(self, key: Key, lanes: list[Lane]) -> None:
@@ -39,27 +50,27 @@ class Connection:
         self.low, self.high, self.name = key
         self.lanes = lanes
         self.up = [not self.name, not self.name]
-        self.learns = [0, 0]
-        self.dialing = [-1, -1]
+        self.notified_at = [0, 0]
+        self.connecting_since = [-1, -1]
         self.pending: list[list[Delivery]] = [[], []]
-        self.ready = [0, 0]
-        self.died = [False, False]
-        self.hung_up = [0, 0]
+        self.ready_at = [0, 0]
+        self.crashed = [False, False]
+        self.close_count = [0, 0]
         self.epoch = 0
 
-    def ends(self, side: int) -> tuple[int, int]:
+    def endpoints(self, side: int) -> tuple[int, int]:
         """Return (the node on `side`, its peer)."""
         return (self.low, self.high) if side == 0 else (self.high, self.low)
 
-    def ordinary(self, now: int) -> bool:
+    def is_established(self, now: int) -> bool:
         """Return whether the connection is fully open at time `now`, and both nodes know so."""
         return (
             self.up[0]
             and self.up[1]
-            and now >= self.ready[0]
-            and now >= self.ready[1]
-            and now >= self.learns[0]
-            and now >= self.learns[1]
+            and now >= self.ready_at[0]
+            and now >= self.ready_at[1]
+            and now >= self.notified_at[0]
+            and now >= self.notified_at[1]
         )
 
 

@@ -11,7 +11,7 @@ from typing import Any
 from capray.simulation.events import FAULT, Entry, pop, push
 
 
-class Agenda:
+class NetworkTimers:
     """The schedule of the network's own events, such as faults, SYN retries and retransmissions."""
 
     def __init__(self, queue: list[Entry]) -> None:
@@ -20,33 +20,33 @@ class Agenda:
         # The times of the entries that are in the trial's queue, with the earliest last. There are
         # several if an entry was added that is due before the queued one. -1 marks the trial's
         # start.
-        self.due = [-1]
+        self.queued_times = [-1]
         self.waiting: list[Entry] = []  # A heap of all other entries.
 
     def add(self, at: int, what: str, *about: Any) -> None:
-        """Schedule the event `what`, a key of AGENDA in network.py, for time `at`.
+        """Schedule the event `what`, a key of NETWORK_EVENT_HANDLERS in network.py, for time `at`.
 
         The event runs before all node events of that instant. Faults end before others begin.
         """
         self.count += 1
         ends = what == "end"
         entry = (at, -1, FAULT, -int(ends), self.count, what, *about)
-        if self.due and self.due[-1] <= at - int(ends):
+        if self.queued_times and self.queued_times[-1] <= at - int(ends):
             push(self.waiting, entry)
         else:
-            self._enter(entry)
+            self._enqueue(entry)
 
-    def _enter(self, entry: Entry) -> None:
-        self.due.append(entry[0])
+    def _enqueue(self, entry: Entry) -> None:
+        self.queued_times.append(entry[0])
         push(self.queue, entry)
 
-    def go_on(self) -> None:
+    def advance(self) -> None:
         """Move the next entry into the trial's queue, after an entry has been taken from there."""
-        self.due.pop()
-        if self.waiting and (not self.due or self.waiting[0][0] < self.due[-1]):
-            self._enter(pop(self.waiting))
+        self.queued_times.pop()
+        if self.waiting and (not self.queued_times or self.waiting[0][0] < self.queued_times[-1]):
+            self._enqueue(pop(self.waiting))
 
-    def call_off(self, *words: str) -> None:
+    def cancel(self, *words: str) -> None:
         """Replace all pending events with these names by no-ops, which preserves the event
         order.
         """

@@ -23,11 +23,11 @@ from capray.scenario.remote_clients import blocked_links_with_clients
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import LEADER, ScheduledRequest
 from capray.simulation.events import (
-    CLIENT_LANE,
     DELIVERY,
     DISCONNECTED,
     FAULT,
     ORPHANED,
+    OUTSIDE_CLIENT,
     REFUSED,
     Delivery,
     Entry,
@@ -35,50 +35,50 @@ from capray.simulation.events import (
 )
 from capray.simulation.net.active_fault import CRASHES, ActiveFault, ArmedFault
 from capray.simulation.net.transport import Transport
-from capray.simulation.net.wire_interface import EXITED, LEFT
+from capray.simulation.net.wire_interface import EXITED, REMOVED
 
 
 class Network(Transport):
     """The network of one trial, which delivers messages and runs the fault schedule."""
 
     __slots__ = (
-        *("armed", "away", "leader", "led", "lookahead", "lulls"),
+        *("armed_faults", "non_members", "leader", "has_had_leader", "lookahead", "partition_gaps"),
         *("regions", "role_changes", "roles"),
     )
 
     def __init__(self, scenario: Scenario, seed: int, queue: list[Entry]) -> None:
         super().__init__(scenario, seed, queue)
         self.leader = 0
-        self.away = set(scenario.outsiders)
+        self.non_members = set(scenario.outsiders)
         for node in scenario.outsiders:
-            self.down |= 1 << node
+            self.processes_down |= 1 << node
             if self.tcp:
-                self.sockets.leave_out(node)
-        if self.away:
+                self.sockets.disconnect_non_member(node)
+        if self.non_members:
             self.update_reachability()
         self.lookahead = scenario.lookahead_us
-        self.armed: list[ArmedFault] = []
+        self.armed_faults: list[ArmedFault] = []
         self.roles: dict[int, str] = {}
         self.role_changes: list[tuple[int, int, str]] = []  # Each entry is (time, node, role).
         # (fault, start, end) of each interval in which an active partition was not fully in place.
-        self.lulls: list[tuple[int, int, int]] = []
+        self.partition_gaps: list[tuple[int, int, int]] = []
         self.regions = scenario.regions
-        self.led = False
+        self.has_had_leader = False
         for fault in scenario.faults:
-            self.agenda.add(fault.at_us, "arm" if fault.event else "begin", fault)
+            self.timers.add(fault.at_us, "arm" if fault.event else "begin", fault)
         for ask in scenario.requests:
-            self.agenda.add(ask.at_us, "ask", ask)
-        self.agenda.go_on()  # Move past the start marker, which queues the first entry.
+            self.timers.add(ask.at_us, "ask", ask)
+        self.timers.advance()  # Move past the start marker, which queues the first entry.
 
-    def tell(self, t: int, node: int, what: str, *about: Any) -> None:
-        """Queue a fault event for a node. `what` is a key of HAPPENINGS in node.py."""
-        self.agenda.count += 1
-        push(self.queue, (t, node, FAULT, -1, self.agenda.count, what, *about))
+    def notify_node(self, t: int, node: int, what: str, *about: Any) -> None:
+        """Queue a fault event for a node. `what` is a key of NODE_FAULT_HANDLERS in node.py."""
+        self.timers.count += 1
+        push(self.queue, (t, node, FAULT, -1, self.timers.count, what, *about))
 
-    def happen(self, event: Entry) -> None:
+    def handle_event(self, event: Entry) -> None:
         """Run one of the network's own events, such as the start of a fault or a TCP timer."""
-        self.agenda.go_on()
-        AGENDA[event[5]](self, event[0], *event[6:])
+        self.timers.advance()
+        NETWORK_EVENT_HANDLERS[event[5]](self, event[0], *event[6:])
 
     def announce(self, t: int, node: int, name: str) -> None:
         """Handle a node's new role, exit or disk sync, and fire any fault that waits for it.
@@ -86,173 +86,180 @@ class Network(Transport):
         The node that most recently announced the role `leader` counts as the leader.
         """
         if name == PERSISTED:
-            self.occur(t, node, name)
+            self.fire_triggers(t, node, name)
             return
         self.roles[node] = name
         self.role_changes.append((t, node, name))
         if name == "leader":
-            self.leader, self.led = node, True
-        self.occur(t, node, ROLE + name)
-        if name in (EXITED, LEFT):
-            self.agenda.add(t + self.lookahead, "exit", node, name == LEFT)
+            self.leader, self.has_had_leader = node, True
+        self.fire_triggers(t, node, ROLE + name)
+        if name in (EXITED, REMOVED):
+            self.timers.add(t + self.lookahead, "exit", node, name == REMOVED)
 
     # ---- faults ----------------------------------------------------------------------------------
-    def arm(self, fault: ArmedFault) -> None:
+    def arm_fault(self, fault: ArmedFault) -> None:
         """Make a triggered fault start waiting for its event."""
-        self.armed.append(fault)
-        self._listen()
+        self.armed_faults.append(fault)
+        self._update_message_observer()
 
-    def occur(self, t: int, node: int, event: str) -> None:
+    def fire_triggers(self, t: int, node: int, event: str) -> None:
         """Schedule the faults that `event` triggers to begin one lookahead later."""
-        for armed in [waiting for waiting in self.armed if waiting.is_set_off(node, event)]:
-            self.armed.remove(armed)
-            self.agenda.add(t + self.lookahead, "begin", armed.fault)
-            self._listen()
+        for armed in [
+            waiting for waiting in self.armed_faults if waiting.count_trigger_event(node, event)
+        ]:
+            self.armed_faults.remove(armed)
+            self.timers.add(t + self.lookahead, "begin", armed.fault)
+            self._update_message_observer()
 
-    def _listen(self) -> None:
+    def _update_message_observer(self) -> None:
         """Inspect every message if a fault waits for a message, and stop inspecting otherwise."""
-        waits = any(armed.event.startswith(MESSAGE) for armed in self.armed)
-        self.heard = self._hear if waits else None
-        self.look_again()
+        waits = any(armed.event.startswith(MESSAGE) for armed in self.armed_faults)
+        self.message_observer = self._fire_message_triggers if waits else None
+        self.invalidate_fast_paths()
 
-    def _hear(self, message: Delivery) -> None:
-        self.occur(message.sent, message.src, MESSAGE + self.label(message.body))
+    def _fire_message_triggers(self, message: Delivery) -> None:
+        self.fire_triggers(message.sent, message.src, MESSAGE + self.message_name(message.body))
 
-    def call_off(self) -> None:
+    def cancel_pending_faults(self) -> None:
         """Cancel all faults that have not begun. Active faults end as scheduled."""
-        self.armed.clear()
-        self._listen()
-        self.agenda.call_off("begin", "arm")
+        self.armed_faults.clear()
+        self._update_message_observer()
+        self.timers.cancel("begin", "arm")
 
-    def begin(self, t: int, fault: Fault) -> int:
-        """Start a fault, schedule its end, and return its index in `windows`."""
-        index = len(self.windows)
-        self.windows.append(
+    def begin_fault(self, t: int, fault: Fault) -> int:
+        """Start a fault, schedule its end, and return its index in `fault_windows`."""
+        index = len(self.fault_windows)
+        self.fault_windows.append(
             FaultWindow(
                 kind=fault.kind,
                 at=t,
                 until=None,
                 shape=fault.shape if fault.kind == "partition" else "",
-                note=NOBODY_LED if fault.seeks_leader and not self.led else "",
+                note=NOBODY_LED if fault.seeks_leader and not self.has_had_leader else "",
             )
         )
-        active = self.active[index] = ActiveFault(self, index, fault)
+        active = self.active_faults[index] = ActiveFault(self, index, fault)
         active.begin(t)
         if fault.cycle_us:
-            self.agenda.add(t + fault.cycle_us, "turn", index, fault.cycle_us)
+            self.timers.add(t + fault.cycle_us, "turn", index, fault.cycle_us)
         if fault.for_us:
-            self.agenda.add(t + fault.for_us, "end", index)
+            self.timers.add(t + fault.for_us, "end", index)
         return index
 
     def end_fault(self, t: int, index: int) -> None:
         """End a fault and undo its effects, unless it has already ended."""
-        window = self.windows[index]
+        window = self.fault_windows[index]
         if window.until is None:
             window.until = t
-            self.active.pop(index).end(t)
+            self.active_faults.pop(index).end(t)
 
-    def _turn(self, t: int, index: int, cycle: int) -> None:
+    def _toggle_periodic_fault(self, t: int, index: int, cycle: int) -> None:
         """Switch a periodic fault on or off, and schedule the next switch."""
-        if self.windows[index].until is not None:
+        if self.fault_windows[index].until is not None:
             return
-        active = self.active[index]
-        if active.resting:
+        active = self.active_faults[index]
+        if active.is_switched_off:
             active.begin(t)
         else:
             active.undo(t)
-            if active.cuts:
-                self.lulls.append((index, t, t + cycle))
-        self.agenda.add(t + cycle, "turn", index, cycle)
+            if active.has_blocked_links:
+                self.partition_gaps.append((index, t, t + cycle))
+        self.timers.add(t + cycle, "turn", index, cycle)
 
-    def _revive(self, t: int, node: int) -> None:
+    def _restart_after_full_disk(self, t: int, node: int) -> None:
         """Restart a process that exited while its disk was full, unless another fault keeps it
         down.
         """
-        held = self.held_by(node, (*CRASHES, "disk-full"))
-        if self.down >> node & 1 and not held and node not in self.away:
+        held = self.faults_on_node(node, (*CRASHES, "disk-full"))
+        if self.processes_down >> node & 1 and not held and node not in self.non_members:
             self.restart(t, node)
-            self.tell(t, node, "end-crash-process")
+            self.notify_node(t, node, "end-crash-process")
 
-    def _ask(self, t: int, ask: ScheduledRequest) -> None:
+    def _issue_scheduled_request(self, t: int, ask: ScheduledRequest) -> None:
         """Pass a scheduled request to its client, resolving `leader` to the current leader."""
         node = self.leader if ask.node == LEADER else ask.node
         to = -1 if ask.to is None else self.leader if ask.to == LEADER else ask.to
-        self.tell(t, node, "ask", ask.f, ask.key, ask.value, ask.level, to)
+        self.notify_node(t, node, "ask", ask.f, ask.key, ask.value, ask.level, to)
 
     # ---- Network partitions ----------------------------------------------------------------------
-    def _widen(self, t: int, index: int, cut: ResolvedPartition) -> None:
+    def _widen_partition(self, t: int, index: int, cut: ResolvedPartition) -> None:
         """Block the remaining links of a two-stage partition, unless the partition has ended."""
-        if self.windows[index].until is None and not self.active[index].resting:
-            self.cut(index, cut)
+        if (
+            self.fault_windows[index].until is None
+            and not self.active_faults[index].is_switched_off
+        ):
+            self.block_links(index, cut)
 
-    def cut(self, index: int, cut: ResolvedPartition) -> None:
+    def block_links(self, index: int, cut: ResolvedPartition) -> None:
         """Block a partition's directed links, and stop the messages that are in flight on them.
 
         With `cut_mode = "deliver"`, the messages in flight still arrive.
         """
         blocked = cut.blocked
         if self.scenario.clients:
-            blocked = blocked_links_with_clients(cut, self.beside(), self.scenario.nodes)
-        self.cuts[index] = frozenset(blocked)
+            blocked = blocked_links_with_clients(
+                cut, self.remote_client_sides(), self.scenario.nodes
+            )
+        self.blocked_links[index] = frozenset(blocked)
         self.update_reachability()
         if self.cut_mode != "deliver":
-            self._judge_in_flight(self._is_cut_off, self._meets_cut)
+            self._filter_in_flight(self._is_on_blocked_link, self._survives_partition)
 
     def unplug(self, index: int, nodes: tuple[int, ...]) -> None:
         """Cut the clients with `client_placement = "outside"` off from `nodes`, until `heal`."""
         self.unplugged[index] = (*self.unplugged.get(index, ()), *nodes)
-        self.look_again()
+        self.invalidate_fast_paths()
         if self.cut_mode != "deliver":
-            self._judge_in_flight(_is_of_outside_client, self._passes_unplugged)
+            self._filter_in_flight(_is_of_outside_client, self._survives_unplugging)
 
-    def _passes_unplugged(self, message: Delivery) -> bool:
+    def _survives_unplugging(self, message: Delivery) -> bool:
         return not self.drop_if_unplugged(message)
 
-    def _is_cut_off(self, message: Delivery) -> bool:
+    def _is_on_blocked_link(self, message: Delivery) -> bool:
         """Return whether a message in flight is on a blocked link. Outside clients are exempt."""
         spared = _is_of_outside_client(message)
         return not spared and bool(self.unreachable[message.src] >> message.dst & 1)
 
-    def _meets_cut(self, message: Delivery) -> bool:
+    def _survives_partition(self, message: Delivery) -> bool:
         """Apply a new partition to a message in flight, and return whether it still arrives."""
         if message.kind < 0 and self.cut_mode not in ("tcp", "hold"):
             return True  # These modes never retransmit, so connection notices must get through.
         if message.kind == REFUSED:
             return True  # A refusal is never retransmitted, so losing it would hang the connect.
         if message.kind == DISCONNECTED:
-            self.sockets.half_open(message)
-        self.stop(message, self.lane_under(message))
+            self.sockets.make_half_open(message)
+        self.drop_or_hold(message, self.lane_of_message(message))
         return False
 
-    def _judge_in_flight(
+    def _filter_in_flight(
         self, concerned: Callable[[Delivery], bool], goes_on: Callable[[Delivery], bool]
     ) -> None:
         """Remove the `concerned` messages in flight for which `goes_on` is false, in arrival
         order.
         """
-        in_flight = [Delivery(*entry) for entry in self.queue if _is_on_its_way(entry)]
+        in_flight = [Delivery(*entry) for entry in self.queue if _is_in_flight(entry)]
         met = [message for message in in_flight if concerned(message)]
         if not met:
             return
         met.sort(key=lambda message: message[:5])
-        stopped = {_identity(message) for message in met if not goes_on(message)}
+        stopped = {_message_id(message) for message in met if not goes_on(message)}
         self.queue[:] = [
             entry
             for entry in self.queue
-            if not (_is_on_its_way(entry) and _identity(entry) in stopped)
+            if not (_is_in_flight(entry) and _message_id(entry) in stopped)
         ]
         heapify(self.queue)
 
-    def beside(self) -> tuple[int, ...]:
-        """Return the `beside` value of each remote client, which is its side in a partition."""
+    def remote_client_sides(self) -> tuple[int, ...]:
+        """Return the `remote_client_sides` value of each remote client, which is its side in a partition."""
         return tuple([visitor.beside for visitor in self.scenario.visitors])
 
     def heal(self, t: int, index: int) -> None:
         """Unblock the links that the fault `index` blocked."""
-        self.cuts.pop(index, None)
+        self.blocked_links.pop(index, None)
         self.unplugged.pop(index, None)
         self.update_reachability()
-        self.sockets.reopen(t)
+        self.sockets.schedule_retries(t)
 
     # ---- crashes ---------------------------------------------------------------------------------
     def crash(self, t: int, node: int, host: bool, index: int) -> None:
@@ -263,29 +270,29 @@ class Network(Transport):
         """
 
         def is_lost(message: Delivery) -> bool:
-            self.touch(index, "dropped")
+            self.count_affected_message(index, "dropped")
             self.drop(message, "crashed")
             return False
 
-        self._judge_in_flight(lambda message: message.dst == node, is_lost)
-        self.down |= 1 << node
+        self._filter_in_flight(lambda message: message.dst == node, is_lost)
+        self.processes_down |= 1 << node
         if self.tcp:
             self.sockets.crash(t, node, host)
         if host:
-            self.dead |= 1 << node
+            self.hosts_down |= 1 << node
         self.update_reachability()
 
     def restart(self, t: int, node: int) -> None:
         """Mark a node's host as running, and also its process if the node is a member."""
-        if node not in self.away:
-            self.down &= ~(1 << node)
+        if node not in self.non_members:
+            self.processes_down &= ~(1 << node)
         self.boot_host(t, node)
 
     def boot_host(self, t: int, node: int) -> None:
         """Make a crashed host reachable again, without starting its process."""
-        self.dead &= ~(1 << node)
+        self.hosts_down &= ~(1 << node)
         self.update_reachability()
-        self.sockets.reopen(t)
+        self.sockets.schedule_retries(t)
 
     # ---- Membership changes ----------------------------------------------------------------------
     def change_members(self, t: int, change: ActiveFault) -> None:
@@ -300,60 +307,62 @@ class Network(Transport):
             self._wipe(t, change, node)
             return
         window.until = t
-        asked = node if fault.kind == "force-new-cluster" else self._who_is_asked(node)
-        if asked < 0 or self.down >> asked & 1:
+        asked = node if fault.kind == "force-new-cluster" else self._choose_member_to_ask(node)
+        if asked < 0 or self.processes_down >> asked & 1:
             window.note = "no member runs that could be asked"
             return
-        self.tell(t, asked, "change", change.index, fault.kind, node, fault.by)
+        self.notify_node(t, asked, "change", change.index, fault.kind, node, fault.by)
         newcomer = node if fault.kind == "add" else fault.by
-        if newcomer in self.away or (newcomer >= 0 and self.down >> newcomer & 1):
-            self.away.discard(newcomer)
-            if not self.held_by(newcomer, CRASHES):
+        if newcomer in self.non_members or (newcomer >= 0 and self.processes_down >> newcomer & 1):
+            self.non_members.discard(newcomer)
+            if not self.faults_on_node(newcomer, CRASHES):
                 self.restart(t, newcomer)
-            self.tell(t, newcomer, "join")
+            self.notify_node(t, newcomer, "join")
 
     def _wipe(self, t: int, wipe: ActiveFault, node: int) -> None:
         """Erase a node's disk and restart the process. A crashed node restarts when its crash
         ends.
         """
-        if self.held_by(node, CRASHES):
+        if self.faults_on_node(node, CRASHES):
             wipe.window.until = t
         else:
             self.crash(t, node, False, wipe.index)
             end = t + max(wipe.fault.for_us, self.scenario.lookahead_us)
-            self.agenda.add(end, "end", wipe.index)
-        self.tell(t, node, "wipe", wipe.index)
+            self.timers.add(end, "end", wipe.index)
+        self.notify_node(t, node, "wipe", wipe.index)
 
-    def _who_is_asked(self, about: int) -> int:
+    def _choose_member_to_ask(self, about: int) -> int:
         """Choose the member that receives a membership change, or return -1 if none is running.
 
         The leader is preferred, then the first running member. The node `about`, which the change
         concerns, is the last resort.
         """
-        running = [node for node in range(self.scenario.nodes) if not self.down >> node & 1]
+        running = [
+            node for node in range(self.scenario.nodes) if not self.processes_down >> node & 1
+        ]
         others = [node for node in running if node != about] or running
         return self.leader if self.leader in others else next(iter(others), -1)
 
-    def _exit(self, t: int, node: int, removed: bool) -> None:
+    def _on_process_exit(self, t: int, node: int, removed: bool) -> None:
         """Reset the connections of a process that terminated itself one lookahead ago."""
         if removed:
-            self.away.add(node)
+            self.non_members.add(node)
         self.crash(t, node, False, -1)
 
 
 def _is_of_outside_client(message: Delivery) -> bool:
     """Return whether a message travels between a server and a client outside of all partitions."""
     kind = message.kind
-    return bool(kind >= 0 and kind & CLIENT_LANE and not kind & ORPHANED)
+    return bool(kind >= 0 and kind & OUTSIDE_CLIENT and not kind & ORPHANED)
 
 
-def _is_on_its_way(entry: Entry) -> bool:
+def _is_in_flight(entry: Entry) -> bool:
     """Return whether a queue entry is a message in flight between two different nodes."""
     _, dst, cls, src, *_ = entry
     return bool(dst >= 0 and cls == DELIVERY and src != dst)
 
 
-def _identity(entry: Entry) -> tuple[int, int, int]:
+def _message_id(entry: Entry) -> tuple[int, int, int]:
     """Return (sender, sender's counter, receiver), which identifies a message."""
     _, dst, _, src, counter, *_ = entry
     return src, counter, dst
@@ -361,18 +370,18 @@ def _identity(entry: Entry) -> tuple[int, int, int]:
 
 # The handler for each of the network's own events. It receives the network, the time and the
 # event's arguments.
-AGENDA: Final[dict[str, Callable[..., Any]]] = {
-    "begin": Network.begin,
+NETWORK_EVENT_HANDLERS: Final[dict[str, Callable[..., Any]]] = {
+    "begin": Network.begin_fault,
     "nothing": lambda network, t: None,  # A cancelled fault.
     "end": Network.end_fault,
-    "arm": lambda network, _, fault: network.arm(ArmedFault(fault)),
-    "ask": Network._ask,
-    "turn": Network._turn,
-    "widen": Network._widen,
-    "exit": Network._exit,
-    "revive": Network._revive,
-    "dial": lambda network, t, *about: network.sockets.dial_again(t, *about),
+    "arm": lambda network, _, fault: network.arm_fault(ArmedFault(fault)),
+    "ask": Network._issue_scheduled_request,
+    "turn": Network._toggle_periodic_fault,
+    "widen": Network._widen_partition,
+    "exit": Network._on_process_exit,
+    "revive": Network._restart_after_full_disk,
+    "dial": lambda network, t, *about: network.sockets.retry_connect(t, *about),
     "retransmit": lambda network, t, *about: network.sockets.retransmit(t, *about),
     "orphan": lambda network, t, number: network.sockets.deliver_orphan(t, number),
-    "abort": lambda network, t, *about: network.sockets.give_up(t, *about),
+    "abort": lambda network, t, *about: network.sockets.abort_on_timeout(t, *about),
 }

@@ -38,7 +38,7 @@ from capray.simulation.events import (
     ORPHANED,
     REFUSED,
     Delivery,
-    answers_client,
+    is_client_response,
     push,
 )
 from capray.simulation.net.connection_state import Connection, Key, OrphanedSocket
@@ -59,56 +59,58 @@ class Sockets:
         self.cut_mode = network.cut_mode
         self.user_timeout = user_timeout  # The servers' TCP_USER_TIMEOUT in microseconds, or 0.
         self.sends_after_close = network.scenario.policy_class.sends_after_close
-        self.known: dict[Key, Connection] = {}  # Connections are created on first use.
-        self.notices = 0
+        self.connections: dict[Key, Connection] = {}  # Connections are created on first use.
+        self.notice_count = 0
         self.orphans: dict[int, OrphanedSocket] = {}  # Unsent data in clients' closed sockets.
-        self.orphaned = 0
-        self.boots: dict[int, int] = {}  # Caches `kernel_phase` by host.
+        self.orphan_count = 0
+        self.initial_uptimes: dict[int, int] = {}  # Caches `kernel_phase` by host.
 
     # ---- Looking up connections ------------------------------------------------------------------
-    def _known(self, a: int, b: int, name: str) -> Connection:
+    def _get_connection(self, a: int, b: int, name: str) -> Connection:
         """Return the connection between two nodes, creating it if needed.
 
         A new default connection is open, and a new named connection is closed.
         """
         key = (a, b, name) if a < b else (b, a, name)
-        connection = self.known.get(key)
+        connection = self.connections.get(key)
         if connection is None:
             low, high, network = key[0], key[1], self.network
-            lanes = [network.lane_for(low, high, name), network.lane_for(high, low, name)]
-            connection = self.known[key] = Connection(key, lanes)
+            lanes = [network.lane_in_row(low, high, name), network.lane_in_row(high, low, name)]
+            connection = self.connections[key] = Connection(key, lanes)
             if name:
                 lanes[0].connection = lanes[1].connection = connection
         return connection
 
     def lane_of(self, src: int, dst: int, name: str) -> Lane:
         """Return the lane from `src` to `dst` of the connection called `name`."""
-        return self._known(src, dst, name).lanes[int(src > dst)]
+        return self._get_connection(src, dst, name).lanes[int(src > dst)]
 
-    def changing(self, a: int, b: int, name: str = "") -> Connection:
+    def begin_state_change(self, a: int, b: int, name: str = "") -> Connection:
         """Return a connection whose state is about to change, and take its lanes off the fast
         path.
         """
-        connection = self._known(a, b, name)
+        connection = self._get_connection(a, b, name)
         forth, back = connection.lanes
         forth.connection = back.connection = connection
-        forth.clear = back.clear = False
+        forth.is_fast = back.is_fast = False
         return connection
 
-    def names_of(self, node: int) -> list[tuple[int, str]]:
+    def named_connections_of(self, node: int) -> list[tuple[int, str]]:
         """Return (peer, name) for each named connection that `node` has ever had."""
         return sorted(
-            (a + b - node, name) for a, b, name in self.known if name and (a == node or b == node)
+            (a + b - node, name)
+            for a, b, name in self.connections
+            if name and (a == node or b == node)
         )
 
     # ---- Calls from nodes ------------------------------------------------------------------------
     def connect(self, t: int, src: int, dst: int, name: str) -> None:
         """Start a connection attempt from `src` to `dst`, unless `src` considers it open."""
-        connection, side = self._known(src, dst, name), 1 if src > dst else 0
-        closed = not connection.up[side] and t >= connection.learns[side]
+        connection, side = self._get_connection(src, dst, name), 1 if src > dst else 0
+        closed = not connection.up[side] and t >= connection.notified_at[side]
         # The process may crash at the same instant.
-        if closed and not self.network.down >> src & 1:
-            self._dial(connection, side, t)
+        if closed and not self.network.processes_down >> src & 1:
+            self._start_connect(connection, side, t)
 
     def close(self, t: int, connection: Connection, side: int) -> None:
         """Close one side of a connection, on request or because the process has crashed.
@@ -116,38 +118,41 @@ class Sockets:
         Messages in flight still arrive, and the kernel keeps retransmitting held messages. The peer
         is notified when the network allows.
         """
-        self.abandon(connection, side)
-        closes_old = t < connection.learns[side]  # A newer connection may already exist.
-        connection.learns[side] = 0
+        self.abandon_connect(connection, side)
+        closes_old = t < connection.notified_at[side]  # A newer connection may already exist.
+        connection.notified_at[side] = 0
         if closes_old or not connection.up[side]:
             return
         connection.up[side] = False
         network, forth, back = self.network, connection.lanes[side], connection.lanes[1 - side]
         src, dst = forth.src, forth.dst
         reaches_peer = not network.unreachable[src] >> dst & 1
-        if connection.up[1 - side] and self._lingers(forth):
+        if connection.up[1 - side] and self._has_lingering_data(forth):
             reaches_peer = False  # The FIN waits behind the held messages, and shares their timer.
         else:
-            self.let_go(t, forth)
+            self.drop_held(t, forth)
         if reaches_peer or not connection.up[1 - side]:  # Otherwise the peer keeps retransmitting.
-            self.let_go(t, back)
-        connection.dialing[side] = -1  # `let_go` may have restarted the connection attempt.
+            self.drop_held(t, back)
+        connection.connecting_since[
+            side
+        ] = -1  # `drop_held` may have restarted the connection attempt.
         if connection.up[1 - side]:
             if reaches_peer:
-                self._part(connection, 1 - side, t + forth.delay())
+                self._close_and_notify(connection, 1 - side, t + forth.sample_tcp_latency())
             elif self.cut_mode in ("tcp", "hold"):
                 # The peer considers the connection open until the FIN arrives after the heal.
-                self.notices += 1
+                self.notice_count += 1
                 news = Notice(connection.epoch, connection.name)
-                network.stop(
-                    Delivery(t, dst, DELIVERY, src, -self.notices, news, DISCONNECTED, t, 0), forth
+                network.drop_or_hold(
+                    Delivery(t, dst, DELIVERY, src, -self.notice_count, news, DISCONNECTED, t, 0),
+                    forth,
                 )
 
-    def _lingers(self, lane: Lane) -> bool:
+    def _has_lingering_data(self, lane: Lane) -> bool:
         """Return whether `lane` holds messages between servers that outlast the sender's socket."""
-        if not (self.sends_after_close and lane.stuck):
+        if not (self.sends_after_close and lane.held):
             return False
-        return all(message.kind >= 0 and not message.kind & CLIENT for message in lane.stuck)
+        return all(message.kind >= 0 and not message.kind & CLIENT for message in lane.held)
 
     # ---- Sending on a connection -----------------------------------------------------------------
     def admit(self, message: Delivery, lane: Lane, connection: Connection) -> int:
@@ -158,29 +163,31 @@ class Sockets:
         """
         network, t, side = self.network, message.sent, 1 if lane.src > lane.dst else 0
         ended = not (connection.up[0] and connection.up[1])
-        dies = network.down >> lane.src & 1  # The sender crashes just as its pause ends.
-        if t < connection.learns[side] or dies or (ended and answers_client(message.kind)):
+        dies = network.processes_down >> lane.src & 1  # The sender crashes just as its pause ends.
+        if t < connection.notified_at[side] or dies or (ended and is_client_response(message.kind)):
             network.drop(message, "closed")
             return -1
         if not connection.up[side]:
             connection.pending[side].append(message)
-            self._dial(connection, side, t)
+            self._start_connect(connection, side, t)
             return -1
         if not connection.up[1 - side]:
-            if network.apart(lane.src, lane.dst) or (lane.stuck and not self.is_own(message, lane)):
+            if network.are_separated(lane.src, lane.dst) or (
+                lane.held and not self.has_own_connection(message, lane)
+            ):
                 # The connection is half-open, and no reset can come back. The sender considers it
-                # open, so the message passes here and `Transport._judge` holds it.
+                # open, so the message passes here and `Transport._apply_partitions` holds it.
                 return 0
-            self._reset(connection, side, lane.last)
+            self._send_reset(connection, side, lane.last_arrival)
             network.drop(message, "closed")
             return -1
-        if connection.ordinary(t):
+        if connection.is_established(t):
             connection.lanes[0].connection = connection.lanes[1].connection = None
             return 0
-        wait = connection.ready[side] - t
+        wait = connection.ready_at[side] - t
         return message.due + wait if wait > 0 else 0
 
-    def blocked(self, lane: Lane, t: int) -> bool:
+    def is_blocked(self, lane: Lane, t: int) -> bool:
         """Return whether a new segment on `lane` cannot be sent at time `t`.
 
         That is the case if the path is blocked. If only acknowledgements are blocked and `cut_mode`
@@ -194,20 +201,20 @@ class Sockets:
             return False
         return lane.unacked > WINDOW_BYTES or t >= lane.unacked_since + self.network.rto_us
 
-    def is_own(self, message: Delivery, lane: Lane) -> bool:
+    def has_own_connection(self, message: Delivery, lane: Lane) -> bool:
         """Return whether a message on the default connection is really a client's traffic.
 
         Such a message would have its own connection in a real system, so it does not wait behind
         the server messages that a partition has held.
         """
-        return message.kind < NAMED and self._is_clients(message, lane)
+        return message.kind < NAMED and self._is_client_traffic(message, lane)
 
-    def _is_clients(self, message: Delivery, lane: Lane) -> bool:
+    def _is_client_traffic(self, message: Delivery, lane: Lane) -> bool:
         """Return whether a message is client traffic whose receiving process has not crashed."""
         if message.kind < 0 or not message.kind & CLIENT:
             return False
         connection = lane.connection
-        return connection is None or not connection.died[int(lane.dst > lane.src)]
+        return connection is None or not connection.crashed[int(lane.dst > lane.src)]
 
     def hold(self, message: Delivery, lane: Lane, fault: int) -> None:
         """Hold a message that `fault` blocks.
@@ -215,139 +222,147 @@ class Sockets:
         If `cut_mode` is `tcp`, a lane's first held message also schedules the check for TCP giving
         up.
         """
-        if not lane.stuck:
+        if not lane.held:
             lane.fault = fault
-        lane.stuck.append(message)
-        if len(lane.stuck) == 1 and self.cut_mode == "tcp":
+        lane.held.append(message)
+        if len(lane.held) == 1 and self.cut_mode == "tcp":
             look = max(
-                lane.unanswered_since() + (self._user_timeout(lane) or GIVE_UP_US),
+                lane.oldest_unacked_time() + (self._user_timeout(lane) or GIVE_UP_US),
                 message.sent + self.network.rto_us,
             )
             if look <= self.network.end:
-                self.network.agenda.add(look, "abort", lane, message.sent)
+                self.network.timers.add(look, "abort", lane, message.sent)
 
-    def half_open(self, message: Delivery) -> None:
+    def make_half_open(self, message: Delivery) -> None:
         """Make a connection half-open, because a partition has blocked the notice of its
         closing.
         """
         news: Notice = message.body
-        connection = self.changing(message.src, message.dst, news.name)
+        connection = self.begin_state_change(message.src, message.dst, news.name)
         side = int(message.dst > message.src)
         if (
             connection.epoch == news.epoch
             and not connection.up[side]
-            and connection.dialing[side] < 0
+            and connection.connecting_since[side] < 0
         ):
             connection.up[side] = True
-            connection.learns[side] = 0
+            connection.notified_at[side] = 0
 
     # ---- Recovery after a heal or a restart ------------------------------------------------------
-    def reopen(self, t: int) -> None:
+    def schedule_retries(self, t: int) -> None:
         """Schedule the next retransmissions and SYN retries after a heal or a host restart.
 
         If `cut_mode` is `hold`, they happen at once instead.
         """
         network, rto_us = self.network, self.network.rto_us
         for lane in network.all_lanes():
-            gone = self._abandoned_at(lane) if lane.stuck else 0
+            gone = self._abort_time(lane) if lane.held else 0
             if not network.unreachable[lane.dst] >> lane.src & 1:
                 lane.unacked = 0
-            if not lane.stuck or self.blocked(lane, t):
+            if not lane.held or self.is_blocked(lane, t):
                 continue
             if self.cut_mode == "hold":
-                self._release(lane, t)
+                self._release_held(lane, t)
                 continue
-            sent, boot = lane.stuck[0].sent, self._boot(lane.src)
-            is_alone = lane.is_alone(rto_us)
+            sent, boot = lane.held[0].sent, self._initial_uptime(lane.src)
+            is_alone = lane.has_lone_segment(rto_us)
             first_us = self._first_timeout_us(lane, sent, is_streaming=not is_alone)
             again = retransmission_at(sent, t, first_us, boot, is_alone)
             if again < gone:
-                network.agenda.add(again, "retransmit", lane, sent)
+                network.timers.add(again, "retransmit", lane, sent)
         for number in list(self.orphans):
             if self.cut_mode == "hold":
                 self.deliver_orphan(t, number)
             elif not network.unreachable[self.orphans[number].src] >> self.orphans[number].dst & 1:
-                self._send_again(t, number)
-        dialled = [key for key, candidate in self.known.items() if candidate.dialing != [-1, -1]]
+                self._schedule_orphan_retry(t, number)
+        dialled = [
+            key
+            for key, candidate in self.connections.items()
+            if candidate.connecting_since != [-1, -1]
+        ]
         for key in sorted(dialled):
-            connection = self.known[key]
+            connection = self.connections[key]
             for side in (0, 1):
-                since = connection.dialing[side]
+                since = connection.connecting_since[side]
                 if since >= 0 and self.cut_mode == "hold":
-                    self._attempt(connection, side, t)
+                    self._send_syn(connection, side, t)
                 elif since >= 0:
-                    again = connect_retry_at(since, t, self._boot(connection.ends(side)[0]))
-                    network.agenda.add(again, "dial", key, side, since)
+                    again = connect_retry_at(
+                        since, t, self._initial_uptime(connection.endpoints(side)[0])
+                    )
+                    network.timers.add(again, "dial", key, side, since)
 
     def retransmit(self, t: int, lane: Lane, sent: int) -> None:
         """Release the messages held on `lane` since `sent`, if the path is now open."""
-        if lane.stuck and lane.stuck[0].sent == sent and not self.blocked(lane, t):
+        if lane.held and lane.held[0].sent == sent and not self.is_blocked(lane, t):
             self._drop_expired(t, lane)
-            self._release(lane, t)
+            self._release_held(lane, t)
 
     def _drop_expired(self, t: int, lane: Lane) -> None:
         """Drop the data that a server's closed socket has stopped retransmitting by time `t`.
 
         The FIN stays, because it also stands for the keepalive that would tell an idle peer.
         """
-        connection, sent = lane.connection, lane.stuck[0].sent
+        connection, sent = lane.connection, lane.held[0].sent
         if connection is None or connection.up[int(lane.src > lane.dst)]:
             return
-        if t - sent > ORPHAN_US and lane.stuck[-1].kind == DISCONNECTED:
-            fin = lane.stuck.pop()
-            self.let_go(t, lane)
-            lane.stuck.append(fin)
+        if t - sent > ORPHAN_US and lane.held[-1].kind == DISCONNECTED:
+            fin = lane.held.pop()
+            self.drop_held(t, lane)
+            lane.held.append(fin)
 
-    def dial_again(self, t: int, key: Key, side: int, since: int) -> None:
+    def retry_connect(self, t: int, key: Key, side: int, since: int) -> None:
         """Retry the connection attempt that began at `since`, if it is still in progress."""
-        connection = self.known[key]
-        if connection.dialing[side] == since:
-            self._attempt(connection, side, t)
+        connection = self.connections[key]
+        if connection.connecting_since[side] == since:
+            self._send_syn(connection, side, t)
 
-    def _release(self, lane: Lane, t: int) -> None:
+    def _release_held(self, lane: Lane, t: int) -> None:
         """Send a lane's held messages in order. A peer that has closed its end sends a reset."""
-        network, waiting = self.network, self._take_stuck(lane)
+        network, waiting = self.network, self._take_held(lane)
         connection = lane.connection
         side = int(lane.src > lane.dst)
         if connection is not None and not connection.up[1 - side]:
             for message in waiting:
-                if self._outlives(message, lane):
+                if self._outlives_connection(message, lane):
                     orphan = message._replace(kind=message.kind | ORPHANED)
-                    network.deliver(orphan, lane, t + lane.delay(message.kind))
+                    network.deliver(orphan, lane, t + lane.sample_tcp_latency(message.kind))
                 else:
                     network.drop(message, "closed")
             if connection.up[side]:
-                self._reset(connection, side, t + lane.delay())
+                self._send_reset(connection, side, t + lane.sample_tcp_latency())
         else:
             for message in waiting:
                 kind = message.kind
                 if kind != DISCONNECTED:
-                    network.deliver(message, lane, t + lane.delay(kind if kind > 0 else 0))
+                    network.deliver(
+                        message, lane, t + lane.sample_tcp_latency(kind if kind > 0 else 0)
+                    )
                 elif connection is not None and connection.epoch == message.body.epoch:
-                    self._part(connection, 1 - side, t + lane.delay())
+                    self._close_and_notify(connection, 1 - side, t + lane.sample_tcp_latency())
 
     # ---- Timeouts and orphaned sockets -----------------------------------------------------------
-    def give_up(self, t: int, lane: Lane, sent: int) -> None:
+    def abort_on_timeout(self, t: int, lane: Lane, sent: int) -> None:
         """Abort the sender's side of a connection if TCP has timed out on the held messages."""
-        if not lane.stuck or lane.stuck[0].sent != sent:
+        if not lane.held or lane.held[0].sent != sent:
             return
-        if t < (due := self._abandoned_at(lane)):
-            self.network.agenda.add(due, "abort", lane, sent)
+        if t < (due := self._abort_time(lane)):
+            self.network.timers.add(due, "abort", lane, sent)
             return
-        self.let_go(t, lane)
-        connection = self.changing(lane.src, lane.dst, lane.name)
+        self.drop_held(t, lane)
+        connection = self.begin_state_change(lane.src, lane.dst, lane.name)
         side = int(lane.src > lane.dst)
         if connection.up[side]:
-            self._part(connection, side, t)
+            self._close_and_notify(connection, side, t)
 
-    def let_go(self, t: int, lane: Lane) -> None:
+    def drop_held(self, t: int, lane: Lane) -> None:
         """Drop the messages held on a closed connection's lane, but keep sending client traffic."""
         lane.unacked = 0
-        if not lane.stuck:
+        if not lane.held:
             return
-        for message in self._take_stuck(lane):
-            if self._outlives(message, lane):
-                self._orphan(t, OrphanedSocket(lane.src, lane.dst, message))
+        for message in self._take_held(lane):
+            if self._outlives_connection(message, lane):
+                self._add_orphan(t, OrphanedSocket(lane.src, lane.dst, message))
                 continue
             self.network.drop(message, "closed")
             if message.kind == CONNECTED:  # The receiver never learns of this connection.
@@ -356,46 +371,46 @@ class Sockets:
                     side = int(lane.dst > lane.src)
                     connection.up[side] = False
                     if message.body.hung_up >= 0:  # The receiver keeps trying to connect.
-                        connection.dialing[side] = message.sent
-                        again = connect_retry_at(message.sent, t, self._boot(lane.dst))
+                        connection.connecting_since[side] = message.sent
+                        again = connect_retry_at(message.sent, t, self._initial_uptime(lane.dst))
                         key = connection.key
-                        self.network.agenda.add(again, "dial", key, side, message.sent)
+                        self.network.timers.add(again, "dial", key, side, message.sent)
 
-    def abandon(self, connection: Connection, side: int) -> None:
+    def abandon_connect(self, connection: Connection, side: int) -> None:
         """Stop one side's connection attempt, and drop the messages that were waiting for it."""
-        connection.dialing[side] = -1
+        connection.connecting_since[side] = -1
         if pending := connection.pending[side]:
             for message in pending:
                 self.network.drop(message, "closed")
             pending.clear()
 
-    def _outlives(self, message: Delivery, lane: Lane) -> bool:
+    def _outlives_connection(self, message: Delivery, lane: Lane) -> bool:
         """Return whether a message is still sent after its connection has closed.
 
         If `cut_mode` is `tcp` or `hold`, client traffic is still sent, unless the receiving process
         has crashed or the message is a CONTROL message, which represents a SYN.
         """
         goes_on = self.cut_mode in ("tcp", "hold")
-        return goes_on and message.kind & 7 != CONTROL and self._is_clients(message, lane)
+        return goes_on and message.kind & 7 != CONTROL and self._is_client_traffic(message, lane)
 
-    def _orphan(self, t: int, orphan: OrphanedSocket) -> None:
+    def _add_orphan(self, t: int, orphan: OrphanedSocket) -> None:
         """Keep the data of a client's closed socket, to be retransmitted once the path is open."""
-        self.orphaned += 1
-        self.orphans[self.orphaned] = orphan
+        self.orphan_count += 1
+        self.orphans[self.orphan_count] = orphan
         if not self.network.unreachable[orphan.src] >> orphan.dst & 1:
-            self._send_again(t, self.orphaned)
+            self._schedule_orphan_retry(t, self.orphan_count)
 
-    def _send_again(self, t: int, number: int) -> None:
+    def _schedule_orphan_retry(self, t: int, number: int) -> None:
         orphan = self.orphans[number]
         sent, lane = orphan.message.sent, self.network.lane_between(orphan.src, orphan.dst)
         first_us = self._first_timeout_us(lane, sent, is_streaming=False)
-        again = orphan_retransmission_at(sent, t, first_us, self._boot(orphan.src))
+        again = orphan_retransmission_at(sent, t, first_us, self._initial_uptime(orphan.src))
         if again >= 0:
-            self.network.agenda.add(again, "orphan", number)
+            self.network.timers.add(again, "orphan", number)
         else:
-            self._end_orphan(number)
+            self._drop_orphan(number)
 
-    def _end_orphan(self, number: int) -> None:
+    def _drop_orphan(self, number: int) -> None:
         self.network.drop(self.orphans.pop(number).message, "closed")
 
     def deliver_orphan(self, t: int, number: int) -> None:
@@ -408,20 +423,24 @@ class Sockets:
         del self.orphans[number]
         message: Delivery = orphan.message
         lane = self.network.lane_between(orphan.src, orphan.dst)
-        newest, lane.last = lane.last, 0
-        self.network.deliver(message._replace(kind=message.kind | ORPHANED), lane, t + lane.delay())
-        lane.last = max(lane.last, newest)
+        newest, lane.last_arrival = lane.last_arrival, 0
+        self.network.deliver(
+            message._replace(kind=message.kind | ORPHANED), lane, t + lane.sample_tcp_latency()
+        )
+        lane.last_arrival = max(lane.last_arrival, newest)
 
-    def _abandoned_at(self, lane: Lane) -> int:
+    def _abort_time(self, lane: Lane) -> int:
         """Return the time at which TCP gives up on the messages held on `lane`."""
         sent, timeout, rto_us = (
-            lane.unanswered_since(),
+            lane.oldest_unacked_time(),
             self._user_timeout(lane),
             self.network.rto_us,
         )
         if not timeout:
             return sent + GIVE_UP_US
-        return abandoned_at(sent, timeout, rto_us, self._boot(lane.src), lane.is_alone(rto_us))
+        return abandoned_at(
+            sent, timeout, rto_us, self._initial_uptime(lane.src), lane.has_lone_segment(rto_us)
+        )
 
     def _first_timeout_us(self, lane: Lane, sent: int, is_streaming: bool) -> int:
         """Return the first retransmission timeout of the segment that `lane` sent at `sent`.
@@ -432,38 +451,40 @@ class Sockets:
         if self.network.rto_us != RTO_FIRST_US:
             return self.network.rto_us
         stream = Stream(self.seed, "timeout", lane.src, sent) if is_streaming else None
-        median_latency_us = int(lane.floor) + lane.tables[CONTROL].draw(1 << 63)
+        median_latency_us = int(lane.floor_us) + lane.tables[CONTROL].draw(1 << 63)
         return first_timeout_us(2 * median_latency_us, stream)
 
     def _user_timeout(self, lane: Lane) -> int:
         """Return a lane's TCP_USER_TIMEOUT, which is 0 on connections with remote clients."""
         return self.user_timeout if max(lane.src, lane.dst) < self.network.scenario.nodes else 0
 
-    def _boot(self, host: int) -> int:
+    def _initial_uptime(self, host: int) -> int:
         """Return a host's uptime at virtual time 0, which is sampled once and then cached."""
-        boot = self.boots.get(host, -1)
+        boot = self.initial_uptimes.get(host, -1)
         if boot < 0:
             network = self.network
             one_kernel = network.scenario.link_used.one_kernel
-            boot = self.boots[host] = kernel_phase(self.seed, host, one_kernel)
+            boot = self.initial_uptimes[host] = kernel_phase(self.seed, host, one_kernel)
         return boot
 
-    def _take_stuck(self, lane: Lane) -> list[Delivery]:
+    def _take_held(self, lane: Lane) -> list[Delivery]:
         """Remove and return the messages held on `lane`."""
-        stuck, lane.stuck = lane.stuck, []
+        stuck, lane.held = lane.held, []
         return stuck
 
     # ---- Handshakes, resets and notices ----------------------------------------------------------
-    def _dial(self, connection: Connection, side: int, t: int) -> None:
-        if connection.dialing[side] >= 0:
+    def _start_connect(self, connection: Connection, side: int, t: int) -> None:
+        if connection.connecting_since[side] >= 0:
             return
-        connection.dialing[side] = t
-        self._attempt(connection, side, t)
-        if connection.dialing[side] == t:  # A partition or a host crash blocked the SYN.
+        connection.connecting_since[side] = t
+        self._send_syn(connection, side, t)
+        if connection.connecting_since[side] == t:  # A partition or a host crash blocked the SYN.
             network, lane = self.network, connection.lanes[side]
-            network.touch(network.culprit(lane.src, lane.dst), "delayed")
+            network.count_affected_message(
+                network.find_blocking_fault(lane.src, lane.dst), "delayed"
+            )
 
-    def _attempt(self, connection: Connection, side: int, t: int) -> None:
+    def _send_syn(self, connection: Connection, side: int, t: int) -> None:
         """Send one SYN, and open a new connection if the peer accepts.
 
         A blocked SYN is lost and is retried after the heal. A host whose process is down refuses
@@ -471,30 +492,34 @@ class Sockets:
         """
         network, other = self.network, 1 - side
         forth, back = connection.lanes[side], connection.lanes[other]
-        if network.apart(forth.src, forth.dst):
+        if network.are_separated(forth.src, forth.dst):
             return
-        arrives, hung_up = t + forth.delay(), connection.hung_up[side]
-        arrives = arrives if arrives > forth.last else forth.last
-        if network.down >> forth.dst & 1:
-            forth.last = arrives
-            self.abandon(connection, side)
-            refused = self._notify(connection, back, arrives + back.delay(), REFUSED, hung_up)
-            connection.learns[side] = refused  # Messages sent before the refusal arrives are lost.
+        arrives, hung_up = t + forth.sample_tcp_latency(), connection.close_count[side]
+        arrives = arrives if arrives > forth.last_arrival else forth.last_arrival
+        if network.processes_down >> forth.dst & 1:
+            forth.last_arrival = arrives
+            self.abandon_connect(connection, side)
+            refused = self._queue_notice(
+                connection, back, arrives + back.sample_tcp_latency(), REFUSED, hung_up
+            )
+            connection.notified_at[side] = (
+                refused  # Messages sent before the refusal arrives are lost.
+            )
             return
-        self.let_go(t, forth)
-        self.let_go(t, back)
+        self.drop_held(t, forth)
+        self.drop_held(t, back)
         was_up = connection.up[other]
         connection.epoch += 1
-        connection.died = [False, False]
+        connection.crashed = [False, False]
         connection.up = [True, True]
-        connection.learns[side] = 0
-        connection.dialing = [-1, -1]
-        notified_at = connection.ready
-        notified_at[other] = self._notify(connection, forth, arrives, CONNECTED)
+        connection.notified_at[side] = 0
+        connection.connecting_since = [-1, -1]
+        ready_at = connection.ready_at
+        ready_at[other] = self._queue_notice(connection, forth, arrives, CONNECTED)
         if was_up:  # Until then, the peer considers the old connection open.
-            connection.learns[other] = notified_at[other]
-        notified_at[side] = self._notify(
-            connection, back, notified_at[other] + back.delay(), CONNECTED, hung_up
+            connection.notified_at[other] = ready_at[other]
+        ready_at[side] = self._queue_notice(
+            connection, back, ready_at[other] + back.sample_tcp_latency(), CONNECTED, hung_up
         )
         if connection.pending[side]:
             self._send_pending(connection, side)
@@ -505,60 +530,64 @@ class Sockets:
         """Send the messages that were waiting for the handshake."""
         lane, waiting = connection.lanes[side], connection.pending[side]
         for message in waiting:
-            self.network.deliver(message, lane, connection.ready[side] + lane.delay(message.kind))
+            self.network.deliver(
+                message, lane, connection.ready_at[side] + lane.sample_tcp_latency(message.kind)
+            )
         waiting.clear()
 
-    def _notify(
+    def _queue_notice(
         self, connection: Connection, lane: Lane, at: int, kind: int, hung_up: int = -1
     ) -> int:
         """Queue a connection notice behind the messages on `lane`, and return its arrival time."""
-        lane.last = due = at if at > lane.last else lane.last + 1
-        self.notices = notices = self.notices + 1
+        lane.last_arrival = due = at if at > lane.last_arrival else lane.last_arrival + 1
+        self.notice_count = notices = self.notice_count + 1
         news = Notice(connection.epoch, connection.name, hung_up)
         push(self.network.queue, (due, lane.dst, DELIVERY, lane.src, -notices, news, kind, at, 0))
         return due
 
-    def _part(self, connection: Connection, side: int, at: int) -> None:
+    def _close_and_notify(self, connection: Connection, side: int, at: int) -> None:
         """Close one side of a connection, and notify that side's node no earlier than `at`."""
         connection.up[side] = False
-        connection.learns[side] = self._notify(
+        connection.notified_at[side] = self._queue_notice(
             connection, connection.lanes[1 - side], at, DISCONNECTED
         )
 
-    def _reset(self, connection: Connection, side: int, arrival: int) -> None:
+    def _send_reset(self, connection: Connection, side: int, arrival: int) -> None:
         """Send `side` a reset in response to its segment that reaches the peer at `arrival`."""
-        self._part(connection, side, arrival + connection.lanes[1 - side].delay())
+        self._close_and_notify(
+            connection, side, arrival + connection.lanes[1 - side].sample_tcp_latency()
+        )
 
     # ---- crashes ---------------------------------------------------------------------------------
     def crash(self, t: int, node: int, host: bool) -> None:
         """End a crashed node's connections. Peers are notified only if the host is still
         running.
         """
-        peers = [(peer, "") for peer in range(self.network.n) if peer != node]
-        for peer, name in [*peers, *self.names_of(node)]:
-            connection, side = self.changing(node, peer, name), int(node > peer)
-            connection.died[side] = True
+        peers = [(peer, "") for peer in range(self.network.host_count) if peer != node]
+        for peer, name in [*peers, *self.named_connections_of(node)]:
+            connection, side = self.begin_state_change(node, peer, name), int(node > peer)
+            connection.crashed[side] = True
             # This also ends connections that the node has not seen yet.
-            connection.learns[side] = 0
+            connection.notified_at[side] = 0
             if not host:
                 self.close(t, connection, side)
                 continue
-            self.abandon(connection, side)
+            self.abandon_connect(connection, side)
             connection.up[side] = False
-            self.let_go(t, connection.lanes[side])
+            self.drop_held(t, connection.lanes[side])
         gone = [
             number
             for number, orphan in self.orphans.items()
             if orphan.dst == node or (host and orphan.src == node)
         ]
         for number in gone:
-            self._end_orphan(number)
+            self._drop_orphan(number)
 
-    def leave_out(self, node: int) -> None:
+    def disconnect_non_member(self, node: int) -> None:
         """Close all default connections of a node that is not a member at the start of the
         trial.
         """
-        for peer in range(self.network.n):
+        for peer in range(self.network.host_count):
             if peer != node:
-                connection = self.changing(node, peer)
-                connection.up, connection.died[int(node > peer)] = [False, False], True
+                connection = self.begin_state_change(node, peer)
+                connection.up, connection.crashed[int(node > peer)] = [False, False], True

@@ -14,11 +14,11 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
-ANNOUNCED: Final = -1  # Negative kinds mark deeds that are not messages.
-CLOSED: Final = -2
-DIALED: Final = -3
+ANNOUNCE_CALL: Final = -1  # Negative kinds mark deeds that are not messages.
+CLOSE_CALL: Final = -2
+CONNECT_CALL: Final = -3
 EXITED: Final = "exited"  # A process announces this role when it terminates itself.
-LEFT: Final = "removed"
+REMOVED: Final = "removed"
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -27,33 +27,33 @@ class Wire:
 
     # Slots make plain Python about 10% faster, because nodes and networks have dozens of
     # attributes. Compiled classes do not need them.
-    __slots__ = ("deeds",)
+    __slots__ = ("outbox",)
 
     def __init__(self) -> None:
         # Each deed is (time, node, counter, dst, kind, size, body). `dst` can be several nodes.
-        self.deeds: list[tuple[int, int, int, int | tuple[int, ...], int, int, Any]] = []
+        self.outbox: list[tuple[int, int, int, int | tuple[int, ...], int, int, Any]] = []
 
-    def post(
+    def send(
         self, t: int, src: int, counter: int, dst: int, body: Any, kind: int, size: int
     ) -> None:
         """Send a message from `src` to `dst`."""
-        self.deeds.append((t, src, counter, dst, kind, size, body))
+        self.outbox.append((t, src, counter, dst, kind, size, body))
 
-    def carry(
+    def multicast(
         self, t: int, src: int, counter: int, dsts: tuple[int, ...], body: Any, kind: int, size: int
     ) -> None:
         """Send one message to each of `dsts` in order. `counter` rises by 2 for each receiver."""
         if dsts:
-            self.deeds.append((t, src, counter, dsts, kind, size, body))
+            self.outbox.append((t, src, counter, dsts, kind, size, body))
 
     def connect(self, t: int, src: int, dst: int, name: str = "") -> None:
         """Start opening the connection called `name` from `src` to `dst`."""
-        self.deeds.append((t, src, 0, dst, DIALED, 0, name))
+        self.outbox.append((t, src, 0, dst, CONNECT_CALL, 0, name))
 
     def close(self, t: int, src: int, dst: int, name: str = "") -> None:
         """Close the end that `src` has of its connection with `dst`."""
-        self.deeds.append((t, src, 0, dst, CLOSED, 0, name))
+        self.outbox.append((t, src, 0, dst, CLOSE_CALL, 0, name))
 
     def announce(self, t: int, node: int, name: str) -> None:
-        """Report a node's new role, its exit (EXITED or LEFT) or a disk sync (PERSISTED)."""
-        self.deeds.append((t, node, 0, 0, ANNOUNCED, 0, name))
+        """Report a node's new role, its exit (EXITED or REMOVED) or a disk sync (PERSISTED)."""
+        self.outbox.append((t, node, 0, 0, ANNOUNCE_CALL, 0, name))

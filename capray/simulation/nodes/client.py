@@ -51,36 +51,38 @@ class Client:
         self.delete_ppm = round(workload.delete_share * 1_000_000)
         self.update_ppm = round(workload.update_share * 1_000_000)
         self.levels = cumulative_level_weights(workload)
-        self.choices = Stream(seed, "level", node) if self.levels else self.stream
+        self.level_stream = Stream(seed, "level", node) if self.levels else self.stream
         self.deletes = deletes
-        self.of_logs = False  # Whether the client appends and polls instead of writing and reading.
+        self.uses_logs = (
+            False  # Whether the client appends and polls instead of writing and reading.
+        )
         # For each key, the set elements that the last read returned, from which `remove` picks.
-        self.seen: dict[str, list[Any]] = {}
+        self.last_read_elements: dict[str, list[Any]] = {}
         self.zipf = (
             zipf_thresholds(workload.keys, repr(workload.zipf_exponent))
             if workload.key_distribution == "zipfian"
             else ()
         )
-        self.names = [f"k{i}" for i in range(workload.keys)]
+        self.key_names = [f"k{i}" for i in range(workload.keys)]
         self.keys = workload.keys
         self.deadline_us = workload.deadline_us
         self.writes = 0
-        self.asked = 0
-        self.free: list[int] = []  # Idle processes, with the most recently used last.
-        self.slots = 0
+        self.request_count = 0
+        self.idle_processes: list[int] = []  # Idle processes, with the most recently used last.
+        self.process_count = 0
         self.open: dict[int, Operation] = {}  # Pending operations by request id, oldest first.
-        # The fields `level`, `to` and `once` of requests that the replica has not received yet.
-        self.wishes: dict[int, tuple[str, int, bool]] = {}
+        # The fields `sample_level`, `to` and `once` of requests that the replica has not received yet.
+        self.request_options: dict[int, tuple[str, int, bool]] = {}
         self.history: list[Operation] = []
         self.late_answers = 0
 
-    def first(self) -> int:
+    def first_request_time(self) -> int:
         """Return the time of the client's first request, or `NEVER_US` if its rate is 0."""
         if not self.workload.rate:
             return NEVER_US
-        return self.gap() if self.gaps else self.even_gap * (self.node + 1) // self.nodes
+        return self.sample_gap() if self.gaps else self.even_gap * (self.node + 1) // self.nodes
 
-    def gap(self) -> int:
+    def sample_gap(self) -> int:
         """Sample the number of microseconds until the next request."""
         if self.gaps is None:
             return self.even_gap
@@ -90,8 +92,8 @@ class Client:
         """Sample the next request as (operation, key, value)."""
         word = self.stream.word()
         low = word & 0xFFFFFFFF
-        key = self.names[
-            min(bisect_right(self.zipf, low), len(self.names) - 1)
+        key = self.key_names[
+            min(bisect_right(self.zipf, low), len(self.key_names) - 1)
             if self.zipf
             else low * self.keys >> 32
         ]
@@ -104,7 +106,7 @@ class Client:
                 if self.deletes == "delete":
                     return "delete", key, None
                 subtract = self.deletes == "subtract"
-                seen = self.seen.get(key)
+                seen = self.last_read_elements.get(key)
                 if seen:
                     if self.update_ppm:
                         self.stream.bits()  # Consume as many random numbers as a write does.
@@ -122,23 +124,23 @@ class Client:
     def requests(self) -> Iterator[tuple[str, str, Any, int]]:
         """Yield requests forever as (operation, key, value, microseconds until the next one)."""
         while True:
-            yield (*self.next_request(), self.gap())
+            yield (*self.next_request(), self.sample_gap())
 
-    def level(self) -> str:
+    def sample_level(self) -> str:
         """Sample the next request's consistency level. "" means the policy's own setting."""
-        bits = self.choices.below(1_000_000)
+        bits = self.level_stream.below(1_000_000)
         return next((name for below, name in self.levels if bits < below), "")
 
     def begin(self, now: int, f: str, key: str, value: Any, final: bool = False) -> int:
         """Start an operation on an idle or new process, and return its request id."""
-        if self.of_logs and f in OF_LOGS:
+        if self.uses_logs and f in OF_LOGS:
             f, value = OF_LOGS[f], 0 if final else value
-        if self.free:
-            process = self.free.pop()
+        if self.idle_processes:
+            process = self.idle_processes.pop()
         else:
-            process = self.node + self.nodes * self.slots
-            self.slots += 1
-        self.asked = request = self.asked + 1
+            process = self.node + self.nodes * self.process_count
+            self.process_count += 1
+        self.request_count = request = self.request_count + 1
         # Lock requests never time out.
         patience = self.deadline_us if f != "acquire" else NEVER_US - now
         self.open[request] = Operation(
@@ -175,9 +177,12 @@ class Client:
 
     def unfinished(self, now: int) -> list[Operation]:
         """Return copies of the pending operations as timeouts, for a history that ends at `now`."""
-        return [_end(copy(operation), now, "info", "timeout") for operation in self.open.values()]
+        return [
+            _set_outcome(copy(operation), now, "info", "timeout")
+            for operation in self.open.values()
+        ]
 
-    def lose(self, now: int, error: str) -> None:
+    def abort_pending(self, now: int, error: str) -> None:
         """End all pending operations with `error`, because the connection to the server was
         lost.
         """
@@ -197,16 +202,16 @@ class Client:
         if outcome == "ok":  # This is the common case.
             operation.type, operation.error = "ok", error
             operation.result, operation.complete = result, now
-            self.free.append(operation.process)
-        elif _end(operation, now, outcome, error).type != "info":
-            self.free.append(operation.process)
+            self.idle_processes.append(operation.process)
+        elif _set_outcome(operation, now, outcome, error).type != "info":
+            self.idle_processes.append(operation.process)
         if self.delete_ppm and operation.f == "read" and isinstance(operation.result, list):
-            self.seen[str(operation.key)] = operation.result
+            self.last_read_elements[str(operation.key)] = operation.result
         self.history.append(operation)
         return True
 
 
-def _end(operation: Operation, now: int, outcome: str, error: str | None) -> Operation:
+def _set_outcome(operation: Operation, now: int, outcome: str, error: str | None) -> Operation:
     """Set the outcome of an operation without a result. An unknown read or poll becomes `fail`."""
     if outcome == "info" and operation.f in ("read", "poll"):
         outcome = "fail"
@@ -225,13 +230,15 @@ def cumulative_level_weights(workload: Workload) -> tuple[tuple[int, str], ...]:
     return tuple(zip(sums, (level for level, _ in workload.levels)))
 
 
-Script = tuple[int, Iterator[tuple[str, str, Any, int]]]
+RequestSchedule = tuple[int, Iterator[tuple[str, str, Any, int]]]
 
 
 @lru_cache(maxsize=128)
-def _usual_script(workload: Workload, node: int, nodes: int, seed: int) -> Script:
+def _cached_request_schedule(
+    workload: Workload, node: int, nodes: int, seed: int
+) -> RequestSchedule:
     client = Client(workload, node, nodes, seed)
-    first, requests = client.first(), client.requests()
+    first, requests = client.first_request_time(), client.requests()
     unusual = client.zipf or client.update_ppm or workload.increments or workload.ttl_us
     if IN_BLOCKS and client.gaps is not None and not unusual:
         # Each request uses two random numbers, and the first gap uses one.
@@ -240,7 +247,7 @@ def _usual_script(workload: Workload, node: int, nodes: int, seed: int) -> Scrip
     return first, tee(requests, 1)[0]
 
 
-def request_schedule(client: Client, seed: int) -> Script:
+def request_schedule(client: Client, seed: int) -> RequestSchedule:
     """Return the time of a client's first request, and an iterator over all its requests.
 
     Trials with the same seed and workload send the same requests, so the samples are cached in the
@@ -249,6 +256,6 @@ def request_schedule(client: Client, seed: int) -> Script:
     can depend on earlier reads, or for subclasses of `Client`.
     """
     if client.delete_ppm or type(client) is not Client:
-        return client.first(), client.requests()
-    first, requests = _usual_script(client.workload, client.node, client.nodes, seed)
+        return client.first_request_time(), client.requests()
+    first, requests = _cached_request_schedule(client.workload, client.node, client.nodes, seed)
     return first, copy(requests)

@@ -28,12 +28,12 @@ class ReportingDisk(Disk):
             self.wire.announce(t, self.node, PERSISTED)
         return done
 
-    def completed(self, t: int, records: int) -> None:
+    def mark_synced(self, t: int, records: int) -> None:
         """Mark the first `records` records as synced, and report the sync if any of them are
         new.
         """
         before = self.synced
-        super().completed(t, records)
+        super().mark_synced(t, records)
         if self.synced > before:  # A sync that completed during a pause was reported then.
             self.wire.announce(t, self.node, PERSISTED)
 
@@ -41,4 +41,4 @@ class ReportingDisk(Disk):
 def wrap_disk_for_triggers(disk: Disk, scenario: Scenario, node: int, wire: Wire) -> Disk:
     """Return a `ReportingDisk` if a fault waits for a disk sync, and otherwise `disk` itself."""
     waits = any(fault.event == PERSISTED for fault in scenario.faults)
-    return ReportingDisk(disk.times, node, wire) if waits else disk
+    return ReportingDisk(disk.sync_times, node, wire) if waits else disk

@@ -29,10 +29,38 @@ class Machine:
     """The part of a simulated node that faults act on: its process state, clock and disk."""
 
     __slots__ = (
-        *("away", "busy", "disk", "drift_ppm", "fresh", "generation", "host_up", "id", "ignored"),
-        *("kernel_phase", "least_service_us", "offset_us", "own_offset_us", "paused", "peers"),
-        *("plain", "replica", "scenario", "service_us", "skews", "slow", "slow_service_us"),
-        *("slowness", "stash", "stopped", "stream", "tcp", "timers", "touched", "true_clock", "up"),
+        *(
+            "is_non_member",
+            "busy_until",
+            "disk",
+            "drift_ppm",
+            "erased_by",
+            "generation",
+            "host_up",
+            "id",
+            "dropped",
+        ),
+        *("kernel_phase", "min_service_us", "offset_us", "own_offset_us", "paused", "peers"),
+        *(
+            "is_healthy",
+            "replica",
+            "scenario",
+            "service_us",
+            "skews",
+            "slow_factor",
+            "slow_service_us",
+        ),
+        *(
+            "slowdowns",
+            "held_events",
+            "crashed_by_fault",
+            "stream",
+            "tcp",
+            "timers",
+            "fault_counters",
+            "has_exact_clock",
+            "up",
+        ),
         *("seed", "unplugged"),
     )
 
@@ -51,45 +79,45 @@ class Machine:
         ]
         self.offset_us = self.own_offset_us
         self.drift_ppm = (*scenario.clock_drift_ppm, 0)[min(node, len(scenario.clock_drift_ppm))]
-        self.true_clock = not (self.offset_us or self.drift_ppm)
-        self.replica: Replica = self._boot()
+        self.has_exact_clock = not (self.offset_us or self.drift_ppm)
+        self.replica: Replica = self._create_replica()
         self.generation = 0  # Counts crashes, so that events from before a crash can be ignored.
         # A node that is not a member runs no process and no client.
-        self.away = node in scenario.outsiders
-        self.fresh = ""  # `join` or `wipe` if the disk was erased since the last boot.
+        self.is_non_member = node in scenario.outsiders
+        self.erased_by = ""  # `join` or `wipe` if the disk was erased since the last boot.
         # Whether a crash fault is active. This is False if the process exited by itself.
-        self.stopped = False
-        self.up = not self.away
+        self.crashed_by_fault = False
+        self.up = not self.is_non_member
         self.host_up = True
         self.paused: list[int] = []  # The indexes of the active pause faults.
-        self.stash: list[Entry] = []
+        self.held_events: list[Entry] = []
         self.tcp = scenario.transport == "tcp"
-        strangers = range(scenario.hosts) if self.away else scenario.outsiders
+        strangers = range(scenario.hosts) if self.is_non_member else scenario.outsiders
         self.peers = Peers(scenario.hosts, set(strangers) - {node} if self.tcp else set())
         self.timers: dict[Any, int] = {}
-        self.busy = 0  # The time at which all queued messages will have been served.
-        self.slow = 1
+        self.busy_until = 0  # The time at which all queued messages will have been served.
+        self.slow_factor = 1
         self.slow_service_us = 0
-        self.least_service_us = self.service_us  # If this is 0, messages never queue.
-        self.touched: dict[int, dict[str, int]] = {}
-        self.slowness: dict[int, tuple[int, int]] = {}  # (factor, minimum service time) by fault.
+        self.min_service_us = self.service_us  # If this is 0, messages never queue.
+        self.fault_counters: dict[int, dict[str, int]] = {}
+        self.slowdowns: dict[int, tuple[int, int]] = {}  # (factor, minimum service time) by fault.
         self.skews: dict[int, int] = {}  # The clock offset of each active skew fault.
-        self.ignored: dict[str, int] = {}
-        self.plain = False
-        self._update_plain()
+        self.dropped: dict[str, int] = {}
+        self.is_healthy = False
+        self._update_is_healthy()
 
-    def _update_plain(self) -> None:
-        """Recompute `plain`, which says that the node is healthy and can use the fast path.
+    def _update_is_healthy(self) -> None:
+        """Recompute `is_healthy`, which says that the node is healthy and can use the fast path.
 
         Call this after changing any of the fields that it reads.
         """
-        self.plain = (
+        self.is_healthy = (
             self.up
-            and self.true_clock
-            and not (self.paused or self.busy or self.least_service_us or self.unplugged)
+            and self.has_exact_clock
+            and not (self.paused or self.busy_until or self.min_service_us or self.unplugged)
         )
 
-    def _boot(self) -> Replica:
+    def _create_replica(self) -> Replica:
         replica = self.scenario.replica_on(self.id, self.stream)
         replica.kernel_phase = self.kernel_phase
         replica.first_members = self.scenario.first_members
@@ -100,41 +128,41 @@ class Machine:
 
     def clock(self, t: int) -> int:
         """Return this node's wall clock reading at virtual time `t`."""
-        return t if self.true_clock else clock_reading(t, self.offset_us, self.drift_ppm)
+        return t if self.has_exact_clock else clock_reading(t, self.offset_us, self.drift_ppm)
 
     # ---- Slowdowns and clock skew ----------------------------------------------------------------
-    def _set_pace(self, index: int, factor: int, service_us: int) -> None:
+    def _set_slowdown(self, index: int, factor: int, service_us: int) -> None:
         """Apply a slowdown, or remove it if `factor` is 0. Of several slowdowns, the worst
         applies.
         """
-        self.slowness.pop(index, None)
+        self.slowdowns.pop(index, None)
         if factor:
-            self.slowness[index] = factor, service_us
-            self.touched.setdefault(index, {"slowed": 0})
-        self.slow = max([1, *(factor for factor, _ in self.slowness.values())])
-        self.slow_service_us = max([0, *(service for _, service in self.slowness.values())])
-        self.least_service_us = self.service_us or self.slow_service_us
+            self.slowdowns[index] = factor, service_us
+            self.fault_counters.setdefault(index, {"slowed": 0})
+        self.slow_factor = max([1, *(factor for factor, _ in self.slowdowns.values())])
+        self.slow_service_us = max([0, *(service for _, service in self.slowdowns.values())])
+        self.min_service_us = self.service_us or self.slow_service_us
 
-    def _set_clock(self, index: int, offset_us: int) -> None:
+    def _set_clock_skew(self, index: int, offset_us: int) -> None:
         """Apply a fault's clock offset, or remove it with 0. Offsets of several faults add up."""
         self.skews.pop(index, None)
         if offset_us:
             self.skews[index] = offset_us
-            self.touched.setdefault(index, {"nodes": 1})
+            self.fault_counters.setdefault(index, {"nodes": 1})
         self.offset_us = self.own_offset_us + sum(self.skews.values())
-        self.true_clock = not (self.offset_us or self.drift_ppm)
+        self.has_exact_clock = not (self.offset_us or self.drift_ppm)
         self.replica.clock_set_us = self.offset_us
 
-    def _slowed(self) -> None:
+    def _count_slowed(self) -> None:
         """Count one slowed message or disk sync for each active slowdown fault."""
-        for index in self.slowness:
-            counts = self.touched[index]
+        for index in self.slowdowns:
+            counts = self.fault_counters[index]
             counts["slowed"] = counts.get("slowed", 0) + 1
 
     # ---- paused ----------------------------------------------------------------------------------
     def _pause(self, index: int) -> None:
         self.paused += [index] if self.up else []
-        self.touched.setdefault(index, {"held": 0})
+        self.fault_counters.setdefault(index, {"held": 0})
 
     def _resume(self, index: int) -> list[Entry]:
         """End one pause, and return the held events in order if no other pause is active."""
@@ -143,15 +171,15 @@ class Machine:
         self.paused.remove(index)
         if self.paused:
             return []
-        waiting, self.stash = self.stash, []
+        waiting, self.held_events = self.held_events, []
         return waiting
 
     def _hold(self, event: Entry) -> None:
-        self.stash.append(event)
-        self.touched[self.paused[-1]]["held"] += 1
+        self.held_events.append(event)
+        self.fault_counters[self.paused[-1]]["held"] += 1
 
-    def _ignore(self, why: str) -> None:
-        self.ignored[why] = self.ignored.get(why, 0) + 1
+    def _count_dropped(self, why: str) -> None:
+        self.dropped[why] = self.dropped.get(why, 0) + 1
 
     # ---- down ------------------------------------------------------------------------------------
     def _crash(self, host: bool) -> int:
@@ -160,29 +188,29 @@ class Machine:
             self.disk.synced += self.stream.below(len(self.disk.journal) - self.disk.synced + 1)
         unsynced = self.disk.crash(host)
         self.host_up = self.host_up and not host
-        self.up = self.plain = False
-        self.stopped = True
+        self.up = self.is_healthy = False
+        self.crashed_by_fault = True
         self.generation += 1
-        self.timers, self.stash, self.paused, self.busy = {}, [], [], 0
+        self.timers, self.held_events, self.paused, self.busy_until = {}, [], [], 0
         if self.tcp:
-            self.peers.lose(set(range(self.scenario.hosts)) - {self.id})
+            self.peers.close_all(set(range(self.scenario.hosts)) - {self.id})
         self.replica.effects = []
         return unsynced
 
     def _restart(self, t: int) -> bool:
         """Boot a new replica from the journal. Returns False if the node is up or is no member."""
-        by_itself = not self.stopped
-        self.host_up, self.stopped = True, False
-        if self.up or self.away:
+        by_itself = not self.crashed_by_fault
+        self.host_up, self.crashed_by_fault = True, False
+        if self.up or self.is_non_member:
             return False
         self.up = True
-        self.replica = self._boot()
+        self.replica = self._create_replica()
         self.replica.now = self.clock(t)
-        if self.disk.forgot:
-            self.disk.forgot = False
+        if self.disk.lost_records:
+            self.disk.lost_records = False
             self.replica.effects.append(_restart_marker(forgot=True))
-        if self.fresh:
-            wiped, self.fresh = self.fresh == "wipe", ""
+        if self.erased_by:
+            wiped, self.erased_by = self.erased_by == "wipe", ""
             self.replica.on_join(wiped)
         else:
             self.replica.on_restart(self.disk.recover())
@@ -209,7 +237,7 @@ def clock_reading(t: int, offset_us: int, drift_ppm: int) -> int:
     return t + offset_us + t * drift_ppm // PPM
 
 
-def true_delay(t: int, delay: int, drift_ppm: int) -> int:
+def virtual_delay(t: int, delay: int, drift_ppm: int) -> int:
     """Return the virtual time from `t` until a drifting clock has advanced by `delay`.
 
     The result is rounded up. Otherwise a replica could find that its deadline has not come yet, and
@@ -222,15 +250,15 @@ def true_delay(t: int, delay: int, drift_ppm: int) -> int:
     return true
 
 
-def _draws(times: InverseCdf, stream: Stream) -> Iterator[int]:
+def _sample_sync_times(times: InverseCdf, stream: Stream) -> Iterator[int]:
     while True:  # mypyc would turn a generator expression into a list.
         yield times.least if times.constant else times.drawn(stream.word())
 
 
 @lru_cache(maxsize=128)
-def _drawn_times(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
+def _cached_sync_times(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
     stream = Stream(seed, "disk", node)
-    drawn = _draws(times, stream)
+    drawn = _sample_sync_times(times, stream)
     if IN_BLOCKS and not times.constant:
         drawn = chain(islice(drawn, ALONE), chain.from_iterable(sample_time_batches(times, stream)))
     return tee(drawn, 1)[0]  # A tee can be copied, so each trial reads from the start.
@@ -241,43 +269,46 @@ def sync_times(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
 
     Trials with the same seed get the same durations, so the samples are cached in the process.
     """
-    return copy(_drawn_times(times, seed, node))
+    return copy(_cached_sync_times(times, seed, node))
 
 
 class Disk:
     """A node's journal and its sync queue. The first `synced` records survive a host crash."""
 
     def __init__(self, times: Iterator[int]) -> None:
-        """Create an empty disk whose successive syncs take the durations in `times`."""
-        self.times = times
+        """Create an empty disk whose successive syncs take the durations in `sync_times`."""
+        self.sync_times = times
         self.journal: list[Any] = []
         self.synced = 0
-        self.forgot = False  # Whether a crash has lost records or left the journal empty.
-        self.filled: list[int] = []  # The indexes of the active disk-full faults.
-        self.busy = 0  # The time at which the current sync completes.
-        self.next = 0  # The time at which the next sync completes, or 0 if none is queued.
+        self.lost_records = False  # Whether a crash has lost records or left the journal empty.
+        self.full_faults: list[int] = []  # The indexes of the active disk-full faults.
+        self.current_sync_end = 0  # The time at which the current sync completes.
+        self.next_sync_end = 0  # The time at which the next sync completes, or 0 if none is queued.
 
     def sync(self, t: int, factor: int) -> int:
         """Request a sync at time `t`, slowed by `factor`, and return the time when it completes."""
-        cost = factor * next(self.times)
+        cost = factor * next(self.sync_times)
         if cost == 0:
             self.synced = len(self.journal)
             return t
-        if self.next and t >= self.busy:
-            self.busy, self.next = self.next, 0  # The queued sync has become the current one.
-        if t >= self.busy:
-            self.busy = t + cost
-            return self.busy
-        if not self.next:
-            self.next = self.busy + cost
-        return self.next
+        if self.next_sync_end and t >= self.current_sync_end:
+            self.current_sync_end, self.next_sync_end = (
+                self.next_sync_end,
+                0,
+            )  # The queued sync has become the current one.
+        if t >= self.current_sync_end:
+            self.current_sync_end = t + cost
+            return self.current_sync_end
+        if not self.next_sync_end:
+            self.next_sync_end = self.current_sync_end + cost
+        return self.next_sync_end
 
-    def last_sync(self, t: int) -> int:
+    def last_sync_end(self, t: int) -> int:
         """Return when the last requested sync completes, or 0 if it completed before `t`."""
-        last = self.next or self.busy
+        last = self.next_sync_end or self.current_sync_end
         return last if last >= t else 0
 
-    def completed(self, t: int, records: int) -> None:
+    def mark_synced(self, t: int, records: int) -> None:
         """Mark the first `records` records of the journal as synced."""
         if records > self.synced:
             self.synced = records
@@ -287,16 +318,16 @@ class Disk:
 
         Only a host crash loses records, namely those that were not synced.
         """
-        self.busy = self.next = 0
+        self.current_sync_end = self.next_sync_end = 0
         lost = len(self.journal) - self.synced if host else 0
         if host:
             del self.journal[self.synced :]
-        self.forgot = self.forgot or lost > 0 or not self.journal
+        self.lost_records = self.lost_records or lost > 0 or not self.journal
         return lost
 
     def erase(self) -> None:
         """Delete the whole journal."""
-        self.journal, self.synced, self.forgot = [], 0, True
+        self.journal, self.synced, self.lost_records = [], 0, True
 
     def recover(self) -> list[Any]:
         """Return the journal for a restart, and mark it as synced, as PostgreSQL's recovery

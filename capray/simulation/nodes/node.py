@@ -21,7 +21,6 @@ from capray.replica.validation import takes_connection_name
 from capray.scenario.scenario import Scenario
 from capray.simulation.events import (
     ARRIVAL,
-    BEGUN,
     DEADLINE,
     DELIVERY,
     DISK_DONE,
@@ -32,6 +31,7 @@ from capray.simulation.events import (
     SCHEDULED,
     SERVED,
     TIMER,
+    WAITING_REQUEST,
     Entry,
     pop_pending_service,
     push,
@@ -51,7 +51,14 @@ class Node(Process):
     faster than three.
     """
 
-    __slots__ = ("blocking", "deadline_at", "ends_by_name", "load_us", "opens_by_name", "requests")
+    __slots__ = (
+        "blocking",
+        "deadline_at",
+        "load_us",
+        "on_connected_takes_name",
+        "on_disconnected_takes_name",
+        "requests",
+    )
 
     def __init__(
         self, scenario: Scenario, node: int, seed: int, queue: list[Entry], wire: Wire
@@ -61,24 +68,24 @@ class Node(Process):
         kind = RemoteClient if node >= scenario.nodes else Client
         deletes = scenario.policy_class.deletes(scenario.policy_settings)
         client = kind(scenario.workload_of(node), node, scenario.hosts, seed, deletes)
-        client.of_logs = scenario.keeps_logs
+        client.uses_logs = scenario.keeps_logs
         super().__init__(scenario, node, seed, queue, wire, client)
         if isinstance(client, RemoteClient):
             client.library = cast(Library, self.replica)
         policy: Any = type(self.replica)
-        self.opens_by_name = takes_connection_name(policy, "on_connected")
-        self.ends_by_name = takes_connection_name(policy, "on_disconnected")
+        self.on_connected_takes_name = takes_connection_name(policy, "on_connected")
+        self.on_disconnected_takes_name = takes_connection_name(policy, "on_disconnected")
         self.blocking = scenario.workload.arrivals == "blocking"
         self.load_us = scenario.load_us
         self.deadline_at = 0  # The time of the next deadline event, or 0 if none is scheduled.
-        self._push(0, FAULT, "start")
+        self._schedule_event(0, FAULT, "start")
         first, self.requests = request_schedule(client, seed)
         if first < self.load_us:
-            self._push(first, REQUEST, ARRIVAL)
+            self._schedule_event(first, REQUEST, ARRIVAL)
         # A scenario with only scheduled requests has no final reads.
         last = bool(scenario.workload.rate) or not scenario.requests
         if last and node < scenario.nodes and scenario.final_us < scenario.end_us:
-            self._push(scenario.final_us, REQUEST, FINAL)
+            self._schedule_event(scenario.final_us, REQUEST, FINAL)
 
     # ---- events ----------------------------------------------------------------------------------
     def handle(self, event: Entry) -> None:
@@ -86,22 +93,22 @@ class Node(Process):
         t: int = event[0]
         cls: int = event[2]
         if cls == DELIVERY:
-            if self.plain:
+            if self.is_healthy:
                 self._receive(t, event)
             elif self.paused:
                 self._hold(event)
             elif not self.up:
-                self._ignore("crashed")
-            elif self._serving(t):
-                self._serve(t, event)
+                self._count_dropped("crashed")
+            elif self._must_queue(t):
+                self._queue_for_service(t, event)
             else:
                 self._receive(t, event)
         elif cls == TIMER:
-            self.meet_timer(t, event)
+            self.handle_timer(t, event)
         elif cls == REQUEST:
-            self.meet_request(t, event)
+            self.handle_request(t, event)
         else:
-            self._fault(t, event)
+            self._handle_fault(t, event)
 
     def _receive(self, t: int, event: Entry) -> None:
         """Pass a message or connection notice to the replica. `Trial.advance` inlines this.
@@ -111,48 +118,50 @@ class Node(Process):
         src: int = event[3]
         kind: int = event[6]
         replica = self.replica
-        replica.now = t if self.true_clock else self.clock(t)
+        replica.now = t if self.has_exact_clock else self.clock(t)
         if kind < 0:
-            self.hear(t, src, kind, event[5])
-        elif self.peers.takes(src, kind):
+            self.handle_notice(t, src, kind, event[5])
+        elif self.peers.accepts_message(src, kind):
             replica.on_message(src, event[5])
             if replica.effects:
-                self.carry_out(t, replica.effects)
+                self.apply_effects(t, replica.effects)
         else:
-            self._ignore("closed")
+            self._count_dropped("closed")
 
-    def hear(self, t: int, peer: int, kind: int, news: Notice) -> None:
+    def handle_notice(self, t: int, peer: int, kind: int, news: Notice) -> None:
         """Call `on_disconnected` and `on_connected` for the changes that a notice reports."""
-        ended, opened = self.peers.hear(peer, kind, news)
+        ended, opened = self.peers.apply_notice(peer, kind, news)
         replica = self.replica
         untyped: Any = replica  # The handlers may have an extra `name` parameter.
-        if ended and self.ends_by_name:
+        if ended and self.on_disconnected_takes_name:
             untyped.on_disconnected(peer, news.name)
         elif ended:
             replica.on_disconnected(peer)
-        if opened and self.opens_by_name:
+        if opened and self.on_connected_takes_name:
             untyped.on_connected(peer, news.name)
         elif opened:
             replica.on_connected(peer)
         if replica.effects:
-            self.carry_out(t, replica.effects)
+            self.apply_effects(t, replica.effects)
 
-    def _serving(self, t: int) -> bool:
+    def _must_queue(self, t: int) -> bool:
         """Return whether a message must queue, because of service time or earlier messages."""
-        if self.least_service_us:
+        if self.min_service_us:
             return True
-        if self.busy and self.busy < t:
-            self.busy = 0
-            self._update_plain()
-        return self.busy > 0
+        if self.busy_until and self.busy_until < t:
+            self.busy_until = 0
+            self._update_is_healthy()
+        return self.busy_until > 0
 
-    def _serve(self, t: int, event: Entry) -> None:
+    def _queue_for_service(self, t: int, event: Entry) -> None:
         """Queue a message or request, and schedule its handling for the end of its service time."""
-        self.busy = max(self.busy, t) + max(self.service_us * self.slow, self.slow_service_us)
-        self._slowed()
-        self._push(self.busy, TIMER, SERVED, self.generation, event)
+        self.busy_until = max(self.busy_until, t) + max(
+            self.service_us * self.slow_factor, self.slow_service_us
+        )
+        self._count_slowed()
+        self._schedule_event(self.busy_until, TIMER, SERVED, self.generation, event)
 
-    def meet_timer(self, t: int, event: Entry) -> None:
+    def handle_timer(self, t: int, event: Entry) -> None:
         """Run a TIMER event: a replica's timer, a disk sync, a finished service or a deadline."""
         what: int = event[5]
         if what == DEADLINE:
@@ -163,7 +172,7 @@ class Node(Process):
         if event[6] != self.generation:
             return
         if what == DISK_DONE:
-            self.disk.completed(t, event[7])
+            self.disk.mark_synced(t, event[7])
         if self.paused:
             self._hold(event)
         elif what == REPLICA_TIMER:
@@ -172,56 +181,58 @@ class Node(Process):
                 return  # The timer was cancelled or replaced.
             del self.timers[name]
             replica = self.replica
-            replica.now = t if self.true_clock else self.clock(t)
+            replica.now = t if self.has_exact_clock else self.clock(t)
             replica.on_timer(name)
             if replica.effects:
-                self.carry_out(t, replica.effects)
+                self.apply_effects(t, replica.effects)
         elif what == DISK_DONE:
-            self._go_on_synced(t, event[8])
+            self._on_sync_done(t, event[8])
         else:
-            self._be_served(t, event[7])
+            self._on_service_done(t, event[7])
 
-    def _be_served(self, t: int, waited: Entry) -> None:
+    def _on_service_done(self, t: int, waited: Entry) -> None:
         """Pass a queued message or request to the replica, now that its service time is over."""
         if waited[2] == DELIVERY:
             self._receive(t, waited)
         else:
-            self._ask(t, request=waited[6])
+            self._route_request(t, request=waited[6])
 
-    def _go_on_synced(self, t: int, waiting: list[tuple[Any, ...]]) -> None:
+    def _on_sync_done(self, t: int, waiting: list[tuple[Any, ...]]) -> None:
         """Carry out the effects that were waiting for a disk sync."""
         self.replica.now = self.clock(t)
-        if len(waiting) == 1 and waiting[0][0] == SYNCED:  # A faster equivalent of `carry_out`.
+        if len(waiting) == 1 and waiting[0][0] == SYNCED:  # A faster equivalent of `apply_effects`.
             self._call_synced(waiting[0][1], waiting[0][2])
         else:
-            self.carry_out(t, waiting)
+            self.apply_effects(t, waiting)
         if self.replica.effects:  # The callbacks of `when_synced` recorded these effects.
-            self.carry_out(t, self.replica.effects)
+            self.apply_effects(t, self.replica.effects)
 
     # ---- clients ---------------------------------------------------------------------------------
-    def meet_request(self, t: int, event: Entry) -> None:
+    def handle_request(self, t: int, event: Entry) -> None:
         """Run a REQUEST event, which starts or resumes a client's request."""
         what: int = event[5]
         if what == ARRIVAL:
             f, key, value, gap = next(self.requests)
             client = self.client
-            if self.plain and self.deadline_at and not (self.blocking or client.levels):
-                # The fast path of `_begin`.
-                self._hand_over(t, client.begin(t, f, key, value, False))
-            elif not (self.away or (self.blocking and client.open)):
-                self._begin(t, f, key, value, False, client.level() if client.levels else "")
+            if self.is_healthy and self.deadline_at and not (self.blocking or client.levels):
+                # The fast path of `_begin_request`.
+                self._deliver_request(t, client.begin(t, f, key, value, False))
+            elif not (self.is_non_member or (self.blocking and client.open)):
+                self._begin_request(
+                    t, f, key, value, False, client.sample_level() if client.levels else ""
+                )
             if (after := t + gap) < self.load_us:
                 self.counter += 2
                 push(self.queue, (after, self.id, REQUEST, self.id, self.counter, ARRIVAL))
         elif what == FINAL:
-            for key in () if self.away else self.client.names:
-                self._begin(t, "read", key, None, final=True)
+            for key in () if self.is_non_member else self.client.key_names:
+                self._begin_request(t, "read", key, None, final=True)
         elif what == SCHEDULED:
-            self._begin(t, *event[6])
+            self._begin_request(t, *event[6])
         else:
-            self._ask(t, event[6], may_wait=True)
+            self._route_request(t, event[6], may_wait=True)
 
-    def _begin(
+    def _begin_request(
         self,
         t: int,
         f: str,
@@ -237,11 +248,11 @@ class Node(Process):
         if not self.deadline_at:
             self._arm_deadline()
         if level or once:
-            client.wishes[request] = level, to, once
-        self._ask(t, request, may_wait=True)
+            client.request_options[request] = level, to, once
+        self._route_request(t, request, may_wait=True)
         return request
 
-    def _ask(self, t: int, request: int, may_wait: bool = False) -> None:
+    def _route_request(self, t: int, request: int, may_wait: bool = False) -> None:
         """Fail, hold, queue or deliver a request, depending on the state of the node.
 
         `may_wait` is False if the request has already waited for its service time.
@@ -253,16 +264,16 @@ class Node(Process):
                 why = "connection refused" if self.host_up else "host down"
                 self.client.finish(t, request, "fail", None, why)
         elif self.paused:
-            self._hold((t, self.id, REQUEST, self.id, 0, BEGUN, request))
-        elif may_wait and not self.plain and self._serving(t):
-            self._serve(t, (t, self.id, REQUEST, self.id, 0, BEGUN, request))
+            self._hold((t, self.id, REQUEST, self.id, 0, WAITING_REQUEST, request))
+        elif may_wait and not self.is_healthy and self._must_queue(t):
+            self._queue_for_service(t, (t, self.id, REQUEST, self.id, 0, WAITING_REQUEST, request))
         elif request in self.client.open:  # The request may have timed out while it waited.
-            self._hand_over(t, request)
+            self._deliver_request(t, request)
 
-    def _hand_over(self, t: int, request: int) -> None:
+    def _deliver_request(self, t: int, request: int) -> None:
         """Pass a pending request to the replica's `on_request`."""
         client, replica = self.client, self.replica
-        replica.now = t if self.true_clock else self.clock(t)
+        replica.now = t if self.has_exact_clock else self.clock(t)
         operation = client.open[request]
         key: Any = operation.key
         asked = Request(
@@ -273,16 +284,16 @@ class Node(Process):
             operation.process,
             (operation.deadline or 0) - t,
         )
-        if client.wishes and request in client.wishes:
-            level, to, once = client.wishes.pop(request)
+        if client.request_options and request in client.request_options:
+            level, to, once = client.request_options.pop(request)
             asked = replace(asked, level=level, to=to, once=once)
         replica.on_request(asked)
         if replica.effects:
-            self.carry_out(t, replica.effects)
+            self.apply_effects(t, replica.effects)
 
     def call(self, t: int, f: str, key: str, value: Any) -> int:
         """Submit a request from the interactive cluster at time `t`, and return its id."""
-        return self._begin(t, f, key, value, once=True)
+        return self._begin_request(t, f, key, value, once=True)
 
     def peek(self, key: str) -> Any:
         """Return the replica's current value for `key`, or None while the process is down.
@@ -298,128 +309,130 @@ class Node(Process):
     def _arm_deadline(self) -> None:
         if (due := self.client.oldest_deadline()) is not None:
             self.deadline_at = due
-            self._push(due, TIMER, DEADLINE)
+            self._schedule_event(due, TIMER, DEADLINE)
 
     # ---- Fault events ----------------------------------------------------------------------------
-    def _fault(self, t: int, event: Entry) -> None:
-        """Run a fault event by calling its entry in HAPPENINGS, unless a pause holds the event."""
+    def _handle_fault(self, t: int, event: Entry) -> None:
+        """Run a fault event by calling its entry in NODE_FAULT_HANDLERS, unless a pause holds the event."""
         what: str = event[5]
         if self.paused and what in HELD_BY_A_PAUSE:
             self._hold(event)
         else:
-            HAPPENINGS[what](self, t, *event[6:])
-            self._update_plain()
+            NODE_FAULT_HANDLERS[what](self, t, *event[6:])
+            self._update_is_healthy()
 
-    def _start(self, t: int) -> None:
+    def _on_start(self, t: int) -> None:
         if self.up:  # After a crash at time 0, the restart boots the replica instead.
             self.replica.now = self.clock(t)
             self.replica.on_start()
-            self.carry_out(t, self.replica.effects)
+            self.apply_effects(t, self.replica.effects)
 
-    def _boot_again(self, t: int, index: int = -1) -> None:
+    def _on_restart(self, t: int, index: int = -1) -> None:
         """Restart the process after the last crash that kept it down has ended."""
         if self._restart(t):
-            self.carry_out(t, self.replica.effects)
+            self.apply_effects(t, self.replica.effects)
 
-    def _join(self, t: int) -> None:
+    def _on_join(self, t: int) -> None:
         """Start this node as a new member with an empty disk."""
-        self.away = False
-        self._lose_all(t, "join")
-        if not self.stopped:
-            self._boot_again(t)
+        self.is_non_member = False
+        self._erase_disk(t, "join")
+        if not self.crashed_by_fault:
+            self._on_restart(t)
 
-    def _wipe(self, t: int, index: int) -> None:
-        self._go_down(t, False, index)
-        self._lose_all(t, "wipe")
+    def _on_wipe(self, t: int, index: int) -> None:
+        self._on_crash(t, False, index)
+        self._erase_disk(t, "wipe")
 
-    def _change(self, t: int, fault: int, *asked: Any) -> None:
+    def _on_membership_change(self, t: int, fault: int, *asked: Any) -> None:
         """Pass an administrator's membership change to the replica, if the process is running."""
         if self.up:
             self.replica.now = self.clock(t)
             self.replica.on_change(Change(fault, *asked))
-            self.carry_out(t, self.replica.effects)
+            self.apply_effects(t, self.replica.effects)
 
-    def _ask_later(self, t: int, f: str, key: str, value: Any, level: str, to: int) -> None:
+    def _on_scheduled_request(
+        self, t: int, f: str, key: str, value: Any, level: str, to: int
+    ) -> None:
         """Queue a scheduled request, which runs after the other events of this instant."""
-        self._push(t, REQUEST, SCHEDULED, (f, key, value, False, level, to, True))
+        self._schedule_event(t, REQUEST, SCHEDULED, (f, key, value, False, level, to, True))
 
-    def _go_down(self, t: int, host: bool, index: int) -> None:
+    def _on_crash(self, t: int, host: bool, index: int) -> None:
         if self.up and not (self.unplugged or (host and self.clients_outside)):
-            self.client.lose(t, "connection reset" if not host else "host down")
+            self.client.abort_pending(t, "connection reset" if not host else "host down")
         up, unsynced = self.up, self._crash(host)
-        counts = self.touched.setdefault(index, {})
+        counts = self.fault_counters.setdefault(index, {})
         counts["processes"] = counts.get("processes", 0) + int(up)
         counts["unsynced"] = counts.get("unsynced", 0) + unsynced
 
-    def _stay_down(self, t: int, holder: int, host_up: bool) -> None:
+    def _on_stay_down(self, t: int, holder: int, host_up: bool) -> None:
         """Keep the process down at the end of one crash, because the fault `holder` continues."""
         self.host_up = host_up
-        counts = self.touched.setdefault(holder, {"processes": 0, "unsynced": 0})
+        counts = self.fault_counters.setdefault(holder, {"processes": 0, "unsynced": 0})
         counts["processes"] = max(1, counts.get("processes", 0))
 
-    def _go_on(self, t: int, index: int) -> None:
+    def _on_resume(self, t: int, index: int) -> None:
         """End a pause, and run the events that the pause held, in order."""
         waiting = self._resume(index)
-        self.peers.wake(waiting)
+        self.peers.note_closed_in_pause(waiting)
         for event in waiting:
             self.handle((t, *event[1:]))
 
-    def _stand_still(self, t: int, index: int) -> None:
+    def _on_pause(self, t: int, index: int) -> None:
         """Pause the process, and also hold the messages and requests that are queued for
         service.
         """
         self._pause(index)
-        if self.paused and self.busy > t:
-            self.busy = 0
+        if self.paused and self.busy_until > t:
+            self.busy_until = 0
             for served in pop_pending_service(self.queue, self.id, self.generation):
                 self._hold(served)
 
-    def _unplug(self, t: int, index: int) -> None:
+    def _on_unplug(self, t: int, index: int) -> None:
         self.unplugged += 1
 
-    def _plug_in(self, t: int, index: int) -> None:
+    def _on_plug_in(self, t: int, index: int) -> None:
         self.unplugged -= 1
 
-    def _fill_disk(self, t: int, index: int) -> None:
-        self.disk.filled.append(index)
-        self.touched.setdefault(index, {"processes": 0})
+    def _on_disk_full(self, t: int, index: int) -> None:
+        self.disk.full_faults.append(index)
+        self.fault_counters.setdefault(index, {"processes": 0})
 
-    def _empty_disk(self, t: int, index: int) -> None:
-        self.disk.filled.remove(index)
+    def _on_disk_freed(self, t: int, index: int) -> None:
+        self.disk.full_faults.remove(index)
 
-    def _change_pace(self, t: int, index: int, factor: int = 0, service_us: int = 0) -> None:
+    def _on_slowdown_change(self, t: int, index: int, factor: int = 0, service_us: int = 0) -> None:
         """Start a slowdown, or end it if `factor` is 0, and reschedule the queued messages."""
-        self._set_pace(index, factor, service_us)
-        if self.busy > t:
-            self.busy = t
+        self._set_slowdown(index, factor, service_us)
+        if self.busy_until > t:
+            self.busy_until = t
             for served in pop_pending_service(self.queue, self.id, self.generation):
-                self._serve(t, served)
+                self._queue_for_service(t, served)
 
 
 # The handler for each fault event. It receives the node, the time and the arguments of
-# `Network.tell`. An effect that begins with "pause" ends with "end-pause", and so on
+# `Network.notify_node`. An effect that begins with "pause" ends with "end-pause", and so on
 # (active_fault.py).
-HAPPENINGS: Final[dict[str, Callable[..., None]]] = {
-    "start": Node._start,
-    "join": Node._join,
-    "wipe": Node._wipe,
-    "change": Node._change,
-    "ask": Node._ask_later,
-    "crash-process": lambda node, t, index: node._go_down(t, False, index),
-    "crash-host": lambda node, t, index: node._go_down(t, True, index),
-    "end-crash-process": Node._boot_again,
-    "end-crash-host": Node._boot_again,
-    "end-wipe": Node._boot_again,
-    "stays-down": Node._stay_down,
-    "pause": Node._stand_still,
-    "end-pause": Node._go_on,
-    "unplug": Node._unplug,
-    "end-unplug": Node._plug_in,
-    "disk-full": Node._fill_disk,
-    "end-disk-full": Node._empty_disk,
-    "slow": Node._change_pace,
-    "end-slow": Node._change_pace,
-    "skew": lambda node, _, index, offset_us: node._set_clock(index, offset_us),
-    "end-skew": lambda node, _, index: node._set_clock(index, 0),
+NODE_FAULT_HANDLERS: Final[dict[str, Callable[..., None]]] = {
+    "start": Node._on_start,
+    "join": Node._on_join,
+    "wipe": Node._on_wipe,
+    "change": Node._on_membership_change,
+    "ask": Node._on_scheduled_request,
+    "crash-process": lambda node, t, index: node._on_crash(t, False, index),
+    "crash-host": lambda node, t, index: node._on_crash(t, True, index),
+    "end-crash-process": Node._on_restart,
+    "end-crash-host": Node._on_restart,
+    "end-wipe": Node._on_restart,
+    "stays-down": Node._on_stay_down,
+    "pause": Node._on_pause,
+    "end-pause": Node._on_resume,
+    "unplug": Node._on_unplug,
+    "end-unplug": Node._on_plug_in,
+    "disk-full": Node._on_disk_full,
+    "end-disk-full": Node._on_disk_freed,
+    "slow": Node._on_slowdown_change,
+    "end-slow": Node._on_slowdown_change,
+    "skew": lambda node, _, index, offset_us: node._set_clock_skew(index, offset_us),
+    "end-skew": lambda node, _, index: node._set_clock_skew(index, 0),
 }
 HELD_BY_A_PAUSE: Final = ("start", "change")

@@ -12,86 +12,90 @@ from typing import Final
 
 from capray.replica.messages import Notice
 from capray.simulation.events import (
-    CLIENT_LANE,
     CONNECTED,
+    CONNECTION_BITS,
     NAMED,
     ORPHANED,
+    OUTSIDE_CLIENT,
     REFUSED,
-    SPECIAL,
     Entry,
     connection_name_code,
     connections_ended_in_pause,
 )
 
-Which = tuple[int, int]  # A connection, identified by the peer and the code of its name.
+ConnectionId = tuple[int, int]  # A connection, identified by the peer and the code of its name.
 
 
 class ConnectionEnd:
     """A node's end of the successive connections with one peer under one name."""
 
-    __slots__ = ("epoch", "hung_up", "number")
+    __slots__ = ("close_count", "epoch", "name_code")
 
     def __init__(self, number: int, epoch: int) -> None:
-        self.number = number  # The code of the connection's name.
+        self.name_code = number  # The code of the connection's name.
         self.epoch = epoch  # The epoch of the open connection, or -1 if none is open.
-        self.hung_up = 0  # How often this node has closed the connection.
+        self.close_count = 0  # How often this node has closed the connection.
 
 
 # These empty containers are shared, because most peers never need their own.
 NO_ENDS: Final[dict[str, ConnectionEnd]] = {}
-NONE_NAMED: Final[set[int]] = set()
+NO_OPEN_NAMES: Final[set[int]] = set()
 
 
 class Peers:
     """One node's ends of its TCP connections."""
 
-    __slots__ = ("closed", "ended", "ends", "named")
+    __slots__ = ("closed", "closed_in_pause", "ends", "open_names")
 
     def __init__(self, hosts: int, closed: set[int]) -> None:
         self.ends = [NO_ENDS] * hosts  # Indexed by peer and name, and created on first use.
         # The next two fields summarise `ends`, so that delivering a message is fast.
         self.closed = closed  # The peers whose default connection is not open.
-        self.named = [NONE_NAMED] * hosts  # For each peer, the codes of the open named connections.
+        self.open_names = [
+            NO_OPEN_NAMES
+        ] * hosts  # For each peer, the codes of the open named connections.
         # The connections that closed during a pause. Messages sent on them are lost until the
         # process has handled the notice.
-        self.ended: set[Which] = set()
+        self.closed_in_pause: set[ConnectionId] = set()
 
     def _new_end(self, peer: int, name: str) -> ConnectionEnd:
         if self.ends[peer] is NO_ENDS:
-            self.ends[peer], self.named[peer] = {}, set()
+            self.ends[peer], self.open_names[peer] = {}, set()
         is_open = not name and peer not in self.closed
         end = self.ends[peer][name] = ConnectionEnd(
             connection_name_code(name), 0 if is_open else -1
         )
         return end
 
-    def takes(self, src: int, kind: int) -> bool:
+    def accepts_message(self, src: int, kind: int) -> bool:
         """Return whether a message is accepted, because its connection is open or it needs none."""
         if kind < NAMED:
-            return kind >= CLIENT_LANE or src not in self.closed
-        return kind & SPECIAL in self.named[src] or bool(kind & (CLIENT_LANE | ORPHANED))
+            return kind >= OUTSIDE_CLIENT or src not in self.closed
+        return kind & CONNECTION_BITS in self.open_names[src] or bool(
+            kind & (OUTSIDE_CLIENT | ORPHANED)
+        )
 
-    def hear(self, peer: int, kind: int, news: Notice) -> tuple[bool, bool]:
+    def apply_notice(self, peer: int, kind: int, news: Notice) -> tuple[bool, bool]:
         """Apply a connection notice, and return (a connection closed, a connection opened).
 
         Both are true if a new connection replaces a half-open one.
         """
         end = self.ends[peer].get(news.name) or self._new_end(peer, news.name)
-        if self.ended:
-            self.ended.discard((peer, end.number))
+        if self.closed_in_pause:
+            self.closed_in_pause.discard((peer, end.name_code))
         hung_up, known = news.hung_up, end.epoch
-        if hung_up >= 0 and hung_up != end.hung_up:
+        if hung_up >= 0 and hung_up != end.close_count:
             return False, False  # This node has since abandoned that connection attempt.
         if kind == CONNECTED:
             end.epoch = news.epoch
-            if end.number:
-                self.named[peer].add(end.number)
+            if end.name_code:
+                self.open_names[peer].add(end.name_code)
             else:
                 self.closed.discard(peer)
             return known >= 0, True
         ends = known == news.epoch or (kind == REFUSED and known < news.epoch)
         if ends:
-            self._forget(peer, end)
+            self._mark_closed(peer, end)
         return ends, False
 
     def close(self, peer: int, name: str) -> bool:
@@ -102,30 +106,30 @@ class Peers:
         """
         end = self.ends[peer].get(name) or self._new_end(peer, name)
         if end.epoch >= 0:
-            self._forget(peer, end)
-        if self.ended and (peer, end.number) in self.ended:
+            self._mark_closed(peer, end)
+        if self.closed_in_pause and (peer, end.name_code) in self.closed_in_pause:
             return False
-        end.hung_up += 1
+        end.close_count += 1
         return True
 
-    def _forget(self, peer: int, end: ConnectionEnd) -> None:
+    def _mark_closed(self, peer: int, end: ConnectionEnd) -> None:
         end.epoch = -1
-        if end.number:
-            self.named[peer].discard(end.number)
+        if end.name_code:
+            self.open_names[peer].discard(end.name_code)
         else:
             self.closed.add(peer)
 
-    def lose(self, peers: set[int]) -> None:
+    def close_all(self, peers: set[int]) -> None:
         """Mark all connections with `peers` as closed, because the process has crashed."""
-        self.closed, self.ended = peers, set()
+        self.closed, self.closed_in_pause = peers, set()
         for peer in peers:
             for end in self.ends[peer].values():
-                self._forget(peer, end)
+                self._mark_closed(peer, end)
 
-    def wake(self, waiting: list[Entry]) -> None:
+    def note_closed_in_pause(self, waiting: list[Entry]) -> None:
         """At the end of a pause, note which open connections have closed in the meantime."""
-        self.ended = {
+        self.closed_in_pause = {
             (peer, number)
             for peer, number in connections_ended_in_pause(waiting)
-            if (number in self.named[peer] if number else peer not in self.closed)
+            if (number in self.open_names[peer] if number else peer not in self.closed)
         }

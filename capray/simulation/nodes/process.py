@@ -1,6 +1,6 @@
 """Carry out the effects that a replica's handler has recorded.
 
-`Process.carry_out` sends messages, sets timers, writes to the journal and responds to clients.
+`Process.apply_effects` sends messages, sets timers, writes to the journal and responds to clients.
 Effects that follow a synced write wait for the disk. Outgoing messages go to `wire`. On the `local`
 engine the wire is the network itself, and on the `actors` engine it is a buffer that is sent to the
 network actor. `node.py` decides when handlers run.
@@ -34,20 +34,20 @@ from capray.replica.validation import require_declared_message
 from capray.scenario.scenario import Scenario
 from capray.simulation.events import (
     CLIENT,
-    CLIENT_LANE,
     DELIVERY,
     DISK_DONE,
+    OUTSIDE_CLIENT,
     REPLICA_TIMER,
     TIMER,
     Entry,
-    answers_client,
     connection_name_code,
+    is_client_response,
     push,
 )
-from capray.simulation.net.wire_interface import EXITED, LEFT, Wire
+from capray.simulation.net.wire_interface import EXITED, REMOVED, Wire
 from capray.simulation.nodes.client import Client
 from capray.simulation.nodes.fault_trigger_disk import wrap_disk_for_triggers
-from capray.simulation.nodes.machine import Machine, true_delay
+from capray.simulation.nodes.machine import Machine, virtual_delay
 from capray.simulation.nodes.newest_recorded_value import make_discard_versions
 
 SYNCED: Final = -1  # Replaces the tag WHEN_SYNCED in effects that are waiting for the disk.
@@ -57,8 +57,16 @@ class Process(Machine):
     """The part of a simulated node that carries out effects and collects the replica's reports."""
 
     __slots__ = (
-        *("client", "clients_outside", "counter", "facts", "members", "numbers", "queue"),
-        *("versions", "wire", "wrapped"),
+        *(
+            "client",
+            "clients_outside",
+            "counter",
+            "kinds_and_sizes",
+            "members",
+            "name_codes",
+            "queue",
+        ),
+        *("versions", "wire", "overrides_call_synced"),
     )
 
     def __init__(
@@ -77,28 +85,32 @@ class Process(Machine):
         self.disk = wrap_disk_for_triggers(self.disk, scenario, node, wire)
         self.clients_outside = scenario.workload.client_placement == "outside"
         # `call_synced` is skipped unless it is overridden, because forwarding arguments is slow.
-        self.wrapped = type(self.replica).call_synced is not Replica.call_synced
-        self.facts: dict[type[Message], tuple[int, int]] = {}
-        self.numbers: dict[str, int] = {}  # Caches `connection_name_code` by name.
+        self.overrides_call_synced = type(self.replica).call_synced is not Replica.call_synced
+        self.kinds_and_sizes: dict[type[Message], tuple[int, int]] = {}
+        self.name_codes: dict[str, int] = {}  # Caches `connection_name_code` by name.
         # Numbers this node's events and messages. It is always even, so that the duplicate of a
         # datagram can use the next number.
         self.counter = 0
         self.versions: list[Version] = []
         self.members: list[MemberEvent] = []
 
-    def _push(self, at: int, cls: int, *what: Any) -> None:
+    def _schedule_event(self, at: int, cls: int, *what: Any) -> None:
         self.counter += 2
         push(self.queue, (at, self.id, cls, self.id, self.counter, *what))
 
     # ---- effects ---------------------------------------------------------------------------------
-    def carry_out(self, t: int, effects: list[tuple[Any, ...]]) -> None:
+    def apply_effects(self, t: int, effects: list[tuple[Any, ...]]) -> None:
         """Carry out a handler's effects in order at time `t`, and clear the list.
 
         Effects after a synced `persist` wait for the disk. This is one of the two hottest functions
         of a trial.
         """
         me, peers = self.id, self.peers
-        todo = drop_dead_connection_sends(effects, peers.ended) if peers.ended else effects
+        todo = (
+            drop_dead_connection_sends(effects, peers.closed_in_pause)
+            if peers.closed_in_pause
+            else effects
+        )
         for effect in todo:
             tag: int = effect[0]
             if tag == SEND or tag == SEND_ON:
@@ -108,13 +120,13 @@ class Process(Machine):
                 if to == me:
                     push(self.queue, (t, me, DELIVERY, me, counter, message, 0, t, 0))
                     continue
-                kind, size = self.facts.get(type(message)) or self._facts(message)
+                kind, size = self.kinds_and_sizes.get(type(message)) or self._kind_and_size(message)
                 if tag == SEND_ON and self.tcp:
-                    number = self.numbers.get(effect[3]) or self._number_of(effect[3])
-                    if number not in peers.named[to] and not answers_client(kind):
+                    number = self.name_codes.get(effect[3]) or self._cache_name_code(effect[3])
+                    if number not in peers.open_names[to] and not is_client_response(kind):
                         self.wire.connect(t, me, to, effect[3])
                     kind += number
-                self.wire.post(
+                self.wire.send(
                     t, me, counter, to, message, kind, message.size if size < 0 else size
                 )
             elif tag == SET_TIMER:
@@ -123,8 +135,8 @@ class Process(Machine):
                 _, key, value, order, how, superseded = effect
                 self.versions.append(Version(t, me, key, value, order, how, superseded))
             elif tag == PERSIST:
-                if self.disk.filled:  # A write to a full disk terminates the process.
-                    self.touched[self.disk.filled[-1]]["processes"] += 1
+                if self.disk.full_faults:  # A write to a full disk terminates the process.
+                    self.fault_counters[self.disk.full_faults[-1]]["processes"] += 1
                     self._exit(t, False)
                     return
                 self.disk.journal.append(effect[1])
@@ -136,23 +148,23 @@ class Process(Machine):
             elif tag == WHEN_SYNCED:
                 self._when_synced(t, effect[1], effect[2])
             elif tag == SEND_ALL:
-                self._send_all(t, effect[1], effect[2])
+                self._multicast(t, effect[1], effect[2])
             elif tag == CLOSE:
                 self._close(t, effect[1], effect[2] if len(effect) > 2 else "")
             else:
-                self._carry_out_other(t, effect)
+                self._apply_rare_effect(t, effect)
                 if tag == EXIT:
                     return
         effects.clear()
 
-    def _send_all(self, t: int, dsts: tuple[int, ...], message: Message) -> None:
-        kind, size = self.facts.get(type(message)) or self._facts(message)
-        self.wire.carry(
+    def _multicast(self, t: int, dsts: tuple[int, ...], message: Message) -> None:
+        kind, size = self.kinds_and_sizes.get(type(message)) or self._kind_and_size(message)
+        self.wire.multicast(
             t, self.id, self.counter + 2, dsts, message, kind, size if size >= 0 else message.size
         )
         self.counter += 2 * len(dsts)
 
-    def _facts(self, message: Message) -> tuple[int, int]:
+    def _kind_and_size(self, message: Message) -> tuple[int, int]:
         """Return a message's kind bits and size, and cache them for its class if they are constant.
 
         The size is -1 if each message of the class has its own size.
@@ -163,20 +175,20 @@ class Process(Machine):
         )
         is_outside = self.clients_outside and not message.between_servers
         facts = (
-            message.kind + ((CLIENT_LANE if is_outside else CLIENT) if message.client else 0),
+            message.kind + ((OUTSIDE_CLIENT if is_outside else CLIENT) if message.client else 0),
             message.size if isinstance(what.size, int) else -1,
         )
         if isinstance(what.kind, int) and isinstance(what.client, bool):
-            self.facts[what] = facts
+            self.kinds_and_sizes[what] = facts
         return facts
 
-    def _number_of(self, name: str) -> int:
-        number = self.numbers[name] = connection_name_code(name)
+    def _cache_name_code(self, name: str) -> int:
+        number = self.name_codes[name] = connection_name_code(name)
         return number
 
     def _set_timer(self, t: int, name: Any, delay: int) -> None:
         if self.drift_ppm:
-            delay = true_delay(t, delay, self.drift_ppm)
+            delay = virtual_delay(t, delay, self.drift_ppm)
         due, me = t + delay if delay > 0 else t, self.id  # A negative delay counts as 0.
         self.timers[name] = self.counter = counter = self.counter + 2
         push(self.queue, (due, me, TIMER, me, counter, REPLICA_TIMER, self.generation, name))
@@ -185,7 +197,7 @@ class Process(Machine):
         if not self.tcp or peer == self.id or self.peers.close(peer, name):
             self.wire.close(t, self.id, peer, name)
 
-    def _carry_out_other(self, t: int, effect: tuple[Any, ...]) -> None:
+    def _apply_rare_effect(self, t: int, effect: tuple[Any, ...]) -> None:
         tag: int = effect[0]
         if tag == CANCEL_TIMER:
             self.timers.pop(effect[1], None)
@@ -199,7 +211,7 @@ class Process(Machine):
             _, what, voters, learners, size, why, fault = effect
             self.members.append(MemberEvent(t, self.id, what, voters, learners, size, why, fault))
             if fault >= 0:
-                touched = self.touched.setdefault(fault, {})
+                touched = self.fault_counters.setdefault(fault, {})
                 touched[what] = touched.get(what, 0) + 1
         elif tag == EXIT:
             self._exit(t, effect[1])
@@ -207,15 +219,15 @@ class Process(Machine):
     # ---- Process exit and disks ------------------------------------------------------------------
     def _exit(self, t: int, removed: bool) -> None:
         """Terminate the process, and tell the network, which then resets its connections."""
-        self.client.lose(t, "connection reset")
+        self.client.abort_pending(t, "connection reset")
         self._crash(False)
-        self.away, self.stopped = removed, False
-        self.wire.announce(t, self.id, LEFT if removed else EXITED)
+        self.is_non_member, self.crashed_by_fault = removed, False
+        self.wire.announce(t, self.id, REMOVED if removed else EXITED)
 
-    def _lose_all(self, t: int, why: str) -> None:
+    def _erase_disk(self, t: int, why: str) -> None:
         """Erase the disk, and record every write that this node held as discarded."""
         self.disk.erase()
-        self.fresh = why
+        self.erased_by = why
         self.versions += make_discard_versions(self.versions, t, self.id)
 
     def _sync(self, t: int, effects: list[tuple[Any, ...]], persist: tuple[Any, ...]) -> bool:
@@ -223,10 +235,10 @@ class Process(Machine):
 
         The same sync also covers the records that the handler persists later.
         """
-        if self.slowness:
-            self._slowed()
+        if self.slowdowns:
+            self._count_slowed()
         disk = self.disk
-        done = disk.sync(t, self.slow)
+        done = disk.sync(t, self.slow_factor)
         if done == t:
             return False
         waiting: list[tuple[Any, ...]] = []
@@ -254,13 +266,13 @@ class Process(Machine):
 
     def _when_synced(self, t: int, method: Callable[..., None], about: tuple[Any, ...]) -> None:
         """Call `method` after the pending sync and after connection notices held during a pause."""
-        if (last := self.disk.last_sync(t)) or self.peers.ended:
+        if (last := self.disk.last_sync_end(t)) or self.peers.closed_in_pause:
             self._await_disk(last or t, 0, [(SYNCED, method, about)])  # This starts no new sync.
         else:
             self._call_synced(method, about)  # Its effects are appended to the current list.
 
     def _call_synced(self, method: Callable[..., None], about: tuple[Any, ...]) -> None:
-        if self.wrapped:
+        if self.overrides_call_synced:
             self.replica.call_synced(method, *about)
         else:
             method(*about)

@@ -27,7 +27,7 @@ class RemoteClient(Client):
 
     library: Library
 
-    def first(self) -> int:
+    def first_request_time(self) -> int:
         """Return the time of the client's first request.
 
         Blocking transaction clients get random pauses, so that they do not run in lockstep. In the
@@ -39,7 +39,7 @@ class RemoteClient(Client):
                 return self.even_gap
             if load.arrivals == "blocking":
                 self.gaps = inverse_cdf_table(Exponential(1_000_000 / load.rate))
-        return super().first()
+        return super().first_request_time()
 
     def requests(self) -> Iterator[tuple[str, str, Any, int]]:
         """Return the client's requests, which are transactions if its library runs transactions."""
@@ -73,7 +73,7 @@ class RemoteClient(Client):
             if attempt.again is not None:
                 attempt.again.request = self.begin(now, operation.f, "", None)
                 library.tries[attempt.again.request] = attempt.again
-            self._describe(operation, attempt, now)
+            self._fill_from_attempt(operation, attempt, now)
             return True
         if operation.f == "update":  # Record an update as a cas or a write, with the value it read.
             operation.f = "cas" if self.library.checks else "write"
@@ -85,7 +85,7 @@ class RemoteClient(Client):
                 operation.result = None
             else:
                 operation.result = read
-        self._name(operation, self.library.forget(request))
+        self._set_server_and_session(operation, self.library.forget(request))
         return True
 
     def unfinished(self, now: int) -> list[Operation]:
@@ -100,21 +100,23 @@ class RemoteClient(Client):
                     0,
                     -1,
                 )
-                self._describe(operation, attempt, now)
+                self._fill_from_attempt(operation, attempt, now)
             else:
-                self._name(operation, library.asked.get(request))
-        return operations + [self._news(*news) for news in library.news]
+                self._set_server_and_session(operation, library.asked.get(request))
+        return operations + [self._lock_notification(*news) for news in library.news]
 
-    def _describe(self, operation: Operation, attempt: TransactionAttempt, now: int) -> None:
+    def _fill_from_attempt(
+        self, operation: Operation, attempt: TransactionAttempt, now: int
+    ) -> None:
         """Copy a transaction attempt into its operation. An attempt without a COMMIT has failed."""
         if operation.type == "info" and not attempt.may_be_done:
             operation.type, operation.complete = "fail", now
         operation.f, operation.key = "txn", None
         operation.value, operation.result = attempt.told(now), list(attempt.steps)
         operation.deadline = operation.invoke + self.deadline_us
-        self._name(operation, attempt.server)
+        self._set_server_and_session(operation, attempt.server)
 
-    def _news(self, at: int, f: str, key: str, why: str) -> Operation:
+    def _lock_notification(self, at: int, f: str, key: str, why: str) -> Operation:
         """Build the operation that records that a client has lost or regained a lock."""
         client = self.node - self.library.nodes
         return Operation(
@@ -130,6 +132,6 @@ class RemoteClient(Client):
             session=client,
         )
 
-    def _name(self, operation: Operation, server: int | None) -> None:
+    def _set_server_and_session(self, operation: Operation, server: int | None) -> None:
         operation.node = server
         operation.session = self.node - self.library.nodes

@@ -25,7 +25,7 @@ from capray.scenario.faults import Fault
 from capray.scenario.latency.distributions import Constant
 from capray.scenario.links import Link
 from capray.scenario.scenario import Scenario, from_dict
-from capray.simulation.events import CLIENT, CLIENT_LANE, CONNECTED, DISCONNECTED, FAULT, REFUSED
+from capray.simulation.events import CLIENT, OUTSIDE_CLIENT, CONNECTED, DISCONNECTED, FAULT, REFUSED
 from capray.simulation.net.network import Network
 from capray.simulation.trial import Trial
 
@@ -53,7 +53,7 @@ class Story:
             policy=policy, nodes=nodes, link=link, cut_mode=cut_mode, duration_us=end
         )
         self.net = Network(scenario.resolved(), 1, self.queue)
-        self.net.sockets.boots = dict.fromkeys(range(nodes), 0)
+        self.net.sockets.initial_uptimes = dict.fromkeys(range(nodes), 0)
         self.arrived: list[tuple[int, int, int, str]] = []
         self.node_faults: list[tuple[int, int, str]] = []
         self.counter = 0
@@ -62,7 +62,7 @@ class Story:
     def send(self, at: int, src: int, dst: int, what: str, kind: int = 0, size: int = 100) -> None:
         self.go_on(at - 1)
         self.counter += 2
-        self.net.post(at, src, self.counter, dst, what, kind, size)
+        self.net.send(at, src, self.counter, dst, what, kind, size)
 
     def run(self, until: int) -> list[tuple[int, int, int, str]]:
         """Let everything happen up to `until`; what arrived since the last call."""
@@ -74,7 +74,7 @@ class Story:
         while self.queue and self.queue[0][0] <= until:
             event = heappop(self.queue)
             if event[1] < 0:
-                self.net.happen(event)
+                self.net.handle_event(event)
             elif event[2] == FAULT:
                 self.node_faults.append((event[0], event[1], event[5]))
             else:
@@ -83,14 +83,14 @@ class Story:
 
     def begin(self, at: int, **fault: Any) -> int:
         self.go_on(at - 1)
-        return self.net.begin(at, Fault(**fault))
+        return self.net.begin_fault(at, Fault(**fault))
 
     def end(self, at: int, index: int) -> None:
         self.go_on(at - 1)
         self.net.end_fault(at, index)
 
     def touched(self, index: int = 0) -> dict[str, int]:
-        return self.net.windows[index].touched
+        return self.net.fault_windows[index].touched
 
 
 # ---- what a cut does to messages -----------------------------------------------------------------
@@ -112,7 +112,7 @@ def test_drop_loses_what_is_under_way_and_what_is_sent_into_the_cut(transport: s
     assert (
         story.touched() == {"dropped": 2}
         and story.net.dropped == {"cut": 2}
-        and story.net.cut_messages == 2
+        and story.net.blocked_messages == 2
     )
 
 
@@ -239,12 +239,15 @@ def test_a_kernels_timer_ends_late_by_the_grain_of_its_wheel_at_most(
 def test_hosts_booted_at_different_times_retransmit_at_different_times() -> None:
     scenario = Scenario(policy="abd", nodes=3, duration_us=S).resolved()
     boots = [
-        Network(scenario, seed, []).sockets._boot(host) for seed in (1, 2) for host in range(3)
+        Network(scenario, seed, []).sockets._initial_uptime(host)
+        for seed in (1, 2)
+        for host in range(3)
     ]
     assert len(set(boots)) == 6
     one = from_dict({"policy": "abd", "nodes": 3, "link": {"one_kernel": True}})
     assert [
-        len({Network(one, seed, []).sockets._boot(host) for host in range(3)}) for seed in (1, 2)
+        len({Network(one, seed, []).sockets._initial_uptime(host) for host in range(3)})
+        for seed in (1, 2)
     ] == [
         1,
         1,
@@ -318,7 +321,7 @@ def test_order_is_kept_on_tcp_and_not_on_datagrams() -> None:
 def test_traffic_of_clients_outside_passes_a_cut() -> None:
     story = Story()
     story.begin(S, shape="0|1,2")
-    story.send(2 * S, 0, 1, "client's", kind=CLIENT_LANE)
+    story.send(2 * S, 0, 1, "client's", kind=OUTSIDE_CLIENT)
     story.send(2 * S, 0, 1, "server's")
     assert story.run(3 * S) == [(2 * S + MS, 1, 0, "client's")]
 
@@ -329,7 +332,7 @@ def test_a_fault_that_met_no_message_touched_nothing() -> None:
     story.send(2 * S, 1, 2, "inside")
     story.end(3 * S, cut)
     story.run(4 * S)
-    assert story.net.windows[cut].touched_nothing and story.arrived == [
+    assert story.net.fault_windows[cut].touched_nothing and story.arrived == [
         (2 * S + MS, 2, 1, "inside")
     ]
 
@@ -910,12 +913,12 @@ def test_a_triggered_fault_takes_effect_one_lookahead_after_its_trigger() -> Non
     story.run(S)
     story.net.announce(S, 1, "leader")  # not armed yet
     story.run(6 * S)
-    assert story.net.windows == []
+    assert story.net.fault_windows == []
     story.net.announce(7 * S, 2, "follower")
     story.net.announce(7 * S, 2, "leader")
     story.net.announce(7 * S + 1, 1, "leader")  # leads when it happens
     story.run(20 * S)
-    (window,) = story.net.windows
+    (window,) = story.net.fault_windows
     assert (window.at, window.until, window.groups) == (7 * S + MS, 8 * S + MS, ((1,), (0, 2)))
 
 
@@ -923,7 +926,7 @@ def test_a_fault_that_needs_a_leader_where_none_was_announced_says_so() -> None:
     story = Story()
     story.begin(S, shape="isolate-leader")
     story.begin(S, shape="halves")
-    assert [window.note for window in story.net.windows] == [
+    assert [window.note for window in story.net.fault_windows] == [
         "no leader announced: node 0 taken",
         "",
     ]
@@ -946,7 +949,9 @@ def test_the_trace_says_what_became_of_each_message() -> None:
     story.begin(2 * S + 500, shape="0|1,2")
     story.send(2 * S + 600, 1, 2, "n", kind=1)
     story.run(20 * S)
-    assert [(e.sent, e.src, e.dst, e.kind, e.arrived, e.dropped) for e in story.net.traced()] == [
+    assert [
+        (e.sent, e.src, e.dst, e.kind, e.arrived, e.dropped) for e in story.net.traced_messages()
+    ] == [
         (2 * S, 0, 1, "write", None, "cut"),
         (2 * S + 600, 1, 2, "ack", 2 * S + 1600, None),
     ]

@@ -104,12 +104,12 @@ class Story(Wire):
         self.requests: list[int] = []
 
     # the wire
-    def carry(
+    def multicast(
         self, t: int, src: int, counter: int, dsts: tuple[int, ...], body: Any, kind: int, size: int
     ) -> None:
         self.sent += [(t, dst, body) for dst in dsts]
 
-    def post(
+    def send(
         self, t: int, src: int, counter: int, dst: int, body: Any, kind: int, size: int
     ) -> None:
         self.sent.append((t, dst, body))
@@ -307,15 +307,15 @@ def test_a_process_crash_keeps_what_was_written() -> None:
     assert story.seen() == [(2 * S, "restart", ["synced", "under way", "written"])]
     assert (
         sends(story) == [(S + 2 * MS, "synced")]
-        and story.node.touched == {0: {"processes": 1, "unsynced": 0}}
-        and story.node.ignored == {"crashed": 1}
+        and story.node.fault_counters == {0: {"processes": 1, "unsynced": 0}}
+        and story.node.dropped == {"crashed": 1}
     )
 
 
 def test_a_host_crash_loses_what_was_not_synced() -> None:
     story = crashed("crash-host")
     assert story.seen() == [(2 * S, "restart", ["synced"])]
-    assert sends(story) == [(S + 2 * MS, "synced")] and story.node.touched == {
+    assert sends(story) == [(S + 2 * MS, "synced")] and story.node.fault_counters == {
         0: {"processes": 1, "unsynced": 2}
     }
 
@@ -364,7 +364,7 @@ def test_two_crashes_at_once_end_with_the_first_restart() -> None:
         (4 * S, "end-crash-host", 1),
     ):
         story.fault(at, what, index)
-    assert story.run(5 * S) == [(3 * S, "restart", [])] and story.node.touched[1] == {
+    assert story.run(5 * S) == [(3 * S, "restart", [])] and story.node.fault_counters[1] == {
         "processes": 0,
         "unsynced": 0,
     }
@@ -391,7 +391,7 @@ def test_after_close_nothing_arrives_until_a_new_connection_stands() -> None:
         (3 * S, "connected", 1),
         (4 * S, "message", "on the new one"),
     ]
-    assert story.node.ignored == {"closed": 1} and story.sent == [(S, 1, "close")]
+    assert story.node.dropped == {"closed": 1} and story.sent == [(S, 1, "close")]
 
 
 def test_a_new_connection_tells_that_the_old_one_was_half_open() -> None:
@@ -442,7 +442,9 @@ def test_a_pause_keeps_everything_and_its_order() -> None:
         (resumed, "read", request),
         (resumed, "message", "m2"),
     ]
-    assert story.node.touched == {0: {"held": 4}} and story.outcomes() == [("ok", resumed, None)]
+    assert story.node.fault_counters == {0: {"held": 4}} and story.outcomes() == [
+        ("ok", resumed, None)
+    ]
 
 
 def test_after_a_pause_what_waits_for_no_disk_is_done_too() -> None:
@@ -473,7 +475,7 @@ def test_of_two_pauses_the_last_to_end_resumes_and_each_counts_what_it_held() ->
         (5 * S, "2"),
         (5 * S, "4"),
     ]
-    assert story.node.touched == {0: {"held": 1}, 1: {"held": 2}}
+    assert story.node.fault_counters == {0: {"held": 1}, 1: {"held": 2}}
 
 
 def test_a_pause_from_before_a_restart_does_not_end_one_after_it() -> None:
@@ -534,7 +536,7 @@ def test_a_slow_node_stretches_service_and_sync() -> None:
     assert sends(story) == [
         (S + 1000 + 20 * MS, "slow"),
         (3 * S + 100 + 2 * MS, "fast"),
-    ] and story.node.touched == {0: {"slowed": 2}}
+    ] and story.node.fault_counters == {0: {"slowed": 2}}
 
 
 def test_nothing_overtakes_what_a_slow_node_still_serves_when_it_is_fast_again() -> None:
@@ -569,7 +571,7 @@ def test_slow_without_anything_to_slow_touched_nothing() -> None:
     story = Story()
     story.fault(S, "slow", 0, 10, 0)
     story.run(2 * S)
-    assert story.node.touched == {0: {"slowed": 0}}
+    assert story.node.fault_counters == {0: {"slowed": 0}}
 
 
 def test_a_skewed_clock_jumps_and_jumps_back() -> None:
@@ -681,12 +683,12 @@ def test_versions_and_roles_go_to_the_record_and_to_the_network() -> None:
 
 
 def test_a_timer_on_a_drifting_clock_never_fires_before_that_clock_says_so() -> None:
-    from capray.simulation.nodes.machine import clock_reading, true_delay
+    from capray.simulation.nodes.machine import clock_reading, virtual_delay
 
     for ppm in (-900, -1, 1, 200, 499_999):
         for t in (0, 1, 999, 9_499_000, 10**12 + 7):
             for delay in (0, 1, 2, 999, 100_000, 7_000_003):
-                true = true_delay(t, delay, ppm)
+                true = virtual_delay(t, delay, ppm)
                 assert clock_reading(t + true, 17, ppm) - clock_reading(t, 17, ppm) >= delay
                 assert (
                     true == 0

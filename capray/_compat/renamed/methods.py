@@ -1,0 +1,225 @@
+"""The old names of renamed methods and attributes of the classes of version 0.1.0.
+
+`RENAMED_MEMBERS` maps a module to its classes, and each class to a table of `old name: current
+name`. Modules and classes have their current names. List a member under the base class that defines
+it, because `member_aliases.py` extends the old name to all subclasses.
+"""
+
+RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
+    "capray.simulation.batched_random": {
+        "BatchSampler": {
+            "draw": "sample_blocks",
+            "drawn": "cached_blocks",
+            "kept": "cache_size",
+            "times": "sample_times",
+        }
+    },
+    "capray.simulation.net.active_fault": {
+        "ActiveFault": {
+            "cuts": "has_blocked_links",
+            "hits": "node_effects",
+            "resting": "is_switched_off",
+            "what": "fault_kind",
+        },
+        "ArmedFault": {"is_set_off": "count_trigger_event", "left": "occurrences_left"},
+    },
+    "capray.simulation.net.connection_state": {
+        "Connection": {
+            "dialing": "connecting_since",
+            "died": "crashed",
+            "ends": "endpoints",
+            "hung_up": "close_count",
+            "learns": "notified_at",
+            "ordinary": "is_established",
+            "ready": "ready_at",
+        }
+    },
+    "capray.simulation.net.fault_and_tcp_timers": {
+        "NetworkTimers": {"call_off": "cancel", "due": "queued_times", "go_on": "advance"}
+    },
+    "capray.simulation.net.lane": {
+        "Lane": {
+            "ahead": "presampled",
+            "began": "block_start_state",
+            "beside": "sibling_lanes",
+            "block": "block_length",
+            "clear": "is_fast",
+            "delay": "sample_tcp_latency",
+            "distinct": "distinct_levels",
+            "draw": "sample_latency",
+            "floor": "floor_us",
+            "forget_ahead": "discard_presampled",
+            "go_on_as": "adopt_streams",
+            "is_alone": "has_lone_segment",
+            "last": "last_arrival",
+            "least": "peek_min_latency",
+            "luck": "loss_stream",
+            "seen": "peeked_state",
+            "singly": "singles_left",
+            "soonest": "peeked_latency",
+            "spare": "spare_bits",
+            "stuck": "held",
+            "unanswered_since": "oldest_unacked_time",
+        },
+        "PresampledLatencies": {
+            "draw": "sample_latency",
+            "drawer": "sampler",
+            "out": "default_lanes",
+        },
+        "LinkDegradation": {
+            "delay": "added_delay_us",
+            "double_ppm": "duplication_ppm",
+            "doubles": "duplicates_packet",
+            "free": "idle_at",
+            "late_ppm": "reordering_ppm",
+            "loses": "loses_packet",
+        },
+    },
+    "capray.simulation.net.network": {
+        "Network": {
+            "arm": "arm_fault",
+            "armed": "armed_faults",
+            "away": "non_members",
+            "begin": "begin_fault",
+            "beside": "remote_client_sides",
+            "call_off": "cancel_pending_faults",
+            "cut": "block_links",
+            "happen": "handle_event",
+            "led": "has_had_leader",
+            "lulls": "partition_gaps",
+            "occur": "fire_triggers",
+            "tell": "notify_node",
+        }
+    },
+    "capray.simulation.net.sockets": {
+        "Sockets": {
+            "abandon": "abandon_connect",
+            "blocked": "is_blocked",
+            "boots": "initial_uptimes",
+            "changing": "begin_state_change",
+            "dial_again": "retry_connect",
+            "give_up": "abort_on_timeout",
+            "half_open": "make_half_open",
+            "is_own": "has_own_connection",
+            "known": "connections",
+            "leave_out": "disconnect_non_member",
+            "let_go": "drop_held",
+            "names_of": "named_connections_of",
+            "notices": "notice_count",
+            "orphaned": "orphan_count",
+            "reopen": "schedule_retries",
+        }
+    },
+    "capray.simulation.net.transport": {
+        "Transport": {
+            "active": "active_faults",
+            "agenda": "timers",
+            "all_careful": "slow_path_only",
+            "apart": "are_separated",
+            "cleared": "fast_lanes",
+            "culprit": "find_blocking_fault",
+            "cut_by": "blocking_faults",
+            "cut_messages": "blocked_messages",
+            "cuts": "blocked_links",
+            "dead": "hosts_down",
+            "double_ppm": "duplication_ppm",
+            "down": "processes_down",
+            "drawn_ahead": "presampler",
+            "heard": "message_observer",
+            "held_by": "faults_on_node",
+            "horizon": "earliest_arrival",
+            "label": "message_name",
+            "lane_for": "lane_in_row",
+            "lane_under": "lane_of_message",
+            "look_again": "invalidate_fast_paths",
+            "mend_links": "remove_degradations",
+            "n": "host_count",
+            "named": "named_lanes",
+            "names": "connection_names",
+            "out": "default_lanes",
+            "pairs": "region_latencies",
+            "renew": "reseed",
+            "stop": "drop_or_hold",
+            "tables": "latency_tables",
+            "touch": "count_affected_message",
+            "traced": "traced_messages",
+            "usual": "default_latencies",
+            "windows": "fault_windows",
+            "worse": "degradations",
+            "worsened": "degradation_counts",
+        }
+    },
+    "capray.simulation.net.wire_interface": {
+        "Wire": {"carry": "multicast", "deeds": "outbox", "post": "send"}
+    },
+    "capray.simulation.nodes.client": {
+        "Client": {
+            "asked": "request_count",
+            "choices": "level_stream",
+            "first": "first_request_time",
+            "free": "idle_processes",
+            "gap": "sample_gap",
+            "level": "sample_level",
+            "lose": "abort_pending",
+            "names": "key_names",
+            "of_logs": "uses_logs",
+            "seen": "last_read_elements",
+            "slots": "process_count",
+            "wishes": "request_options",
+        }
+    },
+    "capray.simulation.nodes.machine": {
+        "Machine": {
+            "away": "is_non_member",
+            "busy": "busy_until",
+            "fresh": "erased_by",
+            "ignored": "dropped",
+            "least_service_us": "min_service_us",
+            "plain": "is_healthy",
+            "slow": "slow_factor",
+            "slowness": "slowdowns",
+            "stash": "held_events",
+            "stopped": "crashed_by_fault",
+            "touched": "fault_counters",
+            "true_clock": "has_exact_clock",
+        },
+        "Disk": {
+            "busy": "current_sync_end",
+            "completed": "mark_synced",
+            "filled": "full_faults",
+            "forgot": "lost_records",
+            "last_sync": "last_sync_end",
+            "next": "next_sync_end",
+            "times": "sync_times",
+        },
+    },
+    "capray.simulation.nodes.node": {
+        "Node": {
+            "ends_by_name": "on_disconnected_takes_name",
+            "hear": "handle_notice",
+            "meet_request": "handle_request",
+            "meet_timer": "handle_timer",
+            "opens_by_name": "on_connected_takes_name",
+        }
+    },
+    "capray.simulation.nodes.peers": {
+        "Peers": {
+            "ended": "closed_in_pause",
+            "hear": "apply_notice",
+            "lose": "close_all",
+            "named": "open_names",
+            "takes": "accepts_message",
+            "wake": "note_closed_in_pause",
+        },
+        "ConnectionEnd": {"hung_up": "close_count", "number": "name_code"},
+    },
+    "capray.simulation.nodes.process": {
+        "Process": {
+            "carry_out": "apply_effects",
+            "facts": "kinds_and_sizes",
+            "numbers": "name_codes",
+            "wrapped": "overrides_call_synced",
+        }
+    },
+    "capray.simulation.trial": {"Trial": {"soonest": "next_event_time", "take": "pop_event"}},
+}
