@@ -75,12 +75,13 @@ def test_what_one_holds_back_does_not_hold_up_the_other(link: FakeLink) -> None:
     link.cut([[0], [1]])
     act(link, 0, 1, "send_named", "feed", Word("held"))
     link.run(S)
-    act(link, 0, 1, "close_named", "feed")  # what it held is lost with it
+    act(link, 0, 1, "close_named", "feed")  # The closed socket still sends what it held.
     act(link, 0, 1, "send", Word("held too"))
     link.heal()
     link.run(2 * S)
     texts = [one[1:] for one in link.replica(1).heard]
-    assert sorted(texts, key=str) == [("disconnected", 0, "feed"), ("held too",)]
+    assert sorted(texts, key=str) == [("disconnected", 0, "feed"), ("held too",), ("held",)]
+    assert texts.index(("held",)) < texts.index(("disconnected", 0, "feed"))
 
 
 def test_a_crashed_process_ends_all_and_refuses_each(link: FakeLink) -> None:

@@ -25,7 +25,7 @@ from capray.scenario.faults import Fault
 from capray.scenario.latency.distributions import Constant
 from capray.scenario.links import Link
 from capray.scenario.scenario import Scenario, from_dict
-from capray.simulation.events import CLIENT, OUTSIDE_CLIENT, CONNECTED, DISCONNECTED, FAULT, REFUSED
+from capray.simulation.events import CLIENT, CONNECTED, DISCONNECTED, FAULT, OUTSIDE_CLIENT, REFUSED
 from capray.simulation.net.network import Network
 from capray.simulation.trial import Trial
 
@@ -168,7 +168,7 @@ def test_tcp_delivers_everything_at_the_next_retransmission() -> None:
     tried again .2, .4, .8, 1.6 and 3.2 s later, each try some ms late; that is the first after
     heal."""
     story, arrived = across_a_cut("tcp", "tcp")
-    again = 13_280 * MS + MS
+    again = 13_344 * MS + MS
     assert arrived == [(again, "under way"), (again, "into the cut"), (20 * S + MS, "after heal")]
     assert story.touched() == {"delayed": 2} and story.net.dropped == {}
 
@@ -176,15 +176,15 @@ def test_tcp_delivers_everything_at_the_next_retransmission() -> None:
 @pytest.mark.parametrize(
     "heal_ms, again_ms",
     [
-        (100, 204),
-        (204, 204),
-        (205, 408),
-        (700, 824),
-        (1500, 1656),
-        (2000, 3288),
+        (100, 208),
+        (208, 208),
+        (209, 416),
+        (700, 856),
+        (1500, 1688),
+        (2000, 3352),
         (5000, 6680),
         (12601, 13336),
-        (30000, 52248),
+        (30000, 54296),
     ],
 )
 def test_the_retransmission_time_out_doubles_after_a_loss_probe(
@@ -207,7 +207,7 @@ def test_with_more_in_flight_the_first_segment_is_not_probed() -> None:
     cut = story.begin(S, shape="halves")
     story.send(S, 0, 1, "m")
     story.send(S + 199 * MS, 0, 1, "n")
-    story.end(S + 205 * MS, cut)
+    story.end(S + 209 * MS, cut)
     assert story.run(100 * S) == [(S + 632 * MS + MS, 1, 0, "m"), (S + 632 * MS + MS, 1, 0, "n")]
 
 
@@ -285,10 +285,10 @@ def test_a_second_cut_before_the_retransmission_holds_the_message_on() -> None:
     story = Story()
     first = story.begin(S, shape="0|1,2")
     story.send(S, 0, 1, "m")
-    story.end(1_700 * MS, first)  # next try 1.824 s
+    story.end(1_700 * MS, first)  # next try 1.856 s
     second = story.begin(1_800 * MS, shape="0|1,2")
-    story.end(3 * S, second)  # next try 4.288 s
-    assert story.run(60 * S) == [(4_288 * MS + MS, 1, 0, "m")]
+    story.end(3 * S, second)  # next try 4.352 s
+    assert story.run(60 * S) == [(4_352 * MS + MS, 1, 0, "m")]
     assert story.touched(0) == {"delayed": 1}
 
 
@@ -391,7 +391,7 @@ def test_what_one_cut_left_unacknowledged_does_not_fill_the_window_of_the_next()
 
 
 # ---- connections ---------------------------------------------------------------------------------
-def test_close_loses_what_waits_in_both_directions() -> None:
+def test_close_delivers_own_held_data_and_loses_the_peers() -> None:
     story = Story()
     cut = story.begin(S, shape="0|1,2")
     story.send(2 * S, 0, 1, "one way")
@@ -399,9 +399,10 @@ def test_close_loses_what_waits_in_both_directions() -> None:
     story.net.close(3 * S, 0, 1)
     story.end(4 * S, cut)
     arrived = story.run(60 * S)
-    assert [what for *_, what in arrived] == ["disconnected"] and story.net.dropped == {"closed": 2}
-    # the FIN of 3 s is retransmitted at 3.2, 3.4, 3.8, 4.7 s
-    assert arrived[0][:3] == (4672 * MS + MS, 1, 0)
+    assert [what for *_, what in arrived] == ["one way", "disconnected"]
+    assert story.net.dropped == {"closed": 1}
+    # The FIN waits behind the data, which is retransmitted at 2.2, 2.4, 2.8, 3.7 and 5.3 s.
+    assert arrived[0][:3] == (5344 * MS + MS, 1, 0)
 
 
 @pytest.mark.parametrize("closed_at", [5 * S, 22 * S], ids=["during the cut", "after the heal"])
@@ -480,7 +481,7 @@ def test_a_clients_message_has_a_connection_of_its_own_which_only_the_end_of_the
         story.send(2 * S, 0, 1, "a client's", CLIENT)
         return story
 
-    again = 5_280 * MS + MS
+    again = 5_344 * MS + MS
     for closing, peers in (((0, 1), []), ((1, 0), [])):
         story = sent()
         story.net.close(3 * S, *closing)
@@ -534,12 +535,13 @@ def test_close_after_heal_and_before_the_retransmission_still_loses_it_and_a_new
     story = Story()
     cut = story.begin(S, shape="0|1,2")
     story.send(S, 0, 1, "old")
-    story.end(31 * S, cut)  # next try of the old: 53 s
+    story.end(31 * S, cut)  # next try of the old: 55 s
     story.run(32 * S)
     story.net.close(32 * S, 0, 1)
     story.send(32 * S + 1, 0, 1, "new")
     arrived = story.run(100 * S)
-    assert [what for *_, what in arrived] == ["disconnected", "connected", "connected", "new"]
+    # The FIN waits behind the old data, so the new connection is the first that the peer sees.
+    assert [what for *_, what in arrived] == ["connected", "connected", "new"]
     assert arrived[-1][0] < 33 * S and story.net.dropped == {"closed": 1}
 
 
