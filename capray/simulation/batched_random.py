@@ -48,9 +48,9 @@ class BatchSampler:
     def sample_times(self, z: Outputs) -> list[int]:
         """Convert each 64-bit random number in `z` into one sampled time."""
         bins = (z >> np.uint64(52)).view(np.int64)
-        part = (z >> np.uint64(20)).view(np.int64) & 0xFFFFFFFF
+        fraction = (z >> np.uint64(20)).view(np.int64) & 0xFFFFFFFF
         step = self.step.take(bins)
-        times: list[int] = (self.low.take(bins) + (step * part >> 32)).tolist()
+        times: list[int] = (self.low.take(bins) + (step * fraction >> 32)).tolist()
         # Recompute the samples that are in the tail or whose product may have overflowed.
         for at in np.flatnonzero((bins >= TAIL_BIN) | (step >> 31 > 0)).tolist():
             times[at] = self.table.drawn(int(z[at]))
@@ -62,8 +62,8 @@ class BatchSampler:
             self.cached_blocks.clear()
             self.cache_size = 0
         self.cache_size += len(lanes) * length // SHORT_BLOCK
-        z = generate_outputs(np.array([[state] for state, _ in lanes], dtype=np.uint64), length)
-        times = self._split_in_three(z)
+        words = generate_outputs(np.array([[state] for state, _ in lanes], dtype=np.uint64), length)
+        times = self._split_in_three(words)
         bins = times >> 9
         times &= 0x1FF
         times *= self.step.take(bins)
@@ -73,25 +73,25 @@ class BatchSampler:
         if min(floor for _, floor in lanes) + self.table.least < 1:
             np.maximum(times, 1, out=times)
         ends = self._fill_tails(
-            np.nonzero(bins >= TAIL_BIN), z.view(np.int64), rows := times.tolist(), lanes
+            np.nonzero(bins >= TAIL_BIN), words.view(np.int64), rows := times.tolist(), lanes
         )
         for lane, row, end in zip(lanes, rows, ends):
             self.cached_blocks[lane] = row[::-1], advance_state(lane[0], end)
 
     @staticmethod
-    def _split_in_three(z: Outputs) -> Integers:
+    def _split_in_three(words: Outputs) -> Integers:
         """Split each 64-bit random number into three 21-bit numbers, in the order of their use."""
-        bits = (z >> _1).view(np.int64)
-        draws = np.empty((*z.shape, 3), dtype=np.int64)
+        bits = (words >> _1).view(np.int64)
+        draws = np.empty((*words.shape, 3), dtype=np.int64)
         np.bitwise_and(bits, _LOW_21_BITS, out=draws[..., 0])
         np.bitwise_and(bits >> 21, _LOW_21_BITS, out=draws[..., 1])
         np.right_shift(bits, 42, out=draws[..., 2])
-        return draws.reshape(len(z), -1)
+        return draws.reshape(len(words), -1)
 
     def _fill_tails(
         self,
         positions: tuple[Integers, ...],
-        z: Integers,
+        words: Integers,
         rows: list[list[int]],
         lanes: list[tuple[int, int]],
     ) -> list[int]:
@@ -102,32 +102,36 @@ class BatchSampler:
         for row, draw in zip(positions[0].tolist(), positions[1].tolist()):
             tails[row].append(draw)
         return [
-            self._fill_lane_tails(draws, z[i], rows[i], lanes[i][1]) if draws else z.shape[1]
+            self._fill_lane_tails(draws, words[i], rows[i], lanes[i][1])
+            if draws
+            else words.shape[1]
             for i, draws in enumerate(tails)
         ]
 
-    def _fill_lane_tails(self, draws: list[int], z: Integers, row: list[int], floor: int) -> int:
+    def _fill_lane_tails(
+        self, draws: list[int], words: Integers, row: list[int], floor: int
+    ) -> int:
         """Fill in one lane's tail samples, and return how many random numbers the lane has used.
 
         Each tail sample consumes the next unused random number, whose own three samples are
         removed. The block is shortened if a tail sample needs a number beyond its end.
         """
-        taken: list[int] = []
-        source, following, end = -1, 0, len(z)
+        consumed: list[int] = []
+        source, next_unused, end = -1, 0, len(words)
         for draw in draws:
             output = draw // 3
             if output != source:
-                if output < following:
+                if output < next_unused:
                     continue  # An earlier tail sample has consumed this random number.
-                source, following = output, output + 1
-            if following >= end:
+                source, next_unused = output, output + 1
+            if next_unused >= end:
                 end = output
                 break
-            row[draw] = max(1, floor + self.table.tail(int(z[following])))
-            taken.append(following)
-            following += 1
+            row[draw] = max(1, floor + self.table.tail(int(words[next_unused])))
+            consumed.append(next_unused)
+            next_unused += 1
         del row[3 * end :]
-        for output in reversed(taken):
+        for output in reversed(consumed):
             del row[3 * output : 3 * output + 3]
         return end
 
@@ -148,8 +152,8 @@ def _blocks_of(stream: Stream) -> Iterator[Outputs]:
 
 def sample_time_batches(table: InverseCdf, stream: Stream) -> Iterator[list[int]]:
     """Yield lists of times sampled from `table` with the remaining numbers of `stream`."""
-    for z in _blocks_of(stream):
-        yield sampler_for(table).sample_times(z)
+    for words in _blocks_of(stream):
+        yield sampler_for(table).sample_times(words)
 
 
 def sample_request_batches(
@@ -157,17 +161,22 @@ def sample_request_batches(
 ) -> Iterator[Iterator[tuple[str, str, Any, int]]]:
     """Yield blocks of the remaining requests of a client that only reads and writes."""
     names = client.key_names
-    for z in _blocks_of(client.stream):
-        asks = z[::2]
-        low, high = (asks & np.uint64(0xFFFFFFFF)).view(np.int64), asks >> np.uint64(32)
+    for words in _blocks_of(client.stream):
+        request_words = words[::2]
+        low, high = (
+            (request_words & np.uint64(0xFFFFFFFF)).view(np.int64),
+            request_words >> np.uint64(32),
+        )
         keys = (low * client.keys >> 32).tolist()
         writes = high.view(np.int64) * 1_000_000 >> 32 >= client.read_ppm
-        before = client.writes + np.cumsum(writes) - 1
-        values = ((1 + client.node + client.nodes * before) * writes).tolist()  # 0 marks a read.
-        client.writes = int(before[-1]) + 1
+        write_numbers = client.writes + np.cumsum(writes) - 1
+        values = (
+            (1 + client.node + client.nodes * write_numbers) * writes
+        ).tolist()  # 0 marks a read.
+        client.writes = int(write_numbers[-1]) + 1
         yield zip(
             ["write" if value else "read" for value in values],
             [names[key] for key in keys],
             [value or None for value in values],
-            [gap or 1 for gap in sampler_for(gaps).sample_times(z[1::2])],
+            [gap or 1 for gap in sampler_for(gaps).sample_times(words[1::2])],
         )

@@ -19,23 +19,37 @@ from mypy_extensions import i64
 
 from capray.replica.messages import RESPONSE
 
+# Ties are broken by the source and its own counter. One counter for the whole trial would be
+# simpler, but nodes in separate actors could not share it. The five fields are unique, so a
+# comparison never reaches a message's body, which has no order.
 Entry = tuple[Any, ...]  # (time, node, class, source, counter, ...), unique in these five.
+# The positions of an event's fields. Only the code that handles every event uses bare numbers.
+FIELD_TIME: Final = 0
+FIELD_NODE: Final = 1
+FIELD_CLASS: Final = 2
+FIELD_SOURCE: Final = 3
+FIELD_TAG: Final = 5  # What kind of fault, timer or request the event is.
+FIELD_ARGUMENTS: Final = 6  # The first of the items that follow the tag.
+FIELD_GENERATION: Final = 6  # This field and the next belong to TIMER events.
+FIELD_PAYLOAD: Final = 7
+FIELD_BODY: Final = 5  # This field and the next belong to DELIVERY events.
+FIELD_KIND: Final = 6
 
 
 def push(queue: list[Entry], entry: Entry) -> None:
     """Add an event to the heap. In plain Python, `heapq.heappush` replaces this function."""
-    at: i64 = len(queue)
+    position: i64 = len(queue)
     queue.append(entry)
     time: i64 = entry[0]
-    while at > 0:
-        above: i64 = (at - 1) >> 1
-        parent = queue[above]
+    while position > 0:
+        parent_position: i64 = (position - 1) >> 1
+        parent = queue[parent_position]
         parent_time: i64 = parent[0]
         if parent_time < time or (parent_time == time and parent < entry):
             break
-        queue[at] = parent
-        at = above
-    queue[at] = entry
+        queue[position] = parent
+        position = parent_position
+    queue[position] = entry
 
 
 def pop(queue: list[Entry]) -> Entry:
@@ -43,26 +57,26 @@ def pop(queue: list[Entry]) -> Entry:
     last = queue.pop()
     if not queue:
         return last
-    least = queue[0]
+    earliest = queue[0]
     end: i64 = len(queue)
     time: i64 = last[0]
-    at: i64 = 0
-    below: i64 = 1
-    while below < end:
-        child = queue[below]
+    position: i64 = 0
+    child_position: i64 = 1
+    while child_position < end:
+        child = queue[child_position]
         child_time: i64 = child[0]
-        if below + 1 < end:
-            other = queue[below + 1]
-            other_time: i64 = other[0]
-            if other_time < child_time or (other_time == child_time and other < child):
-                child, child_time, below = other, other_time, below + 1
+        if child_position + 1 < end:
+            sibling = queue[child_position + 1]
+            sibling_time: i64 = sibling[0]
+            if sibling_time < child_time or (sibling_time == child_time and sibling < child):
+                child, child_time, child_position = sibling, sibling_time, child_position + 1
         if time < child_time or (time == child_time and last < child):
             break
-        queue[at] = child
-        at = below
-        below = 2 * at + 1
-    queue[at] = last
-    return least
+        queue[position] = child
+        position = child_position
+        child_position = 2 * position + 1
+    queue[position] = last
+    return earliest
 
 
 OWN_PUSH_AND_POP = push, pop
@@ -71,7 +85,9 @@ if __file__.endswith(".py"):
     globals().update(push=heapq.heappush, pop=heapq.heappop)
 
 
-# The event classes. A node's events at the same instant run in this order.
+# The event classes. A node's events at the same instant run in this order. Faults come first, so
+# that nothing reaches a process at the instant of its crash. Deliveries precede timers, so that a
+# message that arrives exactly at a timeout is in time.
 FAULT: Final = 0
 DELIVERY: Final = 1
 TIMER: Final = 2
@@ -139,14 +155,22 @@ def pop_pending_service(queue: list[Entry], node: int, generation: int) -> list[
     waiting = [
         event
         for event in queue
-        if event[1] == node and event[2] == TIMER and event[5] == SERVED and event[6] == generation
+        if event[FIELD_NODE] == node
+        and event[FIELD_CLASS] == TIMER
+        and event[FIELD_TAG] == SERVED
+        and event[FIELD_GENERATION] == generation
     ]
     if waiting:
         queue[:] = [
-            event for event in queue if event[1] != node or event[2] != TIMER or event[5] != SERVED
+            event
+            for event in queue
+            if event[FIELD_NODE] != node
+            or event[FIELD_CLASS] != TIMER
+            or event[FIELD_TAG] != SERVED
         ]
+        # The list is changed in place, because the other nodes of a trial may share it.
         heapify(queue)
-    return [event[7] for event in sorted(waiting)]
+    return [event[FIELD_PAYLOAD] for event in sorted(waiting)]
 
 
 def connections_ended_in_pause(waiting: list[Entry]) -> set[tuple[int, int]]:
@@ -155,8 +179,11 @@ def connections_ended_in_pause(waiting: list[Entry]) -> set[tuple[int, int]]:
     `waiting` has the events that the pause held.
     """
     return {
-        (event[3], connection_name_code(event[5].name))
+        (event[FIELD_SOURCE], connection_name_code(event[FIELD_BODY].name))
         for event in waiting
-        if event[2] == DELIVERY
-        and (event[6] == DISCONNECTED or (event[6] == CONNECTED and event[5].hung_up < 0))
+        if event[FIELD_CLASS] == DELIVERY
+        and (
+            event[FIELD_KIND] == DISCONNECTED
+            or (event[FIELD_KIND] == CONNECTED and event[FIELD_BODY].hung_up < 0)
+        )
     }

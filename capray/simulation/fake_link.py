@@ -35,9 +35,12 @@ from capray.simulation.events import (
     CONNECTED,
     DELIVERY,
     FAULT,
+    FIELD_CLASS,
+    FIELD_NODE,
     REFUSED,
     REQUEST,
     WAITING_REQUEST,
+    Delivery,
     Entry,
 )
 from capray.simulation.fake_link_network_and_clients import ScriptedClient, ScriptedNetwork
@@ -287,8 +290,8 @@ class FakeLink:
         every = range(self.nodes)
         sides.append([node for node in every if node not in side_of])
         self.note("cut " + " | ".join(" ".join(map(str, side)) for side in sides if side))
-        apart = [(a, b) for a in every for b in every if side_of.get(a) != side_of.get(b)]
-        self._block_links(apart, mode)
+        pairs = [(a, b) for a in every for b in every if side_of.get(a) != side_of.get(b)]
+        self._block_links(pairs, mode)
 
     def cut_one_way(self, src: int, dst: int, mode: Mode | None = None) -> None:
         """Block messages from `src` to `dst` only.
@@ -419,15 +422,15 @@ class FakeLink:
         if due is None or due > until:
             return False
         self.now, event = due, self.trial.pop_event()
-        if event[1] < 0:
+        if event[FIELD_NODE] < 0:
             self.network.handle_event(event)
         else:
             self._handle(event)
         return True
 
-    def _run_fault_event(self, node: int, what: str, *about: int) -> None:
+    def _run_fault_event(self, node: int, what: str, *arguments: int) -> None:
         """Run the fault event `what` on a node now."""
-        self._handle((self.now, node, FAULT, -1, 0, what, *about))
+        self._handle((self.now, node, FAULT, -1, 0, what, *arguments))
 
     def _block_links(self, pairs: list[tuple[int, int]], mode: Mode | None) -> None:
         if mode not in (None, "drop", "hold"):
@@ -439,10 +442,10 @@ class FakeLink:
 
     def _handle(self, event: Entry) -> None:
         """Run a node's event, check its journal records, and update the transcript."""
-        node = self.trial.nodes[event[1]]
+        node = self.trial.nodes[event[FIELD_NODE]]
         ignored, written, reported = node.dropped.copy(), len(node.disk.journal), len(node.members)
-        if event[2] == DELIVERY:
-            self._note_arrival(*event[1:7])
+        if event[FIELD_CLASS] == DELIVERY:
+            self._note_arrival(Delivery(*event))
         try:
             node.handle(event)
         except InputError as error:
@@ -450,11 +453,12 @@ class FakeLink:
         _encoded(node.disk.journal[written:])
         for why, _ in node.dropped.items() - ignored.items():
             self.log[-1] = self.log[-1].replace(" -> ", " -x ", 1) + f" {why}"
-        for news in node.members[reported:]:
-            members = [*news.voters, *news.learners]
-            self.note(f"{node.id} members: {news.what} {members or news.size or news.why}")
+        for change in node.members[reported:]:
+            members = [*change.voters, *change.learners]
+            self.note(f"{node.id} members: {change.what} {members or change.size or change.why}")
 
-    def _note_arrival(self, node: int, _: int, src: int, __: int, body: Any, kind: int) -> None:
+    def _note_arrival(self, message: Delivery) -> None:
+        node, src, body, kind = message.dst, message.src, message.body, message.kind
         if kind >= 0:
             self.note(f"{src} -> {node} {body!r}")
             return

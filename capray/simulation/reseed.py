@@ -22,9 +22,9 @@ def reseed_trial(trial: Trial, luck: int) -> None:
     seed = Stream(trial.seed, "luck", luck).bits() % SEED_LIMIT
     network = trial.network
     network.reseed(seed)
-    for pair, several in network.degradations.items():
-        for worse in several:
-            _reseed_stream(worse.stream, Stream(seed, "worse", *pair, worse.index))
+    for pair, degradations in network.degradations.items():
+        for degradation in degradations:
+            _reseed_stream(degradation.stream, Stream(seed, "worse", *pair, degradation.index))
     for index, active in network.active_faults.items():
         _reseed_stream(active.stream, Stream(seed, "fault", index))
     for node in trial.nodes:
@@ -44,5 +44,5 @@ def _reseed_node(node: Node, seed: int) -> None:
 
 
 def _reseed_stream(stream: Stream, other: Stream) -> None:
-    """Make `stream` continue like `other`, in place, because other objects refer to `stream`."""
+    """Copy the state of `other` into `stream`, in place, because other objects refer to it."""
     stream.state, stream.given, stream.ahead = other.state, 0, []

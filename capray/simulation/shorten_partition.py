@@ -16,7 +16,15 @@ from heapq import heapify
 from msgspec.structs import replace
 
 from capray.scenario.scenario import Scenario
-from capray.simulation.events import ARRIVAL, FINAL, REQUEST, Entry
+from capray.simulation.events import (
+    ARRIVAL,
+    FIELD_CLASS,
+    FIELD_TAG,
+    FIELD_TIME,
+    FINAL,
+    REQUEST,
+    Entry,
+)
 from capray.simulation.trial import Trial
 
 
@@ -50,15 +58,19 @@ def shorten_partition(trial: Trial, shorter: Scenario) -> None:
     trial.scenario = network.scenario = shorter
     network.end = shorter.end_us
     network.active_faults[0].fault = shorter.faults[0]
-    # The later end stays on the agenda, because ending a fault twice has no effect.
+    # The later end stays scheduled, because ending a fault twice has no effect.
     network.timers.add(heal_time_us(shorter), "end", 0)
     for node in trial.nodes:
         node.scenario, node.load_us = shorter, shorter.load_us
     events: list[Entry] = []
     for event in trial.node_events:
-        if event[2] == REQUEST and event[5] == FINAL:
+        if event[FIELD_CLASS] == REQUEST and event[FIELD_TAG] == FINAL:
             events.append((shorter.final_us, *event[1:]))
-        elif not (event[2] == REQUEST and event[5] == ARRIVAL and event[0] >= shorter.load_us):
+        elif not (
+            event[FIELD_CLASS] == REQUEST
+            and event[FIELD_TAG] == ARRIVAL
+            and event[FIELD_TIME] >= shorter.load_us
+        ):
             events.append(event)
     heapify(events)
     trial.node_events[:] = events  # The nodes share this list.

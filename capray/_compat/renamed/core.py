@@ -77,7 +77,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "with_place": "describe_user_exception",
         "wrong": "invalid_value",
     },
-    "capray.plain_tables": {"entries": "parse_named_entries"},
     "capray.policies": {"newest": "load_uncached", "registered": "entry_point_policies"},
     "capray.policies.abd.replica": {"Running": "PendingOperation"},
     "capray.policies.cassandra.conditions": {"until": "with_expiry"},

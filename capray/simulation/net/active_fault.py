@@ -68,6 +68,8 @@ class ActiveFault:
         self.window = network.fault_windows[index]
         self.fault_kind = fault.what
         self.nodes = network.scenario.nodes
+        # The leader is fixed here, so that a periodic fault keeps hitting the same node instead of
+        # following each newly elected leader.
         self.leader = network.leader
         self.struck = fault.targets(self.leader, network.roles)
         # A custom fault's random stream is named after the number of earlier custom faults.
@@ -97,34 +99,36 @@ class ActiveFault:
         if self.has_blocked_links:
             network.heal(t, self.index)
         network.remove_degradations(self.index)
-        hits, self.node_effects = self.node_effects, []
-        for node, how in hits:
-            if how in CRASHES:
-                self._end_crash(t, node, how)
+        effects, self.node_effects = self.node_effects, []
+        for node, effect in effects:
+            if effect in CRASHES:
+                self._end_crash(t, node, effect)
             else:
-                network.notify_node(t, node, "end-" + how, self.index)
-            if how == "disk-full":
+                network.notify_node(t, node, "end-" + effect, self.index)
+            if effect == "disk-full":
                 # The network learns of a process exit one lookahead later.
                 network.timers.add(t + network.lookahead + 1, "revive", node)
 
-    def _end_crash(self, t: int, node: int, how: str) -> None:
+    def _end_crash(self, t: int, node: int, effect: str) -> None:
         """Restart a crashed node. If another crash is still active, restart at most its host."""
         network = self.network
         others = network.faults_on_node(node, CRASHES)
+        # This fault's effects were removed before the call, so `others` has only the crashes that
+        # still overlap it.
         if not others:
             network.restart(t, node)
-            network.notify_node(t, node, "end-" + how, self.index)
+            network.notify_node(t, node, "end-" + effect, self.index)
             return
-        holder = others[0][0]
-        host_up = not any(other == "crash-host" for _, other in others)
+        holder = others[0].fault_index
+        host_up = not any(other.effect == "crash-host" for other in others)
         if host_up and network.hosts_down >> node & 1:
             network.boot_host(t, node)
         network.notify_node(t, node, "stays-down", holder, host_up)
 
     # ---- Actions ---------------------------------------------------------------------------------
     def _resolve_links(self, where: str) -> ResolvedPartition:
-        named = self.struck if self.fault.nodes else ()
-        return resolve(where, self.nodes, self.leader, named, self.network.regions)
+        targets = self.struck if self.fault.nodes else ()
+        return resolve(where, self.nodes, self.leader, targets, self.network.regions)
 
     def cut(self, where: str) -> None:
         """Block all messages on the links that `where` names."""
@@ -172,13 +176,15 @@ class ActiveFault:
             pairs = blocked_links_with_clients(
                 ResolvedPartition((), pairs), self.network.remote_client_sides(), self.nodes
             )
-        worsened = self.network.degradation_counts
+        counts = self.network.degradation_counts
         for pair in pairs:
-            earlier = worsened.get(pair, 0)
-            worsened[pair] = earlier + 1
+            earlier = counts.get(pair, 0)
+            counts[pair] = earlier + 1
+            # A degradation has its own stream, so that deciding on a loss does not use up the
+            # random numbers of the lane's latencies.
             stream = Stream(self.network.seed, "worse", *pair, earlier)
-            worse = LinkDegradation(self.index, stream, ppm, delay_us, bandwidth, until)
-            self.network.degradations.setdefault(pair, []).append(worse)
+            degradation = LinkDegradation(self.index, stream, ppm, delay_us, bandwidth, until)
+            self.network.degradations.setdefault(pair, []).append(degradation)
         self.network.invalidate_fast_paths()
         self.window.nodes = tuple(
             sorted({*self.window.nodes, *(n for pair in pairs for n in pair)})
@@ -186,10 +192,10 @@ class ActiveFault:
 
     def _all_links(self) -> Pairs:
         """Return all directed links of the nodes that the fault names, or else every link."""
-        named = self.struck if self.fault.nodes else tuple(range(self.nodes))
+        targets = self.struck if self.fault.nodes else tuple(range(self.nodes))
         every = range(self.nodes)
         pairs = [(a, b) for a in every for b in every if a != b]
-        return tuple([pair for pair in pairs if pair[0] in named or pair[1] in named])
+        return tuple([pair for pair in pairs if pair[0] in targets or pair[1] in targets])
 
     def crash(self, *nodes: int, host: bool = False) -> None:
         """Crash the processes on `nodes`. With `host`, crash the hosts and lose unsynced writes."""
@@ -223,11 +229,9 @@ class ActiveFault:
         if self.fault.kind == "wipe" and self.window.until is None:
             self.node_effects.append((self.struck[0], "wipe"))
 
-    def _apply_to_node(self, node: int, how: str, *numbers: int) -> None:
-        """Send `node` the fault event `how`, a key of NODE_FAULT_HANDLERS in node.py, and note it for
-        `undo`.
-        """
-        self.network.notify_node(self.now, node, how, self.index, *numbers)
-        self.node_effects.append((node, how))
+    def _apply_to_node(self, node: int, effect: str, *arguments: int) -> None:
+        """Send `node` a key of NODE_FAULT_HANDLERS (node.py), and note that effect for `undo`."""
+        self.network.notify_node(self.now, node, effect, self.index, *arguments)
+        self.node_effects.append((node, effect))
         if node not in self.window.nodes:
             self.window.nodes = (*self.window.nodes, node)

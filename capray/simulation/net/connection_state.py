@@ -17,32 +17,21 @@ class Connection:
     `epoch` numbers the connections, and side 0 is the node with the lower number. Side `s` is in
     one of these states:
 
-        up[s]  dialing[s]  learns[s]  State
-        yes    -1          past       Open, or half-open if the other side is not up.
-        no     -1          future     Closed, but the node does not know yet and loses its sends.
-        no     -1          past       Closed. The next message starts a connection attempt.
-        no     start time  past       Connecting. `pending[s]` is sent after the handshake.
-        yes    -1          future     Reopened by the peer, but the node still uses the old one.
+        up[s]  connecting_since[s]  notified_at[s]  State
+        yes    -1                   past            Open, or half-open if the other side is not up.
+        no     -1                   future          Closed. The node loses its sends until it knows.
+        no     -1                   past            Closed. The next message starts a connect.
+        no     start time           past            Connecting. `pending[s]` follows the handshake.
+        yes    -1                   future          Reopened, but the node still uses the old one.
 
-    `ready_at[s]` is the time from which the side can send, and `crashed[s]` says whether its process has
-    crashed. `close_count[s]` counts how often it has closed the connection, and `lanes[s]` is its
-    outgoing lane.
+    `ready_at[s]` is the time from which the side can send, and `crashed[s]` says whether its
+    process has crashed. `close_count[s]` counts how often it has closed the connection, and
+    `lanes[s]` is its outgoing lane.
     """
 
     __slots__ = (
-        *(
-            "connecting_since",
-            "crashed",
-            "epoch",
-            "high",
-            "close_count",
-            "key",
-            "lanes",
-            "notified_at",
-            "low",
-            "name",
-        ),
-        *("pending", "ready_at", "up"),
+        *("close_count", "connecting_since", "crashed", "epoch", "high", "key", "lanes", "low"),
+        *("name", "notified_at", "pending", "ready_at", "up"),
     )
 
     def __init__(self, key: Key, lanes: list[Lane]) -> None:

@@ -1,14 +1,14 @@
-"""The agenda, which schedules the network's own events, such as faults and TCP timers.
+"""The timers for the network's own events, such as faults and TCP timers.
 
 Each partition or crash scans the trial's event queue for messages in flight. To keep that queue
-short, the agenda puts only its next entries there and keeps the others in a heap of its own.
+short, `NetworkTimers` puts only its next events there and keeps the others in a heap of its own.
 """
 
 from __future__ import annotations
 
 from typing import Any
 
-from capray.simulation.events import FAULT, Entry, pop, push
+from capray.simulation.events import FAULT, FIELD_NODE, FIELD_TAG, FIELD_TIME, Entry, pop, push
 
 
 class NetworkTimers:
@@ -29,21 +29,25 @@ class NetworkTimers:
         The event runs before all node events of that instant. Faults end before others begin.
         """
         self.count += 1
-        ends = what == "end"
-        entry = (at, -1, FAULT, -int(ends), self.count, what, *about)
-        if self.queued_times and self.queued_times[-1] <= at - int(ends):
+        # The end of a fault gets the source -1 and therefore sorts first. Otherwise a fault that
+        # begins just as another ends would overlap it for an instant.
+        is_fault_end = what == "end"
+        entry = (at, -1, FAULT, -int(is_fault_end), self.count, what, *about)
+        if self.queued_times and self.queued_times[-1] <= at - int(is_fault_end):
             push(self.waiting, entry)
         else:
             self._enqueue(entry)
 
     def _enqueue(self, entry: Entry) -> None:
-        self.queued_times.append(entry[0])
+        self.queued_times.append(entry[FIELD_TIME])
         push(self.queue, entry)
 
     def advance(self) -> None:
         """Move the next entry into the trial's queue, after an entry has been taken from there."""
         self.queued_times.pop()
-        if self.waiting and (not self.queued_times or self.waiting[0][0] < self.queued_times[-1]):
+        if self.waiting and (
+            not self.queued_times or self.waiting[0][FIELD_TIME] < self.queued_times[-1]
+        ):
             self._enqueue(pop(self.waiting))
 
     def cancel(self, *words: str) -> None:
@@ -52,6 +56,8 @@ class NetworkTimers:
         """
         for events in (self.waiting, self.queue):
             events[:] = [
-                (*entry[:5], "nothing") if entry[1] < 0 and entry[5] in words else entry
+                (*entry[:5], "nothing")
+                if entry[FIELD_NODE] < 0 and entry[FIELD_TAG] in words
+                else entry
                 for entry in events
             ]

@@ -9,7 +9,7 @@ of the cost. The values are the same as `Lane.sample_latency` gives one by one.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from mypy_extensions import i64
 
@@ -25,13 +25,20 @@ NOT_PRESAMPLED: list[int] = []  # Shared by all lanes, because most never presam
 # How many random numbers a named or reconnected lane uses before it presamples in blocks. Many such
 # lanes carry no more messages than that.
 SINGLES_BEFORE_BLOCKS: Final = 48
-LatencyTables = tuple[list[InverseCdf], list[list[int]], list[list[int]]]
+
+
+class LatencyTables(NamedTuple):
+    """A link's latency distributions by message kind, with the first level of each table."""
+
+    tables: list[InverseCdf]
+    levels: list[list[int]]
+    distinct_levels: list[list[int]]
 
 
 def build_latency_tables(tables: list[InverseCdf]) -> LatencyTables:
-    """Return the latency tables by message kind, their first levels, and the distinct levels."""
+    """Prepare the latency tables of the message kinds for fast sampling."""
     levels = [times.first for times in tables]
-    return tables, levels, list({id(level): level for level in levels}.values())
+    return LatencyTables(tables, levels, list({id(level): level for level in levels}.values()))
 
 
 def with_arrival_time(message: Delivery, due: int) -> Delivery:
@@ -55,7 +62,6 @@ class Lane:
         luck: Stream | None = None,
         name: str = "",
     ) -> None:
-        # See `build_latency_tables`.
         self.tables, self.levels, self.distinct_levels = times
         # The unused bits of the last random number, below a sentinel bit. 1 means that none are
         # left.
@@ -79,8 +85,8 @@ class Lane:
             0  # The initial length of `presampled`, or 0 if `presampled` is not a block.
         )
         self.block_start_state: i64 = state  # The stream's state before `presampled` was sampled.
-        # Whether messages can take the fast path. `Transport._handshake_wait_us` sets this flag, and
-        # `Transport.invalidate_fast_paths` and `Sockets.begin_state_change` reset it.
+        # Whether messages can take the fast path. `Transport._handshake_wait_us` sets this flag,
+        # and `Transport.invalidate_fast_paths` and `Sockets.begin_state_change` reset it.
         self.is_fast = False
         self.connection: Connection | None = None  # None while the connection is simply open.
         self.held: list[Delivery] = []  # The messages that a partition holds.
@@ -94,25 +100,25 @@ class Lane:
     def sample_latency(self, kind: int) -> int:
         """Sample the latency of the next message in microseconds.
 
-        Each 64-bit random number serves three messages with 21 bits each, and `spare_bits` keeps the
-        unused bits.
+        Each 64-bit random number serves three messages with 21 bits each, and `spare_bits` keeps
+        the unused bits.
         """
-        spare: i64 = self.spare_bits
-        if spare == 1:
+        bits: i64 = self.spare_bits
+        if bits == 1:
             self.state = after(self.state)
             word = mix(self.state)
             self.spare_bits = word >> 22 & 0x3FFFFFFFFFF | 0x40000000000
-            spare = word >> 1
+            bits = word >> 1
         else:
-            self.spare_bits = spare >> 21
-        i = spare >> 9 & 0xFFF
+            self.spare_bits = bits >> 21
+        i = bits >> 9 & 0xFFF
         if i >= TAIL_BIN:
             self.state = after(self.state)
             return max(1, self.floor_us + self.tables[kind & 7].tail(mix(self.state)))
         level = self.levels[kind & 7]
         low: i64 = level[i]
         high: i64 = level[i + 1]
-        due = self.floor_us + low + ((high - low) * (spare & 0x1FF) >> 9)
+        due = self.floor_us + low + ((high - low) * (bits & 0x1FF) >> 9)
         return due if due > 0 else 1
 
     def sample_tcp_latency(self, kind: int = 4) -> int:
@@ -133,17 +139,17 @@ class Lane:
         return self.unacked_since if self.unacked else self.held[0].sent
 
     def has_lone_segment(self, rto_us: int) -> bool:
-        """Return whether the first held message was the only one during its first TCP timeout."""
+        """Return whether no message followed the first held message within one TCP timeout."""
         return len(self.held) < 2 or self.held[1].sent - self.held[0].sent >= rto_us
 
     def discard_presampled(self) -> None:
         """Discard the presampled latencies, and rewind the stream to just after the last
         message.
         """
-        drawn = self.block_length - len(self.presampled)
+        used = self.block_length - len(self.presampled)
         self.presampled = NOT_PRESAMPLED
         self.state, self.spare_bits = self.block_start_state, 1
-        for _ in range(drawn):
+        for _ in range(used):
             self.sample_latency(0)
 
     def adopt_streams(self, other: Lane) -> None:
@@ -153,20 +159,20 @@ class Lane:
 
     def peek_min_latency(self) -> int:
         """Return a lower bound of the next latency by peeking at its random bits (Nicol 1988)."""
-        now = (self.state, self.spare_bits)
-        if self.peeked_state != now:
-            self.peeked_state = now
-            fresh = mix(after(self.state))
-            spare = fresh >> 1 if self.spare_bits == 1 else self.spare_bits
-            i, part = int(spare >> 9 & 0xFFF), int(spare & 0x1FF)
+        current_state = (self.state, self.spare_bits)
+        if self.peeked_state != current_state:
+            self.peeked_state = current_state
+            unused = mix(after(self.state))
+            bits = unused >> 1 if self.spare_bits == 1 else self.spare_bits
+            i, fraction = int(bits >> 9 & 0xFFF), int(bits & 0x1FF)
             times = [
-                level[i] + ((level[i + 1] - level[i]) * part >> 9)
+                level[i] + ((level[i + 1] - level[i]) * fraction >> 9)
                 if i < TAIL_BIN
                 else level[TAIL_BIN]
                 for level in self.distinct_levels
             ]
             self.peeked_latency = max(
-                1, int(self.floor_us) + min(min(times), self.tables[-1].drawn(fresh))
+                1, int(self.floor_us) + min(min(times), self.tables[-1].drawn(unused))
             )
         return self.peeked_latency
 
@@ -225,12 +231,12 @@ class PresampledLatencies:
         if lane.block_length or lane.name:
             self.sampler.sample_blocks([(lane.state, lane.floor_us)], LONG_BLOCK)
         else:
-            fresh = [
+            unused = [
                 sibling
                 for sibling in self.default_lanes[lane.row]
                 if sibling and sibling.spare_bits == 1 and not sibling.block_length
             ]
-            self.sampler.sample_blocks([(sibling.state, sibling.floor_us) for sibling in fresh])
+            self.sampler.sample_blocks([(sibling.state, sibling.floor_us) for sibling in unused])
         return self.sampler.cached_blocks[lane.state, lane.floor_us]
 
 

@@ -26,6 +26,9 @@ from capray.simulation.events import (
     DELIVERY,
     DISCONNECTED,
     FAULT,
+    FIELD_ARGUMENTS,
+    FIELD_TAG,
+    FIELD_TIME,
     ORPHANED,
     OUTSIDE_CLIENT,
     REFUSED,
@@ -42,7 +45,7 @@ class Network(Transport):
     """The network of one trial, which delivers messages and runs the fault schedule."""
 
     __slots__ = (
-        *("armed_faults", "non_members", "leader", "has_had_leader", "lookahead", "partition_gaps"),
+        *("armed_faults", "has_had_leader", "leader", "lookahead", "non_members", "partition_gaps"),
         *("regions", "role_changes", "roles"),
     )
 
@@ -66,8 +69,8 @@ class Network(Transport):
         self.has_had_leader = False
         for fault in scenario.faults:
             self.timers.add(fault.at_us, "arm" if fault.event else "begin", fault)
-        for ask in scenario.requests:
-            self.timers.add(ask.at_us, "ask", ask)
+        for request in scenario.requests:
+            self.timers.add(request.at_us, "ask", request)
         self.timers.advance()  # Move past the start marker, which queues the first entry.
 
     def notify_node(self, t: int, node: int, what: str, *about: Any) -> None:
@@ -78,7 +81,7 @@ class Network(Transport):
     def handle_event(self, event: Entry) -> None:
         """Run one of the network's own events, such as the start of a fault or a TCP timer."""
         self.timers.advance()
-        NETWORK_EVENT_HANDLERS[event[5]](self, event[0], *event[6:])
+        NETWORK_EVENT_HANDLERS[event[FIELD_TAG]](self, event[FIELD_TIME], *event[FIELD_ARGUMENTS:])
 
     def announce(self, t: int, node: int, name: str) -> None:
         """Handle a node's new role, exit or disk sync, and fire any fault that waits for it.
@@ -94,6 +97,8 @@ class Network(Transport):
             self.leader, self.has_had_leader = node, True
         self.fire_triggers(t, node, ROLE + name)
         if name in (EXITED, REMOVED):
+            # The peers' connections are reset one lookahead later, for the reason given in
+            # `fire_triggers`.
             self.timers.add(t + self.lookahead, "exit", node, name == REMOVED)
 
     # ---- faults ----------------------------------------------------------------------------------
@@ -108,13 +113,16 @@ class Network(Transport):
             waiting for waiting in self.armed_faults if waiting.count_trigger_event(node, event)
         ]:
             self.armed_faults.remove(armed)
+            # The fault cannot begin at `t`, because on the `actors` engine the other nodes may
+            # already have run up to one lookahead further. The `local` engine waits too, to give
+            # the same result.
             self.timers.add(t + self.lookahead, "begin", armed.fault)
             self._update_message_observer()
 
     def _update_message_observer(self) -> None:
         """Inspect every message if a fault waits for a message, and stop inspecting otherwise."""
-        waits = any(armed.event.startswith(MESSAGE) for armed in self.armed_faults)
-        self.message_observer = self._fire_message_triggers if waits else None
+        awaits_message = any(armed.event.startswith(MESSAGE) for armed in self.armed_faults)
+        self.message_observer = self._fire_message_triggers if awaits_message else None
         self.invalidate_fast_paths()
 
     def _fire_message_triggers(self, message: Delivery) -> None:
@@ -170,16 +178,16 @@ class Network(Transport):
         """Restart a process that exited while its disk was full, unless another fault keeps it
         down.
         """
-        held = self.faults_on_node(node, (*CRASHES, "disk-full"))
-        if self.processes_down >> node & 1 and not held and node not in self.non_members:
+        keeps_down = self.faults_on_node(node, (*CRASHES, "disk-full"))
+        if self.processes_down >> node & 1 and not keeps_down and node not in self.non_members:
             self.restart(t, node)
             self.notify_node(t, node, "end-crash-process")
 
-    def _issue_scheduled_request(self, t: int, ask: ScheduledRequest) -> None:
+    def _issue_scheduled_request(self, t: int, request: ScheduledRequest) -> None:
         """Pass a scheduled request to its client, resolving `leader` to the current leader."""
-        node = self.leader if ask.node == LEADER else ask.node
-        to = -1 if ask.to is None else self.leader if ask.to == LEADER else ask.to
-        self.notify_node(t, node, "ask", ask.f, ask.key, ask.value, ask.level, to)
+        node = self.leader if request.node == LEADER else request.node
+        to = -1 if request.to is None else self.leader if request.to == LEADER else request.to
+        self.notify_node(t, node, "ask", request.f, request.key, request.value, request.level, to)
 
     # ---- Network partitions ----------------------------------------------------------------------
     def _widen_partition(self, t: int, index: int, cut: ResolvedPartition) -> None:
@@ -217,8 +225,8 @@ class Network(Transport):
 
     def _is_on_blocked_link(self, message: Delivery) -> bool:
         """Return whether a message in flight is on a blocked link. Outside clients are exempt."""
-        spared = _is_of_outside_client(message)
-        return not spared and bool(self.unreachable[message.src] >> message.dst & 1)
+        is_exempt = _is_of_outside_client(message)
+        return not is_exempt and bool(self.unreachable[message.src] >> message.dst & 1)
 
     def _survives_partition(self, message: Delivery) -> bool:
         """Apply a new partition to a message in flight, and return whether it still arrives."""
@@ -226,23 +234,27 @@ class Network(Transport):
             return True  # These modes never retransmit, so connection notices must get through.
         if message.kind == REFUSED:
             return True  # A refusal is never retransmitted, so losing it would hang the connect.
+        # The network closed the receiver's side when it queued this notice. That is undone, because
+        # the receiver now keeps using the connection.
         if message.kind == DISCONNECTED:
             self.sockets.make_half_open(message)
         self.drop_or_hold(message, self.lane_of_message(message))
         return False
 
     def _filter_in_flight(
-        self, concerned: Callable[[Delivery], bool], goes_on: Callable[[Delivery], bool]
+        self, is_affected: Callable[[Delivery], bool], survives: Callable[[Delivery], bool]
     ) -> None:
-        """Remove the `concerned` messages in flight for which `goes_on` is false, in arrival
-        order.
-        """
+        """Remove the affected messages in flight that do not survive, in arrival order."""
         in_flight = [Delivery(*entry) for entry in self.queue if _is_in_flight(entry)]
-        met = [message for message in in_flight if concerned(message)]
-        if not met:
+        affected = [message for message in in_flight if is_affected(message)]
+        if not affected:
             return
-        met.sort(key=lambda message: message[:5])
-        stopped = {_message_id(message) for message in met if not goes_on(message)}
+        # The layout of the heap depends on the engine. Messages must be held in their order of
+        # arrival, because a lane releases them in the order in which it holds them.
+        affected.sort(key=lambda message: message[:5])
+        stopped = {_message_id(message) for message in affected if not survives(message)}
+        # The queue is read again, because holding a message may have added a timer to it. It is
+        # changed in place, because the event loop holds the same list.
         self.queue[:] = [
             entry
             for entry in self.queue
@@ -251,7 +263,7 @@ class Network(Transport):
         heapify(self.queue)
 
     def remote_client_sides(self) -> tuple[int, ...]:
-        """Return the `remote_client_sides` value of each remote client, which is its side in a partition."""
+        """Return the `beside` value of each remote client, which is its side in a partition."""
         return tuple([visitor.beside for visitor in self.scenario.visitors])
 
     def heal(self, t: int, index: int) -> None:
@@ -259,6 +271,7 @@ class Network(Transport):
         self.blocked_links.pop(index, None)
         self.unplugged.pop(index, None)
         self.update_reachability()
+        # Reachability is updated first, because a lane that is still blocked gets no retry.
         self.sockets.schedule_retries(t)
 
     # ---- crashes ---------------------------------------------------------------------------------
@@ -269,12 +282,12 @@ class Network(Transport):
         nothing.
         """
 
-        def is_lost(message: Delivery) -> bool:
+        def survives_crash(message: Delivery) -> bool:
             self.count_affected_message(index, "dropped")
             self.drop(message, "crashed")
             return False
 
-        self._filter_in_flight(lambda message: message.dst == node, is_lost)
+        self._filter_in_flight(lambda message: message.dst == node, survives_crash)
         self.processes_down |= 1 << node
         if self.tcp:
             self.sockets.crash(t, node, host)
@@ -307,11 +320,11 @@ class Network(Transport):
             self._wipe(t, change, node)
             return
         window.until = t
-        asked = node if fault.kind == "force-new-cluster" else self._choose_member_to_ask(node)
-        if asked < 0 or self.processes_down >> asked & 1:
+        contact = node if fault.kind == "force-new-cluster" else self._choose_member_to_ask(node)
+        if contact < 0 or self.processes_down >> contact & 1:
             window.note = "no member runs that could be asked"
             return
-        self.notify_node(t, asked, "change", change.index, fault.kind, node, fault.by)
+        self.notify_node(t, contact, "change", change.index, fault.kind, node, fault.by)
         newcomer = node if fault.kind == "add" else fault.by
         if newcomer in self.non_members or (newcomer >= 0 and self.processes_down >> newcomer & 1):
             self.non_members.discard(newcomer)
@@ -331,7 +344,7 @@ class Network(Transport):
             self.timers.add(end, "end", wipe.index)
         self.notify_node(t, node, "wipe", wipe.index)
 
-    def _choose_member_to_ask(self, about: int) -> int:
+    def _choose_member_to_ask(self, subject: int) -> int:
         """Choose the member that receives a membership change, or return -1 if none is running.
 
         The leader is preferred, then the first running member. The node `about`, which the change
@@ -340,7 +353,7 @@ class Network(Transport):
         running = [
             node for node in range(self.scenario.nodes) if not self.processes_down >> node & 1
         ]
-        others = [node for node in running if node != about] or running
+        others = [node for node in running if node != subject] or running
         return self.leader if self.leader in others else next(iter(others), -1)
 
     def _on_process_exit(self, t: int, node: int, removed: bool) -> None:

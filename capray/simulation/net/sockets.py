@@ -16,16 +16,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from capray.replica.messages import CONTROL, Notice
-from capray.replica.random_streams import Stream
 from capray.replica.tcp import (
     GIVE_UP_US,
     ORPHAN_US,
-    RTO_FIRST_US,
     WINDOW_BYTES,
-    abandoned_at,
     connect_retry_at,
-    first_timeout_us,
-    kernel_phase,
     orphan_retransmission_at,
     retransmission_at,
 )
@@ -43,27 +38,23 @@ from capray.simulation.events import (
 )
 from capray.simulation.net.connection_state import Connection, Key, OrphanedSocket
 from capray.simulation.net.lane import Lane
+from capray.simulation.net.socket_timeouts import SocketTimeouts
 
 if TYPE_CHECKING:
     from capray.simulation.net.transport import Transport
 
 
-class Sockets:
+class Sockets(SocketTimeouts):
     """The state of all connections in one trial."""
 
     def __init__(self, network: Transport, user_timeout: int) -> None:
-        self.network = network
-        self.seed = (
-            network.seed
-        )  # Kept here because reseeding the network must not change the hosts' boot times.
+        super().__init__(network, user_timeout)
         self.cut_mode = network.cut_mode
-        self.user_timeout = user_timeout  # The servers' TCP_USER_TIMEOUT in microseconds, or 0.
         self.sends_after_close = network.scenario.policy_class.sends_after_close
         self.connections: dict[Key, Connection] = {}  # Connections are created on first use.
         self.notice_count = 0
         self.orphans: dict[int, OrphanedSocket] = {}  # Unsent data in clients' closed sockets.
         self.orphan_count = 0
-        self.initial_uptimes: dict[int, int] = {}  # Caches `kernel_phase` by host.
 
     # ---- Looking up connections ------------------------------------------------------------------
     def _get_connection(self, a: int, b: int, name: str) -> Connection:
@@ -90,9 +81,9 @@ class Sockets:
         path.
         """
         connection = self._get_connection(a, b, name)
-        forth, back = connection.lanes
-        forth.connection = back.connection = connection
-        forth.is_fast = back.is_fast = False
+        outgoing, incoming = connection.lanes
+        outgoing.connection = incoming.connection = connection
+        outgoing.is_fast = incoming.is_fast = False
         return connection
 
     def named_connections_of(self, node: int) -> list[tuple[int, str]]:
@@ -124,28 +115,32 @@ class Sockets:
         if closes_old or not connection.up[side]:
             return
         connection.up[side] = False
-        network, forth, back = self.network, connection.lanes[side], connection.lanes[1 - side]
-        src, dst = forth.src, forth.dst
+        network, outgoing, incoming = (
+            self.network,
+            connection.lanes[side],
+            connection.lanes[1 - side],
+        )
+        src, dst = outgoing.src, outgoing.dst
         reaches_peer = not network.unreachable[src] >> dst & 1
-        if connection.up[1 - side] and self._has_lingering_data(forth):
+        if connection.up[1 - side] and self._has_lingering_data(outgoing):
             reaches_peer = False  # The FIN waits behind the held messages, and shares their timer.
         else:
-            self.drop_held(t, forth)
+            self.drop_held(t, outgoing)
         if reaches_peer or not connection.up[1 - side]:  # Otherwise the peer keeps retransmitting.
-            self.drop_held(t, back)
+            self.drop_held(t, incoming)
         connection.connecting_since[
             side
         ] = -1  # `drop_held` may have restarted the connection attempt.
         if connection.up[1 - side]:
             if reaches_peer:
-                self._close_and_notify(connection, 1 - side, t + forth.sample_tcp_latency())
+                self._close_and_notify(connection, 1 - side, t + outgoing.sample_tcp_latency())
             elif self.cut_mode in ("tcp", "hold"):
                 # The peer considers the connection open until the FIN arrives after the heal.
                 self.notice_count += 1
-                news = Notice(connection.epoch, connection.name)
+                notice = Notice(connection.epoch, connection.name)
                 network.drop_or_hold(
-                    Delivery(t, dst, DELIVERY, src, -self.notice_count, news, DISCONNECTED, t, 0),
-                    forth,
+                    Delivery(t, dst, DELIVERY, src, -self.notice_count, notice, DISCONNECTED, t, 0),
+                    outgoing,
                 )
 
     def _has_lingering_data(self, lane: Lane) -> bool:
@@ -163,8 +158,14 @@ class Sockets:
         """
         network, t, side = self.network, message.sent, 1 if lane.src > lane.dst else 0
         ended = not (connection.up[0] and connection.up[1])
-        dies = network.processes_down >> lane.src & 1  # The sender crashes just as its pause ends.
-        if t < connection.notified_at[side] or dies or (ended and is_client_response(message.kind)):
+        sender_crashed = (
+            network.processes_down >> lane.src & 1
+        )  # The sender crashes just as its pause ends.
+        if (
+            t < connection.notified_at[side]
+            or sender_crashed
+            or (ended and is_client_response(message.kind))
+        ):
             network.drop(message, "closed")
             return -1
         if not connection.up[side]:
@@ -194,10 +195,10 @@ class Sockets:
         is `tcp`, it is the case once the window is full or the retransmission timeout has passed
         (RFC 5681, section 3.1).
         """
-        rows = self.network.unreachable
-        if rows[lane.src] >> lane.dst & 1:
+        unreachable = self.network.unreachable
+        if unreachable[lane.src] >> lane.dst & 1:
             return True
-        if not lane.unacked or self.cut_mode != "tcp" or not rows[lane.dst] >> lane.src & 1:
+        if not lane.unacked or self.cut_mode != "tcp" or not unreachable[lane.dst] >> lane.src & 1:
             return False
         return lane.unacked > WINDOW_BYTES or t >= lane.unacked_since + self.network.rto_us
 
@@ -226,22 +227,23 @@ class Sockets:
             lane.fault = fault
         lane.held.append(message)
         if len(lane.held) == 1 and self.cut_mode == "tcp":
-            look = max(
+            check_at = max(
                 lane.oldest_unacked_time() + (self._user_timeout(lane) or GIVE_UP_US),
                 message.sent + self.network.rto_us,
             )
-            if look <= self.network.end:
-                self.network.timers.add(look, "abort", lane, message.sent)
+            # Most trials end long before TCP gives up, and then they need no timer.
+            if check_at <= self.network.end:
+                self.network.timers.add(check_at, "abort", lane, message.sent)
 
     def make_half_open(self, message: Delivery) -> None:
         """Make a connection half-open, because a partition has blocked the notice of its
         closing.
         """
-        news: Notice = message.body
-        connection = self.begin_state_change(message.src, message.dst, news.name)
+        notice: Notice = message.body
+        connection = self.begin_state_change(message.src, message.dst, notice.name)
         side = int(message.dst > message.src)
         if (
-            connection.epoch == news.epoch
+            connection.epoch == notice.epoch
             and not connection.up[side]
             and connection.connecting_since[side] < 0
         ):
@@ -255,8 +257,10 @@ class Sockets:
         If `cut_mode` is `hold`, they happen at once instead.
         """
         network, rto_us = self.network, self.network.rto_us
+        # The retransmissions during the fault would all have been lost, so none was simulated. Only
+        # the first one after `t` gets an event.
         for lane in network.all_lanes():
-            gone = self._abort_time(lane) if lane.held else 0
+            abort_at = self._abort_time(lane) if lane.held else 0
             if not network.unreachable[lane.dst] >> lane.src & 1:
                 lane.unacked = 0
             if not lane.held or self.is_blocked(lane, t):
@@ -264,36 +268,39 @@ class Sockets:
             if self.cut_mode == "hold":
                 self._release_held(lane, t)
                 continue
-            sent, boot = lane.held[0].sent, self._initial_uptime(lane.src)
+            sent, uptime = lane.held[0].sent, self._initial_uptime(lane.src)
             is_alone = lane.has_lone_segment(rto_us)
             first_us = self._first_timeout_us(lane, sent, is_streaming=not is_alone)
-            again = retransmission_at(sent, t, first_us, boot, is_alone)
-            if again < gone:
-                network.timers.add(again, "retransmit", lane, sent)
+            retry_at = retransmission_at(sent, t, first_us, uptime, is_alone)
+            if retry_at < abort_at:
+                network.timers.add(retry_at, "retransmit", lane, sent)
         for number in list(self.orphans):
             if self.cut_mode == "hold":
                 self.deliver_orphan(t, number)
             elif not network.unreachable[self.orphans[number].src] >> self.orphans[number].dst & 1:
                 self._schedule_orphan_retry(t, number)
-        dialled = [
+        connecting = [
             key
             for key, candidate in self.connections.items()
             if candidate.connecting_since != [-1, -1]
         ]
-        for key in sorted(dialled):
+        # Sorting makes the order independent of when each connection was first used.
+        for key in sorted(connecting):
             connection = self.connections[key]
             for side in (0, 1):
                 since = connection.connecting_since[side]
                 if since >= 0 and self.cut_mode == "hold":
                     self._send_syn(connection, side, t)
                 elif since >= 0:
-                    again = connect_retry_at(
+                    retry_at = connect_retry_at(
                         since, t, self._initial_uptime(connection.endpoints(side)[0])
                     )
-                    network.timers.add(again, "dial", key, side, since)
+                    network.timers.add(retry_at, "dial", key, side, since)
 
     def retransmit(self, t: int, lane: Lane, sent: int) -> None:
         """Release the messages held on `lane` since `sent`, if the path is now open."""
+        # Timers are never cancelled. `sent` shows whether the lane still holds the message for
+        # which this timer was set.
         if lane.held and lane.held[0].sent == sent and not self.is_blocked(lane, t):
             self._drop_expired(t, lane)
             self._release_held(lane, t)
@@ -372,9 +379,9 @@ class Sockets:
                     connection.up[side] = False
                     if message.body.hung_up >= 0:  # The receiver keeps trying to connect.
                         connection.connecting_since[side] = message.sent
-                        again = connect_retry_at(message.sent, t, self._initial_uptime(lane.dst))
+                        retry_at = connect_retry_at(message.sent, t, self._initial_uptime(lane.dst))
                         key = connection.key
-                        self.network.timers.add(again, "dial", key, side, message.sent)
+                        self.network.timers.add(retry_at, "dial", key, side, message.sent)
 
     def abandon_connect(self, connection: Connection, side: int) -> None:
         """Stop one side's connection attempt, and drop the messages that were waiting for it."""
@@ -390,8 +397,10 @@ class Sockets:
         If `cut_mode` is `tcp` or `hold`, client traffic is still sent, unless the receiving process
         has crashed or the message is a CONTROL message, which represents a SYN.
         """
-        goes_on = self.cut_mode in ("tcp", "hold")
-        return goes_on and message.kind & 7 != CONTROL and self._is_client_traffic(message, lane)
+        retransmits = self.cut_mode in ("tcp", "hold")
+        return (
+            retransmits and message.kind & 7 != CONTROL and self._is_client_traffic(message, lane)
+        )
 
     def _add_orphan(self, t: int, orphan: OrphanedSocket) -> None:
         """Keep the data of a client's closed socket, to be retransmitted once the path is open."""
@@ -404,9 +413,9 @@ class Sockets:
         orphan = self.orphans[number]
         sent, lane = orphan.message.sent, self.network.lane_between(orphan.src, orphan.dst)
         first_us = self._first_timeout_us(lane, sent, is_streaming=False)
-        again = orphan_retransmission_at(sent, t, first_us, self._initial_uptime(orphan.src))
-        if again >= 0:
-            self.network.timers.add(again, "orphan", number)
+        retry_at = orphan_retransmission_at(sent, t, first_us, self._initial_uptime(orphan.src))
+        if retry_at >= 0:
+            self.network.timers.add(retry_at, "orphan", number)
         else:
             self._drop_orphan(number)
 
@@ -423,54 +432,18 @@ class Sockets:
         del self.orphans[number]
         message: Delivery = orphan.message
         lane = self.network.lane_between(orphan.src, orphan.dst)
+        # The orphan borrows the lane for its latency, but it has a connection of its own. It must
+        # therefore not wait for the lane's messages in flight.
         newest, lane.last_arrival = lane.last_arrival, 0
         self.network.deliver(
             message._replace(kind=message.kind | ORPHANED), lane, t + lane.sample_tcp_latency()
         )
         lane.last_arrival = max(lane.last_arrival, newest)
 
-    def _abort_time(self, lane: Lane) -> int:
-        """Return the time at which TCP gives up on the messages held on `lane`."""
-        sent, timeout, rto_us = (
-            lane.oldest_unacked_time(),
-            self._user_timeout(lane),
-            self.network.rto_us,
-        )
-        if not timeout:
-            return sent + GIVE_UP_US
-        return abandoned_at(
-            sent, timeout, rto_us, self._initial_uptime(lane.src), lane.has_lone_segment(rto_us)
-        )
-
-    def _first_timeout_us(self, lane: Lane, sent: int, is_streaming: bool) -> int:
-        """Return the first retransmission timeout of the segment that `lane` sent at `sent`.
-
-        A link that sets `rto` has exactly that timeout. The random part does not depend on the
-        receiver, because the same writes delay the acknowledgements of all replicas alike.
-        """
-        if self.network.rto_us != RTO_FIRST_US:
-            return self.network.rto_us
-        stream = Stream(self.seed, "timeout", lane.src, sent) if is_streaming else None
-        median_latency_us = int(lane.floor_us) + lane.tables[CONTROL].draw(1 << 63)
-        return first_timeout_us(2 * median_latency_us, stream)
-
-    def _user_timeout(self, lane: Lane) -> int:
-        """Return a lane's TCP_USER_TIMEOUT, which is 0 on connections with remote clients."""
-        return self.user_timeout if max(lane.src, lane.dst) < self.network.scenario.nodes else 0
-
-    def _initial_uptime(self, host: int) -> int:
-        """Return a host's uptime at virtual time 0, which is sampled once and then cached."""
-        boot = self.initial_uptimes.get(host, -1)
-        if boot < 0:
-            network = self.network
-            one_kernel = network.scenario.link_used.one_kernel
-            boot = self.initial_uptimes[host] = kernel_phase(self.seed, host, one_kernel)
-        return boot
-
     def _take_held(self, lane: Lane) -> list[Delivery]:
         """Remove and return the messages held on `lane`."""
-        stuck, lane.held = lane.held, []
-        return stuck
+        held, lane.held = lane.held, []
+        return held
 
     # ---- Handshakes, resets and notices ----------------------------------------------------------
     def _start_connect(self, connection: Connection, side: int, t: int) -> None:
@@ -491,35 +464,41 @@ class Sockets:
         the connection.
         """
         network, other = self.network, 1 - side
-        forth, back = connection.lanes[side], connection.lanes[other]
-        if network.are_separated(forth.src, forth.dst):
+        outgoing, incoming = connection.lanes[side], connection.lanes[other]
+        if network.are_separated(outgoing.src, outgoing.dst):
             return
-        arrives, hung_up = t + forth.sample_tcp_latency(), connection.close_count[side]
-        arrives = arrives if arrives > forth.last_arrival else forth.last_arrival
-        if network.processes_down >> forth.dst & 1:
-            forth.last_arrival = arrives
+        arrival, close_count = t + outgoing.sample_tcp_latency(), connection.close_count[side]
+        arrival = arrival if arrival > outgoing.last_arrival else outgoing.last_arrival
+        if network.processes_down >> outgoing.dst & 1:
+            outgoing.last_arrival = arrival
             self.abandon_connect(connection, side)
-            refused = self._queue_notice(
-                connection, back, arrives + back.sample_tcp_latency(), REFUSED, hung_up
+            refused_at = self._queue_notice(
+                connection, incoming, arrival + incoming.sample_tcp_latency(), REFUSED, close_count
             )
             connection.notified_at[side] = (
-                refused  # Messages sent before the refusal arrives are lost.
+                refused_at  # Messages sent before the refusal arrives are lost.
             )
             return
-        self.drop_held(t, forth)
-        self.drop_held(t, back)
+        self.drop_held(t, outgoing)
+        self.drop_held(t, incoming)
         was_up = connection.up[other]
+        # The epoch lets a node tell a late notice about the old connection from one about this
+        # connection.
         connection.epoch += 1
         connection.crashed = [False, False]
         connection.up = [True, True]
         connection.notified_at[side] = 0
         connection.connecting_since = [-1, -1]
         ready_at = connection.ready_at
-        ready_at[other] = self._queue_notice(connection, forth, arrives, CONNECTED)
+        ready_at[other] = self._queue_notice(connection, outgoing, arrival, CONNECTED)
         if was_up:  # Until then, the peer considers the old connection open.
             connection.notified_at[other] = ready_at[other]
         ready_at[side] = self._queue_notice(
-            connection, back, ready_at[other] + back.sample_tcp_latency(), CONNECTED, hung_up
+            connection,
+            incoming,
+            ready_at[other] + incoming.sample_tcp_latency(),
+            CONNECTED,
+            close_count,
         )
         if connection.pending[side]:
             self._send_pending(connection, side)
@@ -536,13 +515,15 @@ class Sockets:
         waiting.clear()
 
     def _queue_notice(
-        self, connection: Connection, lane: Lane, at: int, kind: int, hung_up: int = -1
+        self, connection: Connection, lane: Lane, at: int, kind: int, close_count: int = -1
     ) -> int:
         """Queue a connection notice behind the messages on `lane`, and return its arrival time."""
+        # Notices have falling negative counters, so at an equal time a notice would overtake the
+        # lane's earlier messages and notices. It therefore arrives at least 1 us after them.
         lane.last_arrival = due = at if at > lane.last_arrival else lane.last_arrival + 1
         self.notice_count = notices = self.notice_count + 1
-        news = Notice(connection.epoch, connection.name, hung_up)
-        push(self.network.queue, (due, lane.dst, DELIVERY, lane.src, -notices, news, kind, at, 0))
+        notice = Notice(connection.epoch, connection.name, close_count)
+        push(self.network.queue, (due, lane.dst, DELIVERY, lane.src, -notices, notice, kind, at, 0))
         return due
 
     def _close_and_notify(self, connection: Connection, side: int, at: int) -> None:
@@ -575,12 +556,12 @@ class Sockets:
             self.abandon_connect(connection, side)
             connection.up[side] = False
             self.drop_held(t, connection.lanes[side])
-        gone = [
+        lost_orphans = [
             number
             for number, orphan in self.orphans.items()
             if orphan.dst == node or (host and orphan.src == node)
         ]
-        for number in gone:
+        for number in lost_orphans:
             self._drop_orphan(number)
 
     def disconnect_non_member(self, node: int) -> None:

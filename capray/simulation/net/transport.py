@@ -1,20 +1,20 @@
 """Decide whether and when each message arrives.
 
-Every message between two nodes passes through `Transport.send`, or `Transport.multicast` for several
-receivers. The transport samples a latency from the message's lane, which is one direction of a link
-(lane.py), and pushes a `Delivery` (events.py) onto the event queue.
+Every message between two nodes passes through `Transport.send`, or `Transport.multicast` for
+several receivers. The transport samples a latency from the message's lane, which is one direction
+of a link (lane.py), and pushes a `Delivery` (events.py) onto the event queue.
 
-A lane that no fault affects is "clear", and its messages take a fast path. No lane is clear while
-the trial has packet loss, duplication, a degraded link, a message trigger or an unfinished trace.
-Messages on a lane that is not clear can take the slow path, `Transport._send_slow_path`, which applies
-network partitions, crashed hosts, packet loss and closed connections. `sockets.py` models the
-connections, and the subclass in `network.py` starts and ends the faults.
+The messages on a lane that no fault affects take a fast path. No lane is fast while the trial has
+packet loss, duplication, a degraded link, a message trigger or an unfinished trace. Messages on the
+other lanes can take the slow path, `Transport._send_slow_path`, which applies network partitions,
+crashed hosts, packet loss and closed connections. `sockets.py` models the connections, and the
+subclass in `network.py` starts and ends the faults.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from capray.record.record import FaultWindow, TraceEvent
 from capray.replica.messages import KINDS
@@ -51,61 +51,25 @@ if TYPE_CHECKING:
     from capray.simulation.net.active_fault import ActiveFault
 
 
+class FaultEffect(NamedTuple):
+    """What an active fault does to a node, such as `crash-host` or `pause`."""
+
+    fault_index: int
+    effect: str
+
+
 class Transport(Wire):
     """The delivery of messages in one trial, given the currently active partitions and crashes."""
 
     __slots__ = (
-        *(
-            "active_faults",
-            "timers",
-            "slow_path_only",
-            "bytes",
-            "fast_lanes",
-            "clients_outside",
-            "blocking_faults",
-        ),
-        *(
-            "blocked_messages",
-            "cut_mode",
-            "blocked_links",
-            "hosts_down",
-            "duplication_ppm",
-            "processes_down",
-            "presampler",
-        ),
-        *(
-            "dropped",
-            "end",
-            "message_observer",
-            "message_name",
-            "loss_ppm",
-            "lossy",
-            "messages",
-            "host_count",
-            "named_lanes",
-        ),
-        *(
-            "connection_names",
-            "default_lanes",
-            "region_latencies",
-            "queue",
-            "rto_us",
-            "scenario",
-            "seed",
-            "sockets",
-            "latency_tables",
-        ),
-        *(
-            "tcp",
-            "trace",
-            "traced_until",
-            "unplugged",
-            "unreachable",
-            "default_latencies",
-            "fault_windows",
-            "degradations",
-        ),
-        "degradation_counts",
+        *("active_faults", "blocked_links", "blocked_messages", "blocking_faults", "bytes"),
+        *("clients_outside", "connection_names", "cut_mode", "default_lanes", "default_latencies"),
+        *("degradation_counts", "degradations", "dropped", "duplication_ppm", "end", "fast_lanes"),
+        *("fault_windows", "host_count", "hosts_down", "latency_tables", "loss_ppm", "lossy"),
+        *("message_name", "message_observer", "messages", "named_lanes", "presampler"),
+        *("processes_down", "queue", "region_latencies", "rto_us", "scenario", "seed"),
+        *("slow_path_only", "sockets", "tcp", "timers", "trace", "traced_until", "unplugged"),
+        "unreachable",
     )
 
     def __init__(self, scenario: Scenario, seed: int, queue: list[Entry]) -> None:
@@ -134,9 +98,11 @@ class Transport(Wire):
         # The lanes of named connections, by source, destination and the name's code.
         self.named_lanes: dict[tuple[int, int, int], Lane] = {}
         self.connection_names = {0: ""}  # Connection names by their code.
-        alike = len(self.default_latencies[2]) == 1 and not self.region_latencies
+        share_one_table = (
+            len(self.default_latencies.distinct_levels) == 1 and not self.region_latencies
+        )
         self.presampler = PresampledLatencies(
-            self.default_lanes, self.latency_tables[0] if alike and not COMPILED else None
+            self.default_lanes, self.latency_tables[0] if share_one_table and not COMPILED else None
         )
         self.dropped: dict[str, int] = {}
         self.timers = NetworkTimers(queue)
@@ -150,7 +116,7 @@ class Transport(Wire):
         self.processes_down = 0  # A bit mask of the nodes whose process is down.
         self.hosts_down = 0  # A bit mask of the nodes whose host is down.
         self.unplugged: dict[int, tuple[int, ...]] = {}  # The unplugged nodes of each fault.
-        self.fast_lanes: list[Lane] = []  # The lanes marked as clear since the last change.
+        self.fast_lanes: list[Lane] = []  # The lanes marked as fast since the last change.
         # Loss, degraded links and message triggers force all messages onto the slow path.
         self.slow_path_only = self.lossy
         # The same applies before this time.
@@ -190,24 +156,25 @@ class Transport(Wire):
 
         The same link therefore gets the same latencies in clusters of any size.
         """
-        times, (outside, src) = self.default_latencies, divmod(row, self.host_count)
+        latencies, (outside, src) = self.default_latencies, divmod(row, self.host_count)
         if self.region_latencies:
             src_place, dst_place = self.scenario.places(src, dst)
             count = len(self.scenario.link_used.regions)
-            times = self.region_latencies.get((src_place % count, dst_place % count), times)
-        floor = self.scenario.distance_us(src, dst)
-        which = (src, dst, outside, connection_name_code(name)) if name else (src, dst, outside)
-        state = Stream(self.seed, "link", *which).state
-        loss_stream = Stream(self.seed, "loss", *which) if self.lossy else None
-        return Lane(row, src, dst, floor, state, times, loss_stream, name)
+            latencies = self.region_latencies.get((src_place % count, dst_place % count), latencies)
+        floor_us = self.scenario.distance_us(src, dst)
+        lane_id = (src, dst, outside, connection_name_code(name)) if name else (src, dst, outside)
+        state = Stream(self.seed, "link", *lane_id).state
+        loss_stream = Stream(self.seed, "loss", *lane_id) if self.lossy else None
+        return Lane(row, src, dst, floor_us, state, latencies, loss_stream, name)
 
     def lane_in_row(self, row: int, dst: int, name: str) -> Lane:
         """Return the lane of the connection called `name`, creating it if needed."""
         if not name:
             return self._default_lane(row, dst)
-        key = row, dst, connection_name_code(name)
+        name_code = connection_name_code(name)
+        key = row, dst, name_code
         if key not in self.named_lanes:
-            self.connection_names[key[2]] = name
+            self.connection_names[name_code] = name
             self.named_lanes[key] = self._new_lane(row, dst, name)
         return self.named_lanes[key]
 
@@ -233,8 +200,8 @@ class Transport(Wire):
 
     def all_lanes(self) -> list[Lane]:
         """Return all lanes created so far, in a deterministic order."""
-        usual = [lane for row in self.default_lanes for lane in row if lane is not None]
-        return usual + [self.named_lanes[key] for key in sorted(self.named_lanes)]
+        default = [lane for row in self.default_lanes for lane in row if lane is not None]
+        return default + [self.named_lanes[key] for key in sorted(self.named_lanes)]
 
     def reseed(self, seed: int) -> None:
         """Reseed the random streams of all lanes."""
@@ -288,9 +255,9 @@ class Transport(Wire):
                 if kind < OUTSIDE_CLIENT
                 else self._find_and_cache_lane(src, dst, kind)
             )
-        ahead = lane.presampled
+        presampled = lane.presampled
         # Lost messages also sample a latency, so that a drop does not change later latencies.
-        due = t + (ahead.pop() if ahead else self.presampler.sample_latency(lane, kind))
+        due = t + (presampled.pop() if presampled else self.presampler.sample_latency(lane, kind))
         if not lane.is_fast:
             wait = self._handshake_wait_us(t, lane, kind)
             if wait < 0:
@@ -298,6 +265,8 @@ class Transport(Wire):
                 self._send_slow_path(delivery(entry), lane)
                 return
             due += wait
+        # TCP delivers in order, so a message never arrives before its predecessor. An equal time is
+        # enough, because the sender's counter breaks the tie.
         if self.tcp:
             if due < lane.last_arrival:
                 due = lane.last_arrival
@@ -309,14 +278,18 @@ class Transport(Wire):
         self, t: int, src: int, counter: int, dsts: tuple[int, ...], body: Any, kind: int, size: int
     ) -> None:
         """Send one message to each of `dsts` in order. `counter` rises by 2 for each receiver."""
-        lanes, usual = self.default_lanes[src], self.tcp and kind < OUTSIDE_CLIENT
+        lanes, is_plain_tcp = self.default_lanes[src], self.tcp and kind < OUTSIDE_CLIENT
         for dst in dsts:
             lane = lanes[dst]
-            if usual and lane is not None and lane.is_fast:  # The fast path of `send`, inlined.
+            if (
+                is_plain_tcp and lane is not None and lane.is_fast
+            ):  # The fast path of `send`, inlined.
                 self.messages += 1
                 self.bytes += size
-                ahead = lane.presampled
-                due = t + (ahead.pop() if ahead else self.presampler.sample_latency(lane, kind))
+                presampled = lane.presampled
+                due = t + (
+                    presampled.pop() if presampled else self.presampler.sample_latency(lane, kind)
+                )
                 if due < lane.last_arrival:
                     due = lane.last_arrival
                 else:
@@ -344,13 +317,20 @@ class Transport(Wire):
     def _handshake_wait_us(self, t: int, lane: Lane, kind: int) -> int:
         """Return how long a message waits for its TCP handshake, or -1 if it needs the slow path.
 
-        If nothing affects the lane any more, this also marks the lane as clear.
+        If nothing affects the lane any more, this also marks the lane as fast.
         """
         if self.slow_path_only or t < self.traced_until:
             return -1
         if not kind & OUTSIDE_CLIENT:
-            src, dst, rows, connection = lane.src, lane.dst, self.unreachable, lane.connection
-            if lane.held or (rows[src] >> dst | rows[dst] >> src) & 1:
+            src, dst, unreachable, connection = (
+                lane.src,
+                lane.dst,
+                self.unreachable,
+                lane.connection,
+            )
+            # A blocked reverse direction also needs the slow path, which counts the unacknowledged
+            # bytes.
+            if lane.held or (unreachable[src] >> dst | unreachable[dst] >> src) & 1:
                 return -1
             if connection is not None:
                 side, up = 1 if src > dst else 0, connection.up
@@ -374,17 +354,18 @@ class Transport(Wire):
     def _send_slow_path(self, message: Delivery, lane: Lane) -> None:
         """Send a message on the slow path, which handles faults, connections, loss and tracing."""
         if self.message_observer is not None:
+            # The observer runs first, so that a trigger also counts a message that is then lost.
             self.message_observer(message)
-        judged: Delivery | None = message
+        survivor: Delivery | None = message
         if not message.kind & OUTSIDE_CLIENT:
             if self.degradations:
-                judged = self._apply_degradations(message, lane)
-            if judged is not None:
-                judged = self._apply_partitions(judged, lane)
+                survivor = self._apply_degradations(message, lane)
+            if survivor is not None:
+                survivor = self._apply_partitions(survivor, lane)
         elif self.drop_if_unplugged(message):  # the only network fault that outside clients meet
             return
-        if judged is not None and (self.tcp or not self._is_datagram_lost(judged, lane)):
-            self.deliver(judged, lane)
+        if survivor is not None and (self.tcp or not self._is_datagram_lost(survivor, lane)):
+            self.deliver(survivor, lane)
 
     def drop_if_unplugged(self, message: Delivery) -> bool:
         """Drop an outside client's message if its sender or receiver is unplugged.
@@ -413,6 +394,7 @@ class Transport(Wire):
 
     def _duplicate(self, message: Delivery, due: int) -> None:
         """Schedule a duplicate of a datagram to arrive at `due`."""
+        # Senders use only even counters, so the odd number keeps the duplicate's event unique.
         push(self.queue, message._replace(due=due, counter=message.counter + 1))
 
     def _apply_degradations(self, message: Delivery, lane: Lane) -> Delivery | None:
@@ -420,39 +402,44 @@ class Transport(Wire):
         lost.
         """
         due = message.due
-        for worse in self.degradations.get((lane.src, lane.dst), ()):
-            added_us = worse.added_delay_us(message.sent, message.size)
+        for degradation in self.degradations.get((lane.src, lane.dst), ()):
+            added_us = degradation.added_delay_us(message.sent, message.size)
+            # TCP retransmits a lost segment, so the application sees the loss only as a delay.
             if self.tcp:
                 added_us += loss_delay_us(
-                    self.rto_us, worse.loses_packet, worse.until - message.sent
+                    self.rto_us, degradation.loses_packet, degradation.until - message.sent
                 )
-            elif worse.loses_packet():
-                self.count_affected_message(worse.index, "dropped")
+            elif degradation.loses_packet():
+                self.count_affected_message(degradation.index, "dropped")
                 self.drop(message, "loss")
                 return None
-            elif worse.duplicates_packet() and not self.unreachable[lane.src] >> lane.dst & 1:
-                self.count_affected_message(worse.index, "doubled")
+            elif degradation.duplicates_packet() and not self.unreachable[lane.src] >> lane.dst & 1:
+                self.count_affected_message(degradation.index, "doubled")
                 self._duplicate(message, due + lane.sample_tcp_latency(message.kind))
             if added_us:
-                self.count_affected_message(worse.index, "delayed")
+                self.count_affected_message(degradation.index, "delayed")
                 due += added_us
         return with_arrival_time(message, due)
 
     def remove_degradations(self, index: int) -> None:
         """Remove the link degradations that the fault `index` caused."""
         if self.degradations:
-            left = {
-                pair: [worse for worse in several if worse.index != index]
-                for pair, several in self.degradations.items()
+            remaining = {
+                pair: [degradation for degradation in degradations if degradation.index != index]
+                for pair, degradations in self.degradations.items()
             }
-            self.degradations = {pair: several for pair, several in left.items() if several}
+            self.degradations = {
+                pair: degradations for pair, degradations in remaining.items() if degradations
+            }
             self.invalidate_fast_paths()
 
     def invalidate_fast_paths(self) -> None:
-        """Unmark all clear lanes, so that the next message on each lane checks for faults again."""
+        """Unmark all fast lanes, so that the next message on each lane checks for faults again."""
         self.slow_path_only = (
             self.lossy or self.message_observer is not None or bool(self.degradations)
         )
+        # Only the marked lanes are visited, because the number of all lanes grows with the square
+        # of the cluster size.
         for lane in self.fast_lanes:
             lane.is_fast = False
         self.fast_lanes = []
@@ -570,15 +557,15 @@ class Transport(Wire):
         if (index := self.blocking_faults.get((dst, src))) is not None:
             return index
         crashes = self.faults_on_node(dst, ("crash-host",))
-        return crashes[-1][0] if crashes else -1
+        return crashes[-1].fault_index if crashes else -1
 
-    def faults_on_node(self, node: int, kinds: tuple[str, ...]) -> list[tuple[int, str]]:
-        """Return (fault index, effect) for each active fault that has one of `kinds` on `node`."""
+    def faults_on_node(self, node: int, kinds: tuple[str, ...]) -> list[FaultEffect]:
+        """Return the active faults that have one of the effects `kinds` on `node`."""
         return [
-            (index, how)
+            FaultEffect(index, effect)
             for index, active in self.active_faults.items()
-            for struck, how in active.node_effects
-            if struck == node and how in kinds
+            for target, effect in active.node_effects
+            if target == node and effect in kinds
         ]
 
     def count_affected_message(self, index: int, how: str) -> None:

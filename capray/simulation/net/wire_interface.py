@@ -1,7 +1,7 @@
 """The interface through which a node sends messages and opens or closes connections.
 
 On the `local` engine, a node's wire is the `Network`, a subclass that processes each call at once.
-In a node actor, the wire is a plain `Wire`, which buffers the calls as "deeds" for the network
+In a node actor, the wire is a plain `Wire`, which keeps the calls in an outbox for the network
 actor.
 
 In all methods, `t` is the virtual time in microseconds and `counter` is the sender's sequence
@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
-ANNOUNCE_CALL: Final = -1  # Negative kinds mark deeds that are not messages.
+ANNOUNCE_CALL: Final = -1  # Negative kinds mark network calls that are not messages.
 CLOSE_CALL: Final = -2
 CONNECT_CALL: Final = -3
 EXITED: Final = "exited"  # A process announces this role when it terminates itself.
@@ -30,7 +30,7 @@ class Wire:
     __slots__ = ("outbox",)
 
     def __init__(self) -> None:
-        # Each deed is (time, node, counter, dst, kind, size, body). `dst` can be several nodes.
+        # Each call is (time, node, counter, dst, kind, size, body). `dst` can be several nodes.
         self.outbox: list[tuple[int, int, int, int | tuple[int, ...], int, int, Any]] = []
 
     def send(

@@ -51,6 +51,7 @@ class Client:
         self.delete_ppm = round(workload.delete_share * 1_000_000)
         self.update_ppm = round(workload.update_share * 1_000_000)
         self.levels = cumulative_level_weights(workload)
+        # Levels have their own stream, so that mixing levels does not change the requests.
         self.level_stream = Stream(seed, "level", node) if self.levels else self.stream
         self.deletes = deletes
         self.uses_logs = (
@@ -71,7 +72,7 @@ class Client:
         self.idle_processes: list[int] = []  # Idle processes, with the most recently used last.
         self.process_count = 0
         self.open: dict[int, Operation] = {}  # Pending operations by request id, oldest first.
-        # The fields `sample_level`, `to` and `once` of requests that the replica has not received yet.
+        # The fields `level`, `to` and `once` of requests that the replica has not received yet.
         self.request_options: dict[int, tuple[str, int, bool]] = {}
         self.history: list[Operation] = []
         self.late_answers = 0
@@ -113,6 +114,8 @@ class Client:
                     return "remove", key, seen[(bits & 0xFFFFFFFF) * len(seen) >> 32]
         if self.workload.increments:
             return "increment", key, 1
+        # Each client writes its own residue modulo the number of clients. Values are therefore
+        # unique without a shared counter, and a checker can tell which write a read saw.
         value = 1 + self.node + self.nodes * self.writes
         self.writes += 1
         if self.update_ppm and self.stream.chance(self.update_ppm):
@@ -142,7 +145,7 @@ class Client:
             self.process_count += 1
         self.request_count = request = self.request_count + 1
         # Lock requests never time out.
-        patience = self.deadline_us if f != "acquire" else NEVER_US - now
+        timeout_us = self.deadline_us if f != "acquire" else NEVER_US - now
         self.open[request] = Operation(
             process=process,
             node=self.node,
@@ -154,7 +157,7 @@ class Client:
             complete=None,
             type="info",
             intended=now,
-            deadline=now + patience,
+            deadline=now + timeout_us,
             final=final,
         )
         return request
@@ -239,11 +242,13 @@ def _cached_request_schedule(
 ) -> RequestSchedule:
     client = Client(workload, node, nodes, seed)
     first, requests = client.first_request_time(), client.requests()
-    unusual = client.zipf or client.update_ppm or workload.increments or workload.ttl_us
-    if IN_BLOCKS and client.gaps is not None and not unusual:
+    needs_single_draws = client.zipf or client.update_ppm or workload.increments or workload.ttl_us
+    if IN_BLOCKS and client.gaps is not None and not needs_single_draws:
         # Each request uses two random numbers, and the first gap uses one.
-        singly = islice(requests, ALONE // 2 - 1)
-        requests = chain(singly, chain.from_iterable(sample_request_batches(client, client.gaps)))
+        first_requests = islice(requests, ALONE // 2 - 1)
+        requests = chain(
+            first_requests, chain.from_iterable(sample_request_batches(client, client.gaps))
+        )
     return first, tee(requests, 1)[0]
 
 

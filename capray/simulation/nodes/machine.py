@@ -29,39 +29,12 @@ class Machine:
     """The part of a simulated node that faults act on: its process state, clock and disk."""
 
     __slots__ = (
-        *(
-            "is_non_member",
-            "busy_until",
-            "disk",
-            "drift_ppm",
-            "erased_by",
-            "generation",
-            "host_up",
-            "id",
-            "dropped",
-        ),
-        *("kernel_phase", "min_service_us", "offset_us", "own_offset_us", "paused", "peers"),
-        *(
-            "is_healthy",
-            "replica",
-            "scenario",
-            "service_us",
-            "skews",
-            "slow_factor",
-            "slow_service_us",
-        ),
-        *(
-            "slowdowns",
-            "held_events",
-            "crashed_by_fault",
-            "stream",
-            "tcp",
-            "timers",
-            "fault_counters",
-            "has_exact_clock",
-            "up",
-        ),
-        *("seed", "unplugged"),
+        *("busy_until", "crashed_by_fault", "disk", "drift_ppm", "dropped", "erased_by"),
+        *("fault_counters", "generation", "has_exact_clock", "held_events", "host_up", "id"),
+        *("is_healthy", "is_non_member", "kernel_phase", "min_service_us", "offset_us"),
+        *("own_offset_us", "paused", "peers", "replica", "scenario", "seed", "service_us", "skews"),
+        *("slow_factor", "slow_service_us", "slowdowns", "stream", "tcp", "timers", "unplugged"),
+        "up",
     )
 
     def __init__(self, scenario: Scenario, node: int, seed: int) -> None:
@@ -69,6 +42,8 @@ class Machine:
         self.id = node
         self.seed = seed
         self.unplugged = 0  # how many faults cut this node off from its outside client
+        # The stream outlives crashes. With a new stream, a restarted replica would repeat its
+        # earlier random choices, such as its election timeouts.
         self.stream = Stream(seed, "replica", node)
         self.disk = Disk(sync_times(inverse_cdf_table(scenario.storage), seed, node))
         self.service_us = scenario.service_us
@@ -92,8 +67,8 @@ class Machine:
         self.paused: list[int] = []  # The indexes of the active pause faults.
         self.held_events: list[Entry] = []
         self.tcp = scenario.transport == "tcp"
-        strangers = range(scenario.hosts) if self.is_non_member else scenario.outsiders
-        self.peers = Peers(scenario.hosts, set(strangers) - {node} if self.tcp else set())
+        unconnected = range(scenario.hosts) if self.is_non_member else scenario.outsiders
+        self.peers = Peers(scenario.hosts, set(unconnected) - {node} if self.tcp else set())
         self.timers: dict[Any, int] = {}
         self.busy_until = 0  # The time at which all queued messages will have been served.
         self.slow_factor = 1
@@ -194,12 +169,13 @@ class Machine:
         self.timers, self.held_events, self.paused, self.busy_until = {}, [], [], 0
         if self.tcp:
             self.peers.close_all(set(range(self.scenario.hosts)) - {self.id})
+        # The process may die halfway through a handler's effects, and the rest must never happen.
         self.replica.effects = []
         return unsynced
 
     def _restart(self, t: int) -> bool:
         """Boot a new replica from the journal. Returns False if the node is up or is no member."""
-        by_itself = not self.crashed_by_fault
+        exited_by_itself = not self.crashed_by_fault
         self.host_up, self.crashed_by_fault = True, False
         if self.up or self.is_non_member:
             return False
@@ -215,9 +191,9 @@ class Machine:
         else:
             self.replica.on_restart(self.disk.recover())
             effects = self.replica.effects
-            if by_itself:  # No fault ends here, so the record needs a restart marker.
-                tells = any(effect[0] == VERSION for effect in effects)
-                effects.insert(0, _restart_marker(forgot=tells))
+            if exited_by_itself:  # No fault ends here, so the record needs a restart marker.
+                reports_versions = any(effect[0] == VERSION for effect in effects)
+                effects.insert(0, _restart_marker(forgot=reports_versions))
         return True
 
 
@@ -244,10 +220,10 @@ def virtual_delay(t: int, delay: int, drift_ppm: int) -> int:
     keep setting timers of zero length.
     """
     due = clock_reading(t, 0, drift_ppm) + delay
-    true = delay * PPM // (PPM + drift_ppm)
-    while clock_reading(t + true, 0, drift_ppm) < due:
-        true += 1
-    return true
+    virtual = delay * PPM // (PPM + drift_ppm)
+    while clock_reading(t + virtual, 0, drift_ppm) < due:
+        virtual += 1
+    return virtual
 
 
 def _sample_sync_times(times: InverseCdf, stream: Stream) -> Iterator[int]:
@@ -258,10 +234,12 @@ def _sample_sync_times(times: InverseCdf, stream: Stream) -> Iterator[int]:
 @lru_cache(maxsize=128)
 def _cached_sync_times(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
     stream = Stream(seed, "disk", node)
-    drawn = _sample_sync_times(times, stream)
+    samples = _sample_sync_times(times, stream)
     if IN_BLOCKS and not times.constant:
-        drawn = chain(islice(drawn, ALONE), chain.from_iterable(sample_time_batches(times, stream)))
-    return tee(drawn, 1)[0]  # A tee can be copied, so each trial reads from the start.
+        samples = chain(
+            islice(samples, ALONE), chain.from_iterable(sample_time_batches(times, stream))
+        )
+    return tee(samples, 1)[0]  # A tee can be copied, so each trial reads from the start.
 
 
 def sync_times(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
@@ -299,6 +277,8 @@ class Disk:
         if t >= self.current_sync_end:
             self.current_sync_end = t + cost
             return self.current_sync_end
+        # The sync in progress began before this record was written, so it does not cover the
+        # record.
         if not self.next_sync_end:
             self.next_sync_end = self.current_sync_end + cost
         return self.next_sync_end

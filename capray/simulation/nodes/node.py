@@ -25,6 +25,9 @@ from capray.simulation.events import (
     DELIVERY,
     DISK_DONE,
     FAULT,
+    FIELD_ARGUMENTS,
+    FIELD_CLASS,
+    FIELD_TAG,
     FINAL,
     REPLICA_TIMER,
     REQUEST,
@@ -65,9 +68,9 @@ class Node(Process):
     ) -> None:
         # Hosts numbered from `scenario.nodes` are remote clients, whose replica is a client
         # library.
-        kind = RemoteClient if node >= scenario.nodes else Client
+        client_class = RemoteClient if node >= scenario.nodes else Client
         deletes = scenario.policy_class.deletes(scenario.policy_settings)
-        client = kind(scenario.workload_of(node), node, scenario.hosts, seed, deletes)
+        client = client_class(scenario.workload_of(node), node, scenario.hosts, seed, deletes)
         client.uses_logs = scenario.keeps_logs
         super().__init__(scenario, node, seed, queue, wire, client)
         if isinstance(client, RemoteClient):
@@ -83,8 +86,8 @@ class Node(Process):
         if first < self.load_us:
             self._schedule_event(first, REQUEST, ARRIVAL)
         # A scenario with only scheduled requests has no final reads.
-        last = bool(scenario.workload.rate) or not scenario.requests
-        if last and node < scenario.nodes and scenario.final_us < scenario.end_us:
+        has_final_reads = bool(scenario.workload.rate) or not scenario.requests
+        if has_final_reads and node < scenario.nodes and scenario.final_us < scenario.end_us:
             self._schedule_event(scenario.final_us, REQUEST, FINAL)
 
     # ---- events ----------------------------------------------------------------------------------
@@ -163,19 +166,23 @@ class Node(Process):
 
     def handle_timer(self, t: int, event: Entry) -> None:
         """Run a TIMER event: a replica's timer, a disk sync, a finished service or a deadline."""
-        what: int = event[5]
-        if what == DEADLINE:
+        tag: int = event[5]
+        # A deadline belongs to the client, so it fires even if the process has crashed or is
+        # paused.
+        if tag == DEADLINE:
             self.deadline_at = 0
             self.client.expire(t)
             self._arm_deadline()
             return
         if event[6] != self.generation:
             return
-        if what == DISK_DONE:
+        # The disk keeps working while the process is paused. The records therefore survive a host
+        # crash during the pause, although the replica learns of the sync only afterwards.
+        if tag == DISK_DONE:
             self.disk.mark_synced(t, event[7])
         if self.paused:
             self._hold(event)
-        elif what == REPLICA_TIMER:
+        elif tag == REPLICA_TIMER:
             name = event[7]
             if self.timers.get(name) != event[4]:
                 return  # The timer was cancelled or replaced.
@@ -185,17 +192,17 @@ class Node(Process):
             replica.on_timer(name)
             if replica.effects:
                 self.apply_effects(t, replica.effects)
-        elif what == DISK_DONE:
+        elif tag == DISK_DONE:
             self._on_sync_done(t, event[8])
         else:
             self._on_service_done(t, event[7])
 
-    def _on_service_done(self, t: int, waited: Entry) -> None:
+    def _on_service_done(self, t: int, queued: Entry) -> None:
         """Pass a queued message or request to the replica, now that its service time is over."""
-        if waited[2] == DELIVERY:
-            self._receive(t, waited)
+        if queued[FIELD_CLASS] == DELIVERY:
+            self._receive(t, queued)
         else:
-            self._route_request(t, request=waited[6])
+            self._route_request(t, request=queued[FIELD_ARGUMENTS])
 
     def _on_sync_done(self, t: int, waiting: list[tuple[Any, ...]]) -> None:
         """Carry out the effects that were waiting for a disk sync."""
@@ -210,8 +217,8 @@ class Node(Process):
     # ---- clients ---------------------------------------------------------------------------------
     def handle_request(self, t: int, event: Entry) -> None:
         """Run a REQUEST event, which starts or resumes a client's request."""
-        what: int = event[5]
-        if what == ARRIVAL:
+        tag: int = event[5]
+        if tag == ARRIVAL:
             f, key, value, gap = next(self.requests)
             client = self.client
             if self.is_healthy and self.deadline_at and not (self.blocking or client.levels):
@@ -221,13 +228,15 @@ class Node(Process):
                 self._begin_request(
                     t, f, key, value, False, client.sample_level() if client.levels else ""
                 )
+            # The next request is scheduled even if this one was skipped or failed at once. The
+            # offered load is then the same for every policy and fault.
             if (after := t + gap) < self.load_us:
                 self.counter += 2
                 push(self.queue, (after, self.id, REQUEST, self.id, self.counter, ARRIVAL))
-        elif what == FINAL:
+        elif tag == FINAL:
             for key in () if self.is_non_member else self.client.key_names:
                 self._begin_request(t, "read", key, None, final=True)
-        elif what == SCHEDULED:
+        elif tag == SCHEDULED:
             self._begin_request(t, *event[6])
         else:
             self._route_request(t, event[6], may_wait=True)
@@ -276,7 +285,7 @@ class Node(Process):
         replica.now = t if self.has_exact_clock else self.clock(t)
         operation = client.open[request]
         key: Any = operation.key
-        asked = Request(
+        message = Request(
             request,
             operation.f,
             key,
@@ -286,8 +295,8 @@ class Node(Process):
         )
         if client.request_options and request in client.request_options:
             level, to, once = client.request_options.pop(request)
-            asked = replace(asked, level=level, to=to, once=once)
-        replica.on_request(asked)
+            message = replace(message, level=level, to=to, once=once)
+        replica.on_request(message)
         if replica.effects:
             self.apply_effects(t, replica.effects)
 
@@ -307,18 +316,20 @@ class Node(Process):
         return self.replica.peek(key)
 
     def _arm_deadline(self) -> None:
+        # All requests have the same timeout, so the oldest expires first. One event for the oldest
+        # request saves an event for each of the others.
         if (due := self.client.oldest_deadline()) is not None:
             self.deadline_at = due
             self._schedule_event(due, TIMER, DEADLINE)
 
     # ---- Fault events ----------------------------------------------------------------------------
     def _handle_fault(self, t: int, event: Entry) -> None:
-        """Run a fault event by calling its entry in NODE_FAULT_HANDLERS, unless a pause holds the event."""
-        what: str = event[5]
-        if self.paused and what in HELD_BY_A_PAUSE:
+        """Run a fault event's entry in NODE_FAULT_HANDLERS, unless a pause holds the event."""
+        tag: str = event[FIELD_TAG]
+        if self.paused and tag in HELD_BY_A_PAUSE:
             self._hold(event)
         else:
-            NODE_FAULT_HANDLERS[what](self, t, *event[6:])
+            NODE_FAULT_HANDLERS[tag](self, t, *event[FIELD_ARGUMENTS:])
             self._update_is_healthy()
 
     def _on_start(self, t: int) -> None:
@@ -343,11 +354,11 @@ class Node(Process):
         self._on_crash(t, False, index)
         self._erase_disk(t, "wipe")
 
-    def _on_membership_change(self, t: int, fault: int, *asked: Any) -> None:
+    def _on_membership_change(self, t: int, fault: int, *details: Any) -> None:
         """Pass an administrator's membership change to the replica, if the process is running."""
         if self.up:
             self.replica.now = self.clock(t)
-            self.replica.on_change(Change(fault, *asked))
+            self.replica.on_change(Change(fault, *details))
             self.apply_effects(t, self.replica.effects)
 
     def _on_scheduled_request(
@@ -373,8 +384,12 @@ class Node(Process):
     def _on_resume(self, t: int, index: int) -> None:
         """End a pause, and run the events that the pause held, in order."""
         waiting = self._resume(index)
+        # This comes first, because a held timer may run before the held notice and send on a
+        # connection that the peer has closed in the meantime.
         self.peers.note_closed_in_pause(waiting)
         for event in waiting:
+            # The events run at the current time, because the process could not act during the
+            # pause.
             self.handle((t, *event[1:]))
 
     def _on_pause(self, t: int, index: int) -> None:

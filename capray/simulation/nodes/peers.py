@@ -83,8 +83,8 @@ class Peers:
         end = self.ends[peer].get(news.name) or self._new_end(peer, news.name)
         if self.closed_in_pause:
             self.closed_in_pause.discard((peer, end.name_code))
-        hung_up, known = news.hung_up, end.epoch
-        if hung_up >= 0 and hung_up != end.close_count:
+        close_count, known_epoch = news.hung_up, end.epoch
+        if close_count >= 0 and close_count != end.close_count:
             return False, False  # This node has since abandoned that connection attempt.
         if kind == CONNECTED:
             end.epoch = news.epoch
@@ -92,11 +92,11 @@ class Peers:
                 self.open_names[peer].add(end.name_code)
             else:
                 self.closed.discard(peer)
-            return known >= 0, True
-        ends = known == news.epoch or (kind == REFUSED and known < news.epoch)
-        if ends:
+            return known_epoch >= 0, True
+        has_ended = known_epoch == news.epoch or (kind == REFUSED and known_epoch < news.epoch)
+        if has_ended:
             self._mark_closed(peer, end)
-        return ends, False
+        return has_ended, False
 
     def close(self, peer: int, name: str) -> bool:
         """Close this node's end of a connection, and return whether the network must be told.
@@ -129,7 +129,7 @@ class Peers:
     def note_closed_in_pause(self, waiting: list[Entry]) -> None:
         """At the end of a pause, note which open connections have closed in the meantime."""
         self.closed_in_pause = {
-            (peer, number)
-            for peer, number in connections_ended_in_pause(waiting)
-            if (number in self.open_names[peer] if number else peer not in self.closed)
+            (peer, name_code)
+            for peer, name_code in connections_ended_in_pause(waiting)
+            if (name_code in self.open_names[peer] if name_code else peer not in self.closed)
         }

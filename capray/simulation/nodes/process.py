@@ -57,16 +57,8 @@ class Process(Machine):
     """The part of a simulated node that carries out effects and collects the replica's reports."""
 
     __slots__ = (
-        *(
-            "client",
-            "clients_outside",
-            "counter",
-            "kinds_and_sizes",
-            "members",
-            "name_codes",
-            "queue",
-        ),
-        *("versions", "wire", "overrides_call_synced"),
+        *("client", "clients_outside", "counter", "kinds_and_sizes", "members", "name_codes"),
+        *("overrides_call_synced", "queue", "versions", "wire"),
     )
 
     def __init__(
@@ -94,9 +86,9 @@ class Process(Machine):
         self.versions: list[Version] = []
         self.members: list[MemberEvent] = []
 
-    def _schedule_event(self, at: int, cls: int, *what: Any) -> None:
+    def _schedule_event(self, at: int, cls: int, *details: Any) -> None:
         self.counter += 2
-        push(self.queue, (at, self.id, cls, self.id, self.counter, *what))
+        push(self.queue, (at, self.id, cls, self.id, self.counter, *details))
 
     # ---- effects ---------------------------------------------------------------------------------
     def apply_effects(self, t: int, effects: list[tuple[Any, ...]]) -> None:
@@ -106,26 +98,29 @@ class Process(Machine):
         of a trial.
         """
         me, peers = self.id, self.peers
-        todo = (
+        live_effects = (
             drop_dead_connection_sends(effects, peers.closed_in_pause)
             if peers.closed_in_pause
             else effects
         )
-        for effect in todo:
+        for effect in live_effects:
             tag: int = effect[0]
             if tag == SEND or tag == SEND_ON:
                 to: int = effect[1]
                 message = effect[2]
                 self.counter = counter = self.counter + 2
+                # A message to the node itself meets no latency and no partition. It still goes
+                # through the queue, so that the replica receives it after the handler's other
+                # effects.
                 if to == me:
                     push(self.queue, (t, me, DELIVERY, me, counter, message, 0, t, 0))
                     continue
                 kind, size = self.kinds_and_sizes.get(type(message)) or self._kind_and_size(message)
                 if tag == SEND_ON and self.tcp:
-                    number = self.name_codes.get(effect[3]) or self._cache_name_code(effect[3])
-                    if number not in peers.open_names[to] and not is_client_response(kind):
+                    name_code = self.name_codes.get(effect[3]) or self._cache_name_code(effect[3])
+                    if name_code not in peers.open_names[to] and not is_client_response(kind):
                         self.wire.connect(t, me, to, effect[3])
-                    kind += number
+                    kind += name_code
                 self.wire.send(
                     t, me, counter, to, message, kind, message.size if size < 0 else size
                 )
@@ -140,7 +135,9 @@ class Process(Machine):
                     self._exit(t, False)
                     return
                 self.disk.journal.append(effect[1])
-                if effect[2] and self._sync(t, todo, effect):
+                # The later effects wait for the sync. Otherwise a replica could acknowledge a
+                # record that a host crash then loses.
+                if effect[2] and self._sync(t, live_effects, effect):
                     break
             elif tag == REPLY:
                 if not self.unplugged:
@@ -169,27 +166,29 @@ class Process(Machine):
 
         The size is -1 if each message of the class has its own size.
         """
-        what = type(message)
+        message_class = type(message)
         require_declared_message(
-            self.scenario.policy_class.__qualname__, self.scenario.messages, what
+            self.scenario.policy_class.__qualname__, self.scenario.messages, message_class
         )
         is_outside = self.clients_outside and not message.between_servers
-        facts = (
+        kind_and_size = (
             message.kind + ((OUTSIDE_CLIENT if is_outside else CLIENT) if message.client else 0),
-            message.size if isinstance(what.size, int) else -1,
+            message.size if isinstance(message_class.size, int) else -1,
         )
-        if isinstance(what.kind, int) and isinstance(what.client, bool):
-            self.kinds_and_sizes[what] = facts
-        return facts
+        if isinstance(message_class.kind, int) and isinstance(message_class.client, bool):
+            self.kinds_and_sizes[message_class] = kind_and_size
+        return kind_and_size
 
     def _cache_name_code(self, name: str) -> int:
-        number = self.name_codes[name] = connection_name_code(name)
-        return number
+        name_code = self.name_codes[name] = connection_name_code(name)
+        return name_code
 
     def _set_timer(self, t: int, name: Any, delay: int) -> None:
         if self.drift_ppm:
             delay = virtual_delay(t, delay, self.drift_ppm)
         due, me = t + delay if delay > 0 else t, self.id  # A negative delay counts as 0.
+        # Removing an event from a heap is slow, so a replaced or cancelled timer stays queued.
+        # `Node.handle_timer` recognises it by its outdated counter.
         self.timers[name] = self.counter = counter = self.counter + 2
         push(self.queue, (due, me, TIMER, me, counter, REPLICA_TIMER, self.generation, name))
 
@@ -243,6 +242,7 @@ class Process(Machine):
             return False
         waiting: list[tuple[Any, ...]] = []
         at = len(effects)
+        # The position is searched here, so that the loop in `apply_effects` need not count.
         while effects[at - 1] is not persist:
             at -= 1
         for effect in effects[at:]:
@@ -264,18 +264,20 @@ class Process(Machine):
             self.queue, (due, me, TIMER, me, counter, DISK_DONE, self.generation, records, waiting)
         )
 
-    def _when_synced(self, t: int, method: Callable[..., None], about: tuple[Any, ...]) -> None:
+    def _when_synced(self, t: int, method: Callable[..., None], arguments: tuple[Any, ...]) -> None:
         """Call `method` after the pending sync and after connection notices held during a pause."""
         if (last := self.disk.last_sync_end(t)) or self.peers.closed_in_pause:
-            self._await_disk(last or t, 0, [(SYNCED, method, about)])  # This starts no new sync.
+            self._await_disk(
+                last or t, 0, [(SYNCED, method, arguments)]
+            )  # This starts no new sync.
         else:
-            self._call_synced(method, about)  # Its effects are appended to the current list.
+            self._call_synced(method, arguments)  # Its effects are appended to the current list.
 
-    def _call_synced(self, method: Callable[..., None], about: tuple[Any, ...]) -> None:
+    def _call_synced(self, method: Callable[..., None], arguments: tuple[Any, ...]) -> None:
         if self.overrides_call_synced:
-            self.replica.call_synced(method, *about)
+            self.replica.call_synced(method, *arguments)
         else:
-            method(*about)
+            method(*arguments)
 
 
 def drop_dead_connection_sends(
@@ -293,8 +295,8 @@ def drop_dead_connection_sends(
             return kept + effects[at:]
         if tag == SEND_ON or (tag in (SEND, SEND_ALL) and not effect[2].client):
             if tag == SEND_ALL:
-                left = tuple([peer for peer in effect[1] if (peer, 0) not in ended])
-                effect = (SEND_ALL, left, effect[2])
+                receivers = tuple([peer for peer in effect[1] if (peer, 0) not in ended])
+                effect = (SEND_ALL, receivers, effect[2])
             elif (effect[1], connection_name_code(effect[3]) if tag == SEND_ON else 0) in ended:
                 continue
         kept.append(effect)

@@ -33,23 +33,23 @@ class RemoteClient(Client):
         Blocking transaction clients get random pauses, so that they do not run in lockstep. In the
         `on_call` workload, all clients start together.
         """
-        library, load = self.library, self.workload
-        if isinstance(library, Application) and load.rate:
+        library, workload = self.library, self.workload
+        if isinstance(library, Application) and workload.rate:
             if library.settings.work == "on_call":
                 return self.even_gap
-            if load.arrivals == "blocking":
-                self.gaps = inverse_cdf_table(Exponential(1_000_000 / load.rate))
+            if workload.arrivals == "blocking":
+                self.gaps = inverse_cdf_table(Exponential(1_000_000 / workload.rate))
         return super().first_request_time()
 
     def requests(self) -> Iterator[tuple[str, str, Any, int]]:
         """Return the client's requests, which are transactions if its library runs transactions."""
-        library, usual = self.library, super().requests()
+        library, key_requests = self.library, super().requests()
         if not isinstance(library, Application):
-            return usual
-        client, how = self.node - library.nodes, library.settings
-        if how.work == "on_call":
-            return generate_on_call_rounds(client, self.even_gap, how.together_us, self.stream)
-        return generate_transactions(how, client, self.keys, usual, self.stream)
+            return key_requests
+        client, settings = self.node - library.nodes, library.settings
+        if settings.work == "on_call":
+            return generate_on_call_rounds(client, self.even_gap, settings.together_us, self.stream)
+        return generate_transactions(settings, client, self.keys, key_requests, self.stream)
 
     def begin(self, now: int, f: str, key: str, value: Any, final: bool = False) -> int:
         """Start an operation and return its request id. A transaction gets no deadline."""
@@ -103,7 +103,9 @@ class RemoteClient(Client):
                 self._fill_from_attempt(operation, attempt, now)
             else:
                 self._set_server_and_session(operation, library.asked.get(request))
-        return operations + [self._lock_notification(*news) for news in library.news]
+        return operations + [
+            self._lock_notification(*notification) for notification in library.news
+        ]
 
     def _fill_from_attempt(
         self, operation: Operation, attempt: TransactionAttempt, now: int
