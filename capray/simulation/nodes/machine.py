@@ -95,6 +95,7 @@ class Machine:
     def _create_replica(self) -> Replica:
         replica = self.scenario.replica_on(self.id, self.stream)
         replica.kernel_phase = self.kernel_phase
+        replica.is_disk_full = bool(self.disk.full_faults)
         replica.first_members = self.scenario.first_members
         replica.trial_seed = self.seed
         replica.workload_keys = self.scenario.workload.keys if any(self.scenario.rates) else 0

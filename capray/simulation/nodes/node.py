@@ -410,10 +410,14 @@ class Node(Process):
 
     def _on_disk_full(self, t: int, index: int) -> None:
         self.disk.full_faults.append(index)
-        self.fault_counters.setdefault(index, {"processes": 0})
+        self.replica.is_disk_full = True
+        counts = self.fault_counters.setdefault(index, {"processes": 0})
+        if self.up and self.scenario.policy_class.survives_full_disk:
+            counts["processes"] += 1  # Other processes are counted when they exit.
 
     def _on_disk_freed(self, t: int, index: int) -> None:
         self.disk.full_faults.remove(index)
+        self.replica.is_disk_full = bool(self.disk.full_faults)
 
     def _on_slowdown_change(self, t: int, index: int, factor: int = 0, service_us: int = 0) -> None:
         """Start a slowdown, or end it if `factor` is 0, and reschedule the queued messages."""

@@ -130,7 +130,7 @@ class Process(Machine):
                 _, key, value, order, how, superseded = effect
                 self.versions.append(Version(t, me, key, value, order, how, superseded))
             elif tag == PERSIST:
-                if self.disk.full_faults:  # A write to a full disk terminates the process.
+                if self.disk.full_faults and not self.scenario.policy_class.survives_full_disk:
                     self.fault_counters[self.disk.full_faults[-1]]["processes"] += 1
                     self._exit(t, False)
                     return
