@@ -23,6 +23,8 @@ from capray.policies.mysql.messages import (
     Event,
     Install,
     Join,
+    Learn,
+    Read,
     View,
     Xcom,
 )
@@ -69,7 +71,7 @@ class GroupMember(Server):
         self.is_joining = False
         self.partitioned_at = LONG_AGO_US  # when this member last lacked a majority
         self.recovery_us = RECOVERY_US
-        for kind in (Alive, Xcom, Join, Install):
+        for kind in (Alive, Xcom, Read, Learn, Join, Install):
             self.handlers[kind] = lambda src, message: self.channel.on_message(src, message)
 
     def doing(self) -> Doing:

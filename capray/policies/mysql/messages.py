@@ -106,10 +106,33 @@ class Status(Message, frozen=True):
 
 
 class Alive(Message, frozen=True):
-    """A group member's heartbeat, with its view and the number of transactions on its disk."""
+    """A group member's heartbeat, with its view and the number of transactions on its disk.
+
+    `delivered` counts the messages that the member has delivered in that view.
+    """
 
     view: int
     flushed: int
+    delivered: int = 0
+
+
+class Read(Message, frozen=True):
+    """A request for the decided messages of a view from index `start` on (XCom's read_op)."""
+
+    view: int
+    start: int
+
+
+class Learn(Message, frozen=True):
+    """The response to `Read`, with the decided messages from index `start` on."""
+
+    view: int
+    start: int
+    entries: tuple[paxos.Entry, ...]
+
+    @property
+    def size(self) -> int:  # type: ignore[override]
+        return paxos.HEAD_BYTES + paxos.ENTRY_BYTES * len(self.entries)
 
 
 class Xcom(Message, frozen=True):

@@ -3,7 +3,9 @@
 Each view has its own instance of Sequence Paxos (capray/policies/omnipaxos), which ends with the
 first message that changes the view. A member repeats its proposals until they are delivered. A
 member that has missed a view receives that view, and the transactions before it, from any member.
-The delays that a silent member causes are in slots.py and thread.py.
+A member that cannot hear the leader reads the decided messages from a member that can
+(read_missing_values and send_read in xcom_base.cc). The delays that a silent member causes are in
+slots.py and thread.py.
 
 XCom keeps its state only in memory. A restarted server is therefore a new incarnation, which cannot
 join before its old incarnation has been expelled (manual 20.1.4.1). When the primary leaves, the
@@ -25,6 +27,8 @@ from capray.policies.mysql.messages import (
     Event,
     Install,
     Join,
+    Learn,
+    Read,
     View,
     Xcom,
     is_expulsion,
@@ -44,6 +48,8 @@ MAYBE_DEAD_US = 4_000_000  # MAX_SILENT in xcom_detector.cc
 # an UPDATE of one row, to order a control message, and to fill one slot with a no-op.
 EVENT_BYTES, CONTROL_BYTES, NO_OP_BYTES = 880, 464, 440
 
+GroupMessage = Alive | Xcom | Read | Learn | Join | Install
+
 
 class GroupChannel:
     """One incarnation's part in the group. `view` is None before joining and after leaving."""
@@ -61,7 +67,7 @@ class GroupChannel:
         self.slots = Slots(self.thread, self._fillers, partial(self._on_released, self.view))
         self.expulsions: dict[Entry, int] = {}  # when each undelivered expulsion passed the slots
         self.highest_ballot = self.proposed_in = NO_BALLOT
-        self.delivered = 0
+        self.delivered: list[Entry] = []  # the messages of this view, in their decided order
         self.proposals: dict[object, Entry] = {}  # this member's undelivered messages
         self.flushed_by: dict[int, int] = {}  # the transactions on each other member's disk
 
@@ -120,7 +126,7 @@ class GroupChannel:
         """Tell all other members this member's view, and how many transactions it has on disk."""
         if self.view is not None:
             for peer in self.detector.heard_at:
-                self.send(peer, Alive(self.view.number, self.member.flushed))
+                self.send(peer, Alive(self.view.number, self.member.flushed, len(self.delivered)))
 
     def _lead_if_first(self) -> None:
         """Become the Paxos leader if this member reaches a majority and is the right member to
@@ -196,12 +202,12 @@ class GroupChannel:
         for index, message in paxos.take_outgoing():
             self.send(self.nodes[index], Xcom(view.number, message))  # type: ignore[arg-type]
         paxos.log.unsaved.clear()
-        while self.view is view and self.delivered < paxos.log.decided:
-            self.delivered += 1
-            self._deliver(view, paxos.log.entries[self.delivered - 1])
+        while self.view is view and len(self.delivered) < paxos.log.decided:
+            self._deliver(view, paxos.log.entries[len(self.delivered)])
 
     def _deliver(self, view: View, entry: Entry) -> None:
         member = self.member
+        self.delivered.append(entry)
         if entry.node == self.owner.node:
             size = CONTROL_BYTES if entry.reads else EVENT_BYTES
             no_op = 0 if self.has_one_leader else NO_OP_BYTES
@@ -242,7 +248,7 @@ class GroupChannel:
             self.leave()
             self.member.on_expelled()
             return
-        self.view, self.nodes, self.delivered = view, sorted(view.members), 0
+        self.view, self.nodes, self.delivered = view, sorted(view.members), []
         self.paxos = SequencePaxos(self.nodes.index(node), len(self.nodes), Log())
         self.slots = Slots(self.thread, self._fillers, partial(self._on_released, self.view))
         self.highest_ballot = self.proposed_in = NO_BALLOT
@@ -254,7 +260,7 @@ class GroupChannel:
         self._drain()
 
     # ---- messages --------------------------------------------------------------------------------
-    def on_message(self, src: int, message: Alive | Xcom | Join | Install) -> None:
+    def on_message(self, src: int, message: GroupMessage) -> None:
         """Note that another server's XCom is alive, and handle its message once the thread is free."""
         number = None if self.view is None else self.view.number
         if isinstance(message, Alive) or (isinstance(message, Xcom) and message.view == number):
@@ -262,7 +268,7 @@ class GroupChannel:
             self.thread.hear(src)
         self.thread.run(partial(self._handle, src, message))
 
-    def _handle(self, src: int, message: Alive | Xcom | Join | Install) -> None:
+    def _handle(self, src: int, message: GroupMessage) -> None:
         view = self.view
         if isinstance(message, Install):
             self._on_install(message)
@@ -278,8 +284,18 @@ class GroupChannel:
             self.flushed_by[src] = message.flushed
             if message.view < view.number:
                 self._send_view(src, view, message.flushed if src in view.members else view.start)
+            elif message.view == view.number and message.delivered > len(self.delivered):
+                self._read_missing(src, view)
             self.member.advance()
-        elif message.view == view.number:
+        elif message.view != view.number:
+            return
+        elif isinstance(message, Read):
+            self.send(src, Learn(view.number, message.start, (*self.delivered[message.start :],)))
+        elif isinstance(message, Learn):
+            # Paxos may have delivered some of these messages in the meantime.
+            for entry in message.entries[len(self.delivered) - message.start :]:
+                self._deliver(view, entry)
+        else:
             body = message.body
             if isinstance(body, Forward):
                 self._order(body.entries)
@@ -287,6 +303,11 @@ class GroupChannel:
                 self.highest_ballot = max(self.highest_ballot, body.ballot)
                 self.paxos.handlers[type(body)](self.nodes.index(src), body)
             self._drain()
+
+    def _read_missing(self, peer: int, view: View) -> None:
+        """Ask `peer` for the messages that it is ahead by, if they may come from a silent member."""
+        if len(self.detector.responsive()) < len(self.nodes):
+            self.send(peer, Read(view.number, len(self.delivered)))
 
     def _send_view(self, peer: int, view: View, position: int) -> None:
         self.send(peer, Install(view, tuple(self.member.log[position : view.start])))
