@@ -1,9 +1,12 @@
 """XCom's only thread, which stops for a second during each attempt to reach a silent member.
 
-XCom closes a connection on which it has sent nothing for 10 s. That happens if the socket's send
-buffer is full, or if the peer has been expelled. XCom then reconnects with a blocking call, so the
-member orders no commits until the peer responds or the attempt times out. The pauses between the
-attempts are 0.1 s, 1.1 s, 2.1 s and so on.
+XCom closes a connection on which it has sent nothing for 10 s. If the socket's send buffer was full,
+the waiting send fails, and XCom reconnects with a blocking call. The member then orders no commits
+until the peer responds or the attempt times out. The pauses between the attempts are 0.1 s, 1.1 s,
+2.1 s and so on, and the attempts continue after the peer's expulsion.
+
+The connection to an expelled peer is closed too if its buffer still has room. In that case XCom does
+not reconnect, because the sender only notices the closed connection when it has a message to send.
 
 The model makes these attempts on a connection of their own, and keeps the members' connection open.
 
@@ -60,15 +63,16 @@ class XcomThread:
         self.buffered[peer] = 0
 
     def close_idle(self, members: Iterable[int]) -> None:
-        """Start to reconnect to each peer to which nothing could be sent for 10 s."""
+        """Start to reconnect to each peer whose send buffer has been full for 10 s."""
         now = self.owner.elapsed
         for peer in members:
             if self.buffered.get(peer, 0) < SEND_BUFFER_BYTES and peer not in self.pauses_us:
                 self.sent_at[peer] = now
         for peer in [peer for peer, sent_at in self.sent_at.items() if now - sent_at >= IDLE_US]:
             del self.sent_at[peer]
-            self.pauses_us[peer] = FIRST_PAUSE_US
-            self._reconnect(peer)
+            if self.buffered.get(peer, 0) >= SEND_BUFFER_BYTES:
+                self.pauses_us[peer] = FIRST_PAUSE_US
+                self._reconnect(peer)
 
     def forget_peers(self) -> None:
         """Stop reconnecting, because this member has left its group."""
