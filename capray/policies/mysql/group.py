@@ -3,7 +3,9 @@
 A commit is ordered by a majority (xcom.py) before any member writes it to its log. Reads are local.
 A member that cannot reach a majority stays ONLINE by default, so its writes hang and its reads are
 stale until it learns that it was expelled. It then enters the ERROR state, rolls back its waiting
-commits, and tries to rejoin. The exit action follows only when no attempt is left.
+commits, and tries to rejoin. The exit action follows only when no attempt is left. A restarted server
+tries to join once. If that fails, it takes no exit action, and serves its old data outside the group
+(the error path of initialize_plugin_and_join in plugin.cc, and observed on 8.4.2).
 
 Sources: manual 20.5.3 (consistency levels) and 20.7.7 (responses to failures). The constants below
 say whether they come from MySQL's source or were measured.
@@ -69,6 +71,7 @@ class GroupMember(Server):
         self.last_barrier = self.minority_ticks = self.tries_left = 0
         self.held: deque[tuple[int, Resume]] = deque()  # by the log position that they wait for
         self.is_joining = False
+        self.is_startup = False  # whether the latest attempt to join followed a restart
         self.partitioned_at = LONG_AGO_US  # when this member last lacked a majority
         self.recovery_us = RECOVERY_US
         for kind in (Alive, Xcom, Read, Learn, Join, Install):
@@ -161,7 +164,7 @@ class GroupMember(Server):
         if restarted:
             self.recovery_us = RECOVERY_AFTER_RESTART_US
             self._set_state(ERROR)
-            self._join()
+            self._join(is_startup=True)
         else:
             self._set_state(ONLINE)
             self.channel.install(View(0, dict.fromkeys(range(self.owner.nodes), 0)))
@@ -240,11 +243,11 @@ class GroupMember(Server):
         elif action == "ABORT_SERVER":
             self.owner.later(abort_in_us, self.owner.exit, "the member has left its group")
 
-    def _join(self) -> None:
+    def _join(self, is_startup: bool = False) -> None:
         for peer in self.others:
             self.owner.close_named(peer, XCOM)
         self.channel = GroupChannel(self, self.owner.elapsed + 1)
-        self.is_joining, self.minority_ticks = True, 0
+        self.is_joining, self.is_startup, self.minority_ticks = True, is_startup, 0
         self.owner.later(JOIN_ATTEMPT_US, self._join_failed)
         self._ask_to_join()
 
@@ -255,4 +258,5 @@ class GroupMember(Server):
     def _join_failed(self) -> None:
         self.is_joining = False
         self.channel.leave()
-        self._rejoin_or_exit(REJOIN_PAUSE_US, 0)
+        if not self.is_startup:
+            self._rejoin_or_exit(REJOIN_PAUSE_US, 0)
