@@ -59,6 +59,18 @@ from capray.policies.mysql.source import ReplicatingServer
 from capray.replica import Doing, Message, Replica, Request, Stream
 
 
+class MySqlDriver(Driver):
+    """A driver that also tries the next host if a server answers a new connection with an error."""
+
+    def answered(self, src: int, result: Result) -> None:
+        pending = self.pending.get(result.id)
+        if pending is not None and not pending.sent and pending.server == src:
+            self._close(src, pending.query.connection)
+            self._refused(pending, result.error or REFUSED)
+        else:
+            super().answered(src, result)
+
+
 class MySql(Replica):
     """A node that runs a client driver and a server. Without replication, only node 0 has a
     server.
@@ -87,7 +99,8 @@ class MySql(Replica):
         hosts = self.placement("", nodes, settings)
         self.has_server = node in hosts
         self.server = self.SERVERS[settings.replication](self, settings)
-        self.driver = Driver(self, hosts, settings.client_timeout_us, settings.client_timeout_us)
+        timeout_us = settings.client_timeout_us
+        self.driver = MySqlDriver(self, hosts, timeout_us, timeout_us)
         self.handlers: dict[type[Message], Callable[[int, Any], None]] = {
             **self.server.handlers,
             Select: self._on_query,
@@ -153,7 +166,12 @@ class MySql(Replica):
         self.server.disconnected(peer, name)
 
     def _on_startup(self, src: int, message: Startup) -> None:
-        self.send_named(src, message.connection, Ready(message.id, not self.server.is_writable))
+        """Accept a new connection, or reject it with error 1040 or 3032 (observed on 8.4.2)."""
+        is_new = message.id >= 0  # A negative number marks the check of an idle connection.
+        if is_new and (refusal := self.server.refusal()):
+            self.send_named(src, message.connection, Result(message.id, "fail", None, refusal))
+        else:
+            self.send_named(src, message.connection, Ready(message.id, not self.server.is_writable))
 
     def _on_query(self, src: int, message: Select | Update) -> None:
         def answer(outcome: str, value: Any, error: str | None) -> None:
