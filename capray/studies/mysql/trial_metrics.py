@@ -7,6 +7,7 @@ if its event did not happen.
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import accumulate, pairwise
 
@@ -23,6 +24,7 @@ from capray.sweep.results import Row
 SECOND = 1_000_000
 FAULT_AT_US = round(FAULT_AT_S * SECOND)
 ERRANT_AT_US = FAULT_AT_US + 29 * SECOND  # when the real servers' GTID sets were compared
+APPLY_WITHIN_US = SECOND  # A replica acknowledges a write first, and applies it a disk sync later.
 
 
 def _first_s(times_us: Iterable[int]) -> float | None:
@@ -48,8 +50,34 @@ def stalest_read_s(history: Sequence[Operation]) -> float:
     return oldest_us / SECOND
 
 
-def measure_replication(record: Record) -> Row:
-    """Return the metrics of a trial with replicas or a group, and with one client on each node."""
+def fallback_s(record: Record, replicas_needed: int) -> float | None:
+    """Return when node 0 first acknowledged a write that too few replicas had received.
+
+    The time at which a write becomes visible does not show the fallback, because with AFTER_COMMIT
+    a write is visible while it still waits for the replicas.
+    """
+    applied_at: dict[object, dict[int, int]] = defaultdict(dict)  # by value, and then by node
+    for version in record.versions or ():
+        applied_at[version.value].setdefault(version.node, version.at)
+
+    def is_unreplicated(value: object, acknowledged_us: int) -> bool:
+        due_us = acknowledged_us + APPLY_WITHIN_US
+        nodes = [node for node, at in applied_at[value].items() if at <= due_us]
+        return nodes[:1] == [0] and len(nodes) - 1 < replicas_needed
+
+    return _first_s(
+        op.complete
+        for op in record.history
+        if op.f == "write" and op.type == "ok" and op.complete
+        if is_unreplicated(op.value, op.complete)
+    )
+
+
+def measure_replication(record: Record, replicas_needed: int = 1) -> Row:
+    """Return the metrics of a trial with replicas or a group, and with one client on each node.
+
+    `replicas_needed` is the source's rpl_semi_sync_source_wait_for_replica_count.
+    """
     history, versions, fault = record.history, record.versions or [], record.faults[0]
     healed_us = fault.until or record.end
     writes = [op for op in history if op.f == "write"]
@@ -68,18 +96,11 @@ def measure_replication(record: Record) -> Row:
     at_source = {
         version.value for version in versions if version.node == 0 and version.at <= ERRANT_AT_US
     }
-    up_us = max(
-        (crash.until or 0 for crash in record.faults if crash.kind == "crash-process"), default=0
-    )
     roles = [(at, node, role) for at, node, role in record.roles or () if at > FAULT_AT_US]
     recovering = {node for _, node, role in roles if role == "recovering"}
     return {
         "write_gap_s": max(b - a for a, b in pairwise(times) if b > FAULT_AT_US) / SECOND,
-        "async_s": _first_s(
-            version.at
-            for version in versions
-            if version.node == 0 and version.value in late and version.at > up_us
-        ),
+        "async_s": fallback_s(record, replicas_needed),
         "fresh_s": _first_s(
             version.at for version in versions if version.node == 2 and version.value in late
         ),
