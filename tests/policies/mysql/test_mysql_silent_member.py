@@ -151,12 +151,21 @@ def test_attempts_to_reconnect_stall_commits_ten_seconds_after_the_send_buffer_i
     assert stalls(link, 12) == []
 
 
+def test_no_member_reconnects_to_an_expelled_member_if_no_send_was_waiting() -> None:
+    link = group(member_expel_timeout="0s")
+    link.crash(2, host=True)
+    link.run_for(8 * S)
+    assert link.replica(0).server.channel.nodes == [0, 1]
+    assert stalls(link, 12) == []
+
+
 @pytest.mark.parametrize("host", [True, False], ids=["no response", "refused"])
 def test_attempts_to_reach_an_expelled_member_stall_commits_unless_they_are_refused(
     host: bool,
 ) -> None:
     link = group(member_expel_timeout="0s")
     link.crash(2, host=host)
+    latencies_s(link, 0, "write", 50, 0)  # These commits fill the send buffer.
     link.run_for(8 * S)
     assert link.replica(0).server.channel.nodes == [0, 1]
     assert bool(stalls(link, 12)) == host
