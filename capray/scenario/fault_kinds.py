@@ -164,10 +164,11 @@ class Skew(_OfNodes, frozen=True):
 
 class DiskFull(_OfNodes, frozen=True):
     """The disk is full, so the process exits at its next write. The process restarts when the fault
-    ends. Example: `nodes = "leader"`.
+    ends. MySQL instead keeps serving reads, and retries the write once a minute. Example: `nodes =
+    "leader"`.
 
     etcd, ZooKeeper and PostgreSQL exit if they cannot write their log, and capray applies that
-    behaviour to every policy.
+    behaviour to every policy that does not set `survives_full_disk`. MySQL sets it.
     """
 
     def begin(self, world: World) -> None:

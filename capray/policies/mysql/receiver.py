@@ -6,7 +6,8 @@ attempt is followed by a pause of SOURCE_CONNECT_RETRY. After SOURCE_RETRY_COUNT
 the thread stops.
 
 A semisynchronous replica acknowledges transactions once they are written to the relay log, before
-they are synced or applied.
+they are synced or applied. If the disk is full, the thread receives and acknowledges nothing until
+its next attempt a minute later. The model closes the connection for that time.
 
 Sources: connect_to_master in rpl_replica.cc, and manual 19.4.10 and 15.4.2.2.
 """
@@ -14,7 +15,7 @@ Sources: connect_to_master in rpl_replica.cc, and manual 19.4.10 and 15.4.2.2.
 from __future__ import annotations
 
 from capray.policies.mysql.messages import Binlog, Dump, Rebuild, Received
-from capray.policies.mysql.server import Server
+from capray.policies.mysql.server import FULL_DISK_RETRY_US, Server
 
 IDLE, CONNECTING, STREAMING, STOPPED = range(4)
 
@@ -88,6 +89,10 @@ class Receiver:
     def on_binlog(self, src: int, message: Binlog) -> None:
         """Add the source's transactions to the relay log. A semisync replica acknowledges them."""
         if (src, message.stream) != (self.source, self.stream):
+            return
+        if message.events and self.owner.is_disk_full:
+            self._hang_up()
+            self.owner.later(FULL_DISK_RETRY_US, self._connect)
             return
         self.heard_at = self.owner.elapsed
         for event in message.events:

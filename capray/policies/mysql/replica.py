@@ -39,6 +39,10 @@ Simplifications:
   its send buffer are measured constants too.
 - The group has no multi-primary mode, member weights or flow control. Nobody forces a new
   membership, so a group in which a majority has crashed stays unavailable.
+- A full disk only makes writes to the binary log and the relay log wait. A real server can also
+  fail a statement or abort, depending on which file it cannot write.
+- A member that cannot hear the Paxos leader learns of commits from the other members' heartbeats,
+  up to 1 s later, and cannot propose through them. A real member proposes in its own slots.
 - Servers cannot be added, removed or wiped.
 - Clients find the primary by trying all hosts, as libpq does. MySQL Router is not modelled.
 """
@@ -84,6 +88,7 @@ class MySql(Replica):
     )
     has_leader = True
     datagrams = False
+    survives_full_disk = True
     member_changes = ()
     Settings = MySqlSettings
     MESSAGES = (Select, Update, Result, Cancel, Startup, Ready, *messages.MESSAGES)

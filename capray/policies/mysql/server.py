@@ -11,6 +11,9 @@ bug 75519). With `sync_binlog` or `innodb_flush_log_at_trx_commit` other than 1,
 becomes durable with the next sync of the redo log, which InnoDB performs once a second (manual
 17.14).
 
+If the disk is full, a write to the binary log waits and is retried once a minute. The server keeps
+running and serves reads meanwhile (manual B.3.3.4, and wait_for_free_space in mysys/errors.cc).
+
 A write goes on waiting after its client has closed the connection, and occupies one of the
 `max_connections` until it ends (observed on 8.4.2).
 """
@@ -33,6 +36,7 @@ from capray.replica import Doing, Message, Replica
 TOO_MANY_CONNECTIONS = "1040 too many connections"
 EVENT, TRUNCATED, REDO_SYNC = "event", "truncated", "redo sync"  # kinds of journal records
 REDO_SYNC_US = 1_000_000  # the default of innodb_flush_log_at_timeout
+FULL_DISK_RETRY_US = 60_000_000  # MY_WAIT_FOR_USER_TO_FIX_PANIC
 
 
 @dataclass(eq=False)
@@ -178,6 +182,9 @@ class Server:
         self.written = len(self.log)
 
     def _flush(self) -> None:
+        if self.owner.is_disk_full:
+            self.owner.later(FULL_DISK_RETRY_US, self._flush)
+            return
         self.commit_groups += 1
         period = self.settings.sync_binlog
         if self.settings.innodb_flush_log_at_trx_commit != 1:

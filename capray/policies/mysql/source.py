@@ -104,9 +104,12 @@ class ReplicatingServer(Server):
         """Report the GTID set to the operator, and switch to a newly chosen source.
 
         With `errant_transactions = "keep"`, the old source ignores the choice and stays writable.
+        A server with a full disk cannot record the choice, and switches at a later check.
         """
         node = self.owner.node
         self.owner.send_named(src, OPERATOR, Status(dict(self.executed)))
+        if self.owner.is_disk_full:
+            return
         is_left_alone = self.source == node and self.settings.errant_transactions == "keep"
         if poll.epoch > self.epoch and (poll.source == node or not is_left_alone):
             if self.is_writable:

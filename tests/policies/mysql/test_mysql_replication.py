@@ -13,6 +13,7 @@ from capray.errors import InputError
 from capray.policies.common.render_config_files import render_config_files
 from capray.policies.mysql.receiver import STOPPED, STREAMING
 from capray.scenario.scenario import from_dict
+from capray.scenario.stories.story import story_from_dict
 
 
 # ---- a source with replicas ----------------------------------------------------------------------
@@ -187,6 +188,27 @@ def test_a_restarted_member_joins_only_after_its_old_incarnation_was_expelled() 
     assert 12.9 <= seconds_until(link, 2, "follower") <= 22.1
 
 
+def test_a_secondary_that_cannot_hear_the_primary_learns_commits_from_the_third_member() -> None:
+    link = group()
+    link.cut_one_way(0, 1)
+    for value in (2, 3, 4):
+        link.run_for(4 * S)
+        assert ask(link, 0, "write", value).outcome == "ok"
+        link.run_for(S + S // 10)
+        assert link.values("x") == [value] * 3
+
+
+@pytest.mark.parametrize("action", ["OFFLINE_MODE", "ABORT_SERVER"])
+def test_a_restarted_server_that_fails_to_join_keeps_serving_its_old_data(action: str) -> None:
+    link = group(nodes=2, exit_state_action=action)
+    link.crash(1)
+    link.restart(1)
+    link.run_for(65 * S)
+    assert not link.replica(1).server.is_joining
+    assert ask(link, 1, "read").result == 1
+    assert ask(link, 1, "write", 2).error.startswith("1290")
+
+
 @pytest.mark.parametrize("action", ["READ_ONLY", "OFFLINE_MODE", "ABORT_SERVER"])
 def test_the_exit_action_follows_the_unreachable_majority_timeout(action: str) -> None:
     link = group(unreachable_majority_timeout="4s", autorejoin_tries=0, exit_state_action=action)
@@ -248,6 +270,22 @@ def test_a_new_primary_holds_reads_until_its_backlog_is_applied(level: str, valu
 
 
 # ---- clients and settings ------------------------------------------------------------------------
+def test_a_client_tries_the_next_host_if_the_old_source_has_no_free_connection() -> None:
+    link = cluster(
+        "semisync",
+        routing="primary",
+        promote_after="2s",
+        max_connections=5,
+        rpl_semi_sync_source_timeout="1h",
+    )
+    link.cut("0|1,2")
+    for value in range(2, 5):  # The two replicas hold the other connections.
+        link.request(0, "write", "x", value)
+    seconds_until(link, 1, "leader")
+    link.heal()
+    assert ask(link, 0, "write", 9).outcome == "ok"
+
+
 @pytest.mark.parametrize("clients", [[], [{"count": 1}]], ids=["on the nodes", "remote"])
 def test_clients_find_the_new_primary(clients: list[Any]) -> None:
     settings = {"replication": "group", "group_replication_member_expel_timeout": "0s"}
@@ -284,3 +322,29 @@ def test_choose_varies_only_the_settings_of_each_mode() -> None:
     candidates = enumerate_candidates(TuningQuestion(("mysql",), {"policy": "mysql", "nodes": 3}))
     modes = [candidate.moved["replication"] for candidate in candidates]
     assert modes == ["async"] + ["semisync"] * 2 + ["group"] * 3
+
+
+# ---- a full disk ---------------------------------------------------------------------------------
+def run_with_full_disk(node: int, steps: str, **settings: Any) -> list[tuple[str, Any]]:
+    """Fill a node's disk from 2 s to 30 s, and return the outcome and result of each step."""
+    fault = {"kind": "disk-full", "nodes": [node], "at": "2s", "for": "28s"}
+    lines = [line.strip() for line in steps.replace("\n", ";").split(";")]
+    raw = {"policy": "mysql", "nodes": 2, "duration": "70s", "faults": [fault], "steps": lines}
+    raw["settings"] = {"routing": "local", **settings}
+    record = simulate(story_from_dict(raw).scenario(), 0)
+    assert record.faults[0].touched == {"processes": 1}
+    return [(op.type, op.result) for op in record.history]
+
+
+def test_a_source_with_a_full_disk_serves_reads_and_retries_its_write_after_a_minute() -> None:
+    steps = """1s write x = 1 at A; 3s write x = 2 at A; 20s write x = 3 at B; 21s read x at A
+        62s read x at A; 64s read x at B"""
+    outcomes = run_with_full_disk(0, steps, promote_after="4s")
+    assert [outcome for outcome, _ in outcomes[:3]] == ["ok", "info", "fail"]
+    assert outcomes[3:] == [("ok", 1), ("ok", 1), ("ok", 2)]
+
+
+def test_a_replica_with_a_full_disk_acknowledges_nothing_and_catches_up_after_a_minute() -> None:
+    steps = "1s write x = 1 at A; 3s write x = 2 at A; 62s read x at B; 64s read x at B"
+    outcomes = run_with_full_disk(1, steps, replication="semisync")
+    assert outcomes[1:] == [("info", None), ("ok", 1), ("ok", 2)]

@@ -65,6 +65,8 @@ SHORT_TIMEOUTS: dict[str, dict[str, Any]] = {  # by the value of `replication`
 
 class Guarantees(DatabaseGuarantees):
     documented = DOCUMENTED
+    # A write to a full disk is retried only after a minute, when a search's trial has ended.
+    excluded_faults = ("disk-full",)
 
     def for_settings(self, closest: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
         """Return the promises of the replication mode, weakened if commits are synced lazily."""
