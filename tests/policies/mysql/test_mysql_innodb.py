@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import csv
-from pathlib import Path
+import gzip
 from typing import Any
 
 import pytest
 from support.mysql_sessions import run_schedule
+from support.recordings import MYSQL
 
 from capray import simulate
 from capray.measures.measure import measure
@@ -19,8 +20,6 @@ LEVELS = {
     "RR": "REPEATABLE-READ",
     "SER": "SERIALIZABLE",
 }
-# The schedules that were run on a real server. They are not part of the repository.
-MEASURED = Path(__file__).parents[4] / "shared/reference/mysql/given.csv"
 # rule -> isolation level, steps, expected trace
 RULES = {
     "dirty read": ("RU", "Bs3=7 Ar3 BR Ar3", "Bs3=7 Ar3>7 BR Ar3>30"),
@@ -63,16 +62,14 @@ def test_a_deadlock_lasts_until_the_timeout_without_detection() -> None:
     assert trace == "Ax3>30 Bx4>40 Ax4~!1205 Bx3~!1205"
 
 
-@pytest.mark.skipif(not MEASURED.exists(), reason="the measured schedules are not available")
 def test_the_measured_schedules_agree_exactly() -> None:
-    with MEASURED.open(encoding="utf-8") as file:
+    with gzip.open(MYSQL / "schedules.csv.gz", "rt", encoding="utf-8") as file:
         runs = {
             (row["steps"], row["settings"], row["trace"], row["final"])
             for row in csv.DictReader(file)
         }
-    schedules = [run for run in runs if run[0]]
-    assert schedules
-    for steps, written, trace, final in schedules:
+    assert runs
+    for steps, written, trace, final in runs:
         given = dict(pair.split("=") for pair in written.split())
         settings = {
             "transaction_isolation": LEVELS[given["isolation"]],
