@@ -15,11 +15,11 @@ from capray.measures.consistency.lost_writes import lost_operations
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.transaction_ledger import has_written, transaction_attempts
 from capray.measures.inputs.trial_data import TrialData
+from capray.plain_data import Row
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
 from capray.studies.mysql.real_data import FAULT_AT_S
 from capray.studies.transactions.trial_metrics import measure_bank, measure_on_call
-from capray.sweep.results import Row
 
 SECOND = 1_000_000
 FAULT_AT_US = round(FAULT_AT_S * SECOND)
