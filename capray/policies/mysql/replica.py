@@ -43,6 +43,10 @@ Simplifications:
   fail a statement or abort, depending on which file it cannot write.
 - A member that cannot hear the Paxos leader learns of commits from the other members' heartbeats,
   up to 1 s later, and cannot propose through them. A real member proposes in its own slots.
+- A restarted server stays read-only until it has joined its group, and at the levels BEFORE, AFTER
+  and BEFORE_AND_AFTER it rejects reads. MySQL's source enforces these levels only after a join, and
+  restores the configured read-only mode after a failed join. A real server outside its group may
+  therefore serve stale reads at every level, and accept writes unless `super_read_only` is set.
 - Servers cannot be added, removed or wiped.
 - Clients find the primary by trying all hosts, as libpq does. MySQL Router is not modelled.
 """
