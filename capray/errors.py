@@ -1,7 +1,8 @@
 """Error messages and notes about the user's input, and the parsing and formatting of durations.
 
 Most input errors are one line of the form "FIELD: VALUE is not accepted; it takes ...", which
-`invalid_value` builds. Input that is accepted but may be a mistake gets a note from `warn_input`.
+`invalid_value` builds. For a name that is not in a list, `unknown_name` adds the nearest names. Input
+that is accepted but may be a mistake gets a note from `warn_input`.
 """
 
 from __future__ import annotations
@@ -16,6 +17,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from capray.vocabulary import nearest_names
+
 Place = tuple[str, Any]  # A file name and a line number.
 
 # The error numbers with which writing a file fails, such as a full disk or a missing permission.
@@ -28,6 +31,9 @@ UNITS_US = {
     "h": 3_600_000_000,
     "d": 86_400_000_000,
 }
+# An error lists all accepted names if there are this few. The second limit applies if no name is
+# similar to what the user typed.
+FEW_NAMES, MOST_NAMES = 10, 20
 _DURATION = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(us|ms|s|min|h|d)\s*")
 
 
@@ -127,6 +133,46 @@ def invalid_value(field: str, value: object, accepts: str) -> InputError:
     return InputError(f"{field}: {value!r} is not accepted; it takes {accepts}")
 
 
+def unknown_name(
+    field: str,
+    value: str,
+    names: Iterable[str],
+    what: str = "",
+    *,
+    also: str = "",
+    typed: str | None = None,
+) -> InputError:
+    """Build the InputError for a name that is not among `names`, with the nearest names.
+
+    `what` describes the names if they are too many to list, and `also` describes other accepted
+    input. `typed` is the unknown name if that is only a part of `value`.
+
+    >>> print(unknown_name("disk", "sdd", ["memory", "ssd"]))
+    disk: 'sdd' is not accepted; it takes one of memory, ssd. Did you mean ssd?
+    """
+    accepts = describe_names(value if typed is None else typed, names, what, also)
+    return invalid_value(field, value, accepts)
+
+
+def describe_names(typed: str, names: Iterable[str], what: str = "", also: str = "") -> str:
+    """Return the words after "it takes" in an error of `unknown_name`."""
+    names = list(names)
+    near = nearest_names(str(typed), names)
+    if len(names) <= (FEW_NAMES if near else MOST_NAMES):
+        lead = f"{what}:" if what.startswith("one of") else "one of"
+        accepts = f"{lead} {', '.join(names)}"
+    else:
+        accepts = what or f"one of {len(names)} names"
+        accepts += "" if near else f", such as {', '.join(names[:5])}"
+    return accepts + (f", or {also}" if also else "") + ask_if_meant(near)
+
+
+def ask_if_meant(names: Sequence[str]) -> str:
+    """Return the end of an error message that suggests `names`, or "" if there are none."""
+    listed = " or ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))
+    return f". Did you mean {listed}?" if names else ""
+
+
 def describe_failed_checks(checks: Iterable[Check], place: str = "") -> list[str]:
     """Return an error message for each failed check. `place` is a field prefix such as `link.`."""
     return [
@@ -187,13 +233,14 @@ def translate_msgspec_error(
             break
     where = f"{what}{'.' if field else ''}{field}"
     if problem.startswith("Object contains unknown field"):
-        fields = ", ".join(known.get(field.partition("[")[0], ())) or "its own fields"
-        return InputError(
-            f"{where}: unknown field {problem.split('`')[1]!r} is not accepted; it takes {fields}"
-        )
+        name, fields = problem.split("`")[1], known.get(field.partition("[")[0], ())
+        near = nearest_names(name, fields)
+        listed_fields = "" if near and len(fields) > FEW_NAMES else ", ".join(fields)
+        accepts = (listed_fields or "its own fields") + ask_if_meant(near)
+        return InputError(f"{where}: unknown field {name!r} is not accepted; it takes {accepts}")
     listed = choices.get(field.rpartition(".")[2])
     accepts = (
-        "one of " + ", ".join(listed)
+        describe_names(str(value), listed)
         if listed and problem.startswith("Invalid")
         else _describe_expected_type(problem)
     )

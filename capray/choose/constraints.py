@@ -12,16 +12,16 @@ import math
 import operator
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from difflib import get_close_matches
 from itertools import combinations
 from typing import NamedTuple
 
 from capray.errors import UNITS_US, duration_us, invalid_value
 from capray.measures.conditions import NEVER, Metrics, missing_success, value_in_condition
-from capray.measures.measure import DEFINITIONS, current_name
+from capray.measures.measure import DEFINITIONS, find_column, unknown_metric
 from capray.sweep.adaptive_seeds import known_measures
 from capray.sweep.stats import as_bool, summarize
 from capray.theme import format_duration
+from capray.vocabulary import metric_name
 
 FORM = re.compile(r"\s*(\w+)\s*(<=|>=|=)\s*(.+?)\s*")
 HOLDS: dict[str, Callable[[float, float], bool]] = {
@@ -76,7 +76,7 @@ class Constraint(NamedTuple):
             return f"no {kind} succeeded"
         if trial.get(self.measure) == "unknown":
             return "the checker reached no verdict"
-        return f"the trial has no value for {self.measure.removesuffix('_us')}"
+        return f"the trial has no value for {metric_name(self.measure).removesuffix('_us')}"
 
     def granted(self, means: Means) -> bool:
         """Return whether a configuration's means meet this requirement. A missing mean does not."""
@@ -105,7 +105,7 @@ class Constraint(NamedTuple):
 
 
 def parse_constraint(text: str, custom: Collection[str] | None = ()) -> Constraint:
-    """Parse a requirement such as `lost_writes=0` or `gap_write<=5s`, or raise InputError.
+    """Parse a requirement such as `lost_writes=0` or `write_outage<=5s`, or raise InputError.
 
     `custom` lists the columns of custom metrics. Their names are known only after a trial, so None
     accepts any name, and the caller must parse the text again when it has the names.
@@ -118,14 +118,11 @@ def parse_constraint(text: str, custom: Collection[str] | None = ()) -> Constrai
     of_workloads = [it for metric in DEFINITIONS for it in metric.lines.values() if "*" not in it]
     standard = {*known_measures(), *of_workloads}
     known = sorted(standard.union(custom or ()))
-    measure = next((column for column in (current_name(name), f"{name}_us") if column in known), "")
+    measure = find_column(name, known)
     if not measure and custom is None:
         measure = f"{name}_us" if value.endswith(tuple(UNITS_US)) else name
     if not measure:
-        suggestions = get_close_matches(name, known, 3, 0.5) or ["availability", "lost_writes"]
-        raise invalid_value(
-            "require", text, f"a metric of a trial, such as {', '.join(suggestions)}"
-        )
+        raise unknown_metric("require", text, name, known)
     return Constraint(text, measure, sign, _limit(value, measure, text, measure not in standard))
 
 
@@ -141,7 +138,7 @@ def _limit(value: str, measure: str, text: str, is_custom: bool) -> float:
         raise invalid_value(
             "require",
             text,
-            "a number of 0 or more, or a duration with its unit, as in gap_write<=5s",
+            "a number of 0 or more, or a duration with its unit, as in write_outage<=5s",
         )
     return number / 100 if value.endswith("%") else number
 

@@ -1,24 +1,26 @@
-"""The named faults of the option `--fear`, and their translation into a scenario's faults.
+"""The named faults of the option `--fault`, and their translation into a scenario's faults.
 
 `capray choose`, `capray run` and `capray why` accept these names. One trial injects all named
 faults in sequence, with 20 s of recovery after each. The exception is `slow-disk`, which lasts for
 the whole trial. These are examples of named faults:
 
-    region-cut                 The leader's region is partitioned from the others for a minute.
+    isolate-region             The leader's region is partitioned from the others for a minute.
     pause=3s                   The leader's process is paused for 3 s.
-    region-cut=10min/year      The partition lasts ten minutes and occurs once a year.
+    isolate-region=10min/year  The partition lasts ten minutes and occurs once a year.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.errors import UNITS_US, duration_us, invalid_value, show_us
+from capray.errors import UNITS_US, duration_us, invalid_value, show_us, unknown_name, warn_input
 from capray.scenario.links import disk_preset
 from capray.theme import format_duration
+from capray.vocabulary import NAMED_FAULTS
 
 Raw = dict[str, Any]  # A scenario as plain data.
 FIRST_US, REST_US = 10_000_000, 20_000_000  # The time before the first fault, and after each fault.
@@ -45,26 +47,31 @@ class FaultTemplate(NamedTuple):
 
 
 KINDS: dict[str, FaultTemplate] = {
-    "region-cut": FaultTemplate(
+    "isolate-region": FaultTemplate(
         "{whose} region is partitioned from the others for {long}",
         MINUTE,
         lambda us: {"kind": "partition", "shape": "dc:leader|rest"},
     ),
-    "leader-cut": FaultTemplate(
+    "isolate-leader": FaultTemplate(
         "{who} is isolated for {long}",
         MINUTE,
         lambda us: {"kind": "partition", "shape": "isolate-leader"},
     ),
-    "crash": FaultTemplate(
+    "crash-process": FaultTemplate(
+        "{whose} process crashes and restarts after {long}",
+        MINUTE,
+        lambda us: {"kind": "crash-process"},
+    ),
+    "crash-host": FaultTemplate(
         "{who} loses power for {long}", MINUTE, lambda us: {"kind": "crash-host"}
     ),
-    "two-crashes": FaultTemplate(
+    "crash-two-hosts": FaultTemplate(
         "two nodes lose power for {long}",
         MINUTE,
         lambda us: {"kind": "crash-host", "nodes": [0, 1]},
     ),
     # Nodes are assigned to regions round-robin, so region 0 is the largest.
-    "region-crash": FaultTemplate(
+    "crash-region": FaultTemplate(
         "the largest region loses power for {long}",
         MINUTE,
         lambda us: {"kind": "crash-host", "nodes": ["dc:0"]},
@@ -73,7 +80,7 @@ KINDS: dict[str, FaultTemplate] = {
     "slow-disk": FaultTemplate(
         "every disk occasionally stalls for {long}", 3 * SECOND, lambda us: {}
     ),
-    "clock": FaultTemplate(
+    "skew": FaultTemplate(
         "{whose} clock is {long} ahead for a minute",
         5 * SECOND,
         lambda us: {"kind": "skew", "nodes": ["leader"], "offset_us": us, "for_us": MINUTE},
@@ -89,38 +96,51 @@ class FaultProfile(NamedTuple):
     a_year: float = 0.0
 
     @property
+    def template(self) -> FaultTemplate:
+        """The definition of the fault."""
+        return KINDS[NAMED_FAULTS.get(self.name, self.name)]
+
+    @property
     def typed(self) -> str:
-        """The value of `--fear` that injects this fault into a single trial, without a
+        """The value of `--fault` that injects this fault into a single trial, without a
         frequency.
         """
-        usual = self.us == KINDS[self.name].usual_us
+        usual = self.us == self.template.usual_us
         return self.name if usual else f"{self.name}={show_us(self.us)}"
 
     def said(self, has_leader: bool) -> str:
         """Describe the fault in a clause, such as "the leader is isolated for 20 s"."""
         who, whose = ("the leader", "the leader's") if has_leader else ("one node", "one node's")
-        return KINDS[self.name].said.format(who=who, whose=whose, long=format_duration(self.us))
+        return self.template.said.format(who=who, whose=whose, long=format_duration(self.us))
 
 
 def parse_fault_profile(text: str) -> FaultProfile:
-    """Parse a value of `--fear`, such as `crash`, `pause=3s` or `region-cut=10min/year`.
+    """Parse a value of `--fault`, such as `pause=3s` or `isolate-region=10min/year`.
 
     Raises InputError for an unknown name, duration or period.
     """
     fault, _, period = text.partition("/")
     name, equals, length = fault.partition("=")
+    name = NAMED_FAULTS.get(name, name)
     if name not in KINDS:
-        raise invalid_value(
-            "fear", text, f"one of {', '.join(KINDS)}, optionally with a duration, as in pause=3s"
-        )
-    us = duration_us(length, f"fear {name}") if equals else KINDS[name].usual_us
+        raise unknown_name("fault", text, KINDS, also="NAME=DURATION, as in pause=3s", typed=name)
+    us = duration_us(length, f"fault {name}") if equals else KINDS[name].usual_us
     if us <= 0:
-        raise invalid_value(f"fear {name}", length, "a duration above 0")
+        raise invalid_value(f"fault {name}", length, "a duration above 0")
     if "/" in text and period not in OFTEN:
         raise invalid_value(
-            "fear", text, f"one of these periods after the slash: {', '.join(OFTEN)}"
+            "fault", text, f"one of these periods after the slash: {', '.join(OFTEN)}"
         )
     return FaultProfile(name, us, OFTEN.get(period, 0.0))
+
+
+def note_ambiguous_crash(faults: Sequence[str]) -> None:
+    """Say which kind of crash is injected if a value of `--fault` is only `crash`."""
+    if any(re.split("[=/]", fault)[0] == "crash" for fault in faults):
+        warn_input(
+            "the fault crash is taken as crash-host, in which the host loses power and unsynced "
+            "data. If only the process should crash, use crash-process"
+        )
 
 
 def default_fault_profiles(
@@ -133,29 +153,32 @@ def default_fault_profiles(
     two nodes crash.
     """
     if places and regions:
-        return [parse_fault_profile("region-crash")]
+        return [parse_fault_profile("crash-region")]
     if len(sizes) > 1:
         return [
-            parse_fault_profile("two-crashes" if min(sizes) > 1 and max(sizes) > 4 else "crash")
+            parse_fault_profile(
+                "crash-two-hosts" if min(sizes) > 1 and max(sizes) > 4 else "crash-host"
+            )
         ]
     return [
         parse_fault_profile(name)
-        for name in ("region-cut" if regions else "leader-cut", "crash", "pause")
+        for name in ("isolate-region" if regions else "isolate-leader", "crash-host", "pause")
     ]
 
 
-def apply_fault_profiles(raw: Raw, fears: Sequence[FaultProfile]) -> Raw:
+def apply_fault_profiles(raw: Raw, fears: Sequence[FaultProfile], at_us: int = FIRST_US) -> Raw:
     """Return a copy of the scenario data in which the named faults occur in sequence.
 
-    They replace the scenario's own faults and duration. `slow-disk` changes the disk instead of
-    adding a fault. The trial is extended if the scenario schedules a request after its end.
+    The first fault begins at `at_us`. The faults replace the scenario's own faults and duration.
+    `slow-disk` changes the disk instead of adding a fault. The trial is extended if the scenario
+    schedules a request after its end.
     """
     scenario = {
         name: value for name, value in raw.items() if name not in ("duration", "duration_us")
     }
-    at, faults = FIRST_US, []
+    at, faults = at_us, []
     for fear in fears:
-        if fault := KINDS[fear.name].fault(fear.us):
+        if fault := fear.template.fault(fear.us):
             faults.append({"at_us": at, "for_us": fear.us, **fault})
             at += faults[-1]["for_us"] + REST_US
         else:

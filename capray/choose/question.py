@@ -11,7 +11,6 @@ import re
 import shlex
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
-from difflib import get_close_matches
 from itertools import pairwise, product
 from types import MappingProxyType, UnionType
 from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin
@@ -26,7 +25,7 @@ from capray.choose.transaction_comparison_metrics import default_transaction_set
 from capray.choose.yearly_cost import validate_frequencies
 from capray.errors import InputError, InputWarning, invalid_value, warn_input
 from capray.policies import load
-from capray.scenario.parse_settings import fields_of
+from capray.scenario.parse_settings import fields_of, unknown_setting
 from capray.scenario.remote_clients import ClientGroup, library_of
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.transaction_clients import PREFIX, apply_setting_overrides
@@ -40,7 +39,7 @@ Moves = Mapping[str, tuple[str, ...]]
 REQUESTS = 4_000
 MOST_A_SECOND = 20  # A scenario's default request rate per client, which is never exceeded.
 MOST = 60  # The most candidates that are accepted, because more would take hours.
-MOST_CHOICES = 8  # `--move NAME` tries all values of a setting that has at most this many
+MOST_CHOICES = 8  # `--vary NAME` tries all values of a setting that has at most this many
 OF_THE_CLUSTER = ("nodes", "link", "disk")  # The scenario fields that can be varied like settings.
 CLUSTER = "cluster"  # The name of the pseudo-setting whose values are the cluster files.
 # Matches one value in a list. Commas inside parentheses or quotes belong to the value.
@@ -55,7 +54,7 @@ class TuningQuestion(NamedTuple):
         raw: The cluster's scenario as plain data, without the varied settings.
         fears: The faults to test. This is empty if the scenario's own faults are used.
         wishes: The requirements from `--require`.
-        moves: The settings to vary, from `--move`.
+        moves: The settings to vary, from `--vary`.
         typed: The arguments that every reproducing `capray run` command needs.
         seed: The first seed.
         beside: The same question for each further cluster file.
@@ -97,7 +96,7 @@ def split_by_cluster(asked: TuningQuestion) -> list[tuple[dict[str, str], Tuning
     files = [asked._replace(beside=()), *asked.beside]
     moved = {name: values for name, values in asked.moves.items() if name in OF_THE_CLUSTER}
     if bare := next((name for name, values in moved.items() if not values), ""):
-        raise invalid_value("move", bare, f"{bare}=VALUE,VALUE,...")
+        raise invalid_value("vary", bare, f"{bare}=VALUE,VALUE,...")
     moves = {names: values for names, values in asked.moves.items() if names not in moved}
     clusters = []
     for question, values in product(files, product(*moved.values())):
@@ -131,9 +130,11 @@ def fill_question_defaults(asked: TuningQuestion) -> TuningQuestion:
     if not fears and not any(cluster.raw.get("faults") for cluster in singles):
         sizes = {cluster.nodes for cluster in calm}
         fears = tuple(default_fault_profiles(regions, bool(asked.beside), sizes))
-    if not regions and (fear := next((it for it in fears if it.name.startswith("region")), None)):
+    if not regions and (fear := next((it for it in fears if "region" in it.name), None)):
         raise invalid_value(
-            "fear", fear.name, "a cluster with regions, from --link wan-3dc or from a scenario file"
+            "fault",
+            fear.name,
+            "a cluster with regions, from --link wan-3dc or from a scenario file",
         )
     plain = [
         _baseline_scenario(cluster._replace(fears=fears), cluster.stores[0]) for cluster in singles
@@ -186,10 +187,10 @@ def enumerate_candidates(asked: TuningQuestion) -> list[Candidate]:
     ]
     if len(candidates) < 2:
         takes = "NAME=VALUE,VALUE,... for a setting, because there is nothing to choose among"
-        raise invalid_value("move", ", ".join(asked.moves) or "nothing", takes)
+        raise invalid_value("vary", ", ".join(asked.moves) or "nothing", takes)
     if len(candidates) > MOST:
         raise invalid_value(
-            "move", f"{len(candidates)} configurations", f"at most {MOST}, so list fewer values"
+            "vary", f"{len(candidates)} configurations", f"at most {MOST}, so list fewer values"
         )
     _note_ineffective_settings(asked, candidates)
     return candidates
@@ -322,7 +323,7 @@ def _fixed_settings(asked: TuningQuestion, policy: str) -> dict[str, str]:
 def _moves(asked: TuningQuestion, policy: str) -> Moves:
     """Return the settings to vary for a policy, with their values.
 
-    These are the settings from `--move`, or else the policy's usual ones that the user has not set.
+    These are the settings from `--vary`, or else the policy's usual ones that the user has not set.
     A setting without values gets its usual values, or all its values if there are few.
     """
     usual = {
@@ -359,12 +360,11 @@ def _all_values(policy: str, name: str) -> tuple[str, ...]:
         fields = {PREFIX + own: field for own, field in fields_of(application.Settings).items()}
     known = {field.removesuffix("_us") for field in fields}
     if not known.issuperset(name.split()):
-        near = get_close_matches(name, known, 3) or sorted(known)
-        raise invalid_value("move", name, f"a setting of {policy}, such as {', '.join(near)}")
+        raise unknown_setting("vary", name, policy, fields)
     choices = _choices(fields[name].type) if name in fields else []
     if not 1 < len(choices) <= MOST_CHOICES:
         raise invalid_value(
-            "move", name, f"{name}=VALUE,VALUE,..., because {policy} has no default values to try"
+            "vary", name, f"{name}=VALUE,VALUE,..., because {policy} has no default values to try"
         )
     choices.sort(key=lambda choice: choice != fields[name].default)
     return tuple(
@@ -414,7 +414,7 @@ def differing_setting_names(settings: Sequence[Candidate]) -> list[str]:
 
 
 def parse_settings_to_vary(texts: Sequence[str]) -> dict[str, tuple[str, ...]]:
-    """Parse the values of `--move` into a mapping from setting names to values.
+    """Parse the values of `--vary` into a mapping from setting names to values.
 
     Accepted forms include `election_timeout`, `down_after=1s,5s`, `r w=1 1,2 2`, `names=ANY 1 (1,
     2),*` and `standbys="1,2","1,2,3"`. Raises InputError for any other form.
@@ -427,7 +427,7 @@ def parse_settings_to_vary(texts: Sequence[str]) -> dict[str, tuple[str, ...]]:
         mixed = " " in names and not {*names.split()}.isdisjoint(OF_THE_CLUSTER)
         if not names or names in moves or parsed is None or mixed:
             takes = "NAME or NAME=VALUE,VALUE,..., with each name once and a value with a comma in quotes"
-            raise invalid_value("move", text, takes)
+            raise invalid_value("vary", text, takes)
         moves[names] = parsed
     return moves
 
@@ -466,5 +466,5 @@ def format_run_command(asked: TuningQuestion, setting: Candidate, seed: int) -> 
     words = ["capray", "run", *asked.typed]
     words += ["--policy", setting.policy] if setting.policy != asked.raw.get("policy") else []
     words += [word for pair in setting.typed for word in ("--set", pair)]
-    words += [word for fear in asked.fears for word in ("--fear", fear.typed)]
+    words += [word for fear in asked.fears for word in ("--fault", fear.typed)]
     return shlex.join([*words, "--seed", str(seed)])

@@ -30,12 +30,12 @@ def validate_frequencies(fears: Sequence[FaultProfile]) -> None:
     continuous = next((fear for fear in with_frequency if fear.name == "slow-disk"), None)
     if continuous is not None:
         raise invalid_value(
-            "fear", continuous.name, "no frequency, because its disks stall throughout the trial"
+            "fault", continuous.name, "no frequency, because its disks stall throughout the trial"
         )
     if 0 < len(with_frequency) < len(fears):
         missing = next(fear.name for fear in fears if not fear.a_year)
         raise invalid_value(
-            "fear",
+            "fault",
             missing,
             f"a frequency, as in {missing}/month, because the other faults have one",
         )

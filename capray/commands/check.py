@@ -6,8 +6,9 @@ verdict is invalid or unknown, and 2 if an option or a file is invalid.
 
 A file without operations is rejected. An empty history is formally linearizable, as Porcupine and
 Knossos also report, but it almost always means that the recording was lost, and it must not pass a
-CI check. For the same reason, the exit code is 1 if a history is valid only because its operations
-or all of its reads failed. Its verdict stays `valid`, as in those checkers.
+CI check. For the same reason, the result is unknown and the exit code is 1 if a history is valid only
+because its operations or all of its reads failed. With `--json`, such a history has the verdict
+`valid`, as in those checkers, and the field `vacuous`.
 """
 
 from __future__ import annotations

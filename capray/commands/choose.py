@@ -17,6 +17,7 @@ from typer import Argument, Option
 
 from capray.atomic_write import replace_file
 from capray.commands.support import options
+from capray.commands.support.policy_file import resolve_policy_file
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
 from capray.errors import invalid_value
 
@@ -34,6 +35,8 @@ WIDTH = 78
 PAGE = "choose.html"
 # The fields of a question that all cluster files must agree on, with their names in an error.
 SHARED_FIELDS = {"fears": "faults", "wishes": "requirements", "moves": "settings to vary"}
+# The former keys of a file's `[choose]` table.
+FORMER_KEYS = {"fear": "fault", "move": "vary"}
 Asked = Annotated[
     list[str],
     Argument(
@@ -42,12 +45,12 @@ Asked = Annotated[
         "If you give several scenario files, the clusters are compared too.",
     ),
 ]
-Fears = Annotated[
+Faults = Annotated[
     list[str],
     Option(
-        "--fear",
-        help="A fault to test, optionally with its duration and frequency, such as crash, pause=3s "
-        "or region-cut=10min/year. Repeatable.",
+        "--fault",
+        help="A fault to test, optionally with its duration and frequency, such as crash-host, "
+        "pause=3s or isolate-region=10min/year. `capray run --help` lists the faults. Repeatable.",
     ),
 ]
 Require = Annotated[
@@ -57,13 +60,14 @@ Require = Annotated[
         "'availability>=0.99'. Repeatable."
     ),
 ]
-Move = Annotated[
+Vary = Annotated[
     list[str],
     Option(
         help="A setting to vary, as NAME or NAME=VALUE,VALUE. You can also vary nodes, link and "
         "disk, as in nodes=3,5. By default, the policy's most important settings are varied."
     ),
 ]
+Move = Annotated[list[str], Option("--move", hidden=True)]
 Seed = Annotated[int, Option(help="The seed of the first trial of each configuration.")]
 All = Annotated[
     bool, Option("--all", help="Show all configurations, with 95% confidence intervals.")
@@ -78,9 +82,9 @@ def choose(
     disk: options.Disk = None,
     rate: options.Rate = None,
     set_: options.Set = [],  # noqa: B006 (typer reads it and passes a new one)
-    fear: Fears = [],  # noqa: B006
+    fault: Faults = [],  # noqa: B006
     require: Require = [],  # noqa: B006
-    move: Move = [],  # noqa: B006
+    vary: Vary = [],  # noqa: B006
     seed: Seed = 0,
     engine: options.Engine = "local",
     address: options.Address = None,
@@ -89,8 +93,11 @@ def choose(
     json_: options.Json = False,
     config: options.Config = [],  # noqa: B006
     accept_unmodelled: options.AcceptUnmodelled = [],  # noqa: B006
+    fear: options.Fear = [],  # noqa: B006
+    move: Move = [],  # noqa: B006
 ) -> None:
     """Compare configurations of a database under faults, recommend one, and show the trade-offs."""
+    from capray.choose.named_fault_templates import note_ambiguous_crash
     from capray.commands.support.trial_options import require_parent_option
     from capray.engines.engine import EngineConfig
 
@@ -101,7 +108,8 @@ def choose(
     where = EngineConfig(engine=engine, address=address)
     where.validate()
     cluster = {"nodes": nodes, "link": link, "disk": disk, "rate": rate}
-    own = {"fear": fear, "require": require, "move": move}
+    note_ambiguous_crash(fault)
+    own = {"fault": [*fear, *fault], "require": require, "vary": [*move, *vary]}
     question = question_of(asked, cluster, set_, own, seed, config, accept_unmodelled)
     run_and_print_choice(question, where, out, all_, json_)
 
@@ -161,7 +169,7 @@ def question_of(
     Options override the values in the cluster files. Raises InputError for invalid input.
     """
     files = list(dict.fromkeys(argument for argument in asked if argument.endswith(".toml")))
-    stores = [argument for argument in asked if argument not in files]
+    stores = [resolve_policy_file(argument) for argument in asked if argument not in files]
     if config_files and max(len(files), len(stores)) > 1:
         raise invalid_value("config", " ".join(asked), "at most one policy and one scenario file")
     first, *beside = (
@@ -216,10 +224,10 @@ def _question(
     ]
     if "rate" in overrides:
         raw["workload"] = {**raw.get("workload", {}), "rate": overrides.pop("rate")}
-    config, moves = None, parse_settings_to_vary(choices["move"])
+    config, moves = None, parse_settings_to_vary(choices["vary"])
     if config_files:
         raw |= overrides
-        raw, config = _under_config(config_files, raw, stores, settings, choices["move"])
+        raw, config = _under_config(config_files, raw, stores, settings, choices["vary"])
         config = accept_unmodelled_keys(config, accepted)
         typed += [word for path in config_files for word in ("--config", str(path))]
         typed += [word for policy in stores for word in ("--policy", policy)]
@@ -231,7 +239,7 @@ def _question(
     question = TuningQuestion(
         stores=policies,
         raw=apply_setting_overrides({**raw, **overrides}, pairs),
-        fears=tuple(map(parse_fault_profile, choices["fear"])),
+        fears=tuple(map(parse_fault_profile, choices["fault"])),
         wishes=tuple(map(parse_constraint, choices["require"])),
         moves=moves,
         typed=tuple(typed),
@@ -259,7 +267,7 @@ def _under_config(
     config = config_options.read_config_under(files, raw, settings)
     for move in moves:
         if move.startswith("nodes="):
-            config_options.require_any_size(config, "move", move)
+            config_options.require_any_size(config, "vary", move)
     config_options.note_config(config)
     return config.scenario(**{name: raw[name] for name in raw if name != "settings"}), config
 
@@ -272,17 +280,22 @@ def _merge_choose_table(table: object, from_options: dict[str, list[str]]) -> di
     """Validate a file's `[choose]` table, and use its values for the options that were not
     given.
     """
-    known = ", ".join(from_options)
-    if not isinstance(table, dict) or not table.keys() <= from_options.keys():
-        raise invalid_value("choose", table, f"a table of {known}")
-    for name, values in table.items():
+    from capray.choose.named_fault_templates import note_ambiguous_crash
+
+    merged = {FORMER_KEYS.get(key, key): values for key, values in from_options.items()}
+    if not isinstance(table, dict) or not table.keys() <= {*merged, *FORMER_KEYS}:
+        raise invalid_value("choose", table, f"a table of {', '.join(merged)}")
+    in_file: dict[str, list[str]] = {name: [] for name in merged}
+    for key, values in table.items():
+        name = FORMER_KEYS.get(str(key), str(key))
         if not isinstance(values, list) or not all(isinstance(item, str) for item in values):
             raise invalid_value(
-                f"choose.{name}", values, f'a list of strings in the form of --{name}: ["..."]'
+                f"choose.{key}", values, f'a list of strings in the form of --{name}: ["..."]'
             )
-    return {
-        name: option_values or table.get(name, []) for name, option_values in from_options.items()
-    }
+        in_file[name] += values
+    if not merged["fault"]:
+        note_ambiguous_crash(table.get("fault", ()))
+    return {name: values or in_file[name] for name, values in merged.items()}
 
 
 # ---- while it runs -------------------------------------------------------------------------------

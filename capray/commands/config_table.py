@@ -33,7 +33,7 @@ def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, A
     files = {"history": request.history, "shiviz": request.shiviz, "figure": request.figure}
     for option, value in {**files, "measure": ", ".join(request.measures)}.items():
         if value:
-            raise invalid_value(option, str(value), "a single trial, so add --fear or --partition")
+            raise invalid_value(option, str(value), "a single trial, so add --fault or --partition")
     if out is not None and out.exists() and not out.is_dir():
         raise invalid_value("out", str(out), "a directory")
     request.where.validate()

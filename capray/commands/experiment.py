@@ -17,7 +17,7 @@ from pathlib import Path
 import msgspec
 
 from capray.commands.support.experiment_script_cli import main, parser, run, run_script
-from capray.errors import invalid_value
+from capray.errors import invalid_value, unknown_name
 from capray.rendering.results_directory import draw_study, store_custom_figures
 from capray.studies.framework.measured_vs_published import print_answers
 from capray.studies.framework.study import Study, read_study_results, study_named
@@ -74,8 +74,12 @@ def run_experiment(name: str, options: list[str]) -> None:
     path = scripts().get(name)
     if path is None:
         known = sorted({*STUDIES, *scripts()})
-        raise invalid_value(
-            "experiment", name, "one of " + ", ".join(known) + ", or a file of your own"
+        raise unknown_name(
+            "experiment",
+            name,
+            known,
+            "a name that `capray experiment` lists",
+            also="a file of your own",
         )
     sys.argv = [str(path), *options]
     sys.path.insert(0, str(path.parent))  # Python does the same when it runs a script.

@@ -43,13 +43,14 @@ def gallery(
     url: Annotated[
         str, typer.Option(help="The public address of the site, which enables link previews.")
     ] = "",
-    touch: Annotated[
+    interactive: Annotated[
         bool,
         typer.Option(
             help="Add the pages that run capray in the browser. Their first build needs Node.js "
             "and network access."
         ),
     ] = True,
+    touch: Annotated[bool, typer.Option(hidden=True)] = True,  # The former name of the option.
 ) -> None:
     """Write a static website with the lesson, replays of real incidents and a sweep's report."""
     if out.exists() and not out.is_dir():
@@ -63,7 +64,7 @@ def gallery(
 
         if not has_kaleido():
             raise InputError(f"url: the images for link previews need {EXTRA}")
-    print(build(out, results, url, touch and write_interactive_pages(out)))
+    print(build(out, results, url, interactive and touch and write_interactive_pages(out)))
 
 
 def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Path:

@@ -59,6 +59,8 @@ def play(
     ] = False,
 ) -> None:
     """Explore a simulated cluster in your browser by writing, reading and partitioning it."""
+    from capray.commands.support.policy_file import resolve_policy_file
+    from capray.commands.support.trial_options import policy_named_by
     from capray.play.films.select_compared_policies import build_stage_from_file
     from capray.play.player_page import render_player_page
     from capray.play.site.incidents import incidents, story_file
@@ -66,6 +68,9 @@ def play(
     require_writable(page=page)
     overrides = {"nodes": nodes, "seed": seed, "link": link}
     setup = {name: value for name, value in overrides.items() if value is not None}
+    policy = [resolve_policy_file(name) for name in policy]
+    if story is not None and (first := policy_named_by(story)):
+        story, policy = None, [first, *policy]
     named = story.stem if story is not None and story.stem in incidents() else ""
     story = story_file(story)
     stage = build_stage_from_file(story, policy, set_, setup, variant)

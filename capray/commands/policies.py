@@ -1,4 +1,4 @@
-"""The command `capray policies`, which lists each policy with its guarantees and settings.
+"""The command `capray policies`, which lists the policies or shows their guarantees and settings.
 
 The descriptions of settings are parsed from the docstring of each policy's `Settings` class.
 """
@@ -57,9 +57,20 @@ def _meanings(settings: type[Settings]) -> dict[str, str]:
     return {name: " ".join(text.split()) for lines in entries for name, text in lines}
 
 
-def show_policies(name: str | None, as_json: bool) -> None:
-    """Print the named policy, or all policies. Raises InputError for an unknown name."""
-    for policy_name in [name] if name else [*POLICIES, *entry_point_policies()]:
+def show_policies(name: str | None, as_json: bool, every: bool = False) -> None:
+    """Print the details of the named policy, or else a line for each policy.
+
+    With `every` or `as_json`, all policies are printed in detail. Raises InputError for an unknown
+    name.
+    """
+    names = [name] if name else [*POLICIES, *entry_point_policies()]
+    if not (name or every or as_json):
+        width = max(map(len, names))
+        for policy_name in sorted(names):
+            print(f"{policy_name:{width}}  {summarize_policy(load(policy_name))}")
+        print("\n`capray policies NAME` shows a policy's guarantees and settings.")
+        return
+    for policy_name in names:
         policy = load(policy_name)
         if as_json:
             fields = {
@@ -106,6 +117,12 @@ def format_default(default: Any) -> str:
     if default is None or default == ():
         return "none"
     return str(default).lower() if isinstance(default, bool) else str(default)
+
+
+def summarize_policy(policy: type[Replica]) -> str:
+    """Return the system that a policy models, from the first sentence of its module docstring."""
+    sentence = re.split(r"\. (?=[A-Z])", policy_source_note(policy))[0].removesuffix(".")
+    return sentence.removeprefix("This policy models ")
 
 
 def policy_source_note(policy: type[Replica]) -> str:

@@ -21,13 +21,14 @@ from capray.policies import load
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.story import story_from_dict
 from capray.searching.api import search
-from capray.searching.claims import claim_named
+from capray.searching.claims import claim_named, stored_claim
 from capray.searching.counterexample import Counterexample, recheck_counterexamples
 from capray.searching.evaluate import RUNS, run
 from capray.searching.generate import parse_scenario_quietly
 from capray.searching.guided_search import Search
 from capray.searching.setting_notes import ignore_unused_setting_notes
 from capray.searching.story_conversion import search_base_from_story
+from capray.vocabulary import claim_name
 
 STRONGEST = ("linearizable", "no-lost-writes")  # Users tend to assume these properties.
 EVERY_S = 0.2  # The seconds between updates of the progress line.
@@ -47,7 +48,8 @@ class SearchProgress:
         now = time.monotonic()
         if state.found:
             show_progress_line(
-                f"{self.policy}: tried {tried} schedules, minimizing a violation of {state.found}"
+                f"{self.policy}: tried {tried} schedules, minimizing a violation of "
+                + claim_name(state.found)
             )
         elif now - self.shown > EVERY_S:
             self.shown = now
@@ -109,8 +111,11 @@ def search_and_print(
         if not claims and line.state is not None and line.state.judged:
             print(_describe_checked_claims(line.state.judged, line.tried))
         for claim in (*claims, *asked.get("also", ())):
-            if line.state is not None and (decided := line.state.judged[claim]) < line.tried:
-                print(f"Only {decided} of the {tried} had the evidence to check {claim}.")
+            stored = stored_claim(claim, load(policy))
+            if line.state is not None and (decided := line.state.judged[stored]) < line.tried:
+                print(
+                    f"Only {decided} of the {tried} had the evidence to check {claim_name(claim)}."
+                )
 
 
 def _has_explainable_failure(find: Counterexample) -> bool:
@@ -125,7 +130,9 @@ def _has_explainable_failure(find: Counterexample) -> bool:
 def _describe_checked_claims(judged: Mapping[str, int], tried: int) -> str:
     """List the guarantees that a search checked, and name a strong property that it did not."""
     usual = [claim for claim, trials in judged.items() if 2 * trials >= tried] or list(judged)
-    text = f"The search checked these guarantees of the policy: {', '.join(usual)}."
+    text = (
+        f"The search checked these guarantees of the policy: {', '.join(map(claim_name, usual))}."
+    )
     text += " The manual's page searching.md defines these names."
     if unchecked := next((claim for claim in STRONGEST if claim not in usual), ""):
         text += f" The policy does not guarantee {unchecked} under most of these faults."

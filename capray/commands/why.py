@@ -16,6 +16,8 @@ import typer
 
 from capray.commands.support import options
 from capray.commands.terminal.wrap_and_progress import show_progress_line
+from capray.errors import invalid_value, require_writable, unknown_name
+from capray.vocabulary import FAILURES, stored_name
 
 if TYPE_CHECKING:
     from capray.commands.support.trial_options import NamedTrial
@@ -24,15 +26,15 @@ if TYPE_CHECKING:
     from capray.scenario.scenario import Scenario
     from capray.why import Why
 
-End = Annotated[
+Failure = Annotated[
     str,
     typer.Option(
-        "--end",
-        help="The failure to explain: lost (lost writes), locks (a lock with two holders), old "
-        "(stale reads), truth (not linearizable) or unanswered (failed requests). The default is "
-        "the first of these that the trial has.",
+        "--failure",
+        help="The failure to explain: lost-writes, two-lock-holders, stale-reads, "
+        "not-linearizable or unavailable. The default is the first of these that the trial has.",
     ),
 ]
+End = Annotated[str, typer.Option("--end", hidden=True)]
 
 
 def why(
@@ -44,23 +46,30 @@ def why(
     at: options.At = None,
     for_: options.For = None,
     on: options.On = None,
-    fear: options.Fear = [],  # noqa: B006  typer passes a new one
+    fault: options.Fault = [],  # noqa: B006  typer passes a new one
     link: options.Link = None,
     disk: options.Disk = None,
     rate: options.Rate = None,
     set_: options.Set = [],  # noqa: B006
     variant: options.StoryVariant = "",
-    end: End = "",
+    failure: Failure = "",
     figure: options.TrialFigure = None,
     out: options.RunOut = None,
     json_: options.Json = False,
+    fear: options.Fear = [],  # noqa: B006
+    duration: options.Duration = None,
+    end: End = "",
 ) -> None:
     """Find the fault or event that caused a trial's failure, such as a lost write."""
-    from capray.commands.support.trial_options import FaultOptions, trial_from_options
-    from capray.errors import require_writable
+    from capray.commands.support.trial_options import merge_fault_options, trial_from_options
     from capray.report.figures.files import resolve_file_format
 
-    cut = FaultOptions(partition, at, for_, on, tuple(fear))
+    if failure and end:
+        raise invalid_value("end", end, "no --failure at the same time")
+    end = stored_name(failure or end, FAILURES)
+    if end and end not in FAILURES:
+        raise unknown_name("failure", end, FAILURES.values())
+    cut = merge_fault_options(partition, at, for_, on, fault, fear=fear, duration=duration)
     fields = {"policy": policy, "nodes": nodes, "link": link, "disk": disk}
     trial = trial_from_options(scenario, variant, seed, cut, rate, set_, (), **fields)
     require_writable(figure=figure)
@@ -108,7 +117,9 @@ def explain(
         print(json.dumps(msgspec.to_builtins(cause)))
     elif cause is None:
         if end:
-            print(f"This trial does not have the failure that --end {end} asks about.")
+            print(
+                f"This trial does not have the failure that --failure {FAILURES[end]} asks about."
+            )
         else:
             print("This trial has no failure to explain.")
         if end in ("", "unanswered"):

@@ -51,7 +51,7 @@ def translate_set_options(policy: object, pairs: Sequence[str]) -> list[str]:
 def translate_moves(
     policy: str, moves: Mapping[str, tuple[str, ...]]
 ) -> dict[str, tuple[str, ...]]:
-    """Give each bare number of `capray choose --move` the unit that it has in `--set`.
+    """Give each bare number of `capray choose --vary` the unit that it has in `--set`.
 
     >>> translate_moves("mysql", {"max_connections wait_timeout": ("10 1h",)})
     {'max_connections wait_timeout': ('10 1h',)}

@@ -1,4 +1,4 @@
-"""The value with which a metric enters a condition, such as `--require 'gap_write<=30s'`.
+"""The value with which a metric enters a condition, such as `--require 'write_outage<=30s'`.
 
 A result row cannot be compared with a limit as it is, because null has three meanings:
 

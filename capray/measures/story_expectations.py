@@ -13,7 +13,6 @@ import math
 import operator
 import re
 from collections.abc import Callable, Mapping, Sequence
-from difflib import get_close_matches
 from itertools import pairwise
 from typing import Any, NamedTuple
 
@@ -30,9 +29,10 @@ from capray.measures.inputs.final_reads import mark_final_reads
 from capray.measures.inputs.leadership_spans import leaders_at, leadership_spans
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.replica_values import replica_values_at
-from capray.measures.measure import current_name
+from capray.measures.measure import find_column, unknown_metric
 from capray.measures.service.leaders import leaderless_spans
 from capray.record.record import Operation, Record
+from capray.vocabulary import metric_name
 
 COMPARED = {
     "=": operator.eq,
@@ -57,7 +57,7 @@ SENTENCES = (
     "linearizable (or another consistency, or not linearizable), no acknowledged write is lost, "
     "the last read of x at A is 1, A holds x = 1, A leads, a leader within 3s, "
     "every node answers in the end, "
-    "or a condition on a metric, such as gap_write < 3s"
+    "or a condition on a metric, such as write_outage < 3s"
 )
 STALE = re.compile("stale_reads|stale_share|staleness_max")
 _MEASURE = re.compile(r"(\w+) *(!=|<=|>=|=|<|>) *(.+)")
@@ -270,14 +270,12 @@ def _all_answer(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -
 
 
 def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
-    typed_name, compared, text = parts.groups()
-    name = current_name(typed_name)
-    column = name if name in seen.measurement else f"{name}_us"
-    column = _by_order(column, seen.measurement)
-    if column not in seen.measurement:
-        known = [column_name.removesuffix("_us") for column_name in seen.measurement]
-        close = ", ".join(get_close_matches(name, known, 3)) or "availability, lost_writes"
-        raise invalid_value("expect", name, f"a metric, such as {close}")
+    name, compared, text = parts.groups()
+    column = find_column(name, seen.measurement)
+    if not column:
+        raise unknown_metric("expect", name, name, seen.measurement)
+    if not name.startswith(metric_name("stale_share")):  # This name asks for the lower bound.
+        column = _by_order(column, seen.measurement)
     if text == "null":
         recorded = seen.measurement[column]
         holds = {"=": recorded is None, "!=": recorded is not None}.get(compared, False)
@@ -305,7 +303,7 @@ def _by_order(column: str, measurement: Mapping[str, Any]) -> str:
 def _wanted(text: str, like: Any, column: str) -> Any:
     """Parse the expected value of a metric into the type of the measured value (`like`)."""
     if column.endswith("_us"):
-        return duration_us(text, f"expect {column.removesuffix('_us')}")
+        return duration_us(text, f"expect {metric_name(column).removesuffix('_us')}")
     if isinstance(like, bool):
         return {"true": True, "false": False}.get(text, text)
     if isinstance(like, str):
@@ -313,7 +311,7 @@ def _wanted(text: str, like: Any, column: str) -> Any:
     try:
         return float(text)
     except ValueError:
-        raise invalid_value(f"expect {column}", text, "a number") from None
+        raise invalid_value(f"expect {metric_name(column)}", text, "a number") from None
 
 
 def show_measure(column: str, value: Any) -> str:

@@ -12,11 +12,15 @@ from collections.abc import Iterator
 from capray.errors import show_us
 from capray.record.record import FaultWindow, Record
 from capray.report.prose.trial_faults import FaultDetails
+from capray.report.prose.trial_headline import name_fault
 from capray.scenario.fault_triggers import ROLE
 from capray.scenario.faults import Fault, describe, placed_by_leader
+from capray.scenario.latency.distributions import Constant, Mixture
 from capray.scenario.partition_shapes import NOBODY_LED, WHO_LEADS
 from capray.scenario.scenario import Scenario
 from capray.theme import format_duration, percent
+
+RARE = 10  # A constant delay of at most one fsync in this many is a stall.
 
 
 def note_of(window: FaultWindow, record: Record) -> str:
@@ -24,9 +28,14 @@ def note_of(window: FaultWindow, record: Record) -> str:
     the leader started before any node was leader.
     """
     if window.note or window.kind != "partition" or not placed_by_leader(window.shape):
-        return window.note
+        return _explain_missing_leader(record) if window.note == NOBODY_LED else window.note
     led = any(role == WHO_LEADS and at < window.at for at, _, role in record.roles or ())
-    return "" if led else NOBODY_LED
+    return "" if led else _explain_missing_leader(record)
+
+
+def _explain_missing_leader(record: Record) -> str:
+    reason = "this policy has no leader" if record.roles is None else "no leader was known yet"
+    return f"node 0 was taken as the leader, because {reason}"
 
 
 def describe_untriggered_faults(scenario: Scenario, record: Record) -> Iterator[str]:
@@ -68,8 +77,11 @@ def _has_started(fault: Fault, lookahead_us: int, record: Record, timed: set[int
 def extract_fault_details(scenario: Scenario, record: Record) -> FaultDetails:
     """Describe the magnitude of a trial's only fault if it is clock skew or a degraded link.
 
-    The details are empty for other kinds of faults and for trials with several faults.
+    A trial without faults gets the description of its disks' stalls, if it has any. The details
+    are empty for other kinds of faults and for trials with several faults.
     """
+    if not record.faults:
+        return FaultDetails(stalls=describe_disk_stalls(scenario))
     kinds = [window.kind for window in record.faults]
     cause = next((fault for fault in scenario.faults if [fault.kind] == kinds), None)
     if cause is None or cause.kind not in ("link", "skew"):
@@ -90,10 +102,23 @@ def extract_fault_details(scenario: Scenario, record: Record) -> FaultDetails:
     )
 
 
+def describe_disk_stalls(scenario: Scenario | None) -> str:
+    """Describe the rare stalls that `--fault slow-disk` adds to the disks, or return ""."""
+    disk = None if scenario is None else scenario.storage
+    if not isinstance(disk, Mixture):
+        return ""
+    rare = min(disk.parts, key=lambda part: part.weight)
+    if not (isinstance(rare.of, Constant) and rare.weight):
+        return ""
+    one_in = round(sum(part.weight for part in disk.parts) / rare.weight)
+    length = format_duration(rare.of.value_us + rare.plus_us)
+    return f"1 fsync in {one_in:,} stalls for {length}" if one_in >= RARE else ""
+
+
 def fault_notes(scenario: Scenario, record: Record) -> list[str]:
     """Return a message for each fault of a trial that has a note or that never started."""
     noted = [
-        f"{window.kind} {window.shape}".rstrip() + f": {note}"
+        f"{name_fault(window).capitalize()} at {show_us(window.at)}: {note}"
         for window in record.faults
         if (note := note_of(window, record))
     ]

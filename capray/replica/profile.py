@@ -130,6 +130,17 @@ class DatabaseProfile:
         """
         return (self.plain_title or self.title).format(nodes=nodes)
 
+    def explain_no_failover(self, settings: Any) -> str:
+        """Say why the database never replaces a failed leader with these settings.
+
+        Args:
+            settings: An instance of the policy's `Settings`.
+
+        Returns:
+            A clause that follows "because", or "" if the database does fail over.
+        """
+        return ""
+
     def partition_timeout(self, settings: Any) -> PartitionTimeout | None:
         """Return the timeout that explains how the results depend on a partition's duration.
 

@@ -13,7 +13,7 @@ from typing import Any, cast
 
 import msgspec
 
-from capray.errors import InputError, describe_failed_checks, invalid_value, show_us
+from capray.errors import InputError, describe_failed_checks, invalid_value, show_us, unknown_name
 from capray.replica.random_streams import Stream
 from capray.replica.user_modules import import_user_module
 from capray.scenario.fault_kinds import KINDS, FaultKind
@@ -191,8 +191,8 @@ def load_user_fault_kind(name: str) -> type[FaultKind]:
         return RECEIVED[name]
     module, _, attribute = name.partition(":")
     if not attribute:
-        raise invalid_value(
-            "fault.kind", name, f"one of {', '.join(KINDS)}, or module:Class of your own"
+        raise unknown_name(
+            "fault.kind", name, KINDS, "a kind of fault", also="module:Class of your own"
         )
     kind_class = getattr(import_user_module("fault.kind", name, module), attribute, None)
     if not (isinstance(kind_class, type) and issubclass(kind_class, FaultKind)):

@@ -6,18 +6,22 @@ replicas=1,2`. Policies, client libraries and custom faults all use this module.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from functools import lru_cache
 from typing import Annotated, Any, TypeVar, cast, get_args, get_origin
 
 import msgspec
 
 from capray.errors import (
+    InputError,
     duration_us,
     extract_violated_bound,
     invalid_value,
     show_us,
+    unknown_name,
     warn_unitless_duration,
 )
+from capray.policies import POLICIES
 from capray.replica.messages import Settings
 from capray.replica.replica import Replica
 from capray.replica.validation import describe_accepted_values
@@ -67,13 +71,7 @@ def parse_settings_struct(
     for name, value in given.items():
         field = fields.get(name) or fields.get(name + "_us")
         if field is None:
-            known = ", ".join(n.removesuffix("_us") for n in fields)
-            takes = (
-                f"one of {owner}'s settings: {known}"
-                if known
-                else f"no value, because {owner} has no settings"
-            )
-            raise invalid_value("setting", name, takes)
+            raise unknown_setting("setting", name, owner, fields)
         kind = get_args(field.type)[0] if get_origin(field.type) is Annotated else field.type
         typed = _typed(value, kind)
         if field.name.endswith("_us") and typed is not None:
@@ -96,6 +94,15 @@ def parse_settings_struct(
                 describe_accepted_values(kind) + extract_violated_bound(error),
             ) from None
     return struct(**out)
+
+
+def unknown_setting(field: str, name: str, owner: str, known: Collection[str]) -> InputError:
+    """Build the error for a name that is not among the settings `known` of a policy or a library."""
+    if not known:
+        return invalid_value(field, name, f"no value, because {owner} has no settings")
+    listed = f" (`capray policies {owner}` lists them)" if owner in POLICIES else ""
+    names = [setting.removesuffix("_us") for setting in known]
+    return unknown_name(field, name, names, f"one of {owner}'s settings{listed}")
 
 
 def _typed(value: Any, kind: Any) -> Any:

@@ -30,7 +30,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from capray.errors import invalid_value
+from capray.errors import describe_names, invalid_value
 from capray.replica import majority
 
 Pairs = tuple[tuple[int, int], ...]
@@ -406,8 +406,8 @@ def _accepted(shape: str, count: int, regions: tuple[str, ...]) -> str:
     if "|" not in shape:
         links = _links(shape, count, regions)
         if links is None:
-            known = ", ".join(SHAPES)
-            return f"one of {known}, groups such as 0,1|2,3,4, or links such as 0-3, 1>2"
+            others = "groups such as 0,1|2,3,4, or links such as 0-3, 1>2"
+            return describe_names(shape, SHAPES, "the name of a topology", others)
         odd = any(a == b or a >= count or b >= count for a, b in links)
         return f"links between distinct nodes from 0 to {count - 1}{named}" if odd else ""
     written = shape.split("|")

@@ -7,6 +7,7 @@ before the search continues, and it is saved if the caller names an output direc
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
@@ -19,7 +20,7 @@ from capray.errors import InputError, TrialFailure, duration_us, invalid_value
 from capray.policies import load
 from capray.replica.replica import Replica
 from capray.replica.user_modules import name_functions
-from capray.searching.claims import OWN, claim_named
+from capray.searching.claims import OWN, claim_named, stored_claim
 from capray.searching.counterexample import (
     Counterexample,
     make_counterexample,
@@ -29,11 +30,11 @@ from capray.searching.counterexample import (
 from capray.searching.default_claims import Promises
 from capray.searching.evaluate import RUNS, ClaimChecker, Outcome
 from capray.searching.generate import (
-    FAULTS,
     Raw,
     Schedule,
     build_search_space,
     harmless_settings,
+    parse_fault_kinds,
     parse_scenario_quietly,
 )
 from capray.searching.guided_search import BATCH, Search
@@ -41,6 +42,7 @@ from capray.searching.invariant_monitor import invariants_of
 from capray.searching.setting_notes import note_unused_settings
 from capray.searching.story_conversion import humanize_durations
 from capray.sweep.replay_command import format_toml
+from capray.vocabulary import claim_name, metric_column
 
 MEASURED_BY = 2 * BATCH  # A claim is rejected if none of this many trials has its metric.
 ABOUT = {  # For each special workload, the prefixes of the claims that need it.
@@ -75,14 +77,15 @@ def search(
     Args:
         policy: The policy's name or class.
         claims: The properties to check. Each property is a name such as `"linearizable"`, a
-            condition on a metric as scripted scenarios (stories) write it, such as `"gap_write <
-            3s"`, or a custom function. The default is the policy's own guarantees and invariants.
+            condition on a metric as scripted scenarios (stories) write it, such as
+            `"write_outage < 3s"`, or a custom function. The default is the policy's own guarantees
+            and invariants.
         budget: The wall-clock time for searching and minimizing.
         schedules: The maximum number of fault schedules to try. A number above 0 replaces the time
             limit in the argument `budget`.
-        faults: The kinds of fault to inject, among `cut`, `crash`, `power`, `pause`, `slow`,
-            `clock`, `link`, `disk-full` and `members`. The default is every kind of fault under
-            which the policy guarantees some property, except membership changes (`members`).
+        faults: The kinds of fault to inject, among `partition`, `crash-process`, `crash-host`,
+            `crash-all-hosts`, `pause`, `slow`, `skew`, `link`, `disk-full` and `members`. The
+            default is every kind under which the policy guarantees some property, except `members`.
         also: Further properties to check, in addition to those that the argument `claims` selects.
         against: A baseline policy, such as your previous version. A violation counts only if the
             baseline passes the same schedule.
@@ -104,7 +107,9 @@ def search(
     []
     """
     named = _as_list(claims)
-    every_name = name_functions("claim", [*named, *_as_list(also)], OWN)
+    given = name_functions("claim", [*named, *_as_list(also)], OWN)
+    every_name = [stored_claim(name, load(_policy_name(policy))) for name in given]
+    as_given = dict(zip(every_name, given))
     names, extra = every_name[: len(named)], every_name[len(named) :]
     judge, state = _prepare_search(
         policy, (names, extra), _as_list(faults), _policy_name(against), seed, scenario
@@ -114,26 +119,27 @@ def search(
             "schedules", schedules, "a whole number, or 0 to search until the time is up"
         )
     ends = None if schedules else time.monotonic() + duration_us(budget, "for") / 1_000_000
-    finds: list[Counterexample] = []
+    finds: dict[str, Counterexample] = {}
     folder, tell = None if out is None else Path(out), tell or (lambda *_: None)
     with Engine(where if isinstance(where, EngineConfig) else EngineConfig(engine=where)) as engine:
         for number, schedule, outcome in _trials(state, judge, engine, schedules, ends):
             state.note(outcome)
             if number == MEASURED_BY:
                 _refuse_unmeasured(state)
-            if outcome.broken and outcome.broken not in {find.claim for find in finds}:
+            if outcome.broken and outcome.broken not in finds:
                 state.found = outcome.broken
                 tell(number, state)
-                finds.append(_minimize_and_save(judge, schedule, outcome, number, folder, ends))
+                find = _minimize_and_save(judge, schedule, outcome, number, folder, ends)
+                finds[find.claim] = replace(find, claim=as_given.get(find.claim, find.claim))
                 if found is not None:
-                    found(finds[-1])
+                    found(finds[find.claim])
                 state.found = ""
             tell(number, state)
-            if names and {find.claim for find in finds}.issuperset((*names, *judge.also)):
+            if names and set(finds).issuperset((*names, *judge.also)):
                 break
     if not finds:
         _refuse_unmeasured(state)
-    return finds
+    return list(finds.values())
 
 
 def _as_list(items: Any) -> list[Any]:
@@ -188,8 +194,7 @@ def _prepare_search(
     parse_scenario_quietly(base)
     if against:
         parse_scenario_quietly({**base, "policy": against})
-    if unknown := [kind for kind in faults if kind not in FAULTS]:
-        raise invalid_value("fault", unknown[0], "one of " + ", ".join(FAULTS))
+    faults = parse_fault_kinds(faults)
     if "members" in faults and not {"add", "remove"} <= {*load(name).member_changes}:
         raise invalid_value(
             "fault", "members", f"another kind, because {name} has no membership changes"
@@ -223,16 +228,21 @@ def _workload_period(
     workload but the policy is not `able` to run it.
     """
     named, also = claims
-    relevant = [claim for claim in (*named, *also) if claim.startswith(ABOUT[load])]
+    relevant = [claim for claim in (*named, *also) if _subject(claim).startswith(ABOUT[load])]
     if relevant and not able:
         raise invalid_value(
             "claim",
-            relevant[0],
+            claim_name(relevant[0]),
             f"a property that is not about {load}, because this policy has none",
         )
     if relevant:
         return 1 if named and relevant == [*named, *also] else 2
     return ONCE_IN if promised and not named else 0
+
+
+def _subject(claim: str) -> str:
+    """Return a claim's name, or the result column of the metric that the claim limits."""
+    return metric_column(re.split("[ <>=!]", claim)[0])
 
 
 class ClaimViolation(AssertionError):

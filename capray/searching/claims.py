@@ -24,6 +24,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from capray import vocabulary
 from capray.checkers.check import check
 from capray.checkers.linearizability.check import check_linearizable, linearizable_register
 from capray.checkers.specs.builtin import MODELS
@@ -31,7 +32,7 @@ from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Verdict, describe_unknown, require_success
 from capray.checkers.weak.eventual import check_eventual, describe_missing_final_reads
 from capray.checkers.weak.sequential import check_sequential, version_order
-from capray.errors import InputError, invalid_value, show_us
+from capray.errors import InputError, invalid_value, show_us, unknown_name
 from capray.guarantees.trial_levels import (
     LEVELS,
     check_no_stale_reads,
@@ -386,8 +387,8 @@ def excluded_nodes(trial: Trial) -> set[int]:
     which the policy may have rejected.
     """
     named = [fault.numbers for fault in trial.scenario.faults if fault.kind in CHANGES]
-    struck = [fault.nodes for fault in trial.network.windows if fault.until is None]
-    return trial.network.away.union(*named, *struck)
+    struck = [fault.nodes for fault in trial.network.fault_windows if fault.until is None]
+    return trial.network.non_members.union(*named, *struck)
 
 
 def _find_unresponsive_node(ended: FinishedTrial) -> str:
@@ -479,25 +480,35 @@ def is_importable_name(name: str) -> bool:
     return re.fullmatch(r"[\w.]+:\w+", name) is not None
 
 
+def stored_claim(name: str, policy: type[Replica] = Replica) -> str:
+    """Return the key in CLAIMS or INVARIANTS for the shown name of a claim.
+
+    Other names are unchanged, and so is the name of one of the policy's own invariants.
+    """
+    stored = vocabulary.stored_name(name, vocabulary.CLAIMS)
+    return name if stored == name or name in invariants_of(policy) else stored
+
+
 def claim_named(name: str, policy: type[Replica] = Replica) -> tuple[Claim, Checkable | None]:
     """Return the check of a finished trial for a claim, and its invariant if it has one.
 
     The claim may be one of the invariants of `policy`. Raises InputError for an unknown claim.
     """
-    if name in CLAIMS:
-        return CLAIMS[name], None
+    stored = stored_claim(name, policy)
+    if stored in CLAIMS:
+        return CLAIMS[stored], None
     invariants: dict[str, Checkable] = {**INVARIANTS, **invariants_of(policy)}
-    if name in INVARIANTS:
-        return partial(_one_leader_result, name), invariants[name]
+    if stored in INVARIANTS:
+        return partial(_one_leader_result, name), invariants[stored]
     if name in invariants:
         return lambda ended: ended.noticed.get(name, ""), invariants[name]
     if name in OWN or is_importable_name(name):
         return _load_user_claim(name)
     if any(form.fullmatch(name) for form, _ in story_expectations.FORMS):
         return lambda ended: check_expectation(ended.record, name), None
-    known = ", ".join((*CLAIMS, *invariants))
-    accepts = f"{known}, a story expectation such as 'gap_write < 3s', or module:function"
-    raise invalid_value("claim", name, accepts)
+    known = map(vocabulary.claim_name, (*CLAIMS, *invariants))
+    others = "a story expectation such as 'write_outage < 3s', or module:function"
+    raise unknown_name("claim", name, known, "the name of a property", also=others)
 
 
 def _load_user_claim(name: str) -> tuple[Claim, Invariant | None]:

@@ -46,6 +46,7 @@ from capray.searching.story_conversion import (
 )
 from capray.simulation.trial import Trial
 from capray.sweep.replay_command import format_toml
+from capray.vocabulary import claim_name
 
 ENOUGH = 8  # The diagram aims to show at least this many messages.
 WINDOWS_US = (20 * MS, 100 * MS, 500 * MS, 5_000 * MS)  # The time spans that the diagram may show.
@@ -294,7 +295,7 @@ def write_counterexample(find: Counterexample, folder: Path, drawn: bool = True)
     title = name_nodes_by_letter(find.complaint.splitlines()[0])
     # The story needs no claim if the policy raises an error, and it cannot name a lambda.
     is_anonymous = find.claim in OWN and not is_importable_name(find.claim)
-    claim = "" if find.claim == RUNS or is_anonymous else find.claim
+    claim = "" if find.claim == RUNS or is_anonymous else claim_name(find.claim)
     text = ""
     try:
         story = story_of(Schedule(find.scenario, find.seed), title, (), claim)
@@ -305,7 +306,7 @@ def write_counterexample(find: Counterexample, folder: Path, drawn: bool = True)
         )
     except InputError:
         pass  # Story steps cannot express this schedule, so it is saved as a plain scenario.
-    name = f"{find.number}-{_as_file_name(find.claim)}"
+    name = f"{find.number}-{_as_file_name(claim_name(find.claim))}"
     file, figure = folder / f"{name}.toml", folder / f"{name}.html"
     try:
         folder.mkdir(parents=True, exist_ok=True)

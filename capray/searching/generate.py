@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from capray.errors import InputError, InputWarning
+from capray.errors import InputError, InputWarning, unknown_name
 from capray.policies import load as load_policy
 from capray.policies.profiles import profile_of_settings
 from capray.replica.random_streams import Stream
@@ -35,6 +35,7 @@ from capray.searching.workloads import (
     generate_write_once_load,
     pick_random,
 )
+from capray.vocabulary import SEARCH_FAULTS, stored_name
 
 Raw = dict[str, Any]
 
@@ -47,6 +48,7 @@ BOOT_MS = 1_500
 SIZES = (3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 2, 1)
 MORE = range(6, 13)  # The sizes to try if the settings allow none of SIZES.
 MOST_FAULTS = 6
+CRASHES = ("crash-host", "crash-process")
 # If the user sets any of these fields, no special workload replaces it.
 OF_THE_LOAD = ("workload", "requests", "clients", "transactions")
 LOCKED_S = 24  # The least duration of a trial with locks, so that a session can expire.
@@ -154,10 +156,22 @@ def _plan_for(
         deletes=bool(policy.deletes(settings)) and "transactions" not in base,
         checks="cas" in policy.answers(settings),
         patience={name: us for name, us in DRIVERS.items() if hasattr(settings, name)},
-        for_good=for_good and "crash" in kinds and "members" not in kinds,
+        for_good=for_good and bool(_crashes_among(kinds)) and "members" not in kinds,
         logs=policy.keeps_logs(settings),
         takeover_ms=_takeover_ms(base, fitting) if policy.has_leader else 0,
     )
+
+
+def _crashes_among(kinds: Sequence[str]) -> tuple[str, ...]:
+    return tuple(kind for kind in CRASHES if kind in kinds or "crash" in kinds)
+
+
+def parse_fault_kinds(names: Sequence[str], field: str = "fault") -> tuple[str, ...]:
+    """Return the keys of FAULTS for the names that a user gave. Raises InputError."""
+    kinds = tuple(stored_name(name, SEARCH_FAULTS) for name in names)
+    if unknown := [kind for kind in kinds if kind not in FAULTS]:
+        raise unknown_name(field, unknown[0], SHOWN_FAULTS)
+    return kinds
 
 
 def _takeover_ms(base: Raw, sizes: Sequence[int]) -> int:
@@ -209,7 +223,7 @@ def generate_schedule(dice: Stream, plan: SearchSpace, length_s: int) -> Schedul
     if plan.for_good and nodes > 2 and not dice.below(4):
         at_us, kind = (
             _pick_start_ms(dice, raw, faults) * MS,
-            pick_random(dice, ("crash-host", "crash-process")),
+            pick_random(dice, _crashes_among(plan.kinds)),
         )
         gone = {
             "kind": kind,
@@ -414,6 +428,10 @@ def _crash(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
     return {"kind": kind, "nodes": _pick_nodes(dice, plan, nodes)}
 
 
+def _crash_of_kind(kind: str) -> Callable[[Stream, SearchSpace, int], Raw]:
+    return lambda dice, plan, nodes: {"kind": kind, "nodes": _pick_nodes(dice, plan, nodes)}
+
+
 def _power(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
     """Sample a power loss of all hosts, or of all but one."""
     spared = dice.below(2 * nodes)
@@ -441,6 +459,8 @@ def _members(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
 FAULTS: dict[str, Callable[[Stream, SearchSpace, int], Raw]] = {
     "cut": _cut,
     "crash": _crash,
+    "crash-process": _crash_of_kind("crash-process"),
+    "crash-host": _crash_of_kind("crash-host"),
     "power": _power,
     "pause": _struck("pause"),
     "slow": _struck("slow", factor=20),
@@ -449,13 +469,16 @@ FAULTS: dict[str, Callable[[Stream, SearchSpace, int], Raw]] = {
     "disk-full": _struck("disk-full"),
     "members": _members,
 }
-WHERE_NAMED = ("members",)  # These kinds are injected only if the user names them.
+# These kinds are injected only if the user names them. By default, `crash` samples both crashes.
+WHERE_NAMED = ("members", *CRASHES)
+SHOWN_FAULTS = tuple(SEARCH_FAULTS.get(kind, kind) for kind in FAULTS if kind != "crash")
 
 
 # The faults that disable a leader, by the keys of FAULTS.
 BLOWS: dict[str, tuple[Raw, ...]] = {
     "cut": ({"shape": "isolate-leader"},) * 2,
     "crash": tuple({"kind": kind, "nodes": ["leader"]} for kind in ("crash-process", "crash-host")),
+    **{kind: ({"kind": kind, "nodes": ["leader"]},) for kind in CRASHES},
     "pause": ({"kind": "pause", "nodes": ["leader"]},),
 }
 OFTEN = {"cut": 4, "crash": 3}  # The sampling weights of the fault kinds. The default weight is 1.

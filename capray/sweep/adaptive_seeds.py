@@ -13,7 +13,6 @@ larger initial `--seeds` compensates for this.
 
 from __future__ import annotations
 
-from difflib import get_close_matches
 from functools import lru_cache
 from typing import Any
 
@@ -21,11 +20,10 @@ import msgspec
 
 from capray.errors import UNITS_US, duration_us, invalid_value
 from capray.measures.applications import bank
-from capray.measures.measure import current_name, measure
+from capray.measures.measure import find_column, measure, unknown_metric
 from capray.record.record import FaultWindow, Record
 
 FEWEST = 3  # the minimum initial seeds, because an interval from fewer is unreliable
-USUAL = ("availability", "stale_share_during", "failover_write_us")
 AT_MOST = 20  # the default limit, as a multiple of the initial number of seeds
 
 
@@ -86,10 +84,8 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
             accepts = f"a whole number from {seeds} (the value of --seeds) to 1000000"
             raise invalid_value("max-seeds", self.max_seeds, accepts)
         known = known_measures()
-        if current_name(self.measure) not in known and not any_measure:
-            near = ", ".join(get_close_matches(self.measure, known, 3, 0.5) or USUAL)
-            accepts = f"the result column of a metric, such as {near}"
-            raise invalid_value("until-interval", self.measure, accepts)
+        if not (any_measure or find_column(self.measure, known)):
+            raise unknown_metric("until-interval", self.measure, self.measure, known)
 
     def narrow(self, values: list[Any]) -> bool:
         """Return whether a point with these metric values needs no more seeds.
@@ -117,10 +113,11 @@ def parse_until(text: str, seeds: int, max_seeds: int | None = None) -> SeedStop
     """Parse the value of `--until-interval`, such as `failover_write_us=500ms`, into a stopping
     rule.
 
-    The width of a `_us` metric may have a unit. Raises InputError for invalid text.
+    The width of a duration may have a unit. Raises InputError for invalid text.
     """
     measure, equals, width = text.partition("=")
-    is_time = measure.endswith("_us") and width.strip().endswith(tuple(UNITS_US))
+    column = find_column(measure, known_measures()) or measure
+    is_time = column.endswith("_us") and width.strip().endswith(tuple(UNITS_US))
     try:
         number = float(duration_us(width) if is_time else width)
     except ValueError:

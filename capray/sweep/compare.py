@@ -30,6 +30,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from capray.errors import UNITS_US, InputError, duration_us, invalid_value
 from capray.measures.conditions import value_in_condition
+from capray.measures.measure import find_column
 from capray.real.stored_records import is_real
 from capray.sweep.adaptive_seeds import known_measures
 from capray.sweep.comparable_spec import describe_spec_differences
@@ -126,7 +127,7 @@ def parse_thresholds(texts: Sequence[str]) -> Thresholds:
 
 
 def _number(text: str, measure: str) -> float:
-    is_duration = measure.endswith("_us") or f"{measure}_us" in known_measures()
+    is_duration = measure.endswith("_us") or find_column(measure, known_measures()).endswith("_us")
     try:
         if is_duration and text.strip().endswith(tuple(UNITS_US)):
             return float(duration_us(text, "threshold"))

@@ -37,7 +37,6 @@ import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from copy import copy
-from difflib import get_close_matches
 from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, overload
@@ -47,14 +46,19 @@ import msgspec
 from capray._compat.manifests import as_of_today
 from capray.atomic_write import TEMPORARY, remove_temporary_files, replace_file
 from capray.errors import UNWRITABLE, InputError, invalid_value
-from capray.measures.measure import current_name, downgrade_row, upgrade_column_names
+from capray.measures.measure import (
+    current_name,
+    downgrade_row,
+    find_column,
+    unknown_metric,
+    upgrade_column_names,
+)
 from capray.real.stored_records import holds_only_server_logs, is_real
 from capray.scenario.links import inline_sample_files
 from capray.sweep.comparable_spec import deciding
 from capray.sweep.export_tables import (
     PLACE,
     TABLES,
-    USUAL,
     display_name_in,
     natural_order,
     schema_of,
@@ -71,6 +75,7 @@ from capray.sweep.provenance import (
 from capray.sweep.user_measures import GRID
 from capray.sweep.user_sources import MAIN_FILE
 from capray.version import VERSION
+from capray.vocabulary import metric_column
 
 if TYPE_CHECKING:
     import polars
@@ -145,9 +150,10 @@ class LazyRows(Sequence[Row]):
         if measures:
             places = [*PLACE, *(name for name in schema if name.startswith(GRID))]
             columns = {name: name for name in places if name in schema}
-            for name in measures:  # A metric's former name stays the name of its column.
+            for name in measures:  # A column has the name that the caller used for its metric.
                 column = resolve_column(name, schema)
-                columns[name if current_name(name) == column else column] = column
+                is_whole = column in (current_name(name), metric_column(name))
+                columns[name if is_whole else column] = column
             schema = {name: schema[column] for name, column in columns.items()}
         cells = [table_row(row, schema, name_of) for row in rows]
         return polars.DataFrame(cells, schema=schema, strict=False)
@@ -156,16 +162,14 @@ class LazyRows(Sequence[Row]):
 def resolve_column(name: str, columns: Collection[str]) -> str:
     """Return the column that a user's name for a metric denotes, or raise InputError.
 
-    The name can be a former name, and the name of a duration can leave out the suffix `_us`.
+    `find_column` says which names are accepted.
 
     >>> resolve_column("convergence", ["seed", "convergence_us"])
     'convergence_us'
     """
-    for column in (current_name(name), current_name(f"{name}_us")):
-        if column in columns:
-            return column
-    near = get_close_matches(name, sorted(columns), 5, 0.5) or USUAL[:4]
-    raise invalid_value("measure", name, "a column of the table, such as " + ", ".join(near))
+    if column := find_column(name, columns):
+        return column
+    raise unknown_metric("measure", name, name, columns)
 
 
 def _read_at(path: Path, offsets: list[int]) -> Iterator[Row]:

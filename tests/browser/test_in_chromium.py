@@ -138,10 +138,10 @@ def test_a_cluster_is_cut_and_its_link_has_the_cut(visitor, place):
     visitor.open(f"{place}/play.html#policy=etcd&policy=abd&nodes=5")
     assert "starting" in visitor.text("stage")
     visitor.cut_off_a()
-    assert visitor.steps() == ["cut A|B,C,D,E"]
+    assert visitor.steps() == ["partition A|B,C,D,E"]
     films = visitor.browser.js(f"return {PLAYER}.page.shown.stores.map((one) => one.film.faults)")
     visitor.open(visitor.link("steps"))
-    assert visitor.steps() == ["cut A|B,C,D,E"]
+    assert visitor.steps() == ["partition A|B,C,D,E"]
     assert films == visitor.browser.js(
         f"return {PLAYER}.page.shown.stores.map((one) => one.film.faults)"
     )
@@ -169,7 +169,7 @@ def test_on_a_telephone_the_lesson_is_cut_and_an_incident_is_chosen(visitor, sit
     visitor.open(f"{site.as_uri()}/play.html")
     visitor.cut_off_a()
     visitor.link("steps")
-    assert visitor.steps() == ["cut A|B,C"]
+    assert visitor.steps() == ["partition A|B,C"]
     assert visitor.browser.js("return document.documentElement.scrollWidth") == 390
     visitor.click("change")
     visitor.browser.js("""const story = document.getElementById('story');

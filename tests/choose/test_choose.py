@@ -112,7 +112,7 @@ def test_a_cluster_in_a_file_says_the_question_too(tmp_path, monkeypatch, capsys
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (["choose", "etcd", "--fear", "flood"], "fear: 'flood'"),
+        (["choose", "etcd", "--fear", "flood"], "fault: 'flood'"),
         (["choose", "oracle"], "policy: 'oracle'"),
         (["choose", "redis", "--engine", "cloud"], "engine: 'cloud'"),
         (["run", "--fear", "crash", "--partition", "halves"], "no --partition at the same time"),

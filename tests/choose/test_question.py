@@ -157,7 +157,7 @@ def test_the_cluster_may_move_and_is_feared_for_what_its_size_is_good_for():
     assert [(one.scenario.nodes, one.moved) for one in found] == [
         (count, {"nodes": str(count)}) for count in (3, 7)
     ]
-    assert "--nodes 7 --policy zookeeper --fear two-crashes" in format_run_command(
+    assert "--nodes 7 --policy zookeeper --fault crash-two-hosts" in format_run_command(
         question, found[1], 0
     )
     both = question._replace(moves=parse_settings_to_vary(["nodes=3,7", "tick_time=1s,2s"]))
@@ -184,15 +184,15 @@ def test_a_large_cluster_is_asked_less_and_the_command_says_so():
     question = fill_question_defaults(asked("cassandra", "region-cut", nodes=9, link="wan-3dc"))
     first, *_ = enumerate_candidates(question)
     typed = format_run_command(question, first, 3)
-    assert "--rate 5 " in typed and typed.endswith("--fear region-cut --seed 3")
+    assert "--rate 5 " in typed and typed.endswith("--fault isolate-region --seed 3")
     assert "--set write_consistency=LOCAL_QUORUM" in typed
 
 
 def test_without_a_fear_a_cut_a_crash_and_a_pause_are_feared():
     question = TuningQuestion(("etcd",), {"nodes": 3})
     assert [fear.name for fear in fill_question_defaults(question).fears] == [
-        "leader-cut",
-        "crash",
+        "isolate-leader",
+        "crash-host",
         "pause",
     ]
     own = question._replace(raw={"nodes": 3, "faults": [{"shape": "isolate", "at": "1s"}]})
@@ -227,9 +227,9 @@ def test_the_fewest_wishes_that_exclude_each_other_are_found():
     [
         (
             lambda: parse_fault_profile("flood"),
-            "fear: 'flood' is not accepted; it takes one of region-cut",
+            "fault: 'flood' is not accepted; it takes one of isolate-region",
         ),
-        (lambda: parse_fault_profile("pause=0s"), "fear pause: '0s'"),
+        (lambda: parse_fault_profile("pause=0s"), "fault pause: '0s'"),
         (lambda: parse_fault_profile("pause=3s/fortnight"), "after the slash: hour, day"),
         (
             lambda: validate_frequencies(
@@ -239,7 +239,7 @@ def test_the_fewest_wishes_that_exclude_each_other_are_found():
         ),
         (lambda: validate_frequencies([parse_fault_profile("slow-disk/day")]), "no frequency"),
         (lambda: parse_constraint("lost_writes"), "METRIC=VALUE"),
-        (lambda: parse_constraint("lost_writs=0"), "such as lost_writes"),
+        (lambda: parse_constraint("lost_writs=0"), "Did you mean lost_writes"),
         (lambda: parse_constraint("availability>=much"), "a number of 0 or more"),
         (lambda: parse_settings_to_vary(["r w=1 1,2"]), "'r w=1 1,2' is not accepted"),
         (lambda: parse_settings_to_vary(["names=ANY 1 (1, 2"]), "a value with a comma in quotes"),

@@ -46,7 +46,7 @@ def test_a_step_is_read_as_it_is_written(line):
 
 
 def test_a_lock_without_a_name_is_refused():
-    with pytest.raises(InputError, match="NAME locks|one of write"):
+    with pytest.raises(InputError, match="NAME locks|an action of a story"):
         read_step("1s lock seat at A")
 
 

@@ -273,7 +273,7 @@ def test_clicks_and_a_line_meet_both_stores(browser: Browser, server: Server) ->
     middle = x + 0.42 * width  # between A and the others
     browser.drag(*((middle, y + part * height) for part in (0.02, 0.3, 0.6, 0.98)))
     settled(browser, 2)
-    assert browser.js(LINES)[1] == "cut A|B,C"
+    assert browser.js(LINES)[1] == "partition A|B,C"
     click(browser, NODE.format(1, 0))
     button(browser, "Write")
     settled(browser, 3)
@@ -293,7 +293,9 @@ def test_a_single_link_is_cut_and_mended(browser: Browser, server: Server) -> No
     click(browser, NODE.format(0, 1))
     click(browser, "document.querySelector('#menu .links button')")
     settled(browser, 3)
-    assert browser.js(LINES) == ["cut A-C", "heal A-C", "cut A-B"] and not browser.errors()
+    assert (
+        browser.js(LINES) == ["partition A-C", "heal A-C", "partition A-B"] and not browser.errors()
+    )
 
 
 def test_by_keyboard_and_back_in_time(browser: Browser, server: Server) -> None:

@@ -11,7 +11,7 @@ from capray.scenario.faults import placed_by_leader
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import simulate
 
-NOBODY = "no leader announced: node 0 taken"
+NOBODY = "node 0 was taken as the leader, because this policy has no leader"
 
 
 def scenario(policy: str, **fault: Any) -> Scenario:
@@ -40,7 +40,8 @@ def test_a_cut_written_out_may_be_placed_by_the_leader(shape: str, so: bool) -> 
 @pytest.mark.parametrize("shape", ["leader-minority", "leader|rest", "leader>2"])
 def test_a_cut_around_a_leader_says_that_there_is_none(shape: str) -> None:
     without, led = scenario("cassandra", shape=shape), scenario("etcd", shape=shape)
-    assert fault_notes(without, simulate(without, 0)) == [f"partition {shape}: {NOBODY}"]
+    [note] = fault_notes(without, simulate(without, 0))
+    assert note.endswith(f"partition at 1s: {NOBODY}")
     assert fault_notes(led, simulate(led, 0)) == []
 
 

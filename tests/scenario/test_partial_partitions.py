@@ -69,7 +69,10 @@ def test_a_faults_links_are_its_shape_and_its_digest() -> None:
         ({"links": ["0-0"]}, "partition: '0-0' is not accepted; it takes links between distinct"),
         ({"links": ["0-5"]}, "partition: '0-5' is not accepted; it takes links between distinct"),
         ({"links": ["0=3"]}, "partition: '0=3' is not accepted; it takes one of majority, "),
-        ({"shape": "leader-minorty"}, "partition: 'leader-minorty' is not accepted; it takes one"),
+        (
+            {"shape": "leader-minorty"},
+            "partition: 'leader-minorty' is not accepted; it takes the name",
+        ),
         ({"shape": "0|rest|rest"}, "partition: '0|rest|rest' is not accepted; it takes two or"),
         ({"shape": "0,1,2,3,4|rest"}, "partition: '0,1,2,3,4|rest' is not accepted; it takes two"),
         ({"shape": "dc:0|rest"}, "partition: 'dc:0|rest' is not accepted; it takes node numbers"),

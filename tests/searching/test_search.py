@@ -155,7 +155,10 @@ def test_claims_may_be_functions_of_ones_own_and_what_stories_expect() -> None:
         (["--claim", "linear"], "claim: 'linear' is not accepted; it takes linearizable, "),
         (["--claim", "search_typo:x"], "claim: 'search_typo:x' is not accepted"),
         (["--claim", "lock_two_holders = 0s"], "claim: 'lock_two_holders = 0s' is not accepted"),
-        (["--fault", "fire"], "fault: 'fire' is not accepted; it takes one of cut, crash"),
+        (
+            ["--fault", "fire"],
+            "fault: 'fire' is not accepted; it takes one of partition, crash-process",
+        ),
         (["--for", "long"], "for: 'long' is not accepted"),
         (["--nodes", "0"], "nodes: 0 is not accepted"),
         (["--set", "colour=red"], "setting: 'colour' is not accepted"),

@@ -33,8 +33,9 @@ from capray.browser.runtime.user_policy import (
 from capray.errors import InputError, invalid_value, translate_msgspec_error, warn_input
 from capray.scenario.toml_format import read_toml
 from capray.searching.claims import CLAIMS
-from capray.searching.generate import FAULTS, WHERE_NAMED
+from capray.searching.generate import FAULTS, WHERE_NAMED, parse_fault_kinds
 from capray.text_files import read_text
+from capray.vocabulary import SEARCH_FAULTS, claim_name
 
 OURS = Path(__file__).parents[1] / "exercises"
 HOLE = re.compile(r"^(?P<indent> *).*# your turn *\n(?:.*# your turn *\n)*", re.MULTILINE)
@@ -118,8 +119,8 @@ def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) ->
         claims = claims_of(load_policy_from_code(code))
     if not claims:
         accepts = (
-            f"a policy whose `claims` lists, with commas, at least one of {', '.join(CLAIMS)}, "
-            'or a limit on a metric such as "gap_write < 3s"'
+            f"a policy whose `claims` lists, with commas, at least one of {', '.join(map(claim_name, CLAIMS))}, "
+            'or a limit on a metric such as "write_outage < 3s"'
         )
         raise invalid_value("policy", str(folder / "policy.py"), accepts)
     checks = []
@@ -164,9 +165,8 @@ def _read_answer_key(file: Path) -> AnswerKey:
         raise InputError(
             f"{file}: {translate_msgspec_error('answers', raw, str(error), known)}"
         ) from None
-    if strange := [kind for kind in answers.faults if kind not in FAULTS]:
-        raise invalid_value(f"{file}: faults", strange[0], f"some of {', '.join(FAULTS)}")
-    return answers
+    kinds = parse_fault_kinds(answers.faults, f"{file}: faults")
+    return msgspec.structs.replace(answers, faults=kinds)
 
 
 def _against_wrong_answers(
@@ -192,7 +192,7 @@ def _against_wrong_answers(
         _require_pass(check, f"{folder / 'answers.toml'}, the right answer", solution, claims)
         if unlisted:
             warn_input(
-                f'{called} fails only under the fault "{unlisted}". Add that fault to `faults` in '
+                f'{called} fails only under the fault "{SEARCH_FAULTS.get(unlisted, unlisted)}". Add that fault to `faults` in '
                 "answers.toml, so that grading injects it too."
             )
         new_checks.append(check)

@@ -31,7 +31,13 @@ REQUEST_GAP_MS = 500
 DELAYS_MS = (2_500, 900, 4_000, 600, 1_500, 300, 150)  # Delay checks cycle through these delays.
 WRITES = 8  # The number of writes in a delay check.
 # The story step for each kind of fault that stops nodes. The kind "cut" needs no entry.
-STOPPING_STEPS = {"crash": ("crash", "crash-host"), "power": ("crash-host",), "pause": ("pause",)}
+STOPPING_STEPS = {
+    "crash": ("crash", "crash-host"),
+    "crash-process": ("crash",),
+    "crash-host": ("crash-host",),
+    "power": ("crash-host",),
+    "pause": ("pause",),
+}
 
 
 def generate_hidden_checks(

@@ -20,7 +20,7 @@ from capray.engines import watchdog
 from capray.errors import InputError, TrialsFailed, error_text, summarize_traceback
 from capray.policies import load
 from capray.replica import Replica
-from capray.searching.claims import claim_named
+from capray.searching.claims import claim_named, stored_claim
 
 # docs/own-policy.md uses this name too, so a saved story runs beside a file of that name.
 MODULE = "own_policy"
@@ -134,5 +134,5 @@ def claims_of(name: str) -> list[str]:
             claim_named(part.strip())
         except InputError:  # This entry is free text and not a known property.
             continue
-        known.append(part.strip())
+        known.append(stored_claim(part.strip()))
     return known

@@ -12,6 +12,8 @@ from typing import Annotated
 
 from typer import Argument, Option
 
+from capray.commands.support.policy_file import resolve_policy_file
+
 AT, FOR = "10s", "20s"  # The defaults of --at and --for.
 
 
@@ -19,6 +21,11 @@ def command_line() -> str:
     """Return the current command line as a shell-quoted string, which manifests store."""
     name = Path(sys.argv[0]).name
     return shlex.join(["capray" if name in ("cli.py", "__main__.py") else name, *sys.argv[1:]])
+
+
+def resolve_policy_option(name: str | None) -> str | None:
+    """Return the value of an option that names a policy, with a file replaced by `module:Class`."""
+    return name and resolve_policy_file(name)
 
 
 # ---- of several commands -------------------------------------------------------------------------
@@ -36,7 +43,8 @@ Engine = Annotated[
 Databases = Annotated[
     list[str],
     Option(
-        help="With --engine real: a database of your own, as module:Class. Repeatable.",
+        help="With --engine real: a database of your own, as module:Class. To simulate a database, "
+        "use --policy. Repeatable.",
         metavar="CLASS",
     ),
 ]
@@ -89,14 +97,16 @@ Trace = Annotated[
 ScenarioFile = Annotated[
     Path | None,
     Argument(
-        help="A TOML file with a scenario or a story (a scripted scenario), or the name of a "
-        "built-in incident. Options override the file."
+        help="A TOML file with a scenario or a story (a scripted scenario), the name of a "
+        "built-in incident, or the name of a policy. Options override the file."
     ),
 ]
 Policy = Annotated[
     str | None,
     Option(
-        help="The protocol to simulate: a name from `capray policies`, or package.module:Class."
+        help="The protocol to simulate: a name from `capray policies`, a Python file, or "
+        "package.module:Class.",
+        callback=resolve_policy_option,
     ),
 ]
 Nodes = Annotated[int | None, Option(help="The number of nodes in the simulated cluster.")]
@@ -111,7 +121,7 @@ Partition = Annotated[
 At = Annotated[
     str | None,
     Option(
-        help="When the partition begins. The trial continues for 20 s after the partition heals.",
+        help="When the partition or the fault begins. The trial continues for 20 s after it ends.",
         show_default=AT,
     ),
 ]
@@ -119,9 +129,9 @@ For = Annotated[
     str | None,
     Option(
         "--for",
-        help="How long the partition lasts: a duration, or the name of a distribution from "
-        "published production measurements.",
-        show_default=FOR,
+        help="How long the partition or the fault lasts: a duration such as 30s, or the name of a "
+        "distribution from published production measurements.",
+        show_default=f"{FOR} for --partition",
     ),
 ]
 On = Annotated[
@@ -144,8 +154,8 @@ Set = Annotated[
     list[str],
     Option(
         "--set",
-        help="A setting of the policy, as KEY=VALUE. The product's own names "
-        "and units work too, as in tickTime=2000. Repeatable.",
+        help="A setting of the policy, as KEY=VALUE. `capray policies NAME` lists the settings. The "
+        "product's own names and units work too, as in tickTime=2000. Repeatable.",
     ),
 ]
 Config = Annotated[
@@ -159,7 +169,8 @@ Config = Annotated[
 RunRequire = Annotated[
     list[str],
     Option(
-        help="A condition on a metric, such as lost_writes=0 or 'gap_write<=30s'. The exit code "
+        help="A condition on a metric, such as lost_writes=0, 'write_outage<=30s', "
+        "'availability>=0.99' or stale_read_fraction=0. The exit code "
         "is 1 if a trial violates the condition. Repeatable.",
         metavar="CONDITION",
     ),
@@ -173,13 +184,19 @@ AcceptUnmodelled = Annotated[
         metavar="KEY",
     ),
 ]
-Fear = Annotated[
+Fault = Annotated[
     list[str],
     Option(
-        help="A named fault to inject, as in `capray choose`: region-cut, leader-cut, crash, "
-        "pause=3s, slow-disk or clock. Repeat the option to inject several faults in sequence."
+        "--fault",
+        help="A fault to inject: isolate-leader, isolate-region, crash-process, crash-host, "
+        "crash-two-hosts, crash-region, pause, slow-disk or skew. Repeat the option to inject "
+        "several faults in sequence.",
+        metavar="NAME",
     ),
 ]
+# Hidden options are other spellings, which keep working but which help does not show.
+Fear = Annotated[list[str], Option("--fear", hidden=True)]
+Duration = Annotated[str | None, Option("--duration", hidden=True)]
 RunOut = Annotated[
     Path | None, Option(help="Write the results and an HTML report into this directory.")
 ]
@@ -314,13 +331,19 @@ Claims = Annotated[
 SearchFor = Annotated[str, Option("--for", help="How long to search.", show_default="1min")]
 FaultKinds = Annotated[
     list[str],
-    Option("--fault", help="Inject only faults of this kind. Repeatable.", metavar="KIND"),
+    Option(
+        "--fault",
+        help="Inject only faults of this kind: partition, crash-process, crash-host, "
+        "crash-all-hosts, pause, slow, skew, link, disk-full or members. Repeatable.",
+        metavar="KIND",
+    ),
 ]
 Against = Annotated[
     str,
     Option(
         help="A baseline policy, such as your previous version. A violation counts only if the "
-        "baseline passes the same schedule."
+        "baseline passes the same schedule.",
+        callback=resolve_policy_option,
     ),
 ]
 SearchSeed = Annotated[

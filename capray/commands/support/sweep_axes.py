@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
+from capray.commands.support.policy_file import resolve_policy_file
 from capray.errors import duration_us, invalid_value
 from capray.policies import load
 from capray.scenario.faults import FIELD_DURATIONS
@@ -46,7 +47,7 @@ def parse_sweep_axes(
     for size in _split(nodes):
         if not (size.isdecimal() and len(size) < 10 and 1 <= int(size) <= MAX_NODES):
             raise invalid_value("nodes", size, f"whole numbers from 1 to {MAX_NODES}, as in 3,5")
-    names = dict.fromkeys(_split(policies))
+    names = dict.fromkeys(map(resolve_policy_file, _split(policies)))
     for name in names:
         load(name)
     return SweepAxes((*names,), (*lengths.values(),), (*dict.fromkeys(map(int, _split(nodes))),))

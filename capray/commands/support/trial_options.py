@@ -13,30 +13,66 @@ from typing import Any
 
 import msgspec
 
-from capray.choose.named_fault_templates import apply_fault_profiles, parse_fault_profile
+from capray.choose.named_fault_templates import (
+    apply_fault_profiles,
+    note_ambiguous_crash,
+    parse_fault_profile,
+)
 from capray.commands.support.options import AT, FOR
+from capray.commands.support.policy_file import is_policy_file, resolve_policy_file
 from capray.configs.cluster import ClusterConfig
 from capray.configs.set_options import translate_set_options
-from capray.errors import InputError, InputWarning, duration_us, invalid_value, warn_input
-from capray.play.site.incidents import story_file
+from capray.errors import (
+    InputError,
+    InputWarning,
+    duration_us,
+    invalid_value,
+    unknown_name,
+    warn_input,
+)
+from capray.play.site.incidents import incidents, story_file
+from capray.policies import POLICIES, entry_point_policies
 from capray.scenario.faults import FIELD_DURATIONS, draw_duration
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.stories.story import Story, apply_variant, is_story, story_from_dict
 from capray.scenario.toml_format import read_toml
 from capray.scenario.transaction_clients import apply_setting_overrides
 from capray.scenario.unused_settings import describe_hidden_settings
+from capray.vocabulary import nearest_names
 
+# The faults whose value is not their duration, so that `--for` does not apply to them.
+OWN_TIMING = {
+    "slow-disk": "slow-disk lasts for the whole trial (slow-disk=3s sets the length of a stall)",
+    "skew": "skew lasts a minute (skew=5s sets the clock's offset)",
+}
 _CONFIG_NAME = re.compile(r"(?i)\.(?:ya?ml|conf|cfg|cnf|properties|service|env|cql)$")
 
 
 class FaultOptions(msgspec.Struct, frozen=True):
-    """The values of `--partition`, `--at`, `--for`, `--on` and `--fear`."""
+    """The values of `--partition`, `--at`, `--for`, `--on` and `--fault`."""
 
     shape: str | None = None
     at: str | None = None
     lasts: str | None = None
     on: str | None = None
     fears: tuple[str, ...] = ()
+
+
+def merge_fault_options(
+    shape: str | None,
+    at: str | None,
+    lasts: str | None,
+    on: str | None,
+    faults: Sequence[str],
+    *,
+    fear: Sequence[str],
+    duration: str | None,
+) -> FaultOptions:
+    """Combine the options for faults with their other spellings, `--fear` and `--duration`."""
+    if None not in (lasts, duration):
+        raise invalid_value("duration", duration, "no --for at the same time")
+    note_ambiguous_crash(faults)
+    return FaultOptions(shape, at, duration if lasts is None else lasts, on, (*fear, *faults))
 
 
 class NamedTrial(msgspec.Struct, frozen=True, kw_only=True):
@@ -75,7 +111,13 @@ def trial_from_options(
     `fields` are top-level scenario fields, of which None values are ignored. A note is printed if a
     `--set` or `--rate` option has no effect. Raises InputError for invalid input.
     """
-    require_parent_option("--partition SHAPE", cut.shape, at=cut.at, for_=cut.lasts, on=cut.on)
+    require_parent_option("--partition SHAPE", cut.shape, on=cut.on)
+    either = cut.fears or cut.shape
+    require_parent_option("--partition SHAPE or --fault NAME", either, at=cut.at, for_=cut.lasts)
+    if file is not None and (policy := policy_named_by(file)):
+        if fields.get("policy") not in (None, policy):
+            raise invalid_value("policy", fields["policy"], f"no value, because {file} is a policy")
+        file, fields["policy"] = None, policy
     raw = _read_scenario(file, variant)
     seed = _checked_seed(raw.get("seed", 0) if seed is None else seed)
     raw |= drop_unset_options(**fields)
@@ -94,9 +136,7 @@ def trial_from_options(
     if cut.shape is not None:
         raw["faults"] = _faults(cut.shape, cut, seed)
     if cut.fears:
-        if cut.shape is not None:
-            raise invalid_value("fear", " ".join(cut.fears), "no --partition at the same time")
-        raw = apply_fault_profiles(raw, [parse_fault_profile(fear) for fear in cut.fears])
+        raw = _with_named_faults(raw, cut, seed)
     story = story_from_dict(raw) if is_story(raw) else None
     with warnings.catch_warnings():
         if config is not None:  # Files set many keys that a given trial does not exercise.
@@ -112,6 +152,25 @@ def trial_from_options(
                 f"its own rate of {group.rate:g}"
             )
     return NamedTrial(scenario=scenario, seed=seed, story=story, raw=raw, file=file, config=config)
+
+
+def policy_named_by(argument: Path) -> str:
+    """Return the policy that a command's argument names, or "" if it is a file or an incident.
+
+    Raises InputError if the argument is unknown and more similar to a policy than to an incident.
+    """
+    name = str(argument)
+    if is_policy_file(name):
+        return resolve_policy_file(name)
+    policies = [*POLICIES, *entry_point_policies()]
+    if argument.is_file() or name in incidents():
+        return ""
+    if name in policies or re.fullmatch(r"[\w.]+:\w+", name):
+        return name
+    near = [] if argument.suffix else nearest_names(name, [*policies, *incidents()], 1)
+    if near and near[0] in policies:
+        raise unknown_name("policy", name, policies, "a policy, an incident or a TOML file")
+    return ""
 
 
 def _read_scenario(path: Path | None, variant: str) -> dict[str, Any]:
@@ -175,8 +234,39 @@ def _faults(shape: str, cut: FaultOptions, seed: int) -> list[dict[str, Any]]:
     if shape == "none":
         return []
     at, length = AT if cut.at is None else cut.at, FOR if cut.lasts is None else cut.lasts
-    us = draw_duration(length, seed) if length in FIELD_DURATIONS else duration_us(length, "for")
+    us = _length_us(length, seed)
     if us == 0:
         raise invalid_value("for", length, "a duration above 0, or --partition none")
     when = {"at_us": duration_us(at, "at"), "for_us": us, "on": cut.on or ""}
     return [{"kind": "partition", "shape": shape, **when}]
+
+
+def _length_us(length: str, seed: int) -> int:
+    return draw_duration(length, seed) if length in FIELD_DURATIONS else duration_us(length, "for")
+
+
+def _with_named_faults(raw: dict[str, Any], cut: FaultOptions, seed: int) -> dict[str, Any]:
+    """Return scenario data with the faults of `--fault`, timed by `--at` and `--for`.
+
+    `--for` applies to each fault that has no duration of its own.
+    """
+    if cut.shape is not None:
+        raise invalid_value("fault", " ".join(cut.fears), "no --partition at the same time")
+    faults = [parse_fault_profile(text) for text in cut.fears]
+    if cut.lasts is not None:
+        us = _length_us(cut.lasts, seed)
+        if us == 0:
+            raise invalid_value("for", cut.lasts, "a duration above 0")
+        timed = [
+            position
+            for position, text in enumerate(cut.fears)
+            if "=" not in text and faults[position].name not in OWN_TIMING
+        ]
+        if not timed:
+            reason = OWN_TIMING.get(faults[0].name, "every --fault has its own duration")
+            raise invalid_value("for", cut.lasts, f"no value here, because {reason}")
+        for position in timed:
+            faults[position] = faults[position]._replace(us=us)
+    if cut.at is not None and all(fault.name == "slow-disk" for fault in faults):
+        raise invalid_value("at", cut.at, f"no value here, because {OWN_TIMING['slow-disk']}")
+    return apply_fault_profiles(raw, faults, duration_us(AT if cut.at is None else cut.at, "at"))

@@ -80,7 +80,7 @@ def _lines(checked: Any, violation: NarratedRequest | None, proof: str, ascii: b
     lines = [Text(line, TERMINAL["answer"]) for line in _answer(checked, violation)]
     notes = map(describe_note, checked.note.splitlines())
     lines += [Text(note) for note in notes if violation is None or not note.startswith("key ")]
-    if checked.strongest is not None and checked.levels is not None:
+    if checked.strongest is not None and checked.levels is not None and not checked.vacuous:
         wide = max(22, *map(len, checked.levels))
         lines.append(Text(f"Strongest level that holds: {_strongest(checked)}"))
         lines += [Text(f"    {level:<{wide}} {status}") for level, status in checked.levels.items()]
@@ -117,7 +117,7 @@ def _answer(checked: Any, violation: NarratedRequest | None) -> list[str]:
     """
     level = "linearizable" if checked.consistency == "ladder" else checked.consistency
     if checked.vacuous:  # The note gives the reason.
-        return [f"{checked.file}: valid ({level}), but only formally, so the exit code is 1."]
+        return [f"{checked.file}: unknown ({level})."]
     if checked.verdict == "valid":
         return [f"{checked.file}: valid ({level}).{_VALID.get(level, '')}"]
     if checked.verdict == "unknown" and checked.anomalies is not None and checked.note:

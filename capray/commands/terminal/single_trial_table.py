@@ -13,13 +13,13 @@ from typing import Any
 from rich.text import Text
 
 from capray.commands.terminal.trial_text import (
-    describe_disk_stalls,
     label_rows,
     list_key_metrics,
     list_setup,
 )
 from capray.commands.terminal.wrap_and_progress import wrap_line
 from capray.record.record import Record
+from capray.rendering.fault_caveats import describe_disk_stalls
 from capray.report.prose.trial import TrialSummary
 from capray.report.prose.trial_headline import describe_trial_outcome
 from capray.report.request_tallies import OutcomeRow
@@ -55,7 +55,7 @@ def format_trial_table(
     outcome = describe_trial_outcome(trial, name, record, bool(describe_disk_stalls(scenario)))
     above = [Text(line, TERMINAL["answer"]) for line in wrap_line(outcome, width)]
     above += [Text(), *_format_pairs(list_setup(record, scenario), width), Text()]
-    below = _format_pairs(list_key_metrics(trial, record, measurement), width)
+    below = _format_pairs(list_key_metrics(trial, record, measurement, scenario), width)
     below += [Text(line) for note in notes for line in wrap_line(note, width)]
     below += [Text()] if below else []
     below.append(Text(page, TERMINAL["faint"]))

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from capray.commands.terminal.single_trial_table import NO_PAGE, format_trial_table
-from capray.commands.terminal.trial_text import describe_disk_stalls, list_setup, rejected_share
+from capray.commands.terminal.trial_text import list_setup, rejected_share
 from capray.commands.terminal.wrap_and_progress import columns
 from capray.errors import show_us
 from capray.measures.definition import Definition
@@ -24,6 +24,7 @@ from capray.measures.measure import DEFINED, DEFINITIONS, censoring_of
 from capray.play.prose.transaction_outcomes import summarize_transactions
 from capray.record.record import Record
 from capray.rendering.fault_caveats import (
+    describe_disk_stalls,
     describe_untriggered_faults,
     extract_fault_details,
     fault_notes,
@@ -34,6 +35,7 @@ from capray.report.prose.trial_faults import FaultDetails
 from capray.report.prose.trial_headline import describe_trial_outcome, list_verdicts
 from capray.scenario.scenario import Scenario
 from capray.theme import can_encode, database_name, policy_name, terminal_symbol
+from capray.vocabulary import METRICS
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -130,6 +132,12 @@ def _whole(
         if value is not None:
             table.add_row(name, format_measure_value(name, value))
     console.print(table)
+    renamed = [
+        f"{name} ({stored})"
+        for stored, name in METRICS.items()
+        if any(column.startswith(stored) for column in measurement)
+    ]
+    console.print(f"Options and stories have other names for these columns: {', '.join(renamed)}.")
 
 
 def _by_heading(console: Console, measurement: Measurement, record: Record) -> None:

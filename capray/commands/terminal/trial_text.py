@@ -13,7 +13,7 @@ from capray.errors import show_us
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.policies.profiles import registered_profile
 from capray.record.record import FaultWindow, Record
-from capray.rendering.fault_caveats import extract_fault_details
+from capray.rendering.fault_caveats import describe_disk_stalls, extract_fault_details
 from capray.report.prose.outage import describe_outage
 from capray.report.prose.trial import TrialSummary
 from capray.report.prose.trial_faults import FaultDetails
@@ -27,13 +27,12 @@ from capray.report.prose.trial_headline import (
 )
 from capray.report.prose.workload import describe_workload
 from capray.report.request_tallies import OutcomeRow
-from capray.scenario.latency.distributions import Constant, Mixture
 from capray.scenario.scenario import Scenario
 from capray.sweep.planned_faults import summarize_load
 from capray.theme import format_count, format_duration
 
 LONG_US = 1_000_000  # A shorter outage or lag is not worth a line.
-RARE = 10  # A constant delay of at most one fsync in this many is a stall.
+STOPPING = ("crash-process", "crash-host", "pause")
 MOST_FAULTS = 3  # Further faults are only counted, and --all lists them.
 MOST_SIDES = 4  # The sides of a partition into more parts are only counted.
 
@@ -67,19 +66,6 @@ def list_setup(record: Record, scenario: Scenario | None) -> list[Pair]:
         load = summarize_load(scenario.workload, scenario.clients, bool(scenario.transactions))
         pairs.append(("Workload", describe_workload(load, noun)))
     return pairs
-
-
-def describe_disk_stalls(scenario: Scenario | None) -> str:
-    """Describe the rare stalls that `--fear slow-disk` adds to the disks, or return ""."""
-    disk = None if scenario is None else scenario.storage
-    if not isinstance(disk, Mixture):
-        return ""
-    rare = min(disk.parts, key=lambda part: part.weight)
-    if not (isinstance(rare.of, Constant) and rare.weight):
-        return ""
-    one_in = round(sum(part.weight for part in disk.parts) / rare.weight)
-    length = format_duration(rare.of.value_us + rare.plus_us)
-    return f"1 fsync in {one_in:,} stalls for {length}" if one_in >= RARE else ""
 
 
 def _list_settings(scenario: Scenario) -> list[str]:
@@ -127,11 +113,18 @@ def _describe_fault(fault: FaultWindow, record: Record, details: FaultDetails) -
         what += f" ({details.manner})" if details.manner else ""
     if any(record.faults[number] is fault for number, _, _ in record.whole):
         what += ", flapping"
-    begins = format_duration(fault.at) if fault.at else "0 s"
+    begins = _format_time(fault.at)
     if fault.until == fault.at:
         return f"{what}, at {begins}"
-    ends = "the end" if fault.until is None else format_duration(fault.until)
+    ends = "the end" if fault.until is None else _format_time(fault.until)
     return f"{what}, from {begins} to {ends}"
+
+
+def _format_time(us: int) -> str:
+    """Format a time of the trial in seconds, because "2.2 min" would hide 130 s."""
+    if us >= 100_000_000:
+        return f"{us / 1_000_000:,.0f} s"
+    return format_duration(us) if us else "0 s"
 
 
 def _format_ranges(nodes: Sequence[int]) -> str:
@@ -174,15 +167,39 @@ def _name_sides(groups: Sequence[Sequence[int]]) -> list[str]:
 
 
 # ---- the key metrics -----------------------------------------------------------------------------
-def list_key_metrics(trial: TrialSummary, record: Record, measurement: Measurement) -> list[Pair]:
+def list_key_metrics(
+    trial: TrialSummary, record: Record, measurement: Measurement, scenario: Scenario | None = None
+) -> list[Pair]:
     """Return the lines below the table. A metric appears only if it has something to report."""
     pairs = list(_list_failures(measurement))
     pairs += list_verdicts(trial, record, measurement)
     if unread := sum(request.unread for request in trial.requests):
         pairs.append(("Lost updates", f"{unread:,} overwritten by clients that had not read them"))
     pairs += _list_outages(trial, record, measurement)
+    pairs += _list_missing_failover(record, scenario)
     pairs += list_recovery(trial, record, measurement)
     return pairs
+
+
+def _list_missing_failover(record: Record, scenario: Scenario | None) -> Iterator[Pair]:
+    """Yield a line if the trial's only fault disabled the leader and no other node took over."""
+    if len(record.faults) != 1 or record.nodes == 1 or record.roles is None:
+        return
+    [fault] = record.faults
+    disabled = fault.nodes if fault.kind in STOPPING else ()
+    if len(fault.groups) == 2 and not is_partial_partition(fault):
+        disabled = next((side for side in fault.groups if 2 * len(side) < record.nodes), ())
+    leaders = set(leaders_at(record, max(0, fault.at - 1)))
+    if not leaders or not leaders.issubset(disabled):
+        return
+    if any(
+        role == "leader" and at >= fault.at and node not in leaders
+        for at, node, role in record.roles
+    ):
+        return
+    profile = registered_profile(record.policy)
+    reason = "" if scenario is None else profile.explain_no_failover(scenario.policy_settings)
+    yield "Failover", f"none took place{reason and ', because '}{reason}"
 
 
 def rejected_share(measurement: Measurement, suffix: str = "") -> float | None:

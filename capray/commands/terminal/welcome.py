@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from difflib import get_close_matches
 
-from capray.errors import InputError
+from capray.errors import InputError, ask_if_meant
+from capray.vocabulary import nearest_names
 
 WAYS_IN = """\
 capray simulates the replication protocols of real databases under network
@@ -38,7 +38,7 @@ def welcome(commands: Sequence[str]) -> str:
 def no_such_command(typed: str, commands: Sequence[str]) -> InputError:
     """Build the error for an unknown command, and suggest a similar command if there is one."""
     prefixed = [command for command in commands if typed and command.startswith(typed.lower())]
-    suggestions = prefixed or get_close_matches(typed.lower(), commands, 1)
+    suggestions = prefixed or nearest_names(typed, commands, 1)
     if suggestions:
-        return InputError(f"No such command {typed!r}. Did you mean {' or '.join(suggestions)}?")
+        return InputError(f"No such command {typed!r}{ask_if_meant(suggestions)}")
     return InputError(f"No such command {typed!r}; it takes one of {', '.join(commands)}")

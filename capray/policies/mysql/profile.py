@@ -56,6 +56,14 @@ class Profile(DatabaseProfile):
             "group": "MySQL, most must confirm",
         }.get(settings.get("replication", ""), self.title)
 
+    def explain_no_failover(self, settings: Any) -> str:
+        if settings.replication in ("none", "group") or settings.promote_after_us:
+            return ""
+        return (
+            "MySQL does not promote a replica by itself. Use --set replication=group, or "
+            "--set promote_after=15s for an operator who does"
+        )
+
     def partition_timeout(self, settings: Any) -> PartitionTimeout | None:
         if settings.replication == "group":
             # The timeout takes effect only at the next examination of the suspects.

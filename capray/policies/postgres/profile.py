@@ -21,6 +21,14 @@ class Profile(DatabaseProfile):
     node_settings = ("server", "standby", "standbys")
     synchronous_setting = "synchronous"
 
+    def explain_no_failover(self, settings: Any) -> str:
+        if settings.promotion == "automatic" or settings.promote_at_us:
+            return ""
+        return (
+            "PostgreSQL does not fail over by itself. Use the policy patroni, or "
+            "--set promotion=automatic for repmgr"
+        )
+
     def partition_timeout(self, settings: Any) -> PartitionTimeout | None:
         if settings.promotion != "automatic":
             return None

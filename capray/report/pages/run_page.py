@@ -57,7 +57,9 @@ def write_run(
     """
     name, record = trial
     summary = summarize_trial(record, asked)
-    outcome = make_units_nonbreaking(describe_trial_outcome(summary, name, record))
+    outcome = make_units_nonbreaking(
+        describe_trial_outcome(summary, name, record, bool(asked.stalls))
+    )
     verdicts = "".join(
         f"<dt>{label}</dt><dd>{escape(make_units_nonbreaking(text))}</dd>"
         for list_lines in (list_verdicts, list_recovery)

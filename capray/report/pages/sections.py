@@ -17,6 +17,7 @@ from capray.report.pages.html import collapsible_section, embed_plot
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, definition_of
 from capray.report.plot_series import Row, normalize_rows
 from capray.report.prose.curves_caption import describe_real_servers
+from capray.vocabulary import metric_names
 
 CAPTION = """
 <p class=caption>{text}</p>
@@ -131,10 +132,17 @@ def _describe_repetition(rows: Sequence[Row], manifest: Mapping[str, Any]) -> st
     return REPLAY if len(rows) > 1 else ""
 
 
+def _name_metric(stored: str) -> str:
+    """Return a metric's names as HTML, with the prefix of its columns if that is different."""
+    names = metric_names(stored)
+    column = "" if names == (stored,) else f" (stored as <code>{stored}</code>)"
+    return ", ".join(f"<code>{name}</code>" for name in names) + column
+
+
 def definitions_section() -> str:
     """Return the folded HTML section that defines every metric."""
     lines = "".join(
-        f"<tr id='def-{definition.measure}'><td><code>{definition.measure}</code></td>"
+        f"<tr id='def-{definition.measure}'><td>{_name_metric(definition.measure)}</td>"
         f"<td>{KINDS[definition.of]}</td>"
         f"<td>{html.escape(definition.text)}</td><td>{html.escape(definition.source)}</td></tr>"
         for definition in DEFINITIONS

@@ -75,11 +75,12 @@ class FaultDetails(NamedTuple):
     """Details of a trial's only fault that are in its scenario but not in its record.
 
     `manner` says how links or a clock were degraded, as in `took 50 ms longer`. `nodes` lists the
-    nodes whose links were affected.
+    nodes whose links were affected. `stalls` says how often the disks stall.
     """
 
     manner: str = ""
     nodes: tuple[int, ...] = ()
+    stalls: str = ""
 
 
 UNASKED = FaultDetails()
@@ -109,6 +110,8 @@ def describe_trial_faults(record: Record, asked: FaultDetails = UNASKED) -> str:
     if not faults:
         if stop := describe_server_stop(record):
             return stop[0].upper() + stop[1:]
+        if asked.stalls:
+            return f"The disks were slow ({asked.stalls})"
         return (
             f"{record.nodes} nodes ran without faults" if record.nodes > 1 else "No fault occurred"
         )

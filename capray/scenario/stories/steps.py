@@ -4,7 +4,7 @@ Each line has a time and then a request, a fault, a recovery or an expectation:
 
     1s    write x = 1 at London
     2s    read x at Paris, expect 1
-    3s    cut London|Paris
+    3s    partition London|Paris
     4s    ann writes x = 2 if 1
     5s    ann locks seat
     6s    ann pays 80 from joint to shop
@@ -23,7 +23,8 @@ from typing import Any
 
 import msgspec
 
-from capray.errors import UNITS_US, InputError, duration_us, invalid_value, show_us
+from capray.errors import UNITS_US, InputError, duration_us, invalid_value, show_us, unknown_name
+from capray.vocabulary import STEPS, stored_name
 
 TRANSACTIONS = ("pay", "leave", "check")  # Their `key` lists rows, separated by commas.
 NAMED = ("lock", "unlock", "increment", *TRANSACTIONS)  # These need a named client.
@@ -64,11 +65,11 @@ FORMS = {  # The syntax of each step, for error messages.
     "check": "NAME checks ROW and ROW, with any number of rows",
     "send": "send KEY VALUE at NODE, which appends to a log",
     "poll": "poll KEY at NODE, or poll KEY from 0 at NODE to read a log from an offset",
-    "cut": "cut A|B,C or the name of a partition shape",
+    "cut": "partition A|B,C, or partition and the name of a topology",
     "heal": "heal, or heal A|B,C to end only that partition",
     "unplug": "unplug NODE or unplug NAME, which disconnects a node or a named client",
     "plug": "plug NODE, which was unplugged",
-    "crash": "crash NODE",
+    "crash": "crash-process NODE",
     "crash-host": "crash-host NODE",
     "restart": "restart NODE",
     "pause": "pause NODE",
@@ -123,7 +124,7 @@ class Step(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     Attributes:
         at_us: The time of the step.
-        do: The action, which is a key of FORMS.
+        do: The action, which is a key of FORMS. Lines spell some as `vocabulary.STEPS` does.
         on: A node's name or number, `leader`, or a partition in the syntax of `--partition`.
         key: The key of a request, or a transaction's rows separated by commas.
         value: The value of a request.
@@ -193,8 +194,12 @@ def read_step(line: str, now_us: int = 0) -> Step:
     who, more = "", rest.removeprefix(verb)
     if do not in FORMS and verb in VERBS:
         who, do, rest = do, VERBS[verb], _somewhere(more.strip())
-    if do not in FORMS or (do in NAMED and not who):
-        raise invalid_value("step", line, "one of " + ", ".join(FORMS))
+    do = stored_name(do, STEPS)
+    if do not in FORMS:
+        actions = [STEPS.get(action, action) for action in FORMS]
+        raise unknown_name("step", line, actions, "an action of a story", typed=do)
+    if do in NAMED and not who:
+        raise invalid_value("step", line, f"a named client, as in {FORMS[do]}")
     if do == "remove" and re.fullmatch(_NODE, rest):
         do = "remove-member"
     at_us = duration_us(match["at"], "step") + (now_us if match["later"] else 0)
@@ -305,7 +310,8 @@ def format_step_action(step: Step) -> str:
         "expect": f"expect {step.expect}",
     }.get(step.do)
     if action is None:
-        action = f"{step.do} {step.key} at {step.on}" if step.do in ASKS else f"{step.do} {step.on}"
+        target = f"{step.key} at {step.on}" if step.do in ASKS else step.on
+        action = f"{STEPS.get(step.do, step.do)} {target}"
     if step.who:
         action = action.removesuffix(f" at {ANY}")
         verb, _, rest = action.partition(" ")
@@ -336,8 +342,9 @@ def validate_recovery_steps(steps: Sequence[Step]) -> None:
         begun = [earlier for earlier in steps[:index] if earlier.do in ENDS.get(step.do, ())]
         if step.do in ENDS and not any(step.on in ("", earlier.on) for earlier in begun):
             known = ", ".join(dict.fromkeys(format_step_action(earlier) for earlier in begun))
+            missing = " or ".join(STEPS.get(action, action) for action in ENDS[step.do])
             raise InputError(
                 f"step: {format_step_line(step)!r} is not accepted; it takes "
                 "a fault that an earlier step began: "
-                + (known or f"there is no {' or '.join(ENDS[step.do])} before it")
+                + (known or f"there is no {missing} before it")
             )

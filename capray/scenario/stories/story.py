@@ -9,14 +9,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from capray.atomic_write import write_file
-from capray.errors import InputError, invalid_value
+from capray.errors import InputError, describe_names, invalid_value
 from capray.scenario.partition_shapes import REST, SHAPES, WHO_LEADS, shape_problems
 from capray.scenario.remote_clients import MOST
 from capray.scenario.scenario import MAX_NODES, Scenario, from_dict
@@ -32,6 +31,7 @@ from capray.scenario.stories.steps import (
 )
 from capray.scenario.toml_format import read_toml
 from capray.scenario.workload import LEADER
+from capray.vocabulary import nearest_names
 
 OWN = ("story", "source", "names", "seed", "steps", "expect", "claim", "variants", "helps")
 AFTER_US = 1_000_000  # A story without load ends this long after its last step.
@@ -187,7 +187,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         shape = re.sub(r" *([|,>]) *", r"\1", plain)
         # The scenario validates regions.
         if ":" not in shape and shape_problems(shape, self.nodes):
-            raise invalid_value("cut", words, self._cuts(words))
+            raise invalid_value("partition", words, self._cuts(words))
         return shape
 
     def _cuts(self, words: str) -> str:
@@ -200,11 +200,12 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         members = [word.strip() for word in re.split(r"[|,>-]", words)]
         strange = [word for word in members if word not in (*names, WHO_LEADS, REST)]
         names_nodes = 0 < len(strange) < len(members) and all(map(_NAME.fullmatch, strange))
-        if names_nodes and not get_close_matches(words, SHAPES):
+        if names_nodes and not nearest_names(words, SHAPES):
             return f"the nodes {', '.join(names)}, {WHO_LEADS} and {REST}; dc:NAME is a region"
         groups = f"{names[0]}|{','.join(names[1:3])}"
         link = f"{names[0]}-{names[-1]}"
-        return f"groups such as {groups}, links such as {link}, or one of {', '.join(SHAPES)}"
+        others = f"groups such as {groups}, or links such as {link}"
+        return describe_names(words, SHAPES, "the name of a topology", others)
 
 
 def _names_in(groups: Sequence[Any]) -> list[str]:
@@ -278,7 +279,7 @@ def _check_fields(setup: Mapping[str, Any]) -> None:
     known = [name.removesuffix("_us") for name in Scenario.__struct_fields__]
     for name in setup:
         if name.removesuffix("_us") not in known:
-            fields = ", ".join((*OWN, *known))
+            fields = describe_names(name, (*OWN, *known), "a field of a story or a scenario")
             raise InputError(f"story: unknown field {name!r} is not accepted; it takes {fields}")
 
 

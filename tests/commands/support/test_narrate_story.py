@@ -85,11 +85,11 @@ STEPS = (
     "3s ann writes x = 1 for 5s",
     "3s unplug ann for 5s",
     "3s plug ann",
-    "3s cut A|B,C",
-    "3s cut isolate-leader for 20s",
+    "3s partition A|B,C",
+    "3s partition isolate-leader for 20s",
     "3s heal",
     "3s heal A|B,C",
-    "3s crash A",
+    "3s crash-process A",
     "3s crash-host leader for 5min",
     "3s restart A",
     "3s pause A",
@@ -126,22 +126,22 @@ def test_times_count_from_the_step_before_and_remarks_are_left_out() -> None:
     ("lines", "said"),
     [
         ("write x = 1 at A", "a time and an action"),
-        ("3s wrote x = 1 at A", "one of write, read, "),
+        ("3s wrote x = 1 at A", "Did you mean write?"),
         ("3s write x at A", "write KEY = VALUE at NODE"),
         ("3s write x = two words at A", "text in quotation marks"),
         ("3s slow A by much", "a whole number"),
-        ("3s cut A|B for ever", "groups such as A|B,C, links such as A-C, or one of majority, "),
+        ("3s cut A|B for ever", "none, or groups such as A|B,C, or links such as A-C"),
         ("3s read x at A\n2s read x at A", "that of the previous step, 3s"),
         ("3s read x at D", "'D' is not accepted; it takes A, B, C, or leader"),
-        ("3s crash A\n4s restart B", "a fault that an earlier step began: crash A"),
-        ("3s heal", "there is no cut before it"),
+        ("3s crash A\n4s restart B", "a fault that an earlier step began: crash-process A"),
+        ("3s heal", "there is no partition before it"),
         ("3s cut A|D", "'A|D' is not accepted; it takes the nodes A, B, C, leader and rest"),
         ("3s cut A-D", "it takes the nodes A, B, C, leader and rest"),
         ("3s cut virginia|rest", "leader and rest; dc:NAME is a region"),
         ("3s cut C", "C|rest, which isolates C from all other nodes"),
-        ("3s cut leader-minorty", "or one of majority, leader-minority, "),
+        ("3s cut leader-minorty", "Did you mean leader-minority?"),
         ("3 cut A|B", "a time and an action, such as 3s write x = 1 at A (units: us, ms, s"),
-        ("3s Heal", "one of write, read, "),
+        ("3s Heal", "Did you mean heal?"),
         ("3s write x = 1 at A expect ok", "an expected result such as `, expect ok`"),
         ("3s write x = 1 at A\n4s read x at B, expect timeout", "or a value that a step writes: 1"),
     ],
@@ -153,7 +153,9 @@ def test_a_line_that_is_no_step_is_refused_with_what_it_takes(lines: str, said: 
 
 
 def test_a_field_that_nobody_has_is_refused_with_the_storys_own() -> None:
-    with pytest.raises(InputError, match="unknown field 'step' is not accepted; it takes story, "):
+    with pytest.raises(
+        InputError, match="unknown field 'step' is not accepted; it takes .* mean steps"
+    ):
         story_from_dict({"story": "A typing error", "step": "3s read x at A"})
 
 

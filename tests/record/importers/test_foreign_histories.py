@@ -211,7 +211,7 @@ def test_a_history_that_nothing_can_contradict_says_so(tmp_path: Path) -> None:
     assert status == 1 and "None of the 2 operations succeeded" in said
     assert "Only updates succeeded" in told(tmp_path, rows({"value": 1}), "h.jsonl")[1]
     status, said = told(tmp_path, rows({"value": 1}, {"f": "read", "type": "fail"}), "h.jsonl")
-    assert status == 1 and "but only formally" in said and "Only updates succeeded" in said
+    assert status == 1 and ": unknown (" in said and "Only updates succeeded" in said
 
 
 @pytest.mark.parametrize(

@@ -234,7 +234,7 @@ def test_files_need_no_extra_and_a_label_stays_text(
 @pytest.mark.parametrize(
     ("name", "options", "message"),
     [
-        ("a.svg", {"metrics": ["availabilty_during"]}, "such as availability_during"),
+        ("a.svg", {"metrics": ["availabilty_during"]}, "Did you mean availability_during"),
         ("a.svg", {"labels": ["other"]}, "labels: 'other'.*one of mine"),
         ("a.svg", {"width": 3}, "100 to 5000 points"),
         ("a.svg", {"width": "3in"}, "100 to 5000 points"),

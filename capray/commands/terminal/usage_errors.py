@@ -1,0 +1,51 @@
+"""Reword the usage errors of Click as one line in the style of capray's other input errors."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from capray.commands.terminal.welcome import no_such_command
+from capray.errors import ask_if_meant, invalid_value
+from capray.vocabulary import nearest_names
+
+TAKE_NAMED_FAULTS = ("run", "why", "choose")
+
+
+def describe_usage_error(error: Any, arguments: Sequence[str], commands: Sequence[str]) -> str:
+    """Return the message for a usage error, given the command line and the names of all commands."""
+    message, param = str(error.format_message()), getattr(error, "param", None)
+    if message.startswith("No such command"):
+        typed = next((word for word in arguments if word[:1] != "-"), "")
+        return str(no_such_command(typed, commands))
+    context = getattr(error, "ctx", None)
+    if context and message.startswith(("No such option", "Missing argument")):
+        where = f"{context.command_path} --help lists the arguments and options"
+        if option := getattr(error, "option_name", ""):
+            meant = ask_if_meant(_nearest_options(option, context.command))
+            return f"No such option: {option}; {where}{meant}"
+        return f"{message.rstrip('.?')}; {where}"
+    accepts = "a whole number" if "valid int" in message else ""
+    if "valid number" in message or "valid float" in message:
+        accepts = "a number"
+    for word, value in zip(arguments, [*arguments[1:], ""]):
+        option, equals, joined = word.partition("=")
+        if accepts and param is not None and option in param.opts:
+            return str(invalid_value(option.lstrip("-"), joined if equals else value, accepts))
+    return message
+
+
+def _nearest_options(typed: str, command: Any) -> list[str]:
+    """Return the options that the user may have meant. An option such as `--crash` is a fault."""
+    spelled = {
+        option.removeprefix("--"): option
+        for param in command.params
+        if not getattr(param, "hidden", False)
+        for option in (*param.opts, *param.secondary_opts)
+        if option.startswith("--")
+    }
+    if command.name in TAKE_NAMED_FAULTS:
+        from capray.choose.named_fault_templates import KINDS
+
+        spelled |= {name: f"--fault {name}" for name in KINDS}
+    return [spelled[name] for name in nearest_names(typed.lstrip("-"), spelled)]

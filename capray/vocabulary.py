@@ -1,0 +1,187 @@
+"""The names that users type for faults, properties and metrics, and the search for similar names.
+
+Result columns, JSON output and released files keep the names under which they were first stored.
+Each table below maps such a stored name to the name that help, errors and the manual show. Input
+accepts both names.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from difflib import SequenceMatcher
+
+# The faults of `capray run`, `capray why` and `capray choose`.
+NAMED_FAULTS = {
+    "leader-cut": "isolate-leader",
+    "region-cut": "isolate-region",
+    "crash": "crash-host",
+    "two-crashes": "crash-two-hosts",
+    "region-crash": "crash-region",
+    "clock": "skew",
+}
+# The faults of `capray search`. Its `crash` has no single new name, because it samples both
+# `crash-process` and `crash-host`.
+SEARCH_FAULTS = {"cut": "partition", "power": "crash-all-hosts", "clock": "skew"}
+STEPS = {"cut": "partition", "crash": "crash-process"}  # The steps of stories.
+FAILURES = {  # The failures that `capray why` explains.
+    "lost": "lost-writes",
+    "locks": "two-lock-holders",
+    "old": "stale-reads",
+    "truth": "not-linearizable",
+    "unanswered": "unavailable",
+}
+CLAIMS = {
+    "tells-the-record": "applied-matches-state",
+    "clocks-end-nothing": "tolerates-clock-skew",
+    "keeps-the-money": "balance-conserved",
+    "answers": "responsive",
+    "answers-with-a-majority": "responsive-with-majority",
+    "keeps-acknowledged": "no-lost-acknowledged-writes",
+    "fresh-in-the-end": "no-stale-final-reads",
+    "one-order": "same-write-order",
+    "one-leader-a-term": "election-safety",
+    "one-holder": "mutual-exclusion",
+}
+# These names are prefixes of result columns, which a phase, a side and a unit can follow.
+METRICS = {
+    "gap_write": "write_outage",
+    "gap_read": "read_outage",
+    "stale_share_ordered": "stale_read_fraction",
+    "stale_share": "provably_stale_read_fraction",
+    "unanswered_share": "timeout_fraction",
+    "client_gap": "client_outage",
+    "lasting_gap": "durable_write_outage",
+    "reader_lag": "consumer_lag",
+    "written_twice": "duplicate_records",
+    "paid_twice": "duplicate_transfers",
+    "increments_twice": "duplicate_increments",
+    "gone_early": "ttl_expired_early",
+    "there_late": "ttl_expired_late",
+    "newcomer": "catch_up_time",
+    "spare_members": "failures_tolerated",
+    "lock_next": "lock_handover_time",
+    "lock_nobody": "lock_idle_time",
+}
+_METRIC_COLUMNS = {name: stored for stored, name in METRICS.items()}
+
+# Words that operators try first, with the names that they probably mean. A name is suggested only
+# where it is accepted.
+_GUESSES = {
+    "primary master leader": "isolate-leader leader",
+    "follower replica secondary standby": "isolate",
+    "crash kill stop restart failover": "crash-process crash-host",
+    "power reboot": "crash-host crash-all-hosts",
+    "split split-brain netsplit network": "partition leader-minority isolate-leader",
+    "partition": "isolate-leader isolate-region",
+    "dc datacenter region zone": "isolate-region crash-region",
+    "gc freeze hang": "pause",
+    "clock clock-skew": "skew",
+    "time length": "for",
+    "replicas size servers brokers": "nodes",
+    "db system protocol": "policy",
+    "setting settings option": "set",
+    "raft": "etcd",
+    "zk zab": "zookeeper",
+    "pg": "postgres patroni",
+    "stale": "stale-reads stale_read_fraction stale_reads staleness_max",
+    "lost loss": "lost-writes lost_writes lost_write_time",
+    "rto downtime": "write_outage",
+    "rpo data_loss": "lost_write_time lost_writes",
+}
+SIMILAR = 0.65  # The least similarity of a misspelling to its name, as difflib measures it.
+
+
+def stored_name(name: str, table: Mapping[str, str]) -> str:
+    """Return the stored name for a shown name in one of the tables. Other names are unchanged.
+
+    >>> stored_name("stale-reads", FAILURES), stored_name("old", FAILURES)
+    ('old', 'old')
+    """
+    return next((stored for stored, shown in table.items() if shown == name), name)
+
+
+def claim_name(stored: str) -> str:
+    """Return the name under which a claim or an invariant is shown."""
+    return CLAIMS.get(stored, stored)
+
+
+def metric_name(column: str) -> str:
+    """Return the name under which a result column is shown.
+
+    >>> metric_name("stale_share_ordered_during")
+    'stale_read_fraction_during'
+    """
+    return _replace_prefix(column, METRICS)
+
+
+def metric_column(name: str) -> str:
+    """Return the result column for the shown name of a metric. Other names are unchanged.
+
+    >>> metric_column("write_outage_us")
+    'gap_write_us'
+    """
+    return _replace_prefix(name, _METRIC_COLUMNS)
+
+
+def metric_names(defined_as: str) -> tuple[str, ...]:
+    """Return the shown names of the metric whose definition has the name `defined_as`.
+
+    >>> metric_names("gap"), metric_names("availability")
+    (('write_outage', 'read_outage'), ('availability',))
+    """
+    by_kind = [f"{defined_as}_{kind}" for kind in ("write", "read")]
+    return tuple(METRICS[it] for it in by_kind if it in METRICS) or (metric_name(defined_as),)
+
+
+def _replace_prefix(name: str, table: Mapping[str, str]) -> str:
+    prefix = max((it for it in table if f"{name}_".startswith(f"{it}_")), key=len, default="")
+    return table[prefix] + name.removeprefix(prefix) if prefix else name
+
+
+def nearest_names(typed: str, names: Iterable[str], most: int = 3) -> list[str]:
+    """Return the few names that a user who typed an unknown name probably meant, best first.
+
+    The first of these that finds a name decides: another case or separator, a word of `_GUESSES`,
+    initials, and a similar spelling or a part of a name.
+
+    >>> nearest_names("rf", ["read_repair", "replication_factor"])
+    ['replication_factor']
+    """
+    words_of = {name: _words(name) for name in names}
+    words = _words(typed)
+    joined = "".join(words)
+    guessed = [
+        name
+        for guesses, meant in _GUESSES.items()
+        if typed.lower() in guesses.split()
+        for name in meant.split()
+    ]
+    certain = (
+        [name for name, own in words_of.items() if "".join(own) == joined]
+        or [name for name in guessed if name in words_of]
+        or [
+            name
+            for name, own in words_of.items()
+            if own[1:] and "".join(word[0] for word in own) == joined
+        ]
+    )
+    if certain:
+        return certain[:most]
+    scores = {name: _similarity(words, own) for name, own in words_of.items()}
+    least = max(SIMILAR, max(scores.values(), default=0) - 0.15)
+    ranked = sorted(scores, key=lambda name: (-scores[name], len(name)))
+    return [name for name in ranked[:most] if scores[name] >= least]
+
+
+def _words(name: str) -> list[str]:
+    return re.findall(r"[^\W_]+", name[:100].lower())  # The limit keeps difflib fast.
+
+
+def _similarity(typed: list[str], name: list[str]) -> float:
+    """Return a score from 0 to 1. A name scores well if each typed word begins one of its words."""
+    ratio = SequenceMatcher(None, " ".join(typed), " ".join(name)).ratio()
+    is_part = len("".join(typed)) > 2 and all(
+        any(own.startswith(word) for own in name) for word in typed
+    )
+    return max(ratio, 0.7 + 0.3 * ratio if is_part else 0)
