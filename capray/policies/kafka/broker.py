@@ -84,10 +84,12 @@ class Broker:
         self.life.beat()
 
     def start(self) -> None:
-        """Start the broker as already registered, and schedule its first check for lagging
-        replicas.
+        """Start the broker as already registered and with its initial topic partitions, and
+        schedule its first check for lagging replicas.
         """
         self.up = True
+        for partition in self.image.partitions.values():
+            self.learn(partition)
         self.life.go_on(self.image.brokers[self.node].epoch)
         self.owner.later(self.owner.stream.below(self._laggards_us()), self._shrink)
 

@@ -13,6 +13,7 @@ The sources are Metadata and NetworkClient (leastLoadedNode, DefaultMetadataUpda
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial
 from typing import Any, Protocol
 
@@ -78,6 +79,16 @@ class Client:
 
     def want_metadata(self) -> None:
         self.wants_metadata = True
+
+    def start_with_metadata(self, leaders: Mapping[str, int]) -> None:
+        """Start as a client that has long been running: know the leaders, and connect to them."""
+        if not leaders:
+            return
+        self.bootstrapped, self.refreshed = True, self.elapsed
+        self.names.update(leaders)
+        for name, node in leaders.items():
+            self.hear_leader(name, node, 0)
+            self.net.ready(node)
 
     # ---- leaders of topic partitions -------------------------------------------------------------
     def leader(self, name: str) -> Leader | None:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from capray.policies.kafka.client import Client, RequestListener
 from capray.policies.kafka.connections import Connections
 from capray.policies.kafka.consumer import Consumer
+from capray.policies.kafka.metadata import initial_partition_names
 from capray.policies.kafka.producer import Producer
 from capray.policies.kafka.settings import ClientSettings
 from capray.replica import Replica, Request
@@ -24,6 +27,12 @@ class JavaClient:
         self.consumer = Consumer(owner, desk, servers, settings)
         both: tuple[Client, ...] = (self.producer, self.consumer)
         self.parts: dict[str, Client] = {client.channel: client for client in both}
+
+    def start(self, replicas_of: Callable[[str], tuple[int, ...]]) -> None:
+        """Give both clients the metadata of the topic partitions that exist at the start."""
+        names = initial_partition_names(self.producer.owner.workload_keys)
+        for client in self.parts.values():
+            client.start_with_metadata({name: replicas_of(name)[0] for name in names})
 
     def ask(self, request: Request) -> None:
         """Pass an `append` request to the producer, and any other request to the consumer."""

@@ -9,7 +9,7 @@ handleTimedOutRequests, handleTimedOutConnections), ClusterConnectionStates and 
   times in five to a follower's thread, which sleeps 0.2 ms after reading the clock, and rarely to a
   producer's thread.
 - A connection attempt times out after socket.connection.setup.timeout.ms, and the next attempt
-  after twice as long, up to about 30 s. A follower's thread does not lengthen this timeout. A
+  after twice as long, up to 30 s. A follower's thread does not lengthen this timeout. A
   connection is ready once the peer has responded to ApiVersions, which a follower's thread skips.
 """
 
@@ -35,10 +35,15 @@ Then = Callable[[Any], None]  # receives the response, or None if the request fa
 
 
 def backoff(owner: Replica, bounds: tuple[int, int], failures: int) -> int:
-    """Return a pause that doubles with each failure, with 20% jitter (ExponentialBackoff)."""
+    """Return a pause that doubles with each failure, with 20% jitter (ExponentialBackoff).
+
+    The upper bound applies after the jitter too. If the bounds leave no room, there is no jitter.
+    """
     least, most = bounds
+    if most <= least:
+        return most
     pause = min(least << min(failures, 20), most)
-    return pause * (800 + owner.stream.below(401)) // 1000
+    return min(pause * (800 + owner.stream.below(401)) // 1000, most)
 
 
 def sample_wakeup_delay_us(owner: Replica) -> int:

@@ -13,6 +13,13 @@ import msgspec
 from capray.replica import Replica
 
 NOBODY = -1
+# Every fetch lists all topic partitions, so unused ones would slow down a trial with many keys.
+MOST_INITIAL_PARTITIONS = 100
+
+
+def initial_partition_names(workload_keys: int) -> list[str]:
+    """Return the topic partitions that exist when a trial starts. Others are created on demand."""
+    return [f"k{number}" for number in range(min(workload_keys, MOST_INITIAL_PARTITIONS))]
 
 
 class Broker(msgspec.Struct, frozen=True, array_like=True, tag=True):

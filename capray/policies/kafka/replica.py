@@ -20,6 +20,8 @@ Unclean leader election can lose even committed records.
 Simplifications:
 
 - Transactions, consumer groups and compression are not modelled.
+- The topic partitions of the workload's first 100 keys exist when a trial starts, and the clients
+  know their leaders. Any other topic partition is created when a client first uses it.
 - Records are never deleted by retention or compaction.
 - A produce request or a consumer's fetch names a single topic partition.
 - Requests on one connection do not wait for each other at the broker.
@@ -58,7 +60,7 @@ from capray.policies.kafka.messages import (
     Vote,
 )
 from capray.policies.kafka.metadata import Broker as Registration
-from capray.policies.kafka.metadata import Entry, Image, Partition, Record
+from capray.policies.kafka.metadata import Entry, Image, Partition, Record, initial_partition_names
 from capray.policies.kafka.partition import PartitionReplica
 from capray.policies.kafka.quorum import Quorum
 from capray.policies.kafka.settings import KafkaSettings
@@ -149,9 +151,16 @@ class Kafka(Replica):
 
     # ---- starting and restarting -----------------------------------------------------------------
     def _first_entries(self) -> tuple[Entry, ...]:
-        """Return the initial metadata log, in which every initial broker is registered."""
+        """Return the initial metadata log, with the brokers and the workload's topic partitions."""
         servers = [n for n in self.settings.servers(self.nodes) if n in self.first_members]
-        return tuple(Entry(0, Registration(n, at, 0, False)) for at, n in enumerate(servers))
+        records: list[Record] = [Registration(n, at, 0, False) for at, n in enumerate(servers)]
+        for name in initial_partition_names(self.workload_keys):
+            replicas = self._replicas_of(name)
+            records.append(Partition(name, replicas, replicas, replicas[0]))
+        return tuple(Entry(0, record) for record in records)
+
+    def _replicas_of(self, name: str) -> tuple[int, ...]:
+        return self.settings.replicas(name, self.nodes)
 
     def on_start(self) -> None:
         self.running = True
@@ -160,6 +169,7 @@ class Kafka(Replica):
         self.quorum.begin(self._first_entries(), self.settings.first_controller(self.nodes))
         if self.broker is not None:
             self.broker.start()
+        self.people.start(self._replicas_of)
 
     def on_restart(self, journal: list[Any]) -> None:
         """Restore the broker's logs, and refuse all connections until the start-up time has

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from capray.measures.inputs.phases import is_ok
-from capray.policies.kafka.connections import Connections
+from capray.policies.kafka.connections import Connections, backoff
 from capray.policies.kafka.elections import Rules, build_partition_change
 from capray.policies.kafka.log import FENCED_PRODUCER, OUT_OF_ORDER, Batch, Log
 from capray.policies.kafka.messages import Answer, AskVersions
@@ -396,3 +396,26 @@ def test_it_keeps_what_it_acknowledged_and_answers_again_whatever_goes_wrong() -
     network = ("cut", "pause", "slow", "clock", "link")
     withstands("kafka", [keeps_what_it_acknowledged], faults=network, schedules=SCHEDULES, **more)
     withstands("kafka", ["answers"], schedules=SCHEDULES, **more)
+
+
+# ---- backoff, and the state at the start ---------------------------------------------------------
+def test_the_jitter_never_lifts_a_backoff_above_its_maximum() -> None:
+    """ExponentialBackoff.backoff. No connection timeout in real logs exceeded 30 s, and many were
+    exactly 30 s."""
+    owner = Kafka(0, 3, KafkaSettings(), Stream(0, "test"))
+    pauses = [backoff(owner, (10 * S, 30 * S), 2) for _ in range(100)]
+    assert 24 * S <= min(pauses) < 25 * S and max(pauses) == 30 * S
+    assert 35 < pauses.count(30 * S) < 65
+    assert {backoff(owner, (2 * S, S), failures) for failures in range(9)} == {S}
+
+
+@pytest.mark.parametrize("clients", [[], [{"count": 1, "beside": 0}]])
+def test_clients_know_the_leaders_before_their_first_request(clients: list[Any]) -> None:
+    """Without the controller, nobody could create the topic partition or name its leader."""
+    crash = {"kind": "crash-host", "nodes": [1, 2], "at": "1us"}
+    fields = {"nodes": 3, "settings": {"acks": 1}, "duration": "2s", "faults": [crash]}
+    fields["clients"] = [{**client, "settings": {"acks": 1}} for client in clients]
+    load = {"rate": 10, "keys": 1, "read_share": 0.0}
+    record = simulate(from_dict({"policy": "kafka", "workload": load, **fields}), 0)
+    appends = [op for op in record.history if op.f == "append" and op.node not in (1, 2)]
+    assert appends and all(map(is_ok, appends))

@@ -38,6 +38,9 @@ class KafkaClient(Library):
         super().__init__(*arguments)
         self.java = JavaClient(self, self, self.servers, self.settings)
 
+    def on_start(self) -> None:
+        self.java.start(self.replicas_of)
+
     def choose(self, request: Request) -> None:
         self.java.ask(request)
 
