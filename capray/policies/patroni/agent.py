@@ -88,6 +88,14 @@ class Agent:
         self.client.start_watch(self.client.base)
         yield from self.run(self.owner.now)
 
+    def resume(self, began: int) -> Thread[None]:
+        """Run the HA loop at the start of a trial, where the latest cycle began at time `began`.
+
+        That cycle is repeated to build up the agent's state, but it has already renewed the lease.
+        """
+        self.client.renewed_at, self.client.skips_renewal = began, True
+        yield from self.run(began)
+
     def run(self, due: int) -> Thread[None]:
         """Run a cycle every `loop_wait`, counted from `due`, and whenever the agent is woken.
 
@@ -96,6 +104,7 @@ class Agent:
         """
         while True:
             yield from self.turn()
+            self.client.skips_renewal = False
             due += self.settings.loop_wait_us
             if due <= self.owner.now:
                 due = self.owner.now

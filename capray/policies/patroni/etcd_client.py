@@ -24,6 +24,7 @@ from capray.policies.patroni.etcd_member import (
     Answered,
     Call,
     Changed,
+    ListMembers,
     Renew,
     Submit,
     Watch,
@@ -81,6 +82,11 @@ class Client:
         self.cells: dict[str, Cell] = {}
         self.lease = lease
         self.renewed_at = LONG_AGO_US
+        self.skips_renewal = False
+        self.connected: set[int] = set()  # the members with an open connection for commands
+        # Patroni iterates over a set of URLs, whose order Python randomizes in each process.
+        self.listing_order = sorted(etcd, key=lambda _: owner.stream.bits())
+        self.listing = -1, 0  # the member and the ID of the latest request for the member list
 
     def _next_number(self) -> int:
         """Return a new request ID, derived from the clock so that a restart does not reuse IDs."""
@@ -156,10 +162,48 @@ class Client:
         if message.value is not None:
             self.threads.tell(("call", message.id), message.value)
 
-    def call(self, ask: Callable[[int], Call], until: int) -> Thread[Any]:
+    def connection_ended(self, member: int) -> None:
+        """Note that a connection was refused or reset, which fails a request for the member list."""
+        self.connected.discard(member)
+        if self.listing[0] == member:
+            self.threads.tell(("call", self.listing[1]), False)
+
+    def _attempt(self, member: int, request: Call, attempt_us: int) -> Thread[Any]:
+        """Send one request, and return the response, or None after a timeout.
+
+        Connecting gets half of `attempt_us`, but at least a second (_prepare_common_parameters). A
+        failure closes the connections to all members (http.clear).
+        """
+        self.owner.ask(member, request)
+        connect_us = max(SECOND_US, attempt_us // 2)
+        answer = yield Wait(("call", request.id), connect_us)
+        is_connected = member == self.owner.node or member in self.connected
+        if answer is None and is_connected and attempt_us > connect_us:
+            answer = yield Wait(("call", request.id), attempt_us - connect_us)
+        if answer is None:
+            for peer in sorted({member, *self.connected}):
+                self.owner.hang_up(peer, COMMANDS)
+            self.connected.clear()
+        return answer
+
+    def _reload_members(self) -> Thread[None]:
+        """Ask one member after another for the member list, until one responds.
+
+        This follows _get_machines_list, which ignores the deadline of the call that it interrupts.
+        """
+        _, attempt_us, tries = calculate_timeouts(len(self.etcd), self.settings.retry_timeout_us)
+        for member in self.listing_order:
+            for _ in range(tries):
+                request = ListMembers(self._next_number())
+                self.listing = member, request.id
+                if (yield from self._attempt(member, request, attempt_us)):
+                    return
+
+    def call(self, ask: Callable[[int], Call], until: int, reloads: bool = True) -> Thread[Any]:
         """Try the members in turn, and return the first response (api_execute).
 
-        `ask` builds the request from its ID. Raises Unreachable at about the time `until`.
+        `ask` builds the request from its ID. Raises Unreachable at about the time `until`. With
+        `reloads`, the member list is reloaded after a failed round and after a change of member.
         """
         pause = SECOND_US // 10
         count, attempt_us, tries = calculate_timeouts(len(self.etcd), until - self.owner.now)
@@ -167,18 +211,16 @@ class Client:
             order = [self.base, *(member for member in self.etcd if member != self.base)]
             for member in order[:count]:
                 for _ in range(tries):
-                    # Connecting to a remote host gets half of the time (Timeout(connect=...)).
-                    patience = (
-                        attempt_us if member == self.owner.node else max(SECOND_US, attempt_us // 2)
-                    )
-                    number = self._next_number()
-                    self.owner.ask(member, ask(number))
-                    answer = yield Wait(("call", number), patience)
-                    if answer is not None:
-                        if member != self.base:
-                            self.start_watch(member)
-                        return answer
-                    self.owner.hang_up(member, COMMANDS)
+                    answer = yield from self._attempt(member, ask(self._next_number()), attempt_us)
+                    if answer is None:
+                        continue
+                    if member != self.base:
+                        self.start_watch(member)
+                        if reloads:
+                            yield from self._reload_members()
+                    return answer
+            if reloads:
+                yield from self._reload_members()
             nap = pause + self.owner.stream.below(81) * (SECOND_US // 100)
             count, attempt_us, tries = calculate_timeouts(
                 len(self.etcd), until - nap - self.owner.now
@@ -189,7 +231,7 @@ class Client:
         self.start_watch(self.base)
         raise Unreachable
 
-    def submit(self, command: Command, until: int = 0) -> Thread[bool]:
+    def submit(self, command: Command, until: int = 0, reloads: bool = True) -> Thread[bool]:
         """Commit `command` through etcd's Raft log, and return whether its condition held.
 
         Raises Unreachable if etcd does not respond by `until`, or within retry_timeout if `until`
@@ -198,7 +240,8 @@ class Client:
         until = until or self.owner.now + self.settings.retry_timeout_us
         plain = msgspec.to_builtins(command)
         left = until - self.owner.now
-        return bool((yield from self.call(lambda number: Submit(number, plain, left), until)))
+        held = yield from self.call(lambda number: Submit(number, plain, left), until, reloads)
+        return bool(held)
 
     def publish(self, key: str, value: Any, lease: int = 0) -> Thread[None]:
         """Write a key if its value or lease differs from the cache, and ignore a failure.
@@ -212,7 +255,7 @@ class Client:
                 SECOND_US, self.settings.retry_timeout_us // len(self.etcd)
             )
             with suppress(Unreachable):
-                yield from self.submit(Put(key, value, lease), until)
+                yield from self.submit(Put(key, value, lease), until, reloads=False)
 
     def keep_lease(self, force: bool = False, until: int = 0) -> Thread[None]:
         """Renew the agent's lease, or get a new lease if it has expired (_do_refresh_lease).
@@ -221,7 +264,8 @@ class Client:
         """
         now = self.owner.now
         until = until or now + self.settings.retry_timeout_us
-        if not force and self.lease and self.renewed_at + self.settings.loop_wait_us > now:
+        is_fresh = self.lease and self.renewed_at + self.settings.loop_wait_us > now
+        if self.skips_renewal or (is_fresh and not force):
             return
         if self.lease:
             lease = self.lease

@@ -55,6 +55,10 @@ class Renew(Call, frozen=True):
     lease: int
 
 
+class ListMembers(Call, frozen=True):
+    """A request for the cluster's members, which a member answers even without a quorum."""
+
+
 class Watch(Call, frozen=True):
     """A request for all keys that this member has, followed by every later change."""
 
@@ -64,7 +68,7 @@ class Watch(Call, frozen=True):
 
 class Answered(Call, frozen=True):
     """The response to `Submit` (whether the condition held) or to `Renew` (the lease's TTL in
-    microseconds, or 0 if the lease is gone).
+    microseconds, or 0 if the lease is gone). The response to `ListMembers` is always True.
 
     `value` is None if the request failed.
     """
@@ -106,7 +110,26 @@ class EtcdMember(Etcd):
             Submit: self._on_submit,
             Renew: self._on_renew,
             Watch: self._on_watch,
+            ListMembers: self._on_list_members,
         }
+        self.first_expiries: dict[
+            int, int
+        ] = {}  # when each initial lease ends, on the first leader
+
+    def start_in_running_cluster(self, leader: int, lease_ages_us: dict[int, int]) -> None:
+        """Start in a cluster that `leader` already leads, and whose leases have the given ages."""
+        self.on_start()
+        self.raft.become_follower(1, leader)
+        if leader == self.node:
+            self.raft.vote = leader
+            self.raft.become_leader()
+            leases = self.keys.lessor.leases
+            self.first_expiries = {
+                lease: self.now + held.ttl_us - lease_ages_us[lease]
+                for lease, held in leases.items()
+            }
+        # Saving the term at once would make the rest of the node's start wait for the disk.
+        self.later(1, self.finish)
 
     # ---- events ----------------------------------------------------------------------------------
     def run(self, handler: Callable[..., None], *arguments: Any) -> None:
@@ -171,6 +194,9 @@ class EtcdMember(Etcd):
     def _on_renew(self, src: int, message: Renew) -> None:
         self.keeper.renew(self._take(src, message.id), message.lease)
 
+    def _on_list_members(self, src: int, message: ListMembers) -> None:
+        self.owner.answer(src, Answered(message.id, True))
+
     def _on_watch(self, src: int, message: Watch) -> None:
         if self.published < 0:  # the member has started to serve clients
             self.watchers[src] = message.id
@@ -189,10 +215,19 @@ class EtcdMember(Etcd):
         entry = Entry(0, self.node, 0, "", msgspec.to_builtins(Revoke(lease)))
         self.propose(self.elapsed + EXPIRY_US, entry)
 
+    def _restore_lease_ages(self) -> None:
+        """Undo the extension that a new leader gives to leases, because the first one is not new."""
+        expiries, self.first_expiries = self.first_expiries, {}
+        if self.raft.term == 1:
+            for lease, until_us in expiries.items():
+                self.keys.lessor.leases[lease].until_us = until_us
+                self.keeper.count(lease, max(1, until_us - self.now))
+
     # ---- the keys --------------------------------------------------------------------------------
     def apply(self, index: int, entry: Entry) -> None:
         if entry.node == NONE or entry.request == PUBLISH:
             super().apply(index, entry)
+            self._restore_lease_ages()
             return
         command = msgspec.convert(entry.value, Command)
         held, changes = self.keys.apply(index, command, self.now)

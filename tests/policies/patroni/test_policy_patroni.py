@@ -350,3 +350,30 @@ def test_how_the_time_is_shared_out_among_etcds_members(
 def test_bad_settings_are_named(settings: dict[str, Any], field: str) -> None:
     with pytest.raises(InputError, match=field):
         Cluster("patroni", 3, **settings)
+
+
+# ---- the start of a trial, and the list of etcd members ------------------------------------------
+def test_etcd_starts_with_a_leader_and_with_leases_of_random_age() -> None:
+    leaders, ages = set(), []
+    for seed in range(12):
+        it = Cluster("patroni", 3, seed=seed).advance("50ms")
+        leaders.add(etcd_leader(it))
+        store = replica(it, etcd_leader(it)).store
+        ages.append(30 * S - store.keys.lessor.leases[1].until_us)
+        assert replica(it, 0).agent.client.renewed_at == -ages[-1]
+    assert leaders == {0, 1, 2} and 0 <= min(ages) < 3 * S and 7 * S < max(ages) < 10 * S
+
+
+def test_reloading_the_member_list_can_delay_a_demotion_beyond_retry_timeout() -> None:
+    """api_execute calls _load_machines_cache after each failed round, whatever the deadline. Real
+    primaries of Patroni 4.1.5 on five nodes often demoted themselves after 11.0 s."""
+
+    def failing_cycle_s(listing_order: list[int]) -> float:
+        it = Cluster("patroni", 5).advance("11s").partition("0,1|2,3,4")
+        client = replica(it, 0).agent.client
+        client.listing_order = listing_order
+        until(it, lambda: replica(it, 0).instance.state != "leader")
+        return (it.now - client.renewed_at) / S - 10
+
+    assert failing_cycle_s([0, 1, 2, 3, 4]) <= 10.1
+    assert failing_cycle_s([2, 0, 1, 3, 4]) == pytest.approx(11, abs=0.11)
