@@ -25,6 +25,15 @@ side. Until that primary steps down, its behaviour depends on the write and read
   never rolled back.
 - With the read concern `linearizable`, the minority's primary completes no reads.
 
+Real secondaries often replicate from each other, and `sync_sources` starts a trial with such a
+chain. If the minority's secondary replicates from the other side, its progress reports do not reach
+the primary, which then steps down after 10 s and loses about half as many writes. By default, every
+secondary replicates from the primary, because that is the worse case for lost writes and because
+`--engine real` enforces it.
+
+A replica set has at most seven voters. In a larger set, the arbiters and the first data-bearing
+nodes vote, so the side with most nodes does not always have a majority of the votes.
+
 Simplifications:
 
 - Sharding, transactions, reconfiguration, tags, hidden and delayed members, flow control and the
@@ -179,7 +188,8 @@ class MongoDB(Replica):
             self.role("follower")
             self.election.follow()
             if self.state == SECONDARY:
-                self.fetcher.follow(self.peers[self.primary])
+                sources = self.settings.sync_sources
+                self.fetcher.follow(self.peers[sources[self.node] if sources else self.primary])
         self.driver.start(range(self.nodes))
 
     def on_restart(self, journal: list[Any]) -> None:

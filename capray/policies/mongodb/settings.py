@@ -149,6 +149,9 @@ class MongoSettings(ClientSettings, frozen=True):
         setting. The default is 0, chosen for capray because simulated computation takes no time.
     step_down_at: The time at which an operator calls `rs.stepDown()` on the first primary. The
         default is 0, which means never.
+    sync_sources: The member from which each member replicates at the start of the trial, in node
+        order. The entries of the primary and of arbiters must name the primary. `rs.status()` shows
+        the source as `syncSourceHost`. By default, every secondary replicates from the primary.
     """
 
     version: Literal[4, 5, 6, 7, 8] = 8
@@ -164,6 +167,7 @@ class MongoSettings(ClientSettings, frozen=True):
     rollback_time_limit_us: Time = 86_400_000_000
     apply_time_us: Pause = 0
     step_down_at_us: Pause = 0
+    sync_sources: tuple[int, ...] = ()
 
     usual: ClassVar = {
         "w read_concern": (
@@ -236,3 +240,24 @@ class MongoSettings(ClientSettings, frozen=True):
             "and at least one data-bearing voter needs a priority above 0"
         )
         yield "priorities", list(priorities), is_valid, accepts
+        if is_valid and self.sync_sources:
+            yield self._check_sync_sources(nodes)
+
+    def _check_sync_sources(self, nodes: int) -> Check:
+        """Check that the initial sync sources form a tree whose root is the first primary."""
+        sources, primary = self.sync_sources, self.first_primary(nodes)
+        allowed = self.holders(nodes) if self.chaining_allowed else (primary,)
+        is_valid = len(sources) == nodes and all(
+            source == primary if node in (primary, *self.arbiters) else source in allowed
+            for node, source in enumerate(sources)
+        )
+        roots = set(sources)
+        for _ in range(nodes if is_valid else 0):
+            roots = {sources[node] for node in roots}
+        accepts = (
+            f"{nodes} data-bearing nodes, such that every chain of sources ends at the primary "
+            f"(node {primary}), which the primary and the arbiters must name"
+            if self.chaining_allowed
+            else f"{nodes} times the primary (node {primary}), because chaining_allowed is false"
+        )
+        return "sync_sources", list(sources), is_valid and roots == {primary}, accepts

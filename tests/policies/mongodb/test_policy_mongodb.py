@@ -524,3 +524,36 @@ def test_a_story_says_when_a_primary_steps_down_and_what_it_rolls_back():
     times = {line.said: line.at_us for line in narrate_story(story, record, measure(record)).lines}
     assert 10 * S < times["A steps down"] <= 12 * S
     assert times["A rolls back the write of red to colour"] > 27 * S
+
+
+# ---- chained replication -------------------------------------------------------------------------
+@pytest.mark.parametrize(("sources", "least", "most"), [([], 12, 20.1), ([0, 3, 0, 0, 3], 9, 10.1)])
+def test_a_primary_steps_down_sooner_if_its_secondary_replicates_from_the_other_side(
+    sources, least, most
+):
+    """Real MongoDB 8.3.7 stepped down after 17.8 to 19.7 s without a chain, and after 10.0 s with
+    this one."""
+    link = running(5, sync_sources=sources)
+    link.run_for(5 * S)
+    write(link, 0, 2)
+    link.run_for(S // 10)
+    assert link.values("x") == [2] * 5
+    link.cut([[0, 1], [2, 3, 4]])
+    assert least <= until(link, lambda: 0 not in primaries(link)) <= most
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"sync_sources": [0, 0]},
+        {"sync_sources": [0, 2, 1]},
+        {"sync_sources": [0, 1, 0]},
+        {"sync_sources": [1, 0, 0]},
+        {"sync_sources": [0, 0, 3]},
+        {"sync_sources": [0, 2, 0], "arbiters": [2]},
+        {"sync_sources": [0, 0, 1], "chaining_allowed": False},
+    ],
+)
+def test_sync_sources_must_lead_to_the_primary(settings):
+    with pytest.raises(InputError, match="sync_sources"):
+        from_dict({"policy": "mongodb", "nodes": 3, "settings": settings})
