@@ -22,7 +22,7 @@ REFUSED = "connection refused: Redis is not running"
 class Entry(NamedTuple):
     """A write in the Redis replication stream, or a ping from the primary if `key` is empty."""
 
-    branch: int  # the number of replication IDs in the primary's lineage
+    branch: int  # orders the writes of different replication IDs in the trial's record
     offset: int
     primary: int  # the node that accepted the write
     key: str

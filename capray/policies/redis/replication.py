@@ -41,6 +41,7 @@ from capray.policies.redis.messages import (
 from capray.policies.redis.replication_ids import (
     SECOND_US,
     Attached,
+    branch_rank,
     count_good_replicas,
     max_psync_offset,
     shared_offset,
@@ -69,6 +70,8 @@ class Server:
         self.settings = settings
         self.master = NOBODY if owner.node == settings.primary else settings.primary
         self.lineage: Lineage = ((1, 1),)
+        self.promoted_at = 0  # This time and `branch` only order writes in the trial's record.
+        self.branch = 1
         self.base = 0  # the offset before the log's first entry
         # The writes up to offset `base` that this server has applied. A real server forgets the
         # overwritten writes, but the trial's record must learn when their history is abandoned.
@@ -129,7 +132,7 @@ class Server:
         """
         for what, *held in journal:
             if what == "role":
-                self.master = held[0]
+                self.master, self.promoted_at = held
             elif what in ("rdb", "lineage"):
                 self.lineage = tuple(tuple(branch) for branch in held[0])
             elif what == "aof":
@@ -167,12 +170,9 @@ class Server:
         self._hang_up()
 
     def forget_all(self) -> None:
-        """Give a server with a wiped disk a lineage that sorts after all earlier lineages.
-
-        The trial's record orders writes by the length of their lineage. So this method adds a
-        placeholder branch for every 10 s of the trial so far.
-        """
-        self.lineage = (*self.lineage, *[(0, 1)] * (1 + self.owner.now // (10 * SECOND_US)))
+        """Make a wiped server share no history, and order its writes after all earlier writes."""
+        self.lineage = (*self.lineage, (0, 1))
+        self.promoted_at = self.owner.elapsed
 
     def _begin(self) -> None:
         self.owner.role("leader" if self.master == NOBODY else "follower")
@@ -182,6 +182,7 @@ class Server:
         """Start a new replication ID at the next offset. A server with no history drops its old
         ID.
         """
+        self.branch = branch_rank(self.promoted_at, self.owner.elapsed)
         fresh = (self.owner.stream.bits() >> 1, self.offset + 1)
         self.lineage = (*self.lineage, fresh) if self.offset or len(self.lineage) > 1 else (fresh,)
 
@@ -204,7 +205,7 @@ class Server:
 
     def _take(self, key: str, value: Any) -> None:
         """Apply a write on the primary and stream it to the replicas. An empty key means a ping."""
-        entry = Entry(len(self.lineage), self.offset + 1, self.owner.node, key, value)
+        entry = Entry(self.branch, self.offset + 1, self.owner.node, key, value)
         self._apply(entry)
         self._feed([entry])
 
@@ -280,7 +281,7 @@ class Server:
         """Return whether the replica's ID and offset allow a partial resynchronization."""
         if self.knows_nothing and asked.replid != self.lineage[-1][0]:
             # A server that restarted without an RDB file has no previous replication ID. The older
-            # entries of `lineage` exist only to order writes in the trial's record.
+            # entries of `lineage` exist only to tell the trial's record which writes are lost.
             return False
         oldest = max(self.base, self.offset - self.settings.repl_backlog_size // ENTRY_BYTES)
         return oldest <= asked.offset <= max_psync_offset(self.lineage, self.offset, asked.replid)
@@ -342,13 +343,15 @@ class Server:
         if self.master == NOBODY:
             self.link_down_at = None
             self._detach_all()
+            self.promoted_at = owner.elapsed
             self._new_id()
             self._persist_lineage()
         else:
             if linked:
                 self.link_down_at = owner.now
             self._connect()
-        owner.persist(("role", self.master))  # Sentinel sends CONFIG REWRITE along with it
+        # Sentinel sends CONFIG REWRITE along with the command.
+        owner.persist(("role", self.master, self.promoted_at))
 
     def _persist_lineage(self) -> None:
         if self.settings.appendonly != "no":

@@ -53,6 +53,16 @@ def max_psync_offset(lineage: Lineage, length: int, replid: int) -> int:
     return -1
 
 
+def branch_rank(promoted_at: int, started_at: int) -> int:
+    """Return the number by which a trial's record orders the writes of a new replication ID.
+
+    The time of the primary's promotion counts first, and the time at which the ID began second. A
+    restarted primary thus outranks its own earlier writes, even if it has lost them, but never a
+    primary that has replaced it. Both times count in steps of 0.1 s, so that a year fits 29 bits.
+    """
+    return (promoted_at // 100_000 << 29) + started_at // 100_000 + 2
+
+
 def shared_offset(one: Lineage, length: int, other: Lineage, other_length: int) -> int:
     """Return the last offset that two replication histories have in common.
 

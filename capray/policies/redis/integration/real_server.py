@@ -19,14 +19,18 @@ from capray.real.database import ConnectionPool, Database, LogEntry, Rejected
 
 SERVER_PORT, SENTINEL_PORT = 6379, 26379
 GROUP, LOG, EPOCHS = "capray", "capray log", "capray epochs"
-# Redis draws a new replication ID at each promotion and restart. The epoch is the time, in
-# milliseconds, of the first write under that ID.
+# Redis draws a new replication ID at each promotion and restart (initServerConfig in server.c). The
+# epoch's digits are Sentinel's configuration epoch and then the time, in milliseconds, of the first
+# write under that ID. By time alone, a write to a replaced primary that has just restarted would
+# outrank all later writes of the real primary, and every later read of its key would count as
+# stale. The epoch is text, because cjson rounds numbers to 14 digits.
 WRITE_SCRIPT = """
 local id = redis.call('INFO', 'replication'):match('master_replid:(%x+)')
 local time = redis.call('TIME')
 redis.call('SET', KEYS[1], ARGV[1])
-redis.call('HSETNX', KEYS[3], id, time[1] * 1000 + math.floor(time[2] / 1000))
-local epoch = tonumber(redis.call('HGET', KEYS[3], id))
+local milliseconds = time[1] .. string.format('%03d', math.floor(time[2] / 1000))
+redis.call('HSETNX', KEYS[3], id, ARGV[2] .. milliseconds)
+local epoch = redis.call('HGET', KEYS[3], id)
 return redis.call('RPUSH', KEYS[2], cjson.encode({KEYS[1], ARGV[1], epoch}))
 """
 
@@ -78,8 +82,7 @@ class Redis(Database):
         return [[program, "./redis.conf"], [program, "./sentinel.conf", "--sentinel"]]
 
     async def is_ready(self) -> bool:
-        reply = await self._ask_locally(SENTINEL_PORT, "SENTINEL", "MASTER", GROUP)
-        known = dict(zip(reply[::2], reply[1::2]))
+        known = await self._sentinel_state()
         replication = await self._ask_primary("INFO", "replication")
         counts = {int(known["num-slaves"]), int(known["num-other-sentinels"])}
         return counts == {replication.count("state=online")} == {self.nodes - 1}
@@ -89,7 +92,8 @@ class Redis(Database):
         return value
 
     async def write(self, key: str, value: str) -> None:
-        await self._ask_primary("EVAL", WRITE_SCRIPT, 3, key, LOG, EPOCHS, value)
+        config_epoch = (await self._sentinel_state())["config-epoch"]
+        await self._ask_primary("EVAL", WRITE_SCRIPT, 3, key, LOG, EPOCHS, value, config_epoch)
 
     async def role(self) -> str:
         role, *_ = await self._ask_locally(SERVER_PORT, "ROLE")
@@ -97,7 +101,7 @@ class Redis(Database):
 
     async def read_log(self, start: int) -> list[LogEntry]:
         entries = await self._ask_locally(SERVER_PORT, "LRANGE", LOG, start, -1)
-        return [LogEntry(*json.loads(entry)) for entry in entries]
+        return [LogEntry(key, value, int(epoch)) for key, value, epoch in map(json.loads, entries)]
 
     async def close(self) -> None:
         await self._pool.close()
@@ -134,6 +138,10 @@ class Redis(Database):
 
     async def _ask_locally(self, port: int, *command: object) -> Any:
         return await self._ask("127.0.0.1", port, *command)
+
+    async def _sentinel_state(self) -> dict[str, str]:
+        reply = await self._ask_locally(SENTINEL_PORT, "SENTINEL", "MASTER", GROUP)
+        return dict(zip(reply[::2], reply[1::2]))
 
     async def _ask_primary(self, *command: object) -> Any:
         question = ("SENTINEL", "GET-MASTER-ADDR-BY-NAME", GROUP)

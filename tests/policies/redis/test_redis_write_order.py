@@ -1,0 +1,65 @@
+"""The order of Redis's writes across restarts, which decides what counts as a stale read."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from typing import Any
+
+from capray.measures.measure import measure
+from capray.policies.redis.integration.real_server import Redis as RealRedis
+from capray.policies.redis.replica import Redis
+from capray.policies.redis.settings import RedisSettings
+from capray.replica.testing import FakeLink
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import simulate
+
+S = 1_000_000
+
+
+def test_fresh_reads_are_not_stale_after_a_primary_restarts_empty() -> None:
+    """The new writes have lower offsets than the lost ones, but they come later."""
+    crash = {"kind": "crash-process", "nodes": [0], "at": "10s", "for": "1s"}
+    fields = {"nodes": 3, "duration": "20s", "workload": {"rate": 5}, "faults": [crash]}
+    row = measure(simulate(from_dict({"policy": "redis", **fields}), 0))
+    assert row["lost_writes"] > 0
+    assert row["stale_reads_ordered"] == row["stale_reads"]
+
+
+def test_a_replaced_primary_never_outranks_its_successor_by_restarting() -> None:
+    link = FakeLink(Redis, 3, RedisSettings(down_after_us=S, appendonly="always"))
+
+    def write(node: int, value: str) -> None:
+        assert link.wait(link.request(node, "write", "x", value)).outcome == "ok"
+
+    write(0, "first")
+    link.cut([[0], [1, 2]])
+    link.run_for(8 * S)
+    write(1, "successor")
+    for _ in range(2):
+        link.crash(0)
+        link.restart(0)
+        link.run_for(S)
+    write(0, "restarted")
+    orders = {version.value: version.order for version in link.versions}
+    assert orders["first"] < orders["restarted"] < orders["successor"]
+
+
+def test_the_real_driver_passes_sentinels_epoch_to_each_write() -> None:
+    sent: list[tuple[Any, ...]] = []
+
+    class Offline(RealRedis):
+        def __init__(self) -> None:
+            pass
+
+        async def _ask(self, host: str, port: int, *command: object) -> Any:
+            sent.append(command)
+            return {
+                "MASTER": ["config-epoch", "3"],
+                "GET-MASTER-ADDR-BY-NAME": ["primary", "6379"],
+                "capray log": [json.dumps(["x", "1", "31798314022712"])],
+            }.get(str(command[1]))
+
+    asyncio.run(Offline().write("x", "1"))
+    assert (sent[-1][0], *sent[-1][-2:]) == ("EVAL", "1", "3")
+    assert asyncio.run(Offline().read_log(0)) == [("x", "1", 31_798_314_022_712)]
