@@ -54,7 +54,7 @@ def test_a_clock_that_is_set_moves_now_and_not_elapsed(set_by):
 def test_both_clocks_drift():
     link = FakeLink(Sleeper, nodes=1)
     machine = link.trial.nodes[0]
-    machine.drift_ppm, machine.true_clock = 100_000, False
+    machine.drift_ppm, machine.has_exact_clock = 100_000, False
     link.request(0, "read", "x")
     link.run_for(S)
     assert link.replies[1].at == 909_091  # a second of a clock that is a tenth too fast

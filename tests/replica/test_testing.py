@@ -93,7 +93,7 @@ def act(link: FakeLink, node: int, effect: str, *arguments: Any) -> None:
     replica = link.replica(node)
     replica.effects = []  # also what was refused
     getattr(replica, effect)(*arguments)
-    link.trial.nodes[node].carry_out(link.now, replica.effects)
+    link.trial.nodes[node].apply_effects(link.now, replica.effects)
 
 
 def test_a_transcript_tells_the_story_and_is_the_same_every_time() -> None:

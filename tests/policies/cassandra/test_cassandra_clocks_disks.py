@@ -54,7 +54,7 @@ def test_a_mutation_that_comes_twice_is_acknowledged_when_the_disk_has_it() -> N
     replica = link.replica(1)
     for number in (7, 8):
         replica.on_message(0, Mutation(number, "k0", (S, "v", 0), link.now))
-        link.trial.nodes[1].carry_out(link.now, replica.effects)
+        link.trial.nodes[1].apply_effects(link.now, replica.effects)
         link.run_for(SYNC_US // 2)
     assert not [line for line in link.log[sent:] if "Ack(id=8)" in line]
     link.run_for(SYNC_US - 1)

@@ -663,7 +663,7 @@ def test_a_forgotten_vote_is_cast_twice() -> None:
         voter = link.replica(0)
         voter.on_message(1, Vote(5, 0, 0))
         voter.effects = [effect for effect in voter.effects if effect[0] not in (SEND, SEND_ON)]
-        link.trial.nodes[0].carry_out(link.now, voter.effects)
+        link.trial.nodes[0].apply_effects(link.now, voter.effects)
         link.crash(0)
         link.restart(0)
         again = link.replica(0)
