@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from support.chromium import CHROMIUM, Browser, driven
 
-from capray.play.films.select_compared_policies import build_stage_from_file
+from capray.play.animation.select_compared_policies import build_session_from_file
 from capray.play.player_page import render_player_page
 from capray.play.site.front_demo import load_demo_story, render_front_demo
 from capray.play.site.gallery import HeadlineFigure, incident_card, index_page
@@ -124,7 +124,7 @@ PAGES: dict[str, Callable[[Path], str]] = {
     "gallery": lambda _: index(),
     "incident": lambda _: incident_page(load_presentation(file_of(INCIDENT))),
     "story": lambda _: story_page(load_presentation(file_of("lock-holder-stands-still"))),
-    "lesson": lambda _: render_player_page(build_stage_from_file(None, [], [], {}).show()),
+    "lesson": lambda _: render_player_page(build_session_from_file(None, [], [], {}).show()),
 }
 
 

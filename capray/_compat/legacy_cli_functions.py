@@ -8,9 +8,9 @@ from typing import Any
 
 from capray.commands.check import check
 from capray.errors import InputError
-from capray.play.films import anomalies as judging
-from capray.play.films.remote_clients import without_lock_notifications
-from capray.play.films.verdict import verdict_of
+from capray.play.animation import anomalies as judging
+from capray.play.animation.remote_clients import without_lock_notifications
+from capray.play.animation.verdict import verdict_of
 from capray.record.record import Record
 from capray.rendering.results_directory import save_figures
 from capray.scenario.stories.story import Story

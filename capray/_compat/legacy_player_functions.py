@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from capray.play.films.film import Film, FilmOperation
+from capray.play.animation.recorder import AnimatedOperation, Animation
 
 
-def is_lost(film: Film, op: FilmOperation) -> bool:
+def is_lost(film: Animation, op: AnimatedOperation) -> bool:
     """Return whether `op` is an acknowledged write that was lost."""
     return op.lost

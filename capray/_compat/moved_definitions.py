@@ -69,11 +69,11 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     "capray.measures.consistency.staleness": ("capray.measures.consistency.stale_by_write_order",),
     "capray.measures.measure": ("capray.measures.service.cost",),
     "capray.measures.service.availability": ("capray.measures.inputs.phases",),
-    "capray.play.films.select_compared_policies": ("capray._compat.database_tables.profiles",),
+    "capray.play.animation.select_compared_policies": ("capray._compat.database_tables.profiles",),
     "capray.play.prose.transaction_outcomes": ("capray._compat.database_tables.profiles",),
     "capray.play.server": ("capray.play.player_requests",),
     "capray.play.site.gallery": ("capray.play.site.incident_page",),
-    "capray.play.site.key_moments": ("capray._compat.legacy_player_functions",),
+    "capray.play.site.story_events": ("capray._compat.legacy_player_functions",),
     "capray.policies.common.render_config_files": (
         "capray._compat.database_tables.config_keys",
         "capray.policies.postgres.integration.config_keys",

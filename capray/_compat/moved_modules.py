@@ -176,33 +176,43 @@ MOVED = {
     "capray.metrics": "capray.measures.measure",
     "capray.node": "capray.simulation.nodes.node",
     "capray.onetrial": "capray.commands.run",
+    "capray.play.films": "capray.play.animation",  # transitional
+    "capray.play.films.side_by_side_state": "capray.play.animation.player_session",  # transitional
+    "capray.play.films.film": "capray.play.animation.recorder",  # transitional
+    "capray.browser.runtime.machine_isolation": "capray.browser.runtime.module_per_node",  # transitional
+    "capray.play.site.key_moments": "capray.play.site.story_events",  # transitional
+    "capray.play.films.anomalies": "capray.play.animation.anomalies",  # transitional
+    "capray.play.films.remote_clients": "capray.play.animation.remote_clients",  # transitional
+    "capray.play.films.verdict": "capray.play.animation.verdict",  # transitional
+    "capray.play.films.write_outcomes": "capray.play.animation.write_outcomes",  # transitional
+    "capray.play.films.select_compared_policies": "capray.play.animation.select_compared_policies",  # transitional
     "capray.play.answers": "capray.play.player_requests",
     "capray.play.card": "capray.play.site.share_card",
-    "capray.play.cast": "capray.play.films.select_compared_policies",
+    "capray.play.cast": "capray.play.animation.select_compared_policies",
     "capray.play.clicks": "capray.play.site.front_demo",
     "capray.play.fates": "capray.play.prose.transaction_outcomes",
-    "capray.play.film": "capray.play.films.film",
+    "capray.play.film": "capray.play.animation.recorder",
     "capray.play.gallery": "capray.play.site.gallery",
     "capray.play.helps": "capray.play.site.mitigations",
     "capray.play.incident_page": "capray.play.site.incident_page",
     "capray.play.incidents": "capray.play.site.incidents",
-    "capray.play.instant": "capray.play.films.snapshot",
-    "capray.play.judge": "capray.play.films.anomalies",
+    "capray.play.instant": "capray.play.animation.snapshot",
+    "capray.play.judge": "capray.play.animation.anomalies",
     "capray.play.machines": "capray.play.site.machines_svg",
-    "capray.play.moments": "capray.play.site.key_moments",
-    "capray.play.money": "capray.play.films.bank_accounts",
+    "capray.play.moments": "capray.play.site.story_events",
+    "capray.play.money": "capray.play.animation.bank_accounts",
     "capray.play.money_picture": "capray.play.site.bank_accounts_svg",
     "capray.play.notes": "capray.play.site.sample_policy",
     "capray.play.page": "capray.play.player_page",
-    "capray.play.people": "capray.play.films.remote_clients",
+    "capray.play.people": "capray.play.animation.remote_clients",
     "capray.play.picture": "capray.play.site.export_story",
     "capray.play.plain": "capray.play.prose.explain_response",
     "capray.play.sentences": "capray.play.prose.step_text",
-    "capray.play.stage": "capray.play.films.side_by_side_state",
+    "capray.play.stage": "capray.play.animation.player_session",
     "capray.play.story_page": "capray.play.site.story_page",
     "capray.play.told": "capray.play.site.story_presentation",
-    "capray.play.verdict": "capray.play.films.verdict",
-    "capray.play.writes": "capray.play.films.write_outcomes",
+    "capray.play.verdict": "capray.play.animation.verdict",
+    "capray.play.writes": "capray.play.animation.write_outcomes",
     "capray.policies.cassandra.cells": "capray.policies.common.lww_cells",
     "capray.policies.cassandra.gossip_messages": "capray.policies.cassandra.messages",
     "capray.policies.cassandra.membership": "capray.policies.cassandra.bootstrap_and_decommission",
@@ -468,7 +478,7 @@ MOVED = {
     "capray.until": "capray.sweep.adaptive_seeds",
     "capray.watchdog": "capray.engines.watchdog",
     "capray.why.branches": "capray.why.reseeded_trial_forks",
-    "capray.why.decided": "capray.why.decisive_moment",
+    "capray.why.decided": "capray.why.root_cause_search",
     "capray.why.ends": "capray.why.bad_outcomes",
     "capray.why.figure": "capray.why.failure_probability_plot",
     "capray.why.happened": "capray.why.narrate_events",

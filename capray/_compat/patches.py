@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from importlib import import_module
 
+from capray._compat.renamed.arguments import RENAMED_ARGUMENTS, accept_old_arguments
+
 TYPE_CHECKING = False  # `import capray` is faster if it does not load the typing module.
 if TYPE_CHECKING:
     from types import ModuleType
@@ -92,6 +94,7 @@ def restore_display_name_tables(module: ModuleType) -> None:
 
 
 PATCHES = {
+    **dict.fromkeys(RENAMED_ARGUMENTS, accept_old_arguments),
     "capray.theme": restore_display_name_tables,
     "capray.report.pages.first_screen": restore_duration_section,
     "capray.measures.definition": accept_both_definition_orders,

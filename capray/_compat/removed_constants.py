@@ -95,7 +95,7 @@ VALUES: dict[str, dict[str, object]] = {
     },
     "capray.measures.consistency.stale_by_write_order": {"NEVER": 1 << 62},
     "capray.measures.consistency.staleness": {"INITIAL": -1, "UNORDERED": -2, "NEVER": 1 << 62},
-    "capray.play.films.select_compared_policies": {
+    "capray.play.animation.select_compared_policies": {
         "TITLES": {
             "zookeeper": "ZooKeeper",
             "cassandra": "Cassandra",
@@ -105,7 +105,7 @@ VALUES: dict[str, dict[str, object]] = {
             "omnipaxos": "Omni-Paxos",
         }
     },
-    "capray.play.site.key_moments": {"MANY": 60},
+    "capray.play.site.story_events": {"MANY": 60},
     "capray.policies.cassandra.reads": {
         "READ_TIMEOUT": 0,
         "SPECULATE": 1,

@@ -19,10 +19,10 @@ import msgspec
 from capray import theme
 from capray.browser.course.exercise import OURS, Exercise, folders_in, read_exercise
 from capray.browser.packaging.engine_bundle import LICENCES
-from capray.play.films.select_compared_policies import (
+from capray.play.animation.select_compared_policies import (
     MOST_NODES,
-    build_stage_from_dict,
-    build_stage_from_file,
+    build_session_from_dict,
+    build_session_from_file,
 )
 from capray.play.player_page import render_player_page
 from capray.play.site.gallery import sample_policy_code
@@ -80,7 +80,7 @@ def _touch_page(tasks: Sequence[Exercise]) -> str:
     names = {
         name: theme.policy_name(name, 3, plain=True).replace("all 3", "all") for name in POLICIES
     }
-    lesson = build_stage_from_file(None, [], [], {}).show()
+    lesson = build_session_from_file(None, [], [], {}).show()
     body = Template(_text("touch.html")).substitute(
         STORIES="".join(stories),
         POLICIES=_options(dict(sorted(names.items(), key=lambda entry: entry[1].lower()))),
@@ -102,7 +102,7 @@ def render_editor_page(tasks: Sequence[Exercise], beside: Mapping[str, str] = {}
 
 
 def _page(title: str, links: str, body: str, *modules: str) -> str:
-    empty = build_stage_from_dict({"policy": "rdbms", "nodes": 1, "workload": {"rate": 0}}).show()
+    empty = build_session_from_dict({"policy": "rdbms", "nodes": 1, "workload": {"rate": 0}}).show()
     script = "\n".join(_text(f"{name}.js") for name in (*SHARED, *modules))
     return Template(_text("page.html")).substitute(
         POLICY=ALLOWED,

@@ -96,9 +96,10 @@ class Library(Replica):
     def ask(
         self, server: int, f: str, then: Then, value: Any = None, key: str = "", level: str = ""
     ) -> int:
-        """Send one of the library's internal requests, such as a ping, and return its negative ID.
+        """Send one of the client library's own requests, such as a ping, and return its ID.
 
-        The callback `then` receives the outcome.
+        These requests have negative IDs, so that they cannot be confused with the application's
+        requests. The callback `then` receives the outcome.
         """
         self.numbered += 1
         self.then[-self.numbered] = then

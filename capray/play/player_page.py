@@ -1,6 +1,6 @@
 """Build the player page as a single HTML file that opens offline.
 
-The style sheet, the JavaScript modules of `web/` and the recorded films are all inlined into
+The style sheet, the JavaScript modules of `web/` and the recorded animations are all inlined into
 `web/page.html`. `capray play` serves this page, and the gallery writes one for each incident.
 """
 
@@ -17,7 +17,7 @@ from string import Template
 import msgspec
 
 from capray import theme
-from capray.play.films.side_by_side_state import PlayerData
+from capray.play.animation.player_session import PlayerData
 
 # The JavaScript modules of the player. Each module is listed after the modules that it imports.
 MODULES = (
@@ -35,7 +35,7 @@ MODULES = (
 # The Content-Security-Policy forbids all network requests. A live page may also call its own
 # server.
 ALLOWED = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:"
-LARGEST_PLAIN = 500_000  # Film data of more than this many bytes is compressed.
+LARGEST_PLAIN = 500_000  # Animation data of more than this many bytes is compressed.
 _IMPORT = re.compile(r"^import [^;]*;\n", re.MULTILINE)
 _EXPORT = re.compile(r"^export (?=(async )?(function|const|class|let)\b)", re.MULTILINE)
 _EXPORTED = re.compile(r"^export \{[^}]*\};\n", re.MULTILINE)
@@ -44,11 +44,11 @@ _EXPORTED = re.compile(r"^export \{[^}]*\};\n", re.MULTILINE)
 def render_player_page(
     shown: PlayerData, after: Mapping[str, str] = {}, command: str = "capray play"
 ) -> str:
-    """Return the HTML of the player with the films in `shown` embedded.
+    """Return the HTML of the player with the animations in `shown` embedded.
 
-    If `shown.live` is true, the page may request new films from its server. `after` maps the URLs
-    that are offered after the last step to their link texts. `command` is a shell command that the
-    page suggests there, unless it is empty.
+    If `shown.live` is true, the page may request new animations from its server. `after` maps the
+    URLs that are offered after the last step to their link texts. `command` is a shell command that
+    the page suggests there, unless it is empty.
     """
     links = [f'<a href="{html.escape(to)}">{html.escape(says)}</a>' for to, says in after.items()]
     if command:

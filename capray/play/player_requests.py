@@ -1,7 +1,7 @@
 """Handle the requests of a live player page, independently of the transport.
 
-The page posts a list of steps and asks for their films (`/films`), for a story file (`/story`) or
-for a standalone copy of the page (`/page`). Both the local HTTP server and the web worker of the
+The page posts a list of steps and asks for their animations (`/films`), for a story file (`/story`)
+or for a standalone copy of the page (`/page`). Both the local HTTP server and the web worker of the
 browser build call `handle_page_request`.
 """
 
@@ -13,13 +13,13 @@ from typing import NamedTuple
 import msgspec
 
 from capray.errors import InputError, TrialsFailed
-from capray.play.films.side_by_side_state import Stage
+from capray.play.animation.player_session import PlayerSession
 from capray.play.player_page import render_player_page
 
 
-class FilmRequest(msgspec.Struct, forbid_unknown_fields=True):
+class PlayerRequest(msgspec.Struct, forbid_unknown_fields=True):
     """The body of a player request: the story's steps, and the virtual time in microseconds
-    (`until`) that the films must cover at least.
+    (`until`) that the animations must cover at least.
     """
 
     steps: list[str]
@@ -38,8 +38,8 @@ class PageResponse(NamedTuple):
     failure: str = ""
 
 
-def handle_page_request(stage: Stage, path: str, question: bytes) -> PageResponse:
-    """Answer a player request for films, a story file or a standalone page.
+def handle_page_request(session: PlayerSession, path: str, question: bytes) -> PageResponse:
+    """Answer a player request for animations, a story file or a standalone page.
 
     `question` is the JSON body of the request. Invalid input gives status 400, and an exception in
     a policy gives status 500.
@@ -48,7 +48,7 @@ def handle_page_request(stage: Stage, path: str, question: bytes) -> PageRespons
         return PageResponse(400, "text/plain", b"no such question")
     try:
         return PageResponse(
-            200, *ANSWERS[path](stage, msgspec.json.decode(question, type=FilmRequest))
+            200, *ANSWERS[path](session, msgspec.json.decode(question, type=PlayerRequest))
         )
     except (InputError, msgspec.DecodeError) as error:
         return PageResponse(400, "text/plain", str(error).encode())
@@ -57,21 +57,21 @@ def handle_page_request(stage: Stage, path: str, question: bytes) -> PageRespons
         return PageResponse(500, "text/plain", f"{first} {last}".encode(), str(error))
 
 
-def _films(stage: Stage, wanted: FilmRequest) -> tuple[str, bytes]:
-    shown = stage.show(wanted.steps, wanted.until)
+def _animations(session: PlayerSession, wanted: PlayerRequest) -> tuple[str, bytes]:
+    shown = session.show(wanted.steps, wanted.until)
     return "application/json", msgspec.json.encode(msgspec.structs.replace(shown, live=True))
 
 
-def _story(stage: Stage, wanted: FilmRequest) -> tuple[str, bytes]:
-    return "application/json", msgspec.json.encode(stage.save(wanted.steps, wanted.until))
+def _story(session: PlayerSession, wanted: PlayerRequest) -> tuple[str, bytes]:
+    return "application/json", msgspec.json.encode(session.save(wanted.steps, wanted.until))
 
 
-def _page(stage: Stage, wanted: FilmRequest) -> tuple[str, bytes]:
-    return "text/html", render_player_page(stage.show(wanted.steps, wanted.until)).encode()
+def _page(session: PlayerSession, wanted: PlayerRequest) -> tuple[str, bytes]:
+    return "text/html", render_player_page(session.show(wanted.steps, wanted.until)).encode()
 
 
-ANSWERS: dict[str, Callable[[Stage, FilmRequest], tuple[str, bytes]]] = {
-    "/films": _films,
+ANSWERS: dict[str, Callable[[PlayerSession, PlayerRequest], tuple[str, bytes]]] = {
+    "/films": _animations,
     "/story": _story,
     "/page": _page,
 }

@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from capray.errors import invalid_value
-from capray.play.films.side_by_side_state import Stage
+from capray.play.animation.player_session import PlayerSession
 from capray.play.player_page import render_player_page
 from capray.play.player_requests import handle_page_request
 
@@ -25,13 +25,13 @@ MOST_BYTES = 1_000_000  # The largest request body that is accepted.
 
 
 class Server(ThreadingHTTPServer):
-    """An HTTP server for the player page of one `Stage`. Port 0 selects a free port."""
+    """An HTTP server for the player page of one `PlayerSession`. Port 0 selects a free port."""
 
     daemon_threads = True
 
-    def __init__(self, stage: Stage, port: int = 0) -> None:
-        self.stage = stage
-        self.busy = Lock()  # Films are recorded one at a time, because that is CPU-bound.
+    def __init__(self, session: PlayerSession, port: int = 0) -> None:
+        self.session = session
+        self.busy = Lock()  # Animations are recorded one at a time, because that is CPU-bound.
         try:
             super().__init__((HOME, port), Handler)
         except (OSError, OverflowError) as error:
@@ -63,12 +63,12 @@ class Handler(BaseHTTPRequestHandler):
             self._say(HTTPStatus.NOT_FOUND, "text/plain", b"there is one page: /")
             return
         with self.server.busy:
-            shown = self.server.stage.show()
+            shown = self.server.session.show()
         text = render_player_page(msgspec.structs.replace(shown, live=True))
         self._say(HTTPStatus.OK, "text/html", text.encode())
 
     def do_POST(self) -> None:
-        """Answer the page's request for films, a story file or a standalone page."""
+        """Answer the page's request for animations, a story file or a standalone page."""
         if self._refused():
             return
         size = self.headers.get("Content-Length", "")
@@ -78,7 +78,7 @@ class Handler(BaseHTTPRequestHandler):
         question = self.rfile.read(int(size))
         with self.server.busy:
             status, kind, body, failure = handle_page_request(
-                self.server.stage, self.path, question
+                self.server.session, self.path, question
             )
         if failure:
             print(failure, file=sys.stderr)

@@ -213,11 +213,11 @@ def keep_lesson(directory: Path) -> None:
 
 @cache
 def _lesson() -> str:
-    from capray.play.films.select_compared_policies import build_stage_from_file
+    from capray.play.animation.select_compared_policies import build_session_from_file
     from capray.play.player_page import render_player_page
 
     return render_player_page(
-        build_stage_from_file(None, [], [], {}).show(), {"report.html": "See it measured"}
+        build_session_from_file(None, [], [], {}).show(), {"report.html": "See it measured"}
     )
 
 
@@ -230,12 +230,14 @@ def _told_story(manifest: dict[str, Any]) -> StorySection | None:
     if not kept:
         return None
     from capray.play.player_page import read_web_asset
-    from capray.play.site.key_moments import films_of, is_busy
+    from capray.play.site.story_events import animations_of, is_busy
     from capray.play.site.story_page import render_story_tables
     from capray.play.site.story_presentation import presentation_from_dict
 
     presentation = presentation_from_dict(kept["story"], Path(kept["name"]))
-    busy = any(is_busy(film) for side in presentation.sides for film in films_of(side.shown))
+    busy = any(
+        is_busy(animation) for side in presentation.sides for animation in animations_of(side.shown)
+    )
     steps = (
         ""
         if busy

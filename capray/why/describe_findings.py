@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from capray.theme import format_count, percent
 from capray.why.bad_outcomes import ENDS
-from capray.why.decisive_moment import LUCK, BranchPoint, Why
 from capray.why.narrate_events import FAULT
+from capray.why.root_cause_search import SYSTEMATIC_FRACTION, ForkResult, Why
 
 MOST = 2  # At most this many events of the decisive interval are named.
 LONG_US = 100_000
@@ -18,10 +18,10 @@ FAULTS = {
 
 
 def explain_bad_outcome(why: Why) -> list[str]:
-    """Describe a failure, its decisive moment, the faults that it needs, and the evidence."""
+    """Describe a failure, the event that caused it, the faults that it needs, and the evidence."""
     return [
         _describe_failure(why),
-        _describe_decisive_moment(why),
+        _describe_cause(why),
         *_describe_necessary_faults(why),
         _describe_evidence(why),
     ]
@@ -52,27 +52,27 @@ def _describe_details(why: Why) -> str:
 
 def _describe_necessary_faults(why: Why) -> list[str]:
     """Name the faults that the failure needs, unless the only such fault was already named."""
-    faults = [f"at {format_moment(fault.at)} {fault.said}" for fault in why.needed]
+    faults = [f"at {format_event_time(fault.at)} {fault.said}" for fault in why.needed]
     if len(faults) > 1:
         return [f"The failure needs all of these {len(faults)} faults: {'; '.join(faults)}."]
-    if faults and why.needed[0].said not in _describe_decisive_moment(why):
+    if faults and why.needed[0].said not in _describe_cause(why):
         return [f"The failure needs this fault: {faults[0]}."]
     return []
 
 
-def _describe_decisive_moment(why: Why) -> str:
+def _describe_cause(why: Why) -> str:
     if why.turn is None:
         if why.by_luck:
             return "No single event was decisive. The failure became more likely gradually."
-        if why.points[0].share > LUCK:
+        if why.points[0].share > SYSTEMATIC_FRACTION:
             return "No fault is needed, because the failure also occurs without any."
         return "No single fault was found to be decisive."
     before, after = why.turn
     likelihood = "certain" if after.share == 1 else "likely"
     events = _describe_events(why)
     if after.at - before.at <= 1 or len({event.at for event in why.events}) == 1:
-        return f"The failure became {likelihood} at {format_moment(after.at)}, when {events}."
-    span = f"between {format_moment(before.at)} and {format_moment(after.at)}"
+        return f"The failure became {likelihood} at {format_event_time(after.at)}, when {events}."
+    span = f"between {format_event_time(before.at)} and {format_event_time(after.at)}"
     return f"The failure became {likelihood} {span}{', when ' + events if events else ''}."
 
 
@@ -94,7 +94,7 @@ def _describe_evidence(why: Why) -> str:
     did = f" forks {ENDS[why.end].did}"
     if why.turn is None:
         first = why.points[0]
-        start = format_moment(first.at)
+        start = format_event_time(first.at)
         return (
             f"The trial was forked at {start} with new seeds, and {_format_fraction(first, did)}."
         )
@@ -105,7 +105,7 @@ def _describe_evidence(why: Why) -> str:
     )
 
 
-def _format_fraction(point: BranchPoint, did: str = "") -> str:
+def _format_fraction(point: ForkResult, did: str = "") -> str:
     """Format the failing forks of a point, as in "3 of 10 did (95% CI: 11% to 60%)"."""
     if not point.runs:
         return f"all{did}"
@@ -116,6 +116,6 @@ def _format_fraction(point: BranchPoint, did: str = "") -> str:
     return f"{point.ended} of {point.runs}{did} (95% CI: {interval})"
 
 
-def format_moment(us: int) -> str:
+def format_event_time(us: int) -> str:
     """Format a time in microseconds as seconds, or as "the start" if it is negative."""
     return "the start" if us < 0 else f"{us / 1_000_000:g} s"

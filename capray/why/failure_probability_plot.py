@@ -14,8 +14,8 @@ from capray.report.figures.static.request_strips import StripsDrawing
 from capray.report.prose.trial import TrialSummary
 from capray.theme import LIGHT, css
 from capray.why.bad_outcomes import ENDS
-from capray.why.decisive_moment import BranchPoint, Why
-from capray.why.describe_findings import explain_bad_outcome, format_moment
+from capray.why.describe_findings import explain_bad_outcome, format_event_time
+from capray.why.root_cause_search import ForkResult, Why
 
 S = 1_000_000
 # The height of the curve in pixels, in the wide and the narrow layout.
@@ -99,14 +99,14 @@ class ProbabilityDrawing(StripsDrawing):
             self._mark_decisive_event(why, top, bottom)
         self.y = bottom + 4
 
-    def _x(self, point: BranchPoint) -> float:
+    def _x(self, point: ForkResult) -> float:
         return min(self.width, self.at(max(0, point.at) / S))
 
     def _spaced_points(
-        self, places: list[tuple[float, float, BranchPoint]]
-    ) -> list[tuple[float, float, BranchPoint]]:
+        self, places: list[tuple[float, float, ForkResult]]
+    ) -> list[tuple[float, float, ForkResult]]:
         """Select points whose confidence bars do not overlap, preferring those with more forks."""
-        chosen: list[tuple[float, float, BranchPoint]] = []
+        chosen: list[tuple[float, float, ForkResult]] = []
         for candidate in sorted(places, key=lambda place: -place[2].runs):
             if candidate[2].runs and all(abs(candidate[0] - other[0]) >= NEAR for other in chosen):
                 chosen.append(candidate)
@@ -117,7 +117,7 @@ class ProbabilityDrawing(StripsDrawing):
         assert why.turn is not None
         x = self._x(why.turn[1])
         self.path(f"M{x:.1f} {top - 4:.1f}V{bottom + 4:.1f}", "ink", 1.4)
-        label = f"decisive event at {format_moment(round(why.turn[1].at, -3))}"
+        label = f"decisive event at {format_event_time(round(why.turn[1].at, -3))}"
         right = x > self.width - 190
         self.text(
             x + (-7 if right else 7),

@@ -46,7 +46,7 @@ Called = Callable[[int], str]  # Returns the name of a node.
 def collect_event_times(trial: Trial, until: int) -> list[int]:
     """Advance a trial to `until`, and return the distinct times of its events."""
     times: list[int] = []
-    while (soonest := trial.soonest()) is not None and soonest <= until:
+    while (soonest := trial.next_event_time()) is not None and soonest <= until:
         at = int(trial.step()[0])
         if not times or times[-1] != at:
             times.append(at)
@@ -63,13 +63,13 @@ def narrate_events_until(
     events: list[NarratedEvent] = []
     called = partial(_node_name, names)
     network = trial.network
-    while (soonest := trial.soonest()) is not None and soonest <= until:
-        roles, windows = len(network.role_changes), len(network.windows)
+    while (soonest := trial.next_event_time()) is not None and soonest <= until:
+        roles, windows = len(network.role_changes), len(network.fault_windows)
         event = trial.step()
         description = _describe_event(event, called) or _describe_request(trial, event, called)
         if description and event[1] >= 0 and event[2] == TIMER and event[5] == REPLICA_TIMER:
             description += _describe_activity(trial, event[1], called)
-        for index in range(windows, len(network.windows)):
+        for index in range(windows, len(network.fault_windows)):
             events.append(
                 NarratedEvent(FAULT, event[0], describe_fault_at_index(record, index, names))
             )

@@ -27,7 +27,7 @@ START = -1  # A time before the first event.
 Count = Callable[[Record], int]
 
 
-class Branches:
+class ForkRunner:
     """A runner of forks of one trial. Each fork runs to `until` and is evaluated by `count`."""
 
     def __init__(self, scenario: Scenario, seed: int, until: int, count: Count) -> None:
@@ -40,23 +40,24 @@ class Branches:
         self.under_way: deque[tuple[int, int]] = deque()  # Each child's process ID and result pipe.
         self.most = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else 1
 
-    def leave(self, moment: int, lucks: Iterable[int], scheduled: bool = False) -> list[int]:
-        """Fork the trial at `moment` once for each seed in `lucks`, and evaluate each fork.
+    def run_forks(self, at: int, fork_seeds: Iterable[int], scheduled: bool = False) -> list[int]:
+        """Fork the trial at the time `at` once for each seed in `fork_seeds`, and evaluate each
+        fork.
 
         The result lists each fork's number of bad outcomes, such as lost writes.
 
         If `scheduled` is true, later faults still occur. Raises TrialsFailed if the policy raises
         an exception in a fork.
         """
-        if moment < self.trial.now:
+        if at < self.trial.now:
             self.trial = Trial(self.scenario, self.seed)
-        self.trial.advance(moment)
+        self.trial.advance(at)
         counts = []
         try:
-            for luck in lucks:
+            for fork_seed in fork_seeds:
                 if len(self.under_way) == self.most:
                     counts.append(self._wait_for_oldest())
-                self._start_fork(luck, scheduled)
+                self._start_fork(fork_seed, scheduled)
             while self.under_way:
                 counts.append(self._wait_for_oldest())
         finally:
@@ -68,7 +69,7 @@ class Branches:
             self.under_way.clear()
         return counts
 
-    def _start_fork(self, luck: int, scheduled: bool) -> None:
+    def _start_fork(self, fork_seed: int, scheduled: bool) -> None:
         read_end, write_end = os.pipe()
         process = os.fork()
         if process:
@@ -77,23 +78,23 @@ class Branches:
             return
         try:
             gc.disable()  # Garbage collection would touch, and therefore copy, all memory pages.
-            answer = msgspec.msgpack.encode(self._run_fork(luck, scheduled))
+            answer = msgspec.msgpack.encode(self._run_fork(fork_seed, scheduled))
             while answer:
                 answer = answer[os.write(write_end, answer) :]
         finally:
             os._exit(0)  # Skip the exit handlers and buffers that were inherited from the parent.
 
-    def _run_fork(self, luck: int, scheduled: bool) -> int | str:
-        """Continue the trial in the child process with the new seed `luck`.
+    def _run_fork(self, fork_seed: int, scheduled: bool) -> int | str:
+        """Continue the trial in the child process with the new seed `fork_seed`.
 
         Return the number of bad outcomes, such as lost writes, or the text of an error. Faults that
         have not begun are cancelled unless `scheduled` is true.
         """
         trial = self.trial
         try:
-            reseed_trial(trial, luck)
+            reseed_trial(trial, fork_seed)
             if not scheduled:
-                trial.network.call_off()
+                trial.network.cancel_pending_faults()
             trial.advance(self.until)
             return self.count(trial.record(self.until))
         except Exception as error:  # noqa: BLE001  # (the parent reports a policy's error)

@@ -17,10 +17,10 @@ from support.operations import operation
 
 from capray.errors import InputError
 from capray.play import player_page as page_module
-from capray.play.films.anomalies import linearizable_read_values
-from capray.play.films.film import CUTTING, FilmRecorder
-from capray.play.films.select_compared_policies import build_stage_from_file
-from capray.play.films.side_by_side_state import Stage
+from capray.play.animation.anomalies import linearizable_read_values
+from capray.play.animation.player_session import PlayerSession
+from capray.play.animation.recorder import CUTTING, AnimationRecorder
+from capray.play.animation.select_compared_policies import build_session_from_file
 from capray.play.player_page import render_player_page
 from capray.play.player_requests import handle_page_request
 from capray.play.prose.explain_response import (
@@ -33,7 +33,7 @@ from capray.play.server import Server
 from capray.policies import POLICIES, load
 from capray.replica import Doing
 from capray.scenario.stories.story import read_story, story_from_dict
-from capray.simulation.net.network import AGENDA
+from capray.simulation.net.network import NETWORK_EVENT_HANDLERS
 from capray.simulation.trial import simulate
 
 STRICT, EAGER = "Cassandra, 2 machines must agree", "Cassandra, one machine may answer"
@@ -43,7 +43,7 @@ STEPS = ["1s write x = 1 at A", "2s cut A|B,C", "3s write x = 2 at A", "4s write
 
 
 def test_what_was_done_by_hand_runs_again_from_its_file(tmp_path: Path) -> None:
-    stage = build_stage_from_file(None, [], [], {})
+    stage = build_session_from_file(None, [], [], {})
     steps = [*STEPS, "15.5s heal", "16s read x at A"]
     saved, shown = stage.save(steps, 40 * S), stage.show(steps, 40 * S)
     (tmp_path / "by-hand.toml").write_text(saved.toml)
@@ -61,7 +61,7 @@ def test_what_was_done_by_hand_runs_again_from_its_file(tmp_path: Path) -> None:
 
 def test_time_goes_back_and_on_to_the_same_films() -> None:
     """What a camera takes over from the one before is what it would have seen itself."""
-    stage = build_stage_from_file(None, ["etcd"], [], {})
+    stage = build_session_from_file(None, ["etcd"], [], {})
     for steps, until in (
         (STEPS, 0),
         (STEPS, 30 * S),
@@ -70,19 +70,19 @@ def test_time_goes_back_and_on_to_the_same_films() -> None:
         ([*STEPS[:3], "3.5s heal", "5s crash B", "6s read y at B"], 0),
         (STEPS[:1], 60 * S),
     ):
-        fresh = build_stage_from_file(None, ["etcd"], [], {}).show(steps, until)
+        fresh = build_session_from_file(None, ["etcd"], [], {}).show(steps, until)
         assert msgspec.json.encode(stage.show(steps, until)) == msgspec.json.encode(fresh)
 
 
 def test_nobody_asks_unseen() -> None:
     """Nor does the past change when somebody does ask."""
-    stage = build_stage_from_file(None, ["etcd"], [], {})
+    stage = build_session_from_file(None, ["etcd"], [], {})
     for steps, asked in (["1s cut A|B,C"], 0), (["1s cut A|B,C", "2s read x at A"], 1):
         assert len(stage.show(steps).stores[0]["film"].asked) == asked
 
 
 def test_a_log_gets_an_empty_cluster_in_place_of_the_lesson() -> None:
-    stage = build_stage_from_file(None, ["kafka"], [], {})
+    stage = build_session_from_file(None, ["kafka"], [], {})
     assert not stage.show().scenes
     [sent] = stage.show(["9s write x = ann at A"]).stores[0]["film"].asked
     assert (sent.f, sent.type) == ("append", "ok")
@@ -90,7 +90,7 @@ def test_a_log_gets_an_empty_cluster_in_place_of_the_lesson() -> None:
 
 @pytest.mark.parametrize("policy", [one for one in POLICIES if not load(one).keeps_logs(None)])
 def test_every_policy_can_be_shown(policy: str) -> None:
-    shown = build_stage_from_file(None, [policy], [], {}).show()
+    shown = build_session_from_file(None, [policy], [], {}).show()
     film = shown.stores[0]["film"]
     assert len(film.asked) == 5 and all(op.ended is not None for op in film.asked)
     assert all(look.doing for looks in film.looks for look in looks if look.up)
@@ -98,7 +98,7 @@ def test_every_policy_can_be_shown(policy: str) -> None:
 
 
 def test_a_film_says_why_a_client_was_refused_and_who_cannot_be_reached() -> None:
-    film = build_stage_from_file(None, ["zookeeper"], [], {}).show().stores[0]["film"]
+    film = build_session_from_file(None, ["zookeeper"], [], {}).show().stores[0]["film"]
     refused = next(op for op in film.asked if op.value == "ann")
     assert (refused.type, refused.side) == ("fail", "0")
     assert refused.why == LEADERLESS.format(", so it refuses writes and reads")
@@ -122,7 +122,7 @@ def test_each_policy_says_in_plain_words_why_the_cut_off_client_is_refused() -> 
         ),
     }
     for policy, reasons in told.items():
-        film = build_stage_from_file(None, [policy], [], {}).show().stores[0]["film"]
+        film = build_session_from_file(None, [policy], [], {}).show().stores[0]["film"]
         assert tuple(op.why for op in film.asked if op.value in ("ann", "bob")) == reasons
 
 
@@ -174,7 +174,7 @@ def test_who_did_not_answer_says_why(doing: Doing, reached: str, told: str) -> N
 def test_the_lesson_shows_the_theorem() -> None:
     """The minority's write is refused by one store, and overwritten in the other."""
     zookeeper, cassandra = (
-        store["film"] for store in build_stage_from_file(None, [], [], {}).show().stores
+        store["film"] for store in build_session_from_file(None, [], [], {}).show().stores
     )
     told = [
         [(op.value, op.type) for op in film.asked if op.side] for film in (zookeeper, cassandra)
@@ -208,7 +208,7 @@ def test_one_copy_may_answer_a_read_in_more_than_one_way() -> None:
 
 
 def test_stores_side_by_side_are_what_the_command_line_named() -> None:
-    stage = build_stage_from_file(
+    stage = build_session_from_file(
         None,
         ["cassandra", "cassandra", "zookeeper"],
         ["read_consistency=ONE", "2.read_consistency=QUORUM"],
@@ -227,7 +227,7 @@ def test_a_story_with_variants_is_shown_with_them(tmp_path: Path) -> None:
         '1s write x = 1 at Oslo  # Oslo writes "1 # 2".\n# It takes long.\n2s read x at Lima\n"""\n'
         '[variants.alone]\npolicy = "rdbms"\n'
     )
-    shown = build_stage_from_file(file, [], [], {}).show()
+    shown = build_session_from_file(file, [], [], {}).show()
     assert shown.opening == "They are far apart."
     assert shown.stores[1]["film"].names == ("Oslo", "Lima")
     assert [scene.remark for scene in shown.scenes] == ['Oslo writes "1 # 2". It takes long.', ""]
@@ -250,7 +250,7 @@ def test_a_story_with_variants_is_shown_with_them(tmp_path: Path) -> None:
 )
 def test_what_cannot_be_shown_is_one_line(given: Any, says: str) -> None:
     with pytest.raises(InputError) as error:
-        build_stage_from_file(*given)
+        build_session_from_file(*given)
     assert str(error.value).startswith(says) and "\n" not in str(error.value)
 
 
@@ -268,12 +268,12 @@ def test_a_file_that_is_no_story_is_refused_in_one_line(
 ) -> None:
     (tmp_path / "other.toml").write_text(text)
     with pytest.raises(InputError) as error:
-        build_stage_from_file(tmp_path / "other.toml", [], [], {})
+        build_session_from_file(tmp_path / "other.toml", [], [], {})
     assert str(error.value).startswith(says) and "\n" not in str(error.value)
 
 
 def test_a_page_is_one_file_that_asks_nobody() -> None:
-    text = render_player_page(build_stage_from_file(None, [], [], {}).show())
+    text = render_player_page(build_session_from_file(None, [], [], {}).show())
     assert "$" not in re.sub(r"\$[({\"]|\$\{", "", text.split("<script")[0])
     addresses = set(re.findall(r"https?://[^\s\"'`]+", text))
     assert addresses == {"http://www.w3.org/2000/svg"}  # a name, not a place
@@ -282,7 +282,7 @@ def test_a_page_is_one_file_that_asks_nobody() -> None:
 
 
 def test_what_a_story_says_cannot_end_the_script() -> None:
-    stage = build_stage_from_file(None, ["abd"], [], {})
+    stage = build_session_from_file(None, ["abd"], [], {})
     text = render_player_page(
         stage.show(['1s write x = "</script><script>alert(1)</script>" at A'])
     )
@@ -292,7 +292,7 @@ def test_what_a_story_says_cannot_end_the_script() -> None:
 
 # ---- the server ----------------------------------------------------------------------------------
 @contextmanager
-def served(stage: Stage) -> Iterator[Server]:
+def served(stage: PlayerSession) -> Iterator[Server]:
     """A server of one's own, on a free port of the loopback interface."""
     with Server(stage) as server:
         thread = Thread(target=server.serve_forever, kwargs={"poll_interval": 0.02})
@@ -320,7 +320,7 @@ def ask(
 
 
 def test_the_server_answers_its_own_page_alone() -> None:
-    with served(build_stage_from_file(None, ["abd"], [], {})) as server:
+    with served(build_session_from_file(None, ["abd"], [], {})) as server:
         assert server.server_address[0] == "127.0.0.1"
         here, steps = f"127.0.0.1:{server.server_port}", {"steps": STEPS}
         assert ask(server, "GET", "/")[0] == 200
@@ -335,7 +335,7 @@ def test_the_server_answers_its_own_page_alone() -> None:
 
 
 def test_a_page_may_say_steps_and_nothing_else() -> None:
-    with served(build_stage_from_file(None, ["abd"], [], {})) as server:
+    with served(build_session_from_file(None, ["abd"], [], {})) as server:
         status, text = ask(server, "POST", "/films", {"steps": STEPS, "policy": "etcd"})
         assert status == 400 and "policy" in text
         for steps, says in (
@@ -356,8 +356,8 @@ def test_a_page_may_say_steps_and_nothing_else() -> None:
 
 def test_a_camera_sees_what_happens_without_the_nodes() -> None:
     """A cut changes what a node can hope for, though the node does not know."""
-    story = build_stage_from_file(None, ["zookeeper"], [], {}).stores[0].story
-    camera = FilmRecorder(story)
+    story = build_session_from_file(None, ["zookeeper"], [], {}).stores[0].story
+    camera = AnimationRecorder(story)
     camera.advance(4 * S)
     before, after = (
         next(look for look in reversed(camera.looks[0]) if look.at <= at)
@@ -369,7 +369,7 @@ def test_a_camera_sees_what_happens_without_the_nodes() -> None:
 def test_who_has_lost_its_leader_stops_serving_once_it_notices() -> None:
     """Reads too: so no request's need to agree is the reason."""
     steps = ["1s write x = 1 at A", "3s cut A|B,C", "4s read x at A", "16s read x at A"]
-    film = build_stage_from_file(None, ["zookeeper"], [], {}).show(steps).stores[0]["film"]
+    film = build_session_from_file(None, ["zookeeper"], [], {}).show(steps).stores[0]["film"]
     assert [(op.type, op.result) for op in film.asked[1:]] == [("ok", 1), ("fail", None)]
     said = [
         next(look.doing for look in reversed(film.looks[0]) if look.at <= at)
@@ -397,17 +397,20 @@ def test_what_is_over_is_told_as_past(says: str, told: str) -> None:
 
 
 def test_what_is_told_beside_the_steps_is_saved_with_them(tmp_path: Path) -> None:
-    stage = build_stage_from_file(None, [], [], {})
+    stage = build_session_from_file(None, [], [], {})
     (tmp_path / "lesson.toml").write_text(stage.save(stage.lines).toml)
-    again, first = build_stage_from_file(tmp_path / "lesson.toml", [], [], {}).show(), stage.show()
+    again, first = (
+        build_session_from_file(tmp_path / "lesson.toml", [], [], {}).show(),
+        stage.show(),
+    )
     assert again.opening == first.opening and again.scenes == first.scenes
     assert first.scenes[-1].remark.endswith("that is the CAP theorem.")
     assert stage.save(stage.lines).toml == lesson_again(stage, tmp_path / "lesson.toml")
 
 
-def lesson_again(stage: Stage, file: Path) -> str:
+def lesson_again(stage: PlayerSession, file: Path) -> str:
     """The file that a saved story's own stage saves."""
-    return build_stage_from_file(file, [], [], {}).save(stage.lines).toml
+    return build_session_from_file(file, [], [], {}).save(stage.lines).toml
 
 
 def test_a_variant_with_steps_of_its_own_stands_alone(tmp_path: Path) -> None:
@@ -417,8 +420,8 @@ def test_a_variant_with_steps_of_its_own_stands_alone(tmp_path: Path) -> None:
         '[variants.late]\nsteps = "9s read x at B"\n[variants.more]\nnodes = 5\n'
     )
     beside, alone = (
-        build_stage_from_file(file, [], [], {}),
-        build_stage_from_file(file, [], [], {}, "late"),
+        build_session_from_file(file, [], [], {}),
+        build_session_from_file(file, [], [], {}, "late"),
     )
     assert [store.title for store in beside.stores] == ["A majority register", "more"]
     assert [len(store["film"].names) for store in beside.show().stores] == [3, 5]
@@ -431,7 +434,7 @@ def test_who_does_something_else_expects_nothing(tmp_path: Path) -> None:
         'policy = "abd"\nnodes = 3\nsteps = "1s write x = 1 at A, expect ok"\nexpect = "linearizable"\n'
         '[variants.cassandra]\npolicy = "cassandra"\nexpect = "sequential"\n'
     )
-    stage = build_stage_from_file(file, [], [], {})
+    stage = build_session_from_file(file, [], [], {})
     as_a_page_writes = [scene.line for scene in stage.show().scenes]
     assert stage.save(as_a_page_writes).toml.count("expect") == 3
     saved = stage.save([*stage.lines, "2s read x at B"]).toml
@@ -450,7 +453,7 @@ def test_every_part_of_the_page_is_in_it() -> None:
 
 def test_a_policy_of_ones_own_that_raises_is_told_of_in_a_line(capsys: Any) -> None:
     steps = [f"{second}s read x at A" for second in (1, 2, 3)]
-    stage = build_stage_from_file(None, ["support.failing_policy:Failing"], [], {"nodes": 4})
+    stage = build_session_from_file(None, ["support.failing_policy:Failing"], [], {"nodes": 4})
     with served(stage) as server:
         assert ask(server, "POST", "/films", {"steps": steps[:2]})[0] == 200
         status, text = ask(server, "POST", "/films", {"steps": steps})
@@ -460,7 +463,7 @@ def test_a_policy_of_ones_own_that_raises_is_told_of_in_a_line(capsys: Any) -> N
 
 
 def test_a_port_that_is_taken_is_one_line() -> None:
-    stage = build_stage_from_file(None, ["abd"], [], {})
+    stage = build_session_from_file(None, ["abd"], [], {})
     with Server(stage) as server, pytest.raises(InputError, match=f"port: {server.server_port}"):
         Server(stage, server.server_port)
     with pytest.raises(InputError, match="port: 99999 is not accepted"):
@@ -469,15 +472,15 @@ def test_a_port_that_is_taken_is_one_line() -> None:
 
 def test_a_film_looks_again_whenever_the_network_changes_who_reaches_whom() -> None:
     """By the names that the network's agenda has for it."""
-    assert set(CUTTING) <= AGENDA.keys()
+    assert set(CUTTING) <= NETWORK_EVENT_HANDLERS.keys()
     raw = {"policy": "abd", "nodes": 3, "steps": "1s cut flapping for 6s"}
-    camera = FilmRecorder(story_from_dict(raw))
+    camera = AnimationRecorder(story_from_dict(raw))
     camera.advance(8 * S)
     assert camera.turns > 4  # it comes and goes
 
 
 def test_a_story_saved_from_the_player_lasts_as_long_as_its_film() -> None:
-    stage = build_stage_from_file(None, [], [], {})
+    stage = build_session_from_file(None, [], [], {})
     question = json.dumps({"steps": STEPS[:1], "until": 50 * S}).encode()
     saved = json.loads(handle_page_request(stage, "/story", question).body)
     assert saved["toml"] == stage.save(STEPS[:1], 50 * S).toml != stage.save(STEPS[:1]).toml

@@ -13,7 +13,7 @@ import pytest
 from support.chromium import CHROMIUM, Browser, driven
 
 from capray.commands.support.narrate_story import operations_of
-from capray.play.films.select_compared_policies import build_stage_from_file
+from capray.play.animation.select_compared_policies import build_session_from_file
 from capray.play.player_page import render_player_page
 from capray.play.server import Server
 from capray.scenario.stories.story import read_story
@@ -55,7 +55,7 @@ def browser() -> Iterator[Browser]:
 def opened(browser: Browser, story: Path, folder: Path) -> None:
     """Open a story's page, on which people are at once where they walk to."""
     file = folder / "story.html"
-    file.write_text(render_player_page(build_stage_from_file(story, [], [], {}).show()))
+    file.write_text(render_player_page(build_session_from_file(story, [], [], {}).show()))
     browser.open(file.as_uri())
     browser.js("document.head.append(Object.assign(document.createElement('style'), "
                "{textContent: '.person { transition: none }'}))")  # fmt: skip
@@ -128,18 +128,18 @@ def test_who_waits_for_a_lock_is_told_who_has_it(browser: Browser, tmp_path: Pat
 
 def test_a_lease_that_is_kept_alive_takes_nobody_anywhere() -> None:
     """etcd's client renews its lease at one member after the other."""
-    shown = build_stage_from_file(
+    shown = build_session_from_file(
         INCIDENTS / "lock-holder-stands-still.toml", ["etcd"], [], {}
     ).show()
     ann, bob = shown.stores[0]["film"].people
     assert (ann.name, bob.name) == ("ann", "bob")
-    assert [at for at, _ in ann.stands if at > 6 * S] == []
+    assert [at for at, _ in ann.servers_used if at > 6 * S] == []
     assert [lock for _, _, lock in bob.holds] == ["seat"]
 
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[Server]:
-    with Server(build_stage_from_file(None, ["etcd"], [], {"nodes": 5})) as one:
+    with Server(build_session_from_file(None, ["etcd"], [], {"nodes": 5})) as one:
         thread = Thread(target=one.serve_forever, kwargs={"poll_interval": 0.02})
         thread.start()
         yield one
@@ -194,5 +194,5 @@ def test_by_hand_people_write_on_a_condition_and_lock(browser: Browser, server: 
 def test_a_menu_has_only_what_every_store_has(
     policies: list[str], answers: list[str], levels: list[str]
 ) -> None:
-    shown = build_stage_from_file(None, policies, [], {}).show()
+    shown = build_session_from_file(None, policies, [], {}).show()
     assert (shown.answers, shown.levels) == (answers, levels)

@@ -14,7 +14,7 @@ import pytest
 from capray.commands.support.trial_options import NamedTrial
 from capray.commands.why import explain, find_decisive_moments
 from capray.errors import InputError, TrialsFailed
-from capray.play.films.select_compared_policies import build_stage_from_file
+from capray.play.animation.select_compared_policies import build_session_from_file
 from capray.replica import Replica
 from capray.report.prose.trial import summarize_trial
 from capray.scenario.scenario import Scenario, from_dict
@@ -25,7 +25,7 @@ from capray.why import Why, why
 from capray.why.describe_findings import explain_bad_outcome
 from capray.why.failure_probability_plot import draw_why, why_section
 from capray.why.narrate_events import narrate_events_until
-from capray.why.reseeded_trial_forks import Branches
+from capray.why.reseeded_trial_forks import ForkRunner
 
 S = 1_000_000
 
@@ -87,7 +87,7 @@ def answer() -> Why:
 @pytest.fixture(autouse=True)
 def here(monkeypatch: pytest.MonkeyPatch) -> None:
     """A policy is found by its module's name. Few runs suffice where so much is known."""
-    monkeypatch.setattr("capray.why.decisive_moment.MOST_RUNS", 5)
+    monkeypatch.setattr("capray.why.root_cause_search.MOST_RUNS", 5)
     monkeypatch.setitem(sys.modules, __name__, sys.modules[__name__])
 
 
@@ -166,10 +166,10 @@ def test_a_timer_that_calls_a_method_is_not_told_by_a_name_in_the_code() -> None
 
 
 def test_the_same_runs_come_out_alike_however_many_go_at_once() -> None:
-    branches = Branches(tossed(), 1, 3 * S, lambda record: record.history[-1].invoke)
+    forks = ForkRunner(tossed(), 1, 3 * S, lambda record: record.history[-1].invoke)
     counts = []
-    for branches.most in (1, 3):
-        counts.append(branches.leave(S, range(5)))
+    for forks.most in (1, 3):
+        counts.append(forks.run_forks(S, range(5)))
     assert counts[0] == counts[1] and len(set(counts[0])) == 5
 
 
@@ -190,10 +190,10 @@ def test_a_policy_that_raises_with_other_luck_is_told() -> None:
 
 def test_no_process_is_left() -> None:
     scenario = tossed("Edgy")
-    branches = Branches(scenario, 1, 3 * S, lambda record: 1 // 0)
+    forks = ForkRunner(scenario, 1, 3 * S, lambda record: 1 // 0)
     with pytest.raises(TrialsFailed, match="ZeroDivisionError"):
-        branches.leave(S, range(8))
-    assert not branches.under_way
+        forks.run_forks(S, range(8))
+    assert not forks.under_way
 
 
 STORY = """
@@ -209,7 +209,7 @@ steps = '''
 
 def test_a_stage_marks_the_turn_of_its_own_steps_alone(tmp_path: Path) -> None:
     (tmp_path / "story.toml").write_text(STORY)
-    stage = build_stage_from_file(tmp_path / "story.toml", [], [], {})
+    stage = build_session_from_file(tmp_path / "story.toml", [], [], {})
     assert stage.show().turns == []
     stage.turns = find_decisive_moments(stage)
     [turn] = stage.show().turns

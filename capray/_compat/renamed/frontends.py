@@ -35,7 +35,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "policy_in": "load_policy_from_code",
         "slip_of": "parse_user_code_error",
     },
-    "capray.browser.runtime.worker": {"Asked": "WorkerRequest", "Cast": "StageSpec"},
+    "capray.browser.runtime.worker": {"Asked": "WorkerRequest", "Cast": "SessionSpec"},
     "capray.commands.check": {
         "Checked": "CheckReport",
         "Logs": "SplitHistoryDetector",
@@ -124,52 +124,60 @@ RENAMED: dict[str, dict[str, str]] = {
         "show_line": "show_progress_line",
         "wrapped": "wrap_line",
     },
-    "capray.commands.why": {"turns_of": "find_decisive_moments"},
-    "capray.play.films.anomalies": {
+    "capray.commands.why": {
+        "find_decisive_moments": "find_failure_causes",  # transitional
+        "turns_of": "find_failure_causes",
+    },
+    "capray.play.animation.anomalies": {
         "Broken": "LinearizabilityViolation",
         "Findings": "TrialAnomalies",
-        "Judged": "FilmJudgement",
+        "Judged": "LinearizabilityResult",
         "judge": "find_trial_anomalies",
         "keepers": "replicas_by_key",
         "looked_at": "snapshot_time_us",
         "one_copy": "linearizable_read_values",
     },
-    "capray.play.films.bank_accounts": {
+    "capray.play.animation.bank_accounts": {
         "Sheet": "AccountsSnapshot",
         "peeked": "account_keys_to_peek",
         "shown_at": "accounts_snapshot_time_us",
-        "with_money": "add_transactions_to_film",
+        "with_money": "add_transactions_to_animation",
     },
-    "capray.play.films.film": {
-        "Asked": "FilmOperation",
-        "Camera": "FilmRecorder",
+    "capray.play.animation.recorder": {
+        "Film": "Animation",
+        "Asked": "AnimatedOperation",
+        "Camera": "AnimationRecorder",
         "Look": "NodeSnapshot",
-        "Sent": "FilmMessage",
+        "Sent": "AnimatedMessage",
         "alike_until": "identical_until_us",
         "lasting": "make_open_ended_scenario",
-        "operation_shown": "make_film_operation",
-        "shown_messages": "select_film_messages",
+        "operation_shown": "make_animated_operation",
+        "shown_messages": "select_animated_messages",
     },
-    "capray.play.films.remote_clients": {
-        "Person": "FilmClient",
+    "capray.play.animation.remote_clients": {
+        "STANDS_STILL": "PAUSED",
+        "Person": "AnimatedClient",
         "is_news": "is_lock_notification",
-        "people_of": "build_film_clients",
+        "people_of": "build_animated_clients",
         "without_news": "without_lock_notifications",
     },
-    "capray.play.films.select_compared_policies": {
-        "stage_of": "build_stage_from_file",
-        "stage_of_raw": "build_stage_from_dict",
+    "capray.play.animation.select_compared_policies": {
+        "stage_of": "build_session_from_file",
+        "build_stage_from_file": "build_session_from_file",  # transitional
+        "stage_of_raw": "build_session_from_dict",
     },
-    "capray.play.films.side_by_side_state": {
+    "capray.play.animation.player_session": {
+        "Stage": "PlayerSession",
         "Saved": "ExportedStory",
         "Shown": "PlayerData",
-        "Turn": "DecisiveMoment",
+        "Turn": "FailureCause",
+        "DecisiveMoment": "FailureCause",  # transitional
         "scenes_of": "parse_scenes",
         "unexpecting": "without_expectation",
         "written": "format_scene_lines",
     },
-    "capray.play.films.verdict": {"Doubt": "WriteConflict", "Fault": "ConsistencyViolation"},
-    "capray.play.films.write_outcomes": {
+    "capray.play.animation.verdict": {"Doubt": "WriteConflict", "Fault": "ConsistencyViolation"},
+    "capray.play.animation.write_outcomes": {
         "both_told_yes": "find_conflicting_writes",
         "cut_at": "partition_active_at",
         "is_whole": "is_complete_partition",
@@ -177,7 +185,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.play.player_page": {"page": "render_player_page", "web": "read_web_asset"},
     "capray.play.player_requests": {
         "Answer": "PageResponse",
-        "Wanted": "FilmRequest",
+        "Wanted": "PlayerRequest",
         "answer": "handle_page_request",
     },
     "capray.play.prose.explain_response": {
@@ -202,8 +210,11 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.play.site.front_demo": {"clicks": "render_front_demo", "story": "load_demo_story"},
     "capray.play.site.gallery": {"Measured": "HeadlineFigure"},
     "capray.play.site.incidents": {"Table": "IncidentCatalog", "first_shown": "featured_incidents"},
-    "capray.play.site.key_moments": {
-        "Cell": "MomentOutcome",
+    "capray.play.site.story_events": {
+        "Moment": "StoryEvent",
+        "films_of": "animations_of",
+        "moments_of": "list_story_events",
+        "Cell": "EventOutcome",
         "Turn": "SpontaneousEvent",
         "verdict": "verdict_cell",
     },
@@ -226,8 +237,8 @@ RENAMED: dict[str, dict[str, str]] = {
     },
     "capray.play.site.share_card": {
         "card": "render_share_card",
-        "three": "pick_key_moments",
-        "worst": "worst_moment_index",
+        "three": "pick_key_events",
+        "worst": "worst_event_index",
     },
     "capray.play.site.story_page": {
         "event": "render_event_row",

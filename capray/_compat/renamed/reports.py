@@ -261,10 +261,16 @@ RENAMED: dict[str, dict[str, str]] = {
         "opens_with": "default_size_and_duration",
     },
     "capray.why.bad_outcomes": {"End": "BadOutcome", "ends_of": "count_bad_outcomes"},
-    "capray.why.decisive_moment": {"Line": "DecisiveMomentSearch", "Point": "BranchPoint"},
+    "capray.why.reseeded_trial_forks": {"Branches": "ForkRunner"},
+    "capray.why.root_cause_search": {
+        "LUCK": "SYSTEMATIC_FRACTION",
+        "Line": "RootCauseSearch",
+        "Point": "ForkResult",
+    },
     "capray.why.describe_findings": {
         "in_sentences": "explain_bad_outcome",
-        "show_at": "format_moment",
+        "show_at": "format_event_time",
+        "format_moment": "format_event_time",  # transitional
     },
     "capray.why.failure_probability_plot": {"WithLine": "ProbabilityDrawing"},
     "capray.why.narrate_events": {

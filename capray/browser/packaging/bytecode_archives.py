@@ -43,12 +43,12 @@ def archives(stdlib: bytes) -> tuple[bytes, bytes]:
     """Return the zip archives of the standard library and of capray with its dependencies. `stdlib`
     is Pyodide's original archive of the standard library.
     """
-    _ask_as_a_page_does()
+    _send_typical_requests()
     loaded = {str(getattr(module, "__file__", "")) for module in list(sys.modules.values())}
     return _zipped(_stdlib_files(stdlib, loaded)), _zipped(_capray_files(loaded))
 
 
-def _ask_as_a_page_does() -> None:
+def _send_typical_requests() -> None:
     from capray.browser.runtime.numpy_shim import in_place_of_numpy
 
     in_place_of_numpy()
@@ -57,12 +57,12 @@ def _ask_as_a_page_does() -> None:
 
     worker = Worker(lambda news: None, lambda line: None)
     lesson, sample = {"story": "lesson"}, {"code": SAMPLE.read_text(encoding="utf-8")}
-    for path, cast, question in (
+    for path, spec, question in (
         ("/stage", lesson, {}),
         ("/story", lesson, {"steps": []}),
         ("/break", sample, {"faults": ["cut"], "seconds": 300}),
     ):
-        status, _, body = worker.ask(path, json.dumps(cast), json.dumps(question))
+        status, _, body = worker.ask(path, json.dumps(spec), json.dumps(question))
         if status != 200:
             raise RuntimeError(f"{path}: {body}")
     for name in POLICIES:

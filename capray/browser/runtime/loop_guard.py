@@ -104,32 +104,38 @@ def instrument_module(module: ast.Module) -> ast.Module:
     """
     for part in list(ast.walk(module)):
         if isinstance(part, ast.comprehension):
-            part.ifs.insert(0, _report(part.iter.lineno))
+            part.ifs.insert(0, _guard_call(part.iter.lineno))
         elif isinstance(part, (ast.While, ast.For)):  # The body may be only a string literal.
-            part.body += [] if _is_reported(part.body[0]) else [ast.copy_location(ast.Pass(), part)]
+            part.body += (
+                []
+                if _may_follow_guard_call(part.body[0])
+                else [ast.copy_location(ast.Pass(), part)]
+            )
         for name in ("body", "orelse", "finalbody"):
             if isinstance(block := getattr(part, name, None), list):
                 setattr(
                     part,
                     name,
-                    [statement for original in block for statement in _reported(original)],
+                    [statement for original in block for statement in _with_guard_call(original)],
                 )
     return ast.fix_missing_locations(module)
 
 
-def _reported(statement: ast.stmt) -> list[ast.stmt]:
-    report = ast.copy_location(ast.Expr(_report(statement.lineno)), statement)
-    return [report, statement] if _is_reported(statement) else [statement]
+def _with_guard_call(statement: ast.stmt) -> list[ast.stmt]:
+    report = ast.copy_location(ast.Expr(_guard_call(statement.lineno)), statement)
+    return [report, statement] if _may_follow_guard_call(statement) else [statement]
 
 
-def _is_reported(statement: ast.stmt) -> bool:
-    """Return whether a guard call may precede `statement`. String literals and `from` imports are
-    exempt, because docstrings and `from __future__` must come first.
+def _may_follow_guard_call(statement: ast.stmt) -> bool:
+    """Return whether a call of the endless-loop detector may be inserted before `statement`.
+
+    Nothing is inserted before a string literal or a `from` import, because a docstring and
+    `from __future__` must be the first statements of their block.
     """
     value = statement.value if isinstance(statement, ast.Expr) else None
     is_text = isinstance(value, ast.Constant) and isinstance(value.value, str)
     return not is_text and not isinstance(statement, ast.ImportFrom)
 
 
-def _report(line: int) -> ast.Call:
+def _guard_call(line: int) -> ast.Call:
     return ast.Call(ast.Name(AT, ast.Load()), [ast.Constant(line)], [])

@@ -1,8 +1,8 @@
 """Answer a page's requests inside the browser's web worker, in place of the HTTP server.
 
-Besides the player's requests, the worker handles `/stage` (the first films), `/break` (search for a
-counterexample) and `/check` (run an exercise's checks). Every request carries the complete
-`StageSpec`, so a terminated worker can be replaced without restoring any state.
+Besides the player's requests, the worker handles `/stage` (the first animations), `/break` (search
+for a counterexample) and `/check` (run an exercise's checks). Every request carries the complete
+`SessionSpec`, so a terminated worker can be replaced without restoring any state.
 """
 
 from __future__ import annotations
@@ -32,8 +32,11 @@ from capray.errors import (
     summarize_traceback,
     translate_msgspec_error,
 )
-from capray.play.films.select_compared_policies import build_stage_from_dict, build_stage_from_file
-from capray.play.films.side_by_side_state import PlayerData, Stage
+from capray.play.animation.player_session import PlayerData, PlayerSession
+from capray.play.animation.select_compared_policies import (
+    build_session_from_dict,
+    build_session_from_file,
+)
 from capray.play.player_requests import handle_page_request
 from capray.play.site.incidents import file_of, incidents
 from capray.policies import POLICIES, load
@@ -47,7 +50,7 @@ JSON = "application/json"
 LEAST_SCHEDULES = 50  # A search tries this many schedules, however slow the device is.
 
 
-class StageSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class SessionSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The story and the databases that a page wants to show.
 
     Most fields mirror the options of `capray play`. `story` is the name of an incident, "lesson",
@@ -106,53 +109,57 @@ class Worker:
 
     def __init__(self, tell: Callable[[str], object], alive: Callable[[int], object]) -> None:
         self.tell = tell
-        self.staged: tuple[StageSpec, Stage] | None = None
+        self.current_session: tuple[SessionSpec, PlayerSession] | None = None
         LOOPS.alive = alive
         watchdog.without_threads = LOOPS.begin
 
-    def ask(self, path: str, cast: str, question: str) -> tuple[int, str, str]:
+    def ask(self, path: str, spec: str, question: str) -> tuple[int, str, str]:
         """Handle one request, and return (HTTP status, content type, body).
 
-        `cast` is a `StageSpec` in JSON, and `question` is the request's JSON body. Status 422
+        `spec` is a `SessionSpec` in JSON, and `question` is the request's JSON body. Status 422
         reports an error in the user's code, with its line and message as JSON.
         """
         try:
-            return self._answer(path, _parse_stage_spec(cast), question)
+            return self._answer(path, _parse_session_spec(spec), question)
         except UserCodeError as slip:
-            self.staged = None
+            self.current_session = None
             return 422, JSON, msgspec.json.encode({"line": slip.line, "says": str(slip)}).decode()
         except (InputError, TrialsFailed, msgspec.DecodeError) as error:
             return 400, "text/plain", summarize_traceback(str(error))
 
-    def _answer(self, path: str, cast: StageSpec, question: str) -> tuple[int, str, str]:
-        if cast.code is None:
-            return self._about_stage(path, cast, question)
+    def _answer(self, path: str, spec: SessionSpec, question: str) -> tuple[int, str, str]:
+        if spec.code is None:
+            return self._handle_session_request(path, spec, question)
         with guard_user_code():
             if path not in ("/break", "/check"):
-                return self._about_stage(path, cast, question)
-            # The cached stage uses the policy module that is about to be replaced.
-            self.staged = None
+                return self._handle_session_request(path, spec, question)
+            # The cached session uses the policy module that is about to be replaced.
+            self.current_session = None
             policy, asked = (
-                load_policy_from_code(cast.code),
+                load_policy_from_code(spec.code),
                 msgspec.json.decode(question, type=WorkerRequest),
             )
             does = self._break if path == "/break" else self._check
-            return 200, JSON, msgspec.json.encode(does(policy, cast.nodes, asked)).decode()
+            return 200, JSON, msgspec.json.encode(does(policy, spec.nodes, asked)).decode()
 
-    def _about_stage(self, path: str, cast: StageSpec, question: str) -> tuple[int, str, str]:
-        if self.staged is None or self.staged[0] != cast:
-            self.staged = (
-                cast,
-                _build_builtin_stage(cast)
-                if cast.code is None
-                else _build_user_stage(cast.code, cast),
+    def _handle_session_request(
+        self, path: str, spec: SessionSpec, question: str
+    ) -> tuple[int, str, str]:
+        if self.current_session is None or self.current_session[0] != spec:
+            self.current_session = (
+                spec,
+                _build_builtin_session(spec)
+                if spec.code is None
+                else _build_user_session(spec.code, spec),
             )
-        stage = self.staged[1]
+        session = self.current_session[1]
         if path == "/stage":
-            shown: PlayerData = stage.show(msgspec.json.decode(question, type=WorkerRequest).steps)
+            shown: PlayerData = session.show(
+                msgspec.json.decode(question, type=WorkerRequest).steps
+            )
             return 200, JSON, msgspec.json.encode(replace(shown, live=True)).decode()
-        status, kind, body, failure = handle_page_request(stage, path, question.encode())
-        if failure and cast.code is not None:
+        status, kind, body, failure = handle_page_request(session, path, question.encode())
+        if failure and spec.code is not None:
             raise parse_user_code_error(summarize_traceback(failure))
         return status, kind, body.decode()
 
@@ -193,48 +200,50 @@ class Worker:
         )
 
 
-def _parse_stage_spec(text: str) -> StageSpec:
+def _parse_session_spec(text: str) -> SessionSpec:
     plain = msgspec.json.decode(text)
     try:
-        return msgspec.convert(plain, StageSpec)
+        return msgspec.convert(plain, SessionSpec)
     except msgspec.ValidationError as error:
         raise translate_msgspec_error("address", plain, str(error)) from None
 
 
-def _build_builtin_stage(cast: StageSpec) -> Stage:
-    """Build the player's `Stage` for the built-in policies and the story that a page requests.
+def _build_builtin_session(spec: SessionSpec) -> PlayerSession:
+    """Prepare the player to run the policies and the story that a page's URL names.
 
-    Other names of policies or stories are rejected, so that a URL cannot load a file or a module.
+    Only built-in policies and stories are accepted, so that a URL cannot load a file or a module.
     """
-    for name in cast.policy:
+    for name in spec.policy:
         if name not in POLICIES:
             raise invalid_value("policy", name, f"one of {', '.join(POLICIES)}")
-    if cast.story not in ("", LESSON, *incidents()):
-        raise invalid_value("story", cast.story, f"{LESSON}, or an incident that the page lists")
-    overrides = {"seed": cast.seed, "link": cast.link or None}
-    setup: dict[str, Any] = {name: value for name, value in overrides.items() if value is not None}
-    if not cast.story:
-        raw = {"story": _machines(cast.nodes), "nodes": cast.nodes, **NOBODY_ASKS, **setup}
-        return build_stage_from_dict(raw, cast.policy, cast.set)
-    file = None if cast.story == LESSON else file_of(cast.story)
-    return build_stage_from_file(file, cast.policy, cast.set, setup, cast.variant)
+    if spec.story not in ("", LESSON, *incidents()):
+        raise invalid_value("story", spec.story, f"{LESSON}, or an incident that the page lists")
+    options = {"seed": spec.seed, "link": spec.link or None}
+    overrides: dict[str, Any] = {
+        name: value for name, value in options.items() if value is not None
+    }
+    if not spec.story:
+        raw = {"story": _machines(spec.nodes), "nodes": spec.nodes, **NOBODY_ASKS, **overrides}
+        return build_session_from_dict(raw, spec.policy, spec.set)
+    file = None if spec.story == LESSON else file_of(spec.story)
+    return build_session_from_file(file, spec.policy, spec.set, overrides, spec.variant)
 
 
-def _build_user_stage(code: str, cast: StageSpec) -> Stage:
-    """Load a user's policy from `code`, run a smoke test, and build the player's `Stage` for it.
+def _build_user_session(code: str, spec: SessionSpec) -> PlayerSession:
+    """Load a user's policy from `code`, run a smoke test, and prepare the player to run it.
     The database's title is the name of the policy's class.
     """
     policy = load_policy_from_code(code)
-    build_stage_from_dict({"nodes": 3, "steps": TRIED, "policy": policy}).show()
-    raw = {"story": f"Your store on {_machines(cast.nodes)}", "nodes": cast.nodes, **NOBODY_ASKS}
-    if cast.told:
-        fails = first_complaint(policy, cast.told, cast.claims or claims_of(policy))
+    build_session_from_dict({"nodes": 3, "steps": TRIED, "policy": policy}).show()
+    raw = {"story": f"Your store on {_machines(spec.nodes)}", "nodes": spec.nodes, **NOBODY_ASKS}
+    if spec.told:
+        fails = first_complaint(policy, spec.told, spec.claims or claims_of(policy))
         heading = "These steps broke it" if fails else "It survives these steps now"
-        raw = {**tomllib.loads(cast.told), "story": heading}
-    stage = build_stage_from_dict({**raw, "policy": policy})
+        raw = {**tomllib.loads(spec.told), "story": heading}
+    session = build_session_from_dict({**raw, "policy": policy})
     title = load(policy).__name__
-    stage.stores = tuple(replace(store, title=title) for store in stage.stores)
-    return stage
+    session.stores = tuple(replace(store, title=title) for store in session.stores)
+    return session
 
 
 def _machines(count: int) -> str:

@@ -76,9 +76,10 @@ def downgrade_unproven(
 
 
 def refute_by_totals(ops: Sequence[Operation], kept: Collection[str] = ()) -> Evidence | None:
-    """Return the first proof from a counter's totals that the history is not linearizable, or None.
+    """Return evidence that a counter's history is not linearizable, or None if none is found.
 
-    The levels in `kept` are already known to hold, so their proofs are skipped.
+    The totals that the reads returned are checked against each weaker consistency level that
+    linearizability implies. The levels in `kept` are known to hold, so they are not checked again.
     """
     grows = all(op.value >= 0 for op in ops if is_update(op))
     for name in _IMPLIED["linearizable"]:

@@ -323,7 +323,7 @@ def check_set_sequential(causal: CausalRule) -> LevelResult:
         unseen = [
             (read, i)
             for read in story.reads
-            for i in story.firsts(story.unanswered(read) & ~rule.seen[read])
+            for i in story.firsts(story.missing_adds(read) & ~rule.seen[read])
         ]
         try:
             past = compute_predecessors(story, [*order, *seen, *unseen, *_kept(causal)], every=True)
@@ -352,7 +352,7 @@ def _check_known_visibility(
     edges = [*story.program(), *more]
     for read in story.reads:
         edges += [(i, read) for i in story.lasts(story.present[read])]
-        edges += [(read, i) for i in story.firsts(story.unanswered(read))]
+        edges += [(read, i) for i in story.firsts(story.missing_adds(read))]
     try:
         compute_predecessors(story, edges)
     except Contradiction as broken:
@@ -378,7 +378,7 @@ def _forced_edges(rule: CausalRule) -> list[tuple[int, int]]:
         past, more = compute_predecessors(story, edges, every=True), set()
         for read in story.reads:
             after = 0
-            for add in iter_set_bits(story.unanswered(read)):
+            for add in iter_set_bits(story.missing_adds(read)):
                 i, options = story.updates[add], story.removes.get(add, ())
                 left = [
                     story.updates[m]

@@ -209,8 +209,8 @@ class CommutingHistory:
             if bits & chain
         ]
 
-    def unanswered(self, read: int) -> int:
-        """Return the bit mask of the adds to the read's key that are missing from its result."""
+    def missing_adds(self, read: int) -> int:
+        """Return a bit mask of the `add` operations whose elements `read` did not find in its set."""
         return self.adds.get(self.ops[read].key, 0) & ~self.present[read]
 
     def _later(self) -> dict[int, int]:
@@ -377,7 +377,7 @@ def _exclude(rule: VisibilityRule) -> bool:
     """
     story, effective, more = rule.story, rule.effective(), False
     for read, seen in rule.seen.items():
-        for add in iter_set_bits(story.unanswered(read) & ~(seen | rule.unseen[read])):
+        for add in iter_set_bits(story.missing_adds(read) & ~(seen | rule.unseen[read])):
             if not any(
                 rule.could(m, read) and not _spoils(rule, read, m, effective)
                 for m in story.removes.get(add, ())

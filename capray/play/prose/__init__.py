@@ -1,1 +1,1 @@
-"""Write the sentences that the player shows beside a film, in plain words for beginners."""
+"""Write the sentences that the player shows beside an animation, in plain words for beginners."""

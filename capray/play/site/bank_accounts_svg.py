@@ -1,4 +1,4 @@
-"""Draw the bank accounts of a film at one point in time as SVG.
+"""Draw the bank accounts of an animation at one point in time as SVG.
 
 Each server gets one line of boxes with the balances and their sum. A locked row has a padlock and
 the name of the lock holder. `machines_svg.py` uses this drawing for stories with transactions.
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capray.play.films.bank_accounts import AccountsSnapshot, Bank
+from capray.play.animation.bank_accounts import AccountsSnapshot, Bank
 
 if TYPE_CHECKING:
     from capray.play.site.machines_svg import MachinesDrawing
@@ -38,7 +38,7 @@ def draw_accounts(picture: MachinesDrawing, bank: Bank) -> None:
             picture.parts.append(f'<path d="M0 {y + 2}H{picture.x:g}" {line}/>')
             y += 9
         for node in group:
-            name = now.film.names[node]
+            name = now.animation.names[node]
             if left:
                 label = f"{name[:4]}★" if name in now.leaders else name[:4]
                 picture.text(NAME / 2 - 2, y + 20, label, 12, "faint", False)
@@ -59,7 +59,7 @@ def _draw_server(
         text = ("home", "on call")[bool(value)] if bank.on_call else str(value)
         _draw_box(picture, x, y, BOX, text, value < 0)
         if holder:
-            edge = picture.colour(f"{picture.cast(holder)}-edge")
+            edge = picture.colour(f"{picture.value_colours(holder)}-edge")
             picture.parts.append(
                 f'<path d="{PADLOCK}" transform="translate({x + 9} {y + 40})" fill="none" '
                 f'stroke="{edge}" stroke-width="2"/>'

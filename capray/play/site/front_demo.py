@@ -10,10 +10,10 @@ from html import escape
 from pathlib import Path
 from typing import NamedTuple
 
-from capray.play.films.anomalies import CALM_US
-from capray.play.films.film import Film
-from capray.play.site.key_moments import NONE, OK, WRONG, films_of
+from capray.play.animation.anomalies import CALM_US
+from capray.play.animation.recorder import Animation
 from capray.play.site.machines_svg import machines_svg
+from capray.play.site.story_events import NONE, OK, WRONG, animations_of
 from capray.play.site.story_presentation import StoryPresentation, load_presentation
 from capray.theme import ValueColours
 
@@ -62,7 +62,7 @@ def render_front_demo(told: StoryPresentation, touch: bool = False) -> str:
     """Return the HTML section of the three-click demo. `touch` says whether the site includes the
     interactive page play.html.
     """
-    shown, cast = told.sides[0].shown, ValueColours()
+    shown, value_colours = told.sides[0].shown, ValueColours()
     free, cut, buys, _, asks = (scene.at for scene in shown.scenes)
     steps = (
         Step(
@@ -94,10 +94,10 @@ def render_front_demo(told: StoryPresentation, touch: bool = False) -> str:
         sides = (
             SIDE.format(
                 name=name,
-                machines=machines_svg(film, shown.keys[0], step.at, cast),
-                **dict(zip(("kind", "told"), map(escape, _write_caption(film, buys, step)))),
+                machines=machines_svg(animation, shown.keys[0], step.at, value_colours),
+                **dict(zip(("kind", "told"), map(escape, _write_caption(animation, buys, step)))),
             )
-            for name, film in zip(NAMES, films_of(shown))
+            for name, animation in zip(NAMES, animations_of(shown))
         )
         count = f'<small class="faint">Click {step.click} of 3</small>' if step.click else ""
         then = BUTTON.format(step.press) if step.press else ""
@@ -113,11 +113,11 @@ def render_front_demo(told: StoryPresentation, touch: bool = False) -> str:
     return CLICKS.format("".join(drawn))
 
 
-def _write_caption(film: Film, buys: int, step: Step) -> tuple[str, str]:
+def _write_caption(animation: Animation, buys: int, step: Step) -> tuple[str, str]:
     """Return the CSS class and the caption for the result of Cleo's write, which is made at time
     `buys`. On the last screen, the caption says whether the write survived.
     """
-    [write] = [op for op in film.asked if op.at == buys]
+    [write] = [op for op in animation.asked if op.at == buys]
     if step.at < buys:
         return "", ""
     if step.click:

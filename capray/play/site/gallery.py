@@ -17,9 +17,9 @@ from typing import NamedTuple
 from capray.play.player_page import read_web_asset
 from capray.play.site.front_demo import LIVE_CLUSTER
 from capray.play.site.incidents import chapters, featured_incidents
-from capray.play.site.key_moments import films_of, moments_of
 from capray.play.site.machines_svg import machines_svg
-from capray.play.site.share_card import worst_moment_index
+from capray.play.site.share_card import worst_event_index
+from capray.play.site.story_events import animations_of, list_story_events
 from capray.play.site.story_page import static_page
 from capray.play.site.story_presentation import StoryPresentation
 from capray.theme import ValueColours, policy_name
@@ -159,20 +159,24 @@ def incident_card(told: StoryPresentation) -> str:
     incident's first database.
     """
     shown = told.sides[0].shown
-    film, cast, moments = films_of(shown)[0], ValueColours(), moments_of(shown)
-    still = worst_moment_index(moments)
-    first = max(0, min(still - 3, len(moments) - FRAMES))
+    animation, value_colours, events = (
+        animations_of(shown)[0],
+        ValueColours(),
+        list_story_events(shown),
+    )
+    still = worst_event_index(events)
+    first = max(0, min(still - 3, len(events) - FRAMES))
     frames = [
         FRAME.format(
-            kind=moment.cells[0].kind,
+            kind=event.cells[0].kind,
             on=" on" if i == still else "",
-            says=escape(f"{moment.broke} {moment.says}".strip()),
+            says=escape(f"{event.broke} {event.says}".strip()),
             machines=machines_svg(
-                film, moment.key, moment.cells[0].at, cast, moment.cells[0].answered
+                animation, event.key, event.cells[0].at, value_colours, event.cells[0].answered
             ),
-            told=escape(moment.cells[0].told),
+            told=escape(event.cells[0].told),
         )
-        for i, moment in enumerate(moments)
+        for i, event in enumerate(events)
         if first <= i < first + FRAMES
     ]
     harm = next(
@@ -181,9 +185,9 @@ def incident_card(told: StoryPresentation) -> str:
         for incident in chapter.incidents
         if incident.file == told.name
     )
-    database = re.split(", | with | under ", policy_name(told.policy, len(film.names), plain=True))[
-        0
-    ]
+    database = re.split(
+        ", | with | under ", policy_name(told.policy, len(animation.names), plain=True)
+    )[0]
     return CARD.format(
         name=told.name,
         still=still - first,

@@ -12,16 +12,16 @@ from html import escape
 from capray.display_table import DisplayTable, TableCell, TableRow
 from capray.play.player_page import read_web_asset, render_player_page
 from capray.play.site.incidents import Incident, incidents
-from capray.play.site.key_moments import (
-    Moment,
-    MomentOutcome,
-    films_of,
-    moments_of,
-    verdict_cell,
-)
 from capray.play.site.machines_svg import machines_svg
 from capray.play.site.mitigations import Mitigation, MitigationCell, MitigationTable
-from capray.play.site.share_card import pick_key_moments
+from capray.play.site.share_card import pick_key_events
+from capray.play.site.story_events import (
+    EventOutcome,
+    StoryEvent,
+    animations_of,
+    list_story_events,
+    verdict_cell,
+)
 from capray.play.site.story_page import COUNTS, render_story_tables, shows_counts, static_page
 from capray.play.site.story_presentation import (
     StoryPresentation,
@@ -36,7 +36,7 @@ INCIDENT = """
 <a href="index.html#incidents">All incidents</a></header>
 <main><p class="faint kicker">{title}</p><h1>{line}</h1><p class="lead">{story}</p>
 <div class="poster">{poster}</div>
-<section class="movie" hidden aria-label="The film"><div aria-live="polite">{frames}</div>
+<section class="movie" hidden aria-label="The animation"><div aria-live="polite">{frames}</div>
 <div class="steer"><button type="button" data-by="-1" aria-label="back">◂</button>
 <button type="button" data-by="0">Pause</button>
 <button type="button" data-by="1" aria-label="next">▸</button>
@@ -74,15 +74,18 @@ def incident_page(
     both used for link previews. `touch` says whether the site includes the interactive page
     play.html.
     """
-    after, side, cast = _next_incident(told.name), told.sides[0], ValueColours()
-    moments = moments_of(side.shown)
-    frames = "".join(_frame(side, moment, cast) for moment in moments) + _render_verdict_frame(side)
+    after, side, value_colours = _next_incident(told.name), told.sides[0], ValueColours()
+    events = list_story_events(side.shown)
+    frames = "".join(
+        _frame(side, event, value_colours) for event in events
+    ) + _render_verdict_frame(side)
     about = {"title": escape(told.title), "line": escape(told.line)}
     body = INCIDENT.format(
         **about,
         story=escape(f"{told.story}."),
         poster="".join(
-            _still(side, moment, cast) for moment in pick_key_moments(moments, shows=told.shows)
+            _still(side, event, value_colours)
+            for event in pick_key_events(events, shows=told.shows)
         ),
         frames=frames,
         key=f'<p class="faint below">{COUNTS}</p>' if shows_counts(side) else "",
@@ -113,7 +116,7 @@ def player_file(name: str) -> str:
 
 
 def player_page(told: StoryPresentation, touch: bool = False) -> str:
-    """Return the HTML of the `capray play` player with an incident's films embedded."""
+    """Return the HTML of the `capray play` player with an incident's animations embedded."""
     links = {f"{told.name}.html": "What helps"}
     links |= {f"play.html#story={told.name}": "Touch it here"} if touch else {}
     return render_player_page(
@@ -122,49 +125,53 @@ def player_page(told: StoryPresentation, touch: bool = False) -> str:
 
 
 # ---- Pictures and animation ----------------------------------------------------------------------
-def _render_caption(moment: Moment) -> str:
-    broke = f"<em>{escape(moment.broke)}</em> " if moment.broke else ""
-    return broke + escape(moment.says)
+def _render_caption(event: StoryEvent) -> str:
+    broke = f"<em>{escape(event.broke)}</em> " if event.broke else ""
+    return broke + escape(event.says)
 
 
-def _machines(side: VariantGroup, column: int, moment: Moment, cast: ValueColours) -> str:
-    film, cell = films_of(side.shown)[column], moment.cells[column]
-    return machines_svg(film, moment.key, cell.at, cast, cell.answered)
+def _machines(
+    side: VariantGroup, column: int, event: StoryEvent, value_colours: ValueColours
+) -> str:
+    animation, cell = animations_of(side.shown)[column], event.cells[column]
+    return machines_svg(animation, event.key, cell.at, value_colours, cell.answered)
 
 
-def _still(side: VariantGroup, moment: Moment, cast: ValueColours) -> str:
-    cell = moment.cells[0]
+def _still(side: VariantGroup, event: StoryEvent, value_colours: ValueColours) -> str:
+    cell = event.cells[0]
     return STILL.format(
         kind=cell.kind,
-        at=format_duration(moment.at),
-        says=_render_caption(moment),
-        machines=_machines(side, 0, moment, cast),
+        at=format_duration(event.at),
+        says=_render_caption(event),
+        machines=_machines(side, 0, event, value_colours),
         told=escape(cell.told),
     )
 
 
-def _panel(name: str, cell: MomentOutcome, machines: str) -> str:
+def _panel(name: str, cell: EventOutcome, machines: str) -> str:
     result, small = escape(cell.told), escape(cell.small)
     return PANEL.format(
         kind=cell.kind, name=escape(name), machines=machines, told=result, small=small
     )
 
 
-def _frame(side: VariantGroup, moment: Moment, cast: ValueColours) -> str:
+def _frame(side: VariantGroup, event: StoryEvent, value_colours: ValueColours) -> str:
     panels = (
-        _panel(name, cell, _machines(side, column, moment, cast))
-        for column, (name, cell) in enumerate(zip(side.columns, moment.cells))
+        _panel(name, cell, _machines(side, column, event, value_colours))
+        for column, (name, cell) in enumerate(zip(side.columns, event.cells))
     )
     return FRAME.format(
-        at=format_duration(moment.at), says=_render_caption(moment), sides="".join(panels)
+        at=format_duration(event.at), says=_render_caption(event), sides="".join(panels)
     )
 
 
 def _render_verdict_frame(side: VariantGroup) -> str:
     """Render the last frame of the animation, which shows the verdict for each database."""
-    films = films_of(side.shown)
-    panels = (_panel(name, cell, "") for name, cell in zip(side.columns, map(verdict_cell, films)))
-    return FRAME.format(at="In the end", says=films[0].verdict.question, sides="".join(panels))
+    animations = animations_of(side.shown)
+    panels = (
+        _panel(name, cell, "") for name, cell in zip(side.columns, map(verdict_cell, animations))
+    )
+    return FRAME.format(at="In the end", says=animations[0].verdict.question, sides="".join(panels))
 
 
 # ---- Mitigations ---------------------------------------------------------------------------------

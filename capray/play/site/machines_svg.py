@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from html import escape
 
-from capray.play.films.film import Film
-from capray.play.films.snapshot import KEEPS_NOTHING, Instant, has_locks
+from capray.play.animation.recorder import Animation
+from capray.play.animation.snapshot import KEEPS_NOTHING, Instant, has_locks
 from capray.play.site.bank_accounts_svg import draw_accounts
 from capray.theme import DARK, LIGHT, LOOK, ValueColours
 
@@ -44,8 +44,8 @@ class MachinesDrawing:
     `x` and `high` are the width and the height so far.
     """
 
-    def __init__(self, now: Instant, cast: ValueColours, colour: Colours) -> None:
-        self.now, self.cast, self.colour = now, cast, colour
+    def __init__(self, now: Instant, value_colours: ValueColours, colour: Colours) -> None:
+        self.now, self.value_colours, self.colour = now, value_colours, colour
         self.x, self.high, self.parts = 4.0, 0.0, list[str]()
 
     def text(self, x: float, y: float, said: str, size: float, colour: str, bold: bool) -> None:
@@ -86,7 +86,7 @@ class MachinesDrawing:
         """
         look, x = self.now.look(node), self.x + STEP / 2
         r, width = (7, 1.5) if look.role == KEEPS_NOTHING else (R, 2.5)
-        who = self.cast(" + ".join(values)) if values else "free"
+        who = self.value_colours(" + ".join(values)) if values else "free"
         filled = look.up and (values or not shows)
         fill, edge = (who, f"{who}-edge") if filled else ("", "missing")
         ground = self.colour(fill) if fill else "none"
@@ -100,8 +100,8 @@ class MachinesDrawing:
             size = min(17 if len(lines) < 2 else 11, 50 / max(1, len(line)))
             y = MIDDLE + size * 0.36 + 11 * (i - (len(lines) - 1) / 2)
             self.text(x, y, line, size, "ink" if look.up else "faint", bold=True)
-        self.text(x, 62, self.now.film.names[node], 12, "faint", bold=False)
-        if self.now.film.names[node] in self.now.leaders:
+        self.text(x, 62, self.now.animation.names[node], 12, "faint", bold=False)
+        if self.now.animation.names[node] in self.now.leaders:
             ink, paper = self.colour("ink"), self.colour("paper")
             self.parts.append(
                 f'<circle cx="{x + 15:g}" cy="11" r="8.5" fill="{ink}" stroke="{paper}" '
@@ -121,11 +121,11 @@ class MachinesDrawing:
 
     def owners(self) -> None:
         """Draw a badge for each client, which is filled if the client believes it holds a lock."""
-        people, has, y = self.now.film.people, self.now.owners, self.high + 6
+        people, has, y = self.now.animation.people, self.now.owners, self.high + 6
         left = max(0.0, (self.x - OWNER * len(people)) / 2)
         for i, person in enumerate(people):
             x, name, mine = left + i * OWNER, person.name, person.name in has
-            who = self.cast(name)
+            who = self.value_colours(name)
             fill, edge = (self.colour(who), f"{who}-edge") if mine else ("none", "missing")
             self.parts.append(
                 f'<rect x="{x + 3:g}" y="{y:g}" width="{OWNER - 6}" height="26" rx="13" '
@@ -137,36 +137,40 @@ class MachinesDrawing:
 
 
 def draw_machines(
-    film: Film,
+    animation: Animation,
     key: str,
     at: int,
-    cast: ValueColours,
+    value_colours: ValueColours,
     colour: Colours = css_colour_variable,
     answered: Sequence[int] = (),
 ) -> tuple[str, float, float]:
-    """Draw a film's nodes, accounts or lock holders at time `at`, and return (SVG elements, width,
-    height). The enclosing element must set `text-anchor="middle"`.
+    """Draw an animation's nodes, accounts or lock holders at time `at`, and return (SVG elements,
+    width, height). The enclosing element must set `text-anchor="middle"`.
     """
-    picture = MachinesDrawing(Instant(film, at), cast, colour)
-    parted = any(fault.groups for fault in film.faults)
-    if film.bank:
-        draw_accounts(picture, film.bank)
-    elif parted or not has_locks(film):
+    picture = MachinesDrawing(Instant(animation, at), value_colours, colour)
+    parted = any(fault.groups for fault in animation.faults)
+    if animation.bank:
+        draw_accounts(picture, animation.bank)
+    elif parted or not has_locks(animation):
         picture.machines(key, answered)
-    if has_locks(film):
+    if has_locks(animation):
         picture.owners()
     return "".join(picture.parts), picture.x + 4, picture.high
 
 
 def machines_svg(
-    film: Film, key: str, at: int, cast: ValueColours, answered: Sequence[int] = ()
+    animation: Animation,
+    key: str,
+    at: int,
+    value_colours: ValueColours,
+    answered: Sequence[int] = (),
 ) -> str:
-    """Return an inline `<svg>` element that shows a film's nodes, accounts or lock holders at time
-    `at`.
+    """Return an inline `<svg>` element that shows an animation's nodes, accounts or lock holders at
+    time `at`.
     """
-    inside, wide, high = draw_machines(film, key, at, cast, answered=answered)
+    inside, wide, high = draw_machines(animation, key, at, value_colours, answered=answered)
     size = f'viewBox="0 0 {wide:g} {high:g}" width="{wide:g}" height="{high:g}"'
     kind = "machines low" if high < HIGH else "machines"
-    if film.bank:
+    if animation.bank:
         kind += " accounts"
     return f'<svg class="{kind}" {size} text-anchor="middle" aria-hidden="true">{inside}</svg>'

@@ -1,6 +1,6 @@
 """Render a story as a 1200 x 630 pixel SVG picture for slides and link previews.
 
-The card has a heading and up to three moments of the story's first database, which are usually the
+The card has a heading and up to three events of the story's first database, which are usually the
 failure, its consequence and the end. Colours and fonts are written into the SVG, so it needs no
 style sheet.
 """
@@ -12,8 +12,15 @@ from html import escape
 from textwrap import wrap
 
 from capray.errors import duration_us
-from capray.play.site.key_moments import NONE, OK, WRONG, Moment, films_of, moments_of
 from capray.play.site.machines_svg import draw_machines, make_literal_colours
+from capray.play.site.story_events import (
+    NONE,
+    OK,
+    WRONG,
+    StoryEvent,
+    animations_of,
+    list_story_events,
+)
 from capray.play.site.story_presentation import StoryPresentation
 from capray.theme import FONT, LIGHT, ValueColours, format_duration, policy_name
 
@@ -25,56 +32,62 @@ LETTER = 0.6  # The width of a bold character as a fraction of the font size.
 COLOURS = {WRONG: "said", OK: "answered"}
 
 
-def worst_moment_index(moments: Sequence[Moment], database: int = 0) -> int:
-    """Return the index of the moment that best represents a story: the first with an anomaly,
+def worst_event_index(events: Sequence[StoryEvent], database: int = 0) -> int:
+    """Return the index of the event that best represents a story: the first with an anomaly,
     otherwise the first with a failed request, otherwise the last.
     """
-    kinds = [moment.cells[database].kind for moment in moments]
+    kinds = [event.cells[database].kind for event in events]
     return next((kinds.index(kind) for kind in (WRONG, NONE) if kind in kinds), len(kinds) - 1)
 
 
-def pick_key_moments(
-    moments: Sequence[Moment], still: int | None = None, shows: Sequence[str] = ()
-) -> list[Moment]:
-    """Choose up to three moments that summarize a story: the failure, its consequence and the end.
+def pick_key_events(
+    events: Sequence[StoryEvent], still: int | None = None, shows: Sequence[str] = ()
+) -> list[StoryEvent]:
+    """Choose up to three events that summarize a story: the failure, its consequence and the end.
 
-    If that gives fewer than three, earlier moments are added. `still` is the index of a moment to
-    use instead of the failure. If `shows` lists times, the moments nearest to those times are
+    If that gives fewer than three, earlier events are added. `still` is the index of an event to
+    use instead of the failure. If `shows` lists times, the events nearest to those times are
     returned instead.
     """
     if shows:
         times = [duration_us(at, "shows") for at in shows]
-        return [min(moments, key=lambda moment: abs(moment.at - at)) for at in times]
-    first = worst_moment_index(moments) if still is None else still
-    kind, end = moments[first].cells[0].kind, len(moments) - 1
-    like = [i for i, moment in enumerate(moments) if i > first and moment.cells[0].kind == kind]
-    gone = [i for i in like if moments[i].cells[0].told.endswith(" gone")]
+        return [min(events, key=lambda event: abs(event.at - at)) for at in times]
+    first = worst_event_index(events) if still is None else still
+    kind, end = events[first].cells[0].kind, len(events) - 1
+    like = [i for i, event in enumerate(events) if i > first and event.cells[0].kind == kind]
+    gone = [i for i in like if events[i].cells[0].told.endswith(" gone")]
     last = (gone or like or [end])[-1]
     between = range(first + 1, last)
-    turns = [i for i in between if moments[i].between]
-    broke = [i for i in (*between, *range(first)[::-1]) if moments[i].broke]
-    results = [i for i in between if moments[i].cells[0].told] if kind == WRONG else []
+    turns = [i for i in between if events[i].between]
+    broke = [i for i in (*between, *range(first)[::-1]) if events[i].broke]
+    results = [i for i in between if events[i].cells[0].told] if kind == WRONG else []
     wanted = [first, last, *turns[:1], *results[:1], *broke[:1], *range(first)[::-1]]
-    return [moments[i] for i in sorted(list(dict.fromkeys(wanted))[:3])]
+    return [events[i] for i in sorted(list(dict.fromkeys(wanted))[:3])]
 
 
 def render_share_card(told: StoryPresentation) -> str:
-    """Return the SVG of a story's share card, which has a heading and up to three key moments."""
+    """Return the SVG of a story's share card, which has a heading and up to three key events."""
     drawing = Card()
     [side, *_] = told.sides
-    film, cast, moments = films_of(side.shown)[0], ValueColours(), moments_of(side.shown)
-    for moment in moments:  # Assign colours to values in the same order as the story's page.
-        draw_machines(film, moment.key, moment.cells[0].at, cast)
-    chosen = pick_key_moments(moments, told.still, told.shows)
-    wrong = any(moment.cells[0].kind == WRONG for moment in chosen)
+    animation, value_colours, events = (
+        animations_of(side.shown)[0],
+        ValueColours(),
+        list_story_events(side.shown),
+    )
+    for event in events:  # Assign colours to values in the same order as the story's page.
+        draw_machines(animation, event.key, event.cells[0].at, value_colours)
+    chosen = pick_key_events(events, told.still, told.shows)
+    wrong = any(event.cells[0].kind == WRONG for event in chosen)
     top = drawing.heading(told.title, told.line, "said" if wrong else "ink")
     wide = (WIDTH - 2 * EDGE - GAP * (len(chosen) - 1)) / len(chosen)
-    for i, moment in enumerate(chosen):
-        cell = moment.cells[0]
+    for i, event in enumerate(chosen):
+        cell = event.cells[0]
         colours = make_literal_colours()
-        machines = draw_machines(film, moment.key, cell.at, cast, colours, cell.answered)
-        drawing.moment(EDGE + i * (wide + GAP), top, wide, moment, machines)
-    name = policy_name(told.policy, len(film.names), plain=True)
+        machines = draw_machines(
+            animation, event.key, cell.at, value_colours, colours, cell.answered
+        )
+        drawing.draw_event(EDGE + i * (wide + GAP), top, wide, event, machines)
+    name = policy_name(told.policy, len(animation.names), plain=True)
     drawing.text(EDGE, 598, f"{name}, simulated", 22, "faint")
     if told.title:
         drawing.text(WIDTH - EDGE, 598, f"capray play {told.name}", 22, "ink", 700, "end")
@@ -117,24 +130,24 @@ class Card:
             self.text(EDGE, y, text, size, colour, 700)
         return y + 26
 
-    def moment(
+    def draw_event(
         self,
         x: float,
         y: float,
         wide: float,
-        moment: Moment,
+        event: StoryEvent,
         machines: tuple[str, float, float],
     ) -> None:
-        """Draw the panel of one moment, with its caption, its nodes and the client's result."""
-        cell, high = moment.cells[0], 548 - y
+        """Draw the panel of one event, with its caption, its nodes and the client's result."""
+        cell, high = event.cells[0], 548 - y
         wrong = cell.kind == WRONG
         fill, edge = ("warn", "stale") if wrong else ("card", "rule")
         self.parts.append(
             f'<rect x="{x:.0f}" y="{y:.0f}" width="{wide:.0f}" height="{high:.0f}" rx="14" '
             f'fill="{LIGHT[fill]}" stroke="{LIGHT[edge]}" stroke-width="2"/>'
         )
-        self.text(x + 22, y + 38, format_duration(moment.at), 20, "faint")
-        lines = wrap(f"{moment.broke} {moment.says}".strip(), int((wide - 44) / LETTER_PX))[:3]
+        self.text(x + 22, y + 38, format_duration(event.at), 20, "faint")
+        lines = wrap(f"{event.broke} {event.says}".strip(), int((wide - 44) / LETTER_PX))[:3]
         for i, line in enumerate(lines):
             self.text(x + 22, y + 68 + 27 * i, line, 22)
         inside, across, down = machines

@@ -1,6 +1,6 @@
 """Render a story as a static HTML table.
 
-Each row is a moment of the story and each column is a database. A cell shows the client's result
+Each row is an event of the story and each column is a database. A cell shows the client's result
 beside a picture of the nodes. The module also has the HTML skeleton that the gallery's static pages
 share.
 """
@@ -11,17 +11,17 @@ from collections.abc import Sequence
 from html import escape
 
 from capray import theme
-from capray.play.films.snapshot import has_locks
+from capray.play.animation.snapshot import has_locks
 from capray.play.player_page import read_web_asset
-from capray.play.site.key_moments import (
-    Moment,
-    MomentOutcome,
-    films_of,
+from capray.play.site.machines_svg import machines_svg
+from capray.play.site.story_events import (
+    EventOutcome,
+    StoryEvent,
+    animations_of,
     is_busy,
-    moments_of,
+    list_story_events,
     verdict_cell,
 )
-from capray.play.site.machines_svg import machines_svg
 from capray.play.site.story_presentation import StoryPresentation, VariantGroup
 from capray.theme import ValueColours, format_duration
 
@@ -88,44 +88,44 @@ def render_story_tables(told: StoryPresentation) -> str:
 
 def shows_counts(side: VariantGroup) -> bool:
     """Return whether the pictures show how many requests a machine answered, and not its value."""
-    return any(is_busy(film) and not film.bank for film in films_of(side.shown))
+    return any(is_busy(animation) and not animation.bank for animation in animations_of(side.shown))
 
 
 def _key(side: VariantGroup) -> str:
     if shows_counts(side):
         return f'<p class="faint">{KEY.replace(", with what it holds", "")} {COUNTS}</p>'
-    film = films_of(side.shown)[0]
-    locks_alone = has_locks(film) and not any(fault.groups for fault in film.faults)
-    return f'<p class="faint">{BANK if film.bank else LOCKS if locks_alone else KEY}</p>'
+    animation = animations_of(side.shown)[0]
+    locks_alone = has_locks(animation) and not any(fault.groups for fault in animation.faults)
+    return f'<p class="faint">{BANK if animation.bank else LOCKS if locks_alone else KEY}</p>'
 
 
 def render_story_table(side: VariantGroup) -> str:
-    """Return an HTML grid with a row for each moment of a story and a column for each database."""
-    films, cast = films_of(side.shown), ValueColours()
+    """Return an HTML grid with a row for each event of a story and a column for each database."""
+    animations, value_colours = animations_of(side.shown), ValueColours()
     parts = ["<div></div>", *(f'<div class="head">{escape(name)}</div>' for name in side.columns)]
-    for moment in moments_of(side.shown):
-        parts.append(render_event_row(moment))
+    for event in list_story_events(side.shown):
+        parts.append(render_event_row(event))
         drawn = [
-            machines_svg(film, moment.key, cell.at, cast, cell.answered)
-            for film, cell in zip(films, moment.cells)
+            machines_svg(animation, event.key, cell.at, value_colours, cell.answered)
+            for animation, cell in zip(animations, event.cells)
         ]
-        parts += _cells(side.columns, moment.cells, drawn)
-    parts.append(f'<div class="event end">{films[0].verdict.question}</div>')
-    for name, film in zip(side.columns, films):
-        last = verdict_cell(film)
+        parts += _cells(side.columns, event.cells, drawn)
+    parts.append(f'<div class="event end">{animations[0].verdict.question}</div>')
+    for name, animation in zip(side.columns, animations):
+        last = verdict_cell(animation)
         verdict = escape(last.told) + _small(last)
         parts.append(f'<div class="end {last.kind}" data-name="{escape(name)}">{verdict}</div>')
-    many = " three" if len(films) > 2 else ""
-    return f'<div class="story{many}" style="--columns:{len(films)}">{"".join(parts)}</div>'
+    many = " three" if len(animations) > 2 else ""
+    return f'<div class="story{many}" style="--columns:{len(animations)}">{"".join(parts)}</div>'
 
 
-def render_event_row(moment: Moment) -> str:
-    """Return the first cell of a story table's row, which has the moment's time and caption."""
-    broke = f"<b>{escape(moment.broke)}</b> " if moment.broke else ""
-    return ROW.format(at=format_duration(moment.at), broke=broke, says=escape(moment.says))
+def render_event_row(event: StoryEvent) -> str:
+    """Return the first cell of a story table's row, which has the event's time and caption."""
+    broke = f"<b>{escape(event.broke)}</b> " if event.broke else ""
+    return ROW.format(at=format_duration(event.at), broke=broke, says=escape(event.says))
 
 
-def _cells(names: Sequence[str], cells: Sequence[MomentOutcome], drawn: Sequence[str]) -> list[str]:
+def _cells(names: Sequence[str], cells: Sequence[EventOutcome], drawn: Sequence[str]) -> list[str]:
     """Render the cell of each database in one row of a story's table. If all cells are identical,
     they get CSS classes that let a narrow screen show only the first.
     """
@@ -144,5 +144,5 @@ def _cells(names: Sequence[str], cells: Sequence[MomentOutcome], drawn: Sequence
     ]
 
 
-def _small(cell: MomentOutcome) -> str:
+def _small(cell: EventOutcome) -> str:
     return f"<small>{escape(cell.small)}</small>" if cell.small else ""

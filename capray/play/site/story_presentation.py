@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.play.films.film import FilmRecorder
-from capray.play.films.select_compared_policies import build_stage_from_dict
-from capray.play.films.side_by_side_state import PlayerData, Stage, with_steps
+from capray.play.animation.player_session import PlayerData, PlayerSession, with_steps
+from capray.play.animation.recorder import AnimationRecorder
+from capray.play.animation.select_compared_policies import build_session_from_dict
 from capray.play.site.incidents import incidents
 from capray.play.site.mitigations import MitigationTable, build_mitigation_table
 from capray.scenario.stories.story import Story, variants_of
@@ -21,21 +21,21 @@ from capray.scenario.toml_format import read_toml
 
 
 class VariantGroup(NamedTuple):
-    """The films of databases that ran the same steps, with a column heading for each database."""
+    """The animations of databases that ran the same steps, with a column heading for each."""
 
     columns: tuple[str, ...]
     shown: PlayerData
 
 
 class StoryPresentation(NamedTuple):
-    """The texts and films from which the pages of one story are rendered.
+    """The texts and animations from which the pages of one story are rendered.
 
     Attributes:
         name: The argument with which `capray play` finds the story.
         title: The incident's title, or "" for a story that is not an incident.
         line: A sentence that summarizes what happened.
         sides: The groups of databases that ran the same steps.
-        shows: The times of the moments on the share card, if incidents.toml specifies them.
+        shows: The times of the events on the share card, if incidents.toml specifies them.
         story: The `story` field of the file.
         helps: The incident's table of mitigations, if it has one.
     """
@@ -46,7 +46,7 @@ class StoryPresentation(NamedTuple):
     source: str
     policy: str
     sides: tuple[VariantGroup, ...]
-    still: int | None = None  # The index of a moment that replaces the worst on the share card.
+    still: int | None = None  # The index of an event that replaces the worst on the share card.
     shows: tuple[str, ...] = ()
     story: str = ""
     helps: MitigationTable | None = None
@@ -72,7 +72,9 @@ def presentation_from_dict(raw: dict[str, Any], file: Path, variant: str = "") -
     alone = [name for name, fields in variants.items() if "steps" in fields]
     if variant:
         beside, alone = [], []
-    shown = [_record_to_end(build_stage_from_dict(raw, variant=name)) for name in (variant, *alone)]
+    shown = [
+        _record_to_end(build_session_from_dict(raw, variant=name)) for name in (variant, *alone)
+    ]
     titles = [store["title"] for store in shown[0].stores]
     first = tuple(names.get(name, title) for name, title in zip((variant, *beside), titles))
     columns = [first, *((names.get(name, name),) for name in alone)]
@@ -106,20 +108,20 @@ def split_source_url(source: str) -> tuple[str, str]:
     return citation or address, scheme + address
 
 
-def _record_to_end(stage: Stage) -> PlayerData:
-    """Record the films to the end of the story, because lost writes are known only then.
+def _record_to_end(session: PlayerSession) -> PlayerData:
+    """Record the animations to the end of the story, because lost writes are known only then.
 
-    A film normally continues beyond the last step. With a background workload it stops at the
+    An animation normally continues beyond the last step. With a background workload it stops at the
     story's end instead, so that its counts match those of a normal run.
     """
-    ends = [_story_end_us(store.story) for store in stage.stores]
-    shown = stage.show(until=max(ends))
+    ends = [_story_end_us(store.story) for store in session.stores]
+    shown = session.show(until=max(ends))
     stores = list(shown.stores)
-    for i, (store, end) in enumerate(zip(stage.stores, ends)):
+    for i, (store, end) in enumerate(zip(session.stores, ends)):
         if store.story.asks_load() and end < shown.until:
-            camera = FilmRecorder(with_steps(store.story, shown.scenes))
-            camera.advance(end)
-            stores[i] = {**stores[i], "film": camera.film()}
+            recorder = AnimationRecorder(with_steps(store.story, shown.scenes))
+            recorder.advance(end)
+            stores[i] = {**stores[i], "film": recorder.animation()}
     until = max(store["film"].until for store in stores)
     return msgspec.structs.replace(shown, stores=stores, until=until)
 

@@ -24,7 +24,7 @@ export function bothHeld({people}, at) {
 
 /** Return the server that a client uses at time `at`, or null.
  * @param {import("./types.js").Person} person @param {number} at */
-const server = ({stands}, at) => stands[Math.max(0, newest(stands, at))][1];
+const server = ({servers_used: used}, at) => used[Math.max(0, newest(used, at))][1];
 
 /** Return [clients that hold `lock`, clients that could request it]. The second list may include
  * one new client from `names`.
@@ -47,7 +47,7 @@ export function whyWaits(film, op, at) {
   const isNow = (since, until) => since <= at && (until === null || at < until);
   const isCut = film.faults.some((fault) => isNow(fault.at, fault.until)
     && fault.blocked.some(([a, b]) => a === person.beside && b === node));
-  if (isCut || person.ails.some(([since, until, what]) => isNow(since, until) && what === "is unplugged")) {
+  if (isCut || person.outages.some(([since, until, what]) => isNow(since, until) && what === "is unplugged")) {
     return [film.names[node], `cannot be reached by ${op.who}`];
   }
   if (op.fate) return blocker(film, op, at) ? [film.names[node], `keeps the row for ${blocker(film, op, at)}`] : [op.who, "is in the middle of a transaction"];
@@ -101,11 +101,11 @@ export class People {
   }
 
   /** Update a client's labels and box for time `at`, and return their total height. */
-  _write({name, holds, ails}, at, together) {
+  _write({name, holds, outages}, at, together) {
     const drawn = this.drawn.get(name), ops = this.asked.get(name), op = ops[newest(ops, at, (one) => one.at)];
     const locks = holds.filter(([since, until]) => since <= at && at < (until ?? Infinity)).map(([, , lock]) => lock);
     const both = together.some(({names}) => names.includes(name));
-    const ill = ails.find(([since, until]) => since <= at && (until === null || at < until));
+    const ill = outages.find(([since, until]) => since <= at && (until === null || at < until));
     drawn.ails.textContent = ill ? ` ${ill[2]}` : "";
     const isSmall = PHONE.matches && !this.ring.row, [scale, more] = isSmall ? [LARGER, 14] : [1, 0], line = LINE * scale;
     drawn.lock.textContent = `${both ? (more ? "both:" : "both hold") : more ? "" : "holds"} ${locks.join(", ")}`.trim();

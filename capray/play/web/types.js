@@ -1,4 +1,5 @@
-// JSDoc types for the data that the server sends. They mirror the classes in capray/play/films/.
+// JSDoc types for the data that the server sends. They mirror the classes in capray/play/animation/.
+// A `Film` is the `Animation` of one database, and a `Scene` is a step of the story.
 // Times are microseconds of virtual time. This file has no code and is not included in the page.
 
 /** @typedef {[at: number, up: boolean, paused: boolean, role: string, holds: Record<string, any>,
@@ -10,9 +11,9 @@
  *   then?: string, who?: string, no?: boolean, fate?: [told: string, kind: string, more: string]}} Asked */
 /** @typedef {{rows: string[], on_call: boolean, primaries: [since: number, node: number][],
  *   sheets: [at: number, values: number[], holders: string[], total: string, wrong: boolean][][]}} Bank */
-/** @typedef {{name: string, stands: [since: number, server: number | null][],
+/** @typedef {{name: string, servers_used: [since: number, server: number | null][],
  *   holds: [since: number, until: number | null, lock: string][],
- *   ails: [since: number, until: number | null, what: string][], beside: number | null}} Person */
+ *   outages: [since: number, until: number | null, what: string][], beside: number | null}} Person */
 /** @typedef {{kind: string, shape: string, at: number, until: number | null, groups: number[][],
  *   blocked: [from: number, to: number][], nodes: number[]}} Fault */
 /** @typedef {{linearizable: string, broken: {at: number, problem: string, operations: number[],

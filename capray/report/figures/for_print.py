@@ -84,7 +84,7 @@ def build_print_figures(
     """Return a sweep's figures (plotly or SVG) by name, and their data as CSV by the same names.
 
     `width` is the available width in pixels. Without a width, the dot figure is returned in four
-    versions (light and dark, each wide and narrow), and the curves in two (light and dark). The
+    versions (light and dark, each wide and narrow), and the line plots in two (light and dark). The
     versions of a figure share one CSV table.
     """
     deadline_us, names = deadline_of(manifest), variants_of(manifest)
@@ -122,12 +122,16 @@ def build_print_figures(
     curves = build_curves(normalized, manifest)
     if curves.panels:
         numbers["curves"] = curves_as_csv(curves)
-        svgs |= _curves_versions(curves, width)
+        svgs |= _draw_line_plots(curves, width)
     return {**svgs, **drawn}, numbers
 
 
-def _curves_versions(curves: Curves, width: int) -> dict[str, str]:
-    """Return the curves for a paper's column of `width` pixels, or else light and dark."""
+def _draw_line_plots(curves: Curves, width: int) -> dict[str, str]:
+    """Draw a sweep's line plots as SVG, and return the drawings by file name.
+
+    If `width` is not 0, there is one untitled drawing for a paper's column of that many pixels.
+    Otherwise there is a drawing for a light theme and a drawing for a dark theme.
+    """
     if width:
         return {"curves": draw_curves_svg(curves, max(width, LEAST_WIDTH), titled=False)}
     return {"curves": draw_curves_svg(curves), "curves-dark": draw_curves_svg(curves, colours=DARK)}
@@ -137,7 +141,8 @@ def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
     """Return CSV with one line for each configuration, cluster size, partition duration and metric.
 
     Each line has the mean over seeds, its 95% confidence interval and the number of trials in the
-    mean. It also counts the trials whose timed event never happened, and the others without a value.
+    mean. It also counts the trials whose timed event never happened, and the others without a
+    value.
     """
     table: list[Sequence[object]] = [HEAD]
     for nodes in sizes(rows):

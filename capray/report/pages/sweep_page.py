@@ -255,9 +255,9 @@ def _kicker(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     """Return the line above the heading, such as `9 configurations of 4 databases, 1,224
     trials`.
     """
-    setups = len(labels(normalize_rows(rows)))
+    configurations = len(labels(normalize_rows(rows)))
     databases = len({row.get("policy", row.get("label")) for row in rows})
-    counted = ((setups, "configuration"), (databases, "database"), (len(rows), "trial"))
+    counted = ((configurations, "configuration"), (databases, "database"), (len(rows), "trial"))
     configurations_text, databases_text, trials_text = (
         f"{count:,} {what}{'s' if count != 1 else ''}" for count, what in counted
     )

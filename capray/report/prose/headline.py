@@ -58,7 +58,7 @@ def describe_conditions(cut: PartitionSummary) -> str:
     return f"{partition}, and {cut.broke}" if cut.broke else partition
 
 
-def describe_setup(cut: PartitionSummary) -> str:
+def describe_cluster_and_workload(cut: PartitionSummary) -> str:
     """Return the dot figure's caption, which states the cluster, the sides of the partition and the
     workload.
     """

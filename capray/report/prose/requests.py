@@ -172,8 +172,9 @@ def process_name(op: Operation, names: Mapping[int, str]) -> str:
 def format_request_times(times: Sequence[int], first: int, timed: bool) -> list[str]:
     """Format invocation times with enough decimals to distinguish them, but at most three.
 
-    If the history starts (`first`) more than an hour after 0, times count from its start. Unless
-    `timed` is set, the times are event numbers.
+    `first` is the time of the history's first request. If it is later than one hour, as with
+    wall-clock timestamps, it is subtracted from every time. If `timed` is false, the history has no
+    clock, so `times` holds positions in the history, which are formatted as in `event 3`.
     """
     if not timed and len(times) > 1 and not any(times):  # The history has no times at all.
         return [""] * len(times)

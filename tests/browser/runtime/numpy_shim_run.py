@@ -15,11 +15,11 @@ def of_incident(name):
     import msgspec
 
     from capray.measures.measure import measure
-    from capray.play.films.select_compared_policies import build_stage_from_file
+    from capray.play.animation.select_compared_policies import build_session_from_file
     from capray.play.site.incidents import file_of
     from capray.simulation.trial import simulate
 
-    stage = build_stage_from_file(None if name == "lesson" else file_of(name), [], [], {})
+    stage = build_session_from_file(None if name == "lesson" else file_of(name), [], [], {})
     films = hashlib.sha256(msgspec.json.encode(stage.show())).hexdigest()
     stories = [store.story for store in stage.stores]
     return films, [measure(simulate(story.scenario(), story.seed)) for story in stories]

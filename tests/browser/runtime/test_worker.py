@@ -16,7 +16,7 @@ from capray.browser.runtime import loop_guard
 from capray.browser.runtime.user_policy import LOOPS
 from capray.browser.runtime.worker import Worker
 from capray.engines import watchdog
-from capray.play.films.select_compared_policies import build_stage_from_file
+from capray.play.animation.select_compared_policies import build_session_from_file
 from capray.play.site.incidents import file_of
 from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate
@@ -46,7 +46,7 @@ def ask(monkeypatch):
 
 
 def test_an_incident_has_the_films_of_capray_play(ask):
-    shown = build_stage_from_file(file_of("etcd-two-servers"), [], [], {}).show()
+    shown = build_session_from_file(file_of("etcd-two-servers"), [], [], {}).show()
     expected = json.loads(msgspec.json.encode(shown)) | {"live": True}
     assert ask("/stage", {"story": "etcd-two-servers"}) == (200, expected)
 

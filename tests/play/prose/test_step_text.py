@@ -4,7 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from capray.play.films.select_compared_policies import build_stage_from_dict, build_stage_from_file
+from capray.play.animation.select_compared_policies import (
+    build_session_from_dict,
+    build_session_from_file,
+)
 from capray.play.prose.step_text import ASKS, DOES, describe_step
 from capray.scenario.stories.steps import FORMS, read_step
 from capray.scenario.toml_format import read_toml
@@ -38,13 +41,13 @@ def test_every_kind_of_step_has_one():
 
 def test_stores_that_differ_in_one_setting_are_called_by_it():
     raw = read_toml(INCIDENTS / "etcd-stale-read.toml")
-    assert [store.title for store in build_stage_from_dict(raw).stores] == [
+    assert [store.title for store in build_session_from_dict(raw).stores] == [
         "etcd with read consistency serializable",
         "etcd with read consistency linearizable",
     ]
-    named = build_stage_from_file(INCIDENTS / "etcd-stale-read.toml", [], [], {})
+    named = build_session_from_file(INCIDENTS / "etcd-stale-read.toml", [], [], {})
     assert [store.title for store in named.stores] == ["Serializable reads", "Linearizable reads"]
-    assert [store.title for store in build_stage_from_file(None, [], [], {}).stores] == [
+    assert [store.title for store in build_session_from_file(None, [], [], {}).stores] == [
         "Cassandra, 2 machines must agree",
         "Cassandra, one machine may answer",
     ]

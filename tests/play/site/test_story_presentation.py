@@ -10,9 +10,9 @@ import pytest
 
 from capray.errors import InputError
 from capray.play.site.incidents import chapters, file_of, incidents, story_file
-from capray.play.site.key_moments import films_of, moments_of
 from capray.play.site.machines_svg import machines_svg
-from capray.play.site.share_card import pick_key_moments, render_share_card
+from capray.play.site.share_card import pick_key_events, render_share_card
+from capray.play.site.story_events import animations_of, list_story_events
 from capray.play.site.story_page import story_page
 from capray.play.site.story_presentation import StoryPresentation, load_presentation
 from capray.report.figures.files import AS_IT_IS, _for_kaleido
@@ -34,7 +34,7 @@ def told(story: StoryPresentation) -> list[tuple[str, ...]]:
     """What happened, and what each database's people were told."""
     return [
         (f"{one.broke} {one.says}".strip(), *(cell.told for cell in one.cells))
-        for one in moments_of(story.sides[0].shown)
+        for one in list_story_events(story.sides[0].shown)
     ]
 
 
@@ -72,7 +72,7 @@ def test_the_page_ends_with_the_answer_for_each_database(lost: StoryPresentation
 def test_the_card_shows_what_went_wrong_what_came_of_it_and_the_end(
     lost: StoryPresentation,
 ) -> None:
-    chosen = [one.says for one in pick_key_moments(moments_of(lost.sides[0].shown))]
+    chosen = [one.says for one in pick_key_events(list_story_events(lost.sides[0].shown))]
     assert chosen[0] == "Somebody writes x = 2 at East." and len(chosen) == 3
     svg = ElementTree.fromstring(render_share_card(lost))
     assert svg.attrib["viewBox"] == "0 0 1200 630"
@@ -86,9 +86,11 @@ def test_the_card_shows_what_went_wrong_what_came_of_it_and_the_end(
 
 def test_a_single_link_is_drawn_as_one_and_the_picture_begins_with_it() -> None:
     story = load_presentation(file_of("etcd-one-link"))
-    first = pick_key_moments(moments_of(story.sides[0].shown))[0]
+    first = pick_key_events(list_story_events(story.sides[0].shown))[0]
     assert first.says == "A and C do not reach each other."
-    drawn = machines_svg(films_of(story.sides[0].shown)[0], "x", first.cells[0].at, ValueColours())
+    drawn = machines_svg(
+        animations_of(story.sides[0].shown)[0], "x", first.cells[0].at, ValueColours()
+    )
     assert re.findall(r'<path d="([^"]+)"', drawn) == ["M29 7V1.5H129V7"]  # from A over B to C
 
 
@@ -121,7 +123,7 @@ def test_a_busy_cluster_shows_how_many_requests_each_machine_answered(tmp_path: 
         'policy = "abd"\nnodes = 3\nworkload = { rate = 8 }\nsteps = "1s cut B|A,C for 3s"'
     )
     story = load_presentation(tmp_path / "busy.toml")
-    a, b, c = moments_of(story.sides[0].shown)[0].cells[0].answered
+    a, b, c = list_story_events(story.sides[0].shown)[0].cells[0].answered
     assert b == 0 and min(a, c) > 10
     for drawn in (story_page(story), render_share_card(story)):
         assert f">{a}</text>" in drawn and ">0</text>" in drawn

@@ -1,4 +1,4 @@
-"""Pure-Python versions of the numpy functions that capray needs to record films and compute
+"""Pure-Python versions of the numpy functions that capray needs to record animations and compute
 metrics. In the browser, this module is imported as `numpy`.
 """
 

@@ -16,7 +16,7 @@ from typing import NamedTuple
 from capray import theme
 from capray.report.figures.static.canvas import Drawing
 from capray.report.prose.headline import (
-    describe_setup,
+    describe_cluster_and_workload,
     format_mean_count,
     format_partition_duration,
     headline,
@@ -100,7 +100,7 @@ def draw_headline_dots(
             600,
             down=10,
         )
-    figure.stores()
+    figure.draw_configurations()
     if cut.length and wide and figure.cut_at:
         figure.y -= 6
         figure.line(figure.cut_at, top)
@@ -201,7 +201,8 @@ class DotsDrawing(Drawing):
         """State the cluster and the workload below the figure."""
         self.y += 6
         for line in wrap(
-            theme.make_units_nonbreaking(describe_setup(self.cut)), self.form.width // 7
+            theme.make_units_nonbreaking(describe_cluster_and_workload(self.cut)),
+            self.form.width // 7,
         ):
             self.y += 16
             self.text(0, line, 12, "faint")
@@ -258,8 +259,12 @@ class DotsDrawing(Drawing):
             self.text(self.right + 8, "available", 12, "answered")
 
     # ---- configurations --------------------------------------------------------------------------
-    def stores(self) -> None:
-        """Draw the rows of all configurations, grouped under headings by what they gave up."""
+    def draw_configurations(self) -> None:
+        """Draw the rows of all configurations, grouped by their worst result.
+
+        The headings of the groups range from "Lost acknowledged writes" to "Stayed available and
+        consistent".
+        """
         for heading in GROUPS:
             members = [summary for summary in self.cut.stores if summary.group == heading]
             if members:

@@ -70,7 +70,7 @@ class StripsDrawing(Drawing):
         self.left = 70.0 if wide else 54.0
 
     def heading(self, name: str, sentences: Sequence[str]) -> None:
-        """Write the name of the configuration in bold, and the sentences below the name."""
+        """Write the title `name` in bold, and each of `sentences` below it as a caption."""
         for line in wrap_evenly(name, 76 if self.wide else 34):
             self.y += 24
             self.text(0, line, 22 if self.wide else 17, weight=700)

@@ -33,7 +33,7 @@ from capray.measures.consistency.lost_updates import lost_updates
 from capray.measures.inputs.phases import FaultTimeline, intended_start_us
 from capray.measures.inputs.trial_data import LOCKS, UNWRITTEN, TrialData
 from capray.measures.story_expectations import READS
-from capray.play.films.write_outcomes import lost_writes
+from capray.play.animation.write_outcomes import lost_writes
 from capray.record.record import Operation, Record
 
 BUDGET = 50_000  # The number of states that one check may explore, which keeps the page responsive.
@@ -57,8 +57,8 @@ class LinearizabilityViolation(msgspec.Struct, frozen=True, kw_only=True):
     instead: list[Any] = []
 
 
-class FilmJudgement(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of the linearizability check of a film.
+class LinearizabilityResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of the linearizability check of an animation.
 
     `broken` is the evidence of a violation. `keepers` maps each key to the nodes that hold a
     replica of it, and is None if the policy does not report its replicas.
@@ -81,7 +81,7 @@ class TrialAnomalies(NamedTuple):
         versions: The reads that returned several concurrent values (siblings) of a register.
     """
 
-    judged: FilmJudgement
+    judged: LinearizabilityResult
     sides: list[str]
     stale: frozenset[int]
     lost: frozenset[int]
@@ -127,7 +127,9 @@ def find_trial_anomalies(record: Record) -> TrialAnomalies:
     )
 
 
-def _check_linearizability(record: Record, seen: TrialData, places: Sequence[int]) -> FilmJudgement:
+def _check_linearizability(
+    record: Record, seen: TrialData, places: Sequence[int]
+) -> LinearizabilityResult:
     """Check a history for linearizability with the checker for its data type.
 
     `places` maps each index in this history to the index in the trial's full history.
@@ -145,7 +147,7 @@ def _check_linearizability(record: Record, seen: TrialData, places: Sequence[int
     status: str = verdict.status
     if status == "unknown":  # The order of the writes on the replicas may still decide it.
         status = {True: "valid", False: "invalid", None: status}[is_trial_consistent(seen)]
-    return FilmJudgement(
+    return LinearizabilityResult(
         linearizable=status,
         broken=None if broken is None else _reindex_violation(broken, places),
         keepers=replicas_by_key(seen),

@@ -1,4 +1,4 @@
-"""Add transactions and bank accounts to a film.
+"""Add transactions and bank accounts to an animation.
 
 For a story with transactions, the player shows a table with the account balances on each server,
 the holders of row locks, and the total. This module derives that table from the node snapshots, and
@@ -7,6 +7,7 @@ attaches a readable outcome to each transaction.
 
 from __future__ import annotations
 
+import dataclasses
 from bisect import bisect_right
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
@@ -32,7 +33,7 @@ from capray.scenario.stories.story import Story
 from capray.scenario.transaction_clients import application_settings_by_host
 
 if TYPE_CHECKING:
-    from capray.play.films.film import Film, FilmOperation, NodeSnapshot
+    from capray.play.animation.recorder import AnimatedOperation, Animation, NodeSnapshot
 
 ROWS = "accounts"  # The pseudo-key under which a node shows all balances together.
 MOST = 4  # A page shows at most this many rows, in the order in which the story names them.
@@ -53,7 +54,7 @@ class AccountsSnapshot(NamedTuple):
 
 
 class Bank(msgspec.Struct, frozen=True, kw_only=True):
-    """The history of the accounts in a film.
+    """The history of the accounts in an animation.
 
     `sheets` has the snapshots of each node, and an empty list for a node without a replica.
     `primaries` has (time, node) pairs that say which node is the primary from that time on.
@@ -77,53 +78,58 @@ def rows_of(story: Story) -> list[str]:
 
 
 def account_keys_to_peek(story: Story) -> list[str]:
-    """Return the keys that the film recorder reads on each node to get the balances and lock
+    """Return the keys that the animation recorder reads on each node to get the balances and lock
     holders of a story's first `MOST` accounts.
     """
     return [key for row in rows_of(story)[:MOST] for key in (row, HOLDER + row)]
 
 
-def add_transactions_to_film(film: Film, story: Story, scenario: Scenario, record: Record) -> Film:
-    """Return the film with the outcome of each transaction and the history of the accounts. A film
-    without transactions is returned unchanged.
+def add_transactions_to_animation(
+    animation: Animation, story: Story, scenario: Scenario, record: Record
+) -> Animation:
+    """Return the animation with the outcome of each transaction and the history of the accounts. An
+    animation without transactions is returned unchanged.
     """
     if not application_settings_by_host(scenario):
-        return film
+        return animation
     each, whole = outcomes_by_attempt(record), outcomes_by_transaction(record)
     asked = [
         _with_outcome(shown, original_request(op), each[op.value["id"]], whole.get(op.value["id"]))
         if is_transaction_attempt(op)
         else shown
-        for shown, op in zip(film.asked, record.history)
+        for shown, op in zip(animation.asked, record.history)
     ]
     if not rows_of(story):
-        return replace(film, asked=asked)
-    bank = _build_bank(film, story, scenario, record)
+        return replace(animation, asked=asked)
+    bank = _build_bank(animation, story, scenario, record)
     looks = [
         [
             replace(look, holds={**look.holds, ROWS: _format_balances(sheet)})
             for look, sheet in zip(own, sheets)
         ]
         or own
-        for own, sheets in zip(film.looks, bank.sheets)
+        for own, sheets in zip(animation.looks, bank.sheets)
     ]
-    keepers = {**(film.judged.keepers or {}), ROWS: scenario.placement(ROWS)}
-    judged = replace(film.judged, keepers=keepers)
+    keepers = {**(animation.judged.keepers or {}), ROWS: scenario.placement(ROWS)}
+    judged = replace(animation.judged, keepers=keepers)
     # Clients are drawn at the first primary until they send a request.
     first = bank.primaries[0][1]
-    people = [replace(person, stands=[(0, first), *person.stands[1:]]) for person in film.people]
-    return replace(film, asked=asked, looks=looks, judged=judged, people=people, bank=bank)
+    people = [
+        dataclasses.replace(person, servers_used=[(0, first), *person.servers_used[1:]])
+        for person in animation.people
+    ]
+    return replace(animation, asked=asked, looks=looks, judged=judged, people=people, bank=bank)
 
 
-def accounts_snapshot_time_us(film: Film, op: FilmOperation, before: int) -> int:
+def accounts_snapshot_time_us(animation: Animation, op: AnimatedOperation, before: int) -> int:
     """Return the time at which the accounts are drawn for the transaction `op`.
 
     For a `check` transaction, this is a time at which the server held the values that were read, if
     there is such a time. Otherwise it is just before the next step, which starts at `before`.
     """
-    if film.bank and op.f == "check" and op.ended and op.node is not None:
-        for sheet in reversed(film.bank.sheets[op.node]):
-            held = dict(zip(film.bank.rows, sheet.values))
+    if animation.bank and op.f == "check" and op.ended and op.node is not None:
+        for sheet in reversed(animation.bank.sheets[op.node]):
+            held = dict(zip(animation.bank.rows, sheet.values))
             if sheet.at <= op.ended and all(
                 held.get(row, value) == value for _, row, value, _ in op.result
             ):
@@ -132,11 +138,11 @@ def accounts_snapshot_time_us(film: Film, op: FilmOperation, before: int) -> int
 
 
 def _with_outcome(
-    shown: FilmOperation,
+    shown: AnimatedOperation,
     asked: tuple[str, str | None, int | None],
     fate: TransactionOutcome,
     whole: TransactionOutcome | None,
-) -> FilmOperation:
+) -> AnimatedOperation:
     f, key, amount = asked
     why = "" if shown.ended is None else fate.more
     return replace(
@@ -155,7 +161,7 @@ def _format_balances(sheet: AccountsSnapshot) -> str:
     return "·".join(map(str, sheet.values))
 
 
-def _build_bank(film: Film, story: Story, scenario: Scenario, record: Record) -> Bank:
+def _build_bank(animation: Animation, story: Story, scenario: Scenario, record: Record) -> Bank:
     named, application = rows_of(story), next(iter(application_settings_by_host(scenario).values()))
     rows, on_call = named[:MOST], application.work == "on_call"
     opening: Sequence[int] = [application.opening(row) for row in rows]
@@ -178,7 +184,7 @@ def _build_bank(film: Film, story: Story, scenario: Scenario, record: Record) ->
         on_call=on_call,
         sheets=[
             list(map(sheet, snapshots)) if node in servers else []
-            for node, snapshots in enumerate(film.looks)
+            for node, snapshots in enumerate(animation.looks)
         ],
         primaries=[(at, primary_at(record, at)) for at in turns],
     )

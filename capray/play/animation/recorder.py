@@ -1,9 +1,10 @@
-"""Record a story as a film: the state of every node over time, all operations and the messages.
+"""Record a story as an animation: the state of every node over time, all operations and the
+messages.
 
-`FilmRecorder` runs the story's trial one event at a time and takes a snapshot of a node whenever
-its visible state changes. Recording does not affect the trial, so a film has the same operations as
-a normal run of the story. The player and the static pages draw the resulting `Film`. All times are
-in microseconds of virtual time.
+`AnimationRecorder` runs the story's trial one event at a time and takes a snapshot of a node
+whenever its visible state changes. Recording does not affect the trial, so an animation has the
+same operations as a normal run of the story. The player and the static pages draw the resulting
+`Animation`. All times are in microseconds of virtual time.
 """
 
 from __future__ import annotations
@@ -18,21 +19,21 @@ from msgspec.structs import astuple
 
 from capray.measures.inputs.phases import is_negative_response
 from capray.measures.story_expectations import READS
-from capray.play.films.anomalies import FilmJudgement, find_trial_anomalies
-from capray.play.films.bank_accounts import (
+from capray.play.animation.anomalies import LinearizabilityResult, find_trial_anomalies
+from capray.play.animation.bank_accounts import (
     ROWS,
     Bank,
     account_keys_to_peek,
-    add_transactions_to_film,
+    add_transactions_to_animation,
 )
-from capray.play.films.remote_clients import (
-    FilmClient,
-    build_film_clients,
+from capray.play.animation.remote_clients import (
+    AnimatedClient,
+    build_animated_clients,
     names_of,
     without_lock_notifications,
 )
-from capray.play.films.verdict import Verdict, verdict_of
-from capray.play.films.write_outcomes import partition_active_at
+from capray.play.animation.verdict import Verdict, verdict_of
+from capray.play.animation.write_outcomes import partition_active_at
 from capray.play.prose.explain_response import (
     ALONE,
     REFUSALS,
@@ -51,7 +52,7 @@ from capray.scenario.stories.story import Story
 from capray.simulation.events import DELIVERY, Entry
 from capray.simulation.trial import Trial
 
-LONGEST_US = 900_000_000  # A film may continue for this long after its last step.
+LONGEST_US = 900_000_000  # An animation may continue for this long after its last step.
 MOST_MESSAGES = 5_000  # With more messages than this, the background traffic is sampled.
 CUTTING = ("begin", "end", "turn", "widen")  # The network events that change connectivity.
 SILENT = Doing("")  # The status of a node that is down or does not report its status.
@@ -75,7 +76,7 @@ class NodeSnapshot(msgspec.Struct, frozen=True, array_like=True):
     alive: tuple[int, ...] | None = None
 
 
-class FilmMessage(msgspec.Struct, frozen=True, array_like=True):
+class AnimatedMessage(msgspec.Struct, frozen=True, array_like=True):
     """A message between two nodes. `arrived` is None if the message was dropped, or is still held
     up by a network partition.
     """
@@ -88,7 +89,7 @@ class FilmMessage(msgspec.Struct, frozen=True, array_like=True):
     dropped: str | None
 
 
-class FilmOperation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class AnimatedOperation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A client operation as the player shows it.
 
     The operation was invoked at time `at`, and the client learned the result at time `ended`, which
@@ -108,7 +109,7 @@ class FilmOperation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     error: str | None = None
     side: str = ""  # The side of the network partition on which the operation was invoked.
     stale: bool = False
-    lost: bool = False  # See the definition in capray.play.films.write_outcomes.
+    lost: bool = False  # See the definition in capray.play.animation.write_outcomes.
     gone: int | None = None  # The time at which the write was lost.
     why: str = ""  # The explanation of the result, such as the quorum that the node needed.
     then: str = ""  # The same explanation in the past tense.
@@ -120,29 +121,29 @@ class FilmOperation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     all_tries: TransactionOutcome | None = None
 
 
-class Film(msgspec.Struct, frozen=True, kw_only=True):
+class Animation(msgspec.Struct, frozen=True, kw_only=True):
     """The recording of one database under a story, from the start to time `until`."""
 
     until: int
     names: tuple[str, ...]  # The names of the nodes.
     looks: list[list[NodeSnapshot]]  # For each node, one snapshot for each change of state.
-    messages: list[FilmMessage]
-    asked: list[FilmOperation]
+    messages: list[AnimatedMessage]
+    asked: list[AnimatedOperation]
     faults: list[FaultWindow]
-    judged: FilmJudgement
+    judged: LinearizabilityResult
     verdict: Verdict
-    people: list[FilmClient]
+    people: list[AnimatedClient]
     bank: Bank | None = None
 
 
-class FilmRecorder:
+class AnimationRecorder:
     """Runs the trial of a story event by event and records what the player shows.
 
     `like` is the recorder of an earlier story. Its snapshots are reused for as long as the two
     stories are identical, which makes it faster to append a step.
     """
 
-    def __init__(self, story: Story, like: FilmRecorder | None = None) -> None:
+    def __init__(self, story: Story, like: AnimationRecorder | None = None) -> None:
         self.story = story
         self.scenario = make_open_ended_scenario(story)
         self.trial = Trial(self.scenario, story.seed)
@@ -155,7 +156,7 @@ class FilmRecorder:
         self.people = names_of(story, self.scenario)
         # For each remote client, (time, server) pairs that say which server it uses from that time
         # on.
-        self.stands: list[list[tuple[int, int | None]]] = [[(0, None)] for _ in self.people]
+        self.servers_used: list[list[tuple[int, int | None]]] = [[(0, None)] for _ in self.people]
         # For each host, the completion time and the explanation of each operation of its client.
         self.ends: list[list[tuple[int, str]]] = [[] for _ in range(self.scenario.hosts)]
         # The inputs of each node's latest snapshot, which are compared to detect a change.
@@ -165,7 +166,7 @@ class FilmRecorder:
         if like is not None and like.peeked == self.peeked:
             self._take_over(like, min(like.now, identical_until_us(story, like.story)))
 
-    def _take_over(self, like: FilmRecorder, until: int) -> None:
+    def _take_over(self, like: AnimationRecorder, until: int) -> None:
         """Run the trial to `until` without recording, and copy what `like` recorded until then."""
         if until < 0:
             return
@@ -174,12 +175,14 @@ class FilmRecorder:
         self.looks = [[look for look in looks if look.at <= until] for looks in like.looks]
         self.doings = [entries[: len(looks)] for entries, looks in zip(like.doings, self.looks)]
         self.ends = [[end for end in ends if end[0] <= until] for ends in like.ends]
-        self.stands = [[stand for stand in entries if stand[0] <= until] for entries in like.stands]
+        self.servers_used = [
+            [entry for entry in entries if entry[0] <= until] for entries in like.servers_used
+        ]
 
     def advance(self, until: int) -> None:
         """Run and record every event of the trial up to and including time `until`."""
         trial = self.trial
-        while (due := trial.soonest()) is not None and due <= until:
+        while (due := trial.next_event_time()) is not None and due <= until:
             event = trial.step()
             if event[1] < 0:
                 if event[5] in CUTTING:
@@ -224,7 +227,7 @@ class FilmRecorder:
         for operation in over:
             why = self._visitor_reason(event[1], operation, event[7] if answered else at)
             ends.append((at, why))
-        stands = self.stands[event[1] - self.scenario.nodes]
+        servers_used = self.servers_used[event[1] - self.scenario.nodes]
         # A client library's background calls, such as lease renewals, do not move the client.
         under_way = machine.client.open
         servers = [asked[request] for request in under_way if request in asked]
@@ -233,8 +236,8 @@ class FilmRecorder:
             under_way and not servers
         ):  # The request waits for a preliminary call, such as the lease for a lock.
             servers = list(asked.values())
-        if servers and servers[-1] != stands[-1][1]:
-            stands.append((at, servers[-1]))
+        if servers and servers[-1] != servers_used[-1][1]:
+            servers_used.append((at, servers[-1]))
 
     def _visitor_reason(self, machine: int, operation: Operation, said_at: int) -> str:
         """Explain the result that a remote client received.
@@ -249,7 +252,7 @@ class FilmRecorder:
         looks = self.looks[server]
         newest = max(0, bisect_left(looks, said_at, key=lambda look: look.at) - 1)
         if operation.type != "ok":
-            if network.apart(machine, server):
+            if network.are_separated(machine, server):
                 return f"cannot be reached by {who}"
             if not looks[-1].up:
                 return "is down"
@@ -277,13 +280,14 @@ class FilmRecorder:
         return [
             name
             for peer, name in enumerate(self.names)
-            if peer != node and not (network.apart(node, peer) or network.down >> peer & 1)
+            if peer != node
+            and not (network.are_separated(node, peer) or network.processes_down >> peer & 1)
         ]
 
-    def film(self) -> Film:
-        """Return the film of everything recorded so far, with its anomalies and its verdict."""
+    def animation(self) -> Animation:
+        """Return the animation of everything recorded so far, with its anomalies and verdict."""
         whole = self.trial.record(self.now)
-        people = build_film_clients(self.people, self.stands, whole)
+        people = build_animated_clients(self.people, self.servers_used, whole)
         record = without_lock_notifications(whole)
         findings = find_trial_anomalies(record)
         gone = {i: self._gone_at(record, record.history[i]) for i in findings.lost}
@@ -292,13 +296,13 @@ class FilmRecorder:
             for node, node_ends in zip(self.trial.nodes, self.ends)
             for operation, end in zip(node.client.history, node_ends)
         }
-        film = Film(
+        animation = Animation(
             until=self.now,
             names=self.names,
             looks=self.looks,
-            messages=select_film_messages(record, [end for end, _ in ends.values()]),
+            messages=select_animated_messages(record, [end for end, _ in ends.values()]),
             asked=[
-                make_film_operation(
+                make_animated_operation(
                     operation,
                     ends.get(id(operation)),
                     side,
@@ -314,7 +318,7 @@ class FilmRecorder:
             verdict=verdict_of(whole, findings, self.names, gone),
             people=people,
         )
-        return add_transactions_to_film(film, self.story, self.scenario, record)
+        return add_transactions_to_animation(animation, self.story, self.scenario, record)
 
     def _gone_at(self, record: Record, write: Operation) -> int:
         """Return the time at which a lost write disappeared: the network partition during which it
@@ -333,7 +337,7 @@ def _holds_value(look: NodeSnapshot, write: Operation) -> bool:
     return held == write.value or (isinstance(held, (list, tuple)) and write.value in held)
 
 
-def make_film_operation(
+def make_animated_operation(
     operation: Operation,
     end: tuple[int, str] | None,
     side: str,
@@ -341,7 +345,7 @@ def make_film_operation(
     lost: bool,
     who: str,
     gone: int | None = None,
-) -> FilmOperation:
+) -> AnimatedOperation:
     """Convert an operation of the history to the form that the player shows.
 
     `end` is the completion time with the explanation of the result, or None while the operation is
@@ -349,7 +353,7 @@ def make_film_operation(
     """
     at_once = end is not None and operation.type == "ok" and end[0] == operation.invoke
     why = ALONE if at_once else end[1] if end else ""
-    return FilmOperation(
+    return AnimatedOperation(
         node=operation.node,
         f=operation.f,
         key=operation.key,
@@ -410,7 +414,7 @@ def keys_of(story: Story, scenario: Scenario) -> list[str]:
     return [*dict.fromkeys([*named, *(f"k{i}" for i in range(load.keys if load.rate else 0))])]
 
 
-def select_film_messages(record: Record, answers: list[int]) -> list[FilmMessage]:
+def select_animated_messages(record: Record, answers: list[int]) -> list[AnimatedMessage]:
     """Return the messages between nodes that the player animates.
 
     If there are more than `MOST_MESSAGES`, all messages near a client's request or response are
@@ -422,10 +426,10 @@ def select_film_messages(record: Record, answers: list[int]) -> list[FilmMessage
         busy = [(operation.invoke, operation.invoke + AFTERMATH_US) for operation in record.history]
         busy += [(end - AFTERMATH_US, end + AFTERMATH_US) for end in answers]
         links = record.nodes * (record.nodes - 1)
-        moment_us = max(1, record.end * links // MOST_MESSAGES)
-        trace = list(_sample_messages(trace, sorted(busy), moment_us))
+        slot_us = max(1, record.end * links // MOST_MESSAGES)
+        trace = list(_sample_messages(trace, sorted(busy), slot_us))
     return [
-        FilmMessage(
+        AnimatedMessage(
             message.sent, message.arrived, message.src, message.dst, message.label, message.dropped
         )
         for message in trace
@@ -433,16 +437,16 @@ def select_film_messages(record: Record, answers: list[int]) -> list[FilmMessage
 
 
 def _sample_messages(
-    trace: list[TraceEvent], busy: list[tuple[int, int]], moment_us: int
+    trace: list[TraceEvent], busy: list[tuple[int, int]], slot_us: int
 ) -> Iterator[TraceEvent]:
     """Yield all messages that were sent in a `busy` interval, and otherwise the first message of
-    each link in each time slot of `moment_us`. Both lists must be sorted by time.
+    each link in each time slot of `slot_us`. Both lists must be sorted by time.
     """
     place, seen = 0, set()
     for message in trace:
         while place < len(busy) and busy[place][1] < message.sent:
             place += 1
-        moment = (message.src, message.dst, message.sent // moment_us)
-        if (place < len(busy) and busy[place][0] <= message.sent) or moment not in seen:
-            seen.add(moment)
+        slot = (message.src, message.dst, message.sent // slot_us)
+        if (place < len(busy) and busy[place][0] <= message.sent) or slot not in seen:
+            seen.add(slot)
             yield message

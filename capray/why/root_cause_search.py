@@ -40,7 +40,7 @@ from capray.why.narrate_events import (
     describe_fault_at_index,
     narrate_events_until,
 )
-from capray.why.reseeded_trial_forks import START, Branches
+from capray.why.reseeded_trial_forks import START, ForkRunner
 
 S = 1_000_000
 WORK = 1_000_000  # The budget in messages for all forks, which is about 20 s on a slow CPU.
@@ -48,13 +48,15 @@ AT_LEAST = 50  # The budget covers at least this many forks, even of a long tria
 EACH = 3_000  # The fixed cost of forking and evaluating a trial, expressed in messages.
 # The number of forks per time. Five is enough for "none" and "all" to differ significantly.
 MOST_RUNS, LEAST_RUNS = 12, 5
-LUCK = 0.7  # If more than this fraction of other seeds fail, the cause is not random timing.
+SYSTEMATIC_FRACTION = (
+    0.7  # If more than this fraction of other seeds fail, the cause is not random timing.
+)
 WIDER = 3  # The number of bisection steps that are undone at once to widen the interval.
 MOST_FAULTS = 12  # With more faults than this, removing each in turn would take minutes.
 SETTLED_S = (2, 5, 10)  # The seconds after the last fault at which forks may be evaluated early.
 
 
-class BranchPoint(msgspec.Struct, frozen=True):
+class ForkResult(msgspec.Struct, frozen=True):
     """The result of forking a trial just after the time `at`, in microseconds.
 
     `ended` of the `runs` forks reproduced the failure. A point with no forks marks the end of the
@@ -74,7 +76,7 @@ class BranchPoint(msgspec.Struct, frozen=True):
         """The 95% Wilson confidence interval of the fraction of forks that fail."""
         return wilson_interval(self.ended, self.runs) if self.runs else (1.0, 1.0)
 
-    def is_below(self, other: BranchPoint) -> bool:
+    def is_below(self, other: ForkResult) -> bool:
         """Return whether this point's confidence interval lies entirely below the other's."""
         return self.range[1] < other.range[0]
 
@@ -105,10 +107,10 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     end: str
     count: int
     until: int
-    seeds: BranchPoint
+    seeds: ForkResult
     by_luck: bool
-    points: list[BranchPoint]
-    turn: tuple[BranchPoint, BranchPoint] | None
+    points: list[ForkResult]
+    turn: tuple[ForkResult, ForkResult] | None
     events: list[NarratedEvent]
     needed: list[NarratedEvent] = []
     kinds: tuple[str, ...] = ()
@@ -116,21 +118,21 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     uncounted: int = 0
 
 
-class DecisiveMomentSearch:
+class RootCauseSearch:
     """The state of the binary search: the failure probability at each time examined so far.
 
     A fork counts as failed if it has at least `enough` occurrences of the failure.
     """
 
     def __init__(
-        self, branches: Branches, record: Record, enough: int, tick: Callable[[int, int], None]
+        self, forks: ForkRunner, record: Record, enough: int, tick: Callable[[int, int], None]
     ) -> None:
-        self.branches = branches
+        self.forks = forks
         self.record = record
         self.enough = enough
         self.tick = tick  # Receives each examined time and the number of forks so far.
         self.by_luck = True
-        self.points: dict[int, BranchPoint] = {}
+        self.points: dict[int, ForkResult] = {}
         self.work = self.runs = 0
         self.most_work = max(WORK, AT_LEAST * self._cost(START))
         self.usual = min(MOST_RUNS, max(LEAST_RUNS, WORK // 6 // self._cost(START)))
@@ -138,23 +140,23 @@ class DecisiveMomentSearch:
     def _cost(self, at: int) -> int:
         """Estimate the cost, in messages, of one fork that starts at the time `at`."""
         messages = self.record.counters["messages"]
-        return EACH + messages * (self.branches.until - at) // self.record.end
+        return EACH + messages * (self.forks.until - at) // self.record.end
 
-    def look(self, at: int, runs: int = 0) -> BranchPoint:
+    def look(self, at: int, runs: int = 0) -> ForkResult:
         """Run more forks from the time `at`, and return the accumulated result for that time."""
         runs = runs or self.usual
-        previous = self.points.get(at, BranchPoint(at, 0, 0))
+        previous = self.points.get(at, ForkResult(at, 0, 0))
         fork_seeds = range(previous.runs, previous.runs + runs)
-        counts = self.branches.leave(at, fork_seeds, scheduled=self.by_luck)
+        counts = self.forks.run_forks(at, fork_seeds, scheduled=self.by_luck)
         self.work += runs * self._cost(at)
         self.runs += runs
         self.tick(at, self.runs)
         ended = previous.ended + sum(count >= self.enough for count in counts)
-        self.points[at] = BranchPoint(at, ended, previous.runs + runs)
+        self.points[at] = ForkResult(at, ended, previous.runs + runs)
         return self.points[at]
 
     # ---- the schedule ----------------------------------------------------------------------------
-    def which_fault(self, begins: Sequence[int]) -> tuple[BranchPoint, BranchPoint] | None:
+    def which_fault(self, begins: Sequence[int]) -> tuple[ForkResult, ForkResult] | None:
         """Return the points just before and after the fault that made the failure likely.
 
         `begins` lists the start times of the faults. Returns None if no fault makes a significant
@@ -163,7 +165,7 @@ class DecisiveMomentSearch:
         self.by_luck, self.points = False, {}
         low, high = 0, len(begins) - 1
         before = self.look(begins[0] - 1 if begins else START)
-        if not begins or before.share > LUCK:
+        if not begins or before.share > SYSTEMATIC_FRACTION:
             return None
         while low < high:  # Find the first fault after which the failure is likely.
             middle = (low + high) // 2
@@ -178,43 +180,43 @@ class DecisiveMomentSearch:
         return (before, after) if before.is_below(after) else None
 
     # ---- luck ------------------------------------------------------------------------------------
-    def which_event(self, instants: Sequence[int]) -> tuple[BranchPoint, BranchPoint] | None:
+    def which_event(self, instants: Sequence[int]) -> tuple[ForkResult, ForkResult] | None:
         """Return the points around the event or short interval that made the failure likely.
 
         `instants` lists the times of all events. Returns None if the probability rose gradually.
         """
-        moments = [START, *instants]
-        sides = [(0, len(moments) - 1)]
+        times = [START, *instants]
+        sides = [(0, len(times) - 1)]
         low, high = self.points[START], self.end
         while self.work < self.most_work and sides[-1][1] - sides[-1][0] > 1:
             middle = sum(sides[-1]) // 2
-            point = self.look(moments[middle], LEAST_RUNS)
+            point = self.look(times[middle], LEAST_RUNS)
             if point.share - low.share > high.share - point.share:
                 high, interval = point, (sides[-1][0], middle)
             else:
                 low, interval = point, (middle, sides[-1][1])
             sides.append(interval)
         for first, last in sides[:0:-WIDER]:
-            before, after = self._refine(moments[first]), self._refine(moments[last])
+            before, after = self._refine(times[first]), self._refine(times[last])
             if before.is_below(after):
                 return before, after
         return None
 
-    def _refine(self, at: int) -> BranchPoint:
+    def _refine(self, at: int) -> ForkResult:
         """Bring the forks from the time `at` to twice the usual number, and return their result.
 
         No forks are run at or after the evaluation time, where the failure has already happened.
         """
-        if at >= self.branches.until:
+        if at >= self.forks.until:
             return self.end
-        previous = self.points.get(at, BranchPoint(at, 0, 0))
+        previous = self.points.get(at, ForkResult(at, 0, 0))
         more = 2 * self.usual - previous.runs
         return self.look(at, more) if more > 0 else previous
 
     @property
-    def end(self) -> BranchPoint:
+    def end(self) -> ForkResult:
         """The point at the evaluation time, where the failure has already happened."""
-        return BranchPoint(self.branches.until, 0, 0)
+        return ForkResult(self.forks.until, 0, 0)
 
 
 def why(
@@ -261,11 +263,11 @@ def why(
     counts = [(partial.end, ENDS[end].count(partial)) for partial in early]
     settled = [(at, count) for at, count in counts if count >= 0.9 * failures[end]]
     until, count = settled[0] if settled else (record.end, failures[end])
-    search = DecisiveMomentSearch(
-        Branches(scenario, seed, until, ENDS[end].count), record, -(-count // 2), tick
+    search = RootCauseSearch(
+        ForkRunner(scenario, seed, until, ENDS[end].count), record, -(-count // 2), tick
     )
     seeds = search.look(START)
-    if seeds.share > LUCK:
+    if seeds.share > SYSTEMATIC_FRACTION:
         turn = search.which_fault(sorted({fault.at for fault in record.faults if fault.at < until}))
     else:
         turn = search.which_event(collect_event_times(Trial(scenario, seed), until))
@@ -287,7 +289,7 @@ def why(
 
 
 def _needed(
-    search: DecisiveMomentSearch, seeds: BranchPoint, names: Sequence[str]
+    search: RootCauseSearch, seeds: ForkResult, names: Sequence[str]
 ) -> Iterator[NarratedEvent]:
     """Yield each fault that the failure needs, by removing one fault at a time.
 
@@ -295,18 +297,18 @@ def _needed(
     never or significantly less often than with all faults (`seeds`). Nothing is yielded unless the
     scenario has between two and `MOST_FAULTS` faults.
     """
-    whole, record = search.branches, search.record
+    whole, record = search.forks, search.record
     faults = whole.scenario.faults
     for at, index in _windows(faults, record) if 1 < len(faults) <= MOST_FAULTS else ():
         others = (*faults[:at], *faults[at + 1 :])
         fewer = replace(whole.scenario, faults=others, duration_us=whole.scenario.load_us)
-        branches = Branches(fewer, whole.seed, whole.until, whole.count)
+        forks = ForkRunner(fewer, whole.seed, whole.until, whole.count)
         search.tick(record.faults[index].at, search.runs)
-        counts = branches.leave(whole.until, [0])  # A fork at the very end is the trial itself.
+        counts = forks.run_forks(whole.until, [0])  # A fork at the very end is the trial itself.
         if counts[0] < search.enough:
-            counts = branches.leave(START, range(LEAST_RUNS), scheduled=True)
+            counts = forks.run_forks(START, range(LEAST_RUNS), scheduled=True)
             search.runs += len(counts)
-            without = BranchPoint(
+            without = ForkResult(
                 START, sum(count >= search.enough for count in counts), len(counts)
             )
             if not without.ended or without.is_below(seeds):
@@ -344,14 +346,14 @@ def _records(scenario: Scenario, seed: int) -> tuple[Record, list[Record]]:
         at = max(faults) + seconds * S
         if at < scenario.end_us:
             trial.advance(at)
-            if all(window.until is not None for window in trial.network.windows):
+            if all(window.until is not None for window in trial.network.fault_windows):
                 early.append(trial.record(at))
     trial.advance(scenario.end_us)
     return trial.record(), early
 
 
 def _events(
-    trial: Trial, turn: tuple[BranchPoint, BranchPoint], record: Record, names: Sequence[str]
+    trial: Trial, turn: tuple[ForkResult, ForkResult], record: Record, names: Sequence[str]
 ) -> list[NarratedEvent]:
     trial.advance(turn[0].at)
     return sorted(

@@ -1,14 +1,15 @@
 """Describe the remote clients of a story, which the player draws as named people.
 
-A remote client runs on its own host and may switch servers. For each named client, a film records
-the server that it uses, the locks that it believes it holds, and the periods in which its host is
-paused or unplugged.
+A remote client runs on its own host and may switch servers. For each named client, an animation
+records the server that it uses, the locks that it believes it holds, and the periods in which its
+host is paused or unplugged.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 import msgspec
 
@@ -18,25 +19,28 @@ from capray.scenario.scenario import Scenario
 from capray.scenario.stories.story import Story
 
 MOST_ALIKE = 3  # The clients of a larger group are not drawn individually.
-STANDS_STILL, UNPLUGGED = "stands still", "is unplugged"
+PAUSED, UNPLUGGED = "stands still", "is unplugged"
 
 
-class FilmClient(msgspec.Struct, frozen=True, kw_only=True):
-    """A named remote client in a film. An end time of None means until the end of the film.
+@dataclass(frozen=True, kw_only=True)
+class AnimatedClient:
+    """A named remote client in an animation. An end time of None means until the end of the
+    animation.
 
     Attributes:
         name: The client's name in the story.
-        stands: (time, server) pairs with the server that the client contacted last, or None.
+        servers_used: A (time, server) pair for each time at which the client switches to another
+            server. The server is None until the client contacts one.
         holds: (start, end, lock) for each period in which the client believes it holds a lock.
-        ails: (start, end, description) for each period in which its host is paused or unplugged.
+        outages: (start, end, description) for each period in which its host is paused or unplugged.
         beside: The node whose side of a network partition the client is on, or None if partitions
             do not affect the client.
     """
 
     name: str
-    stands: list[tuple[int, int | None]]
+    servers_used: list[tuple[int, int | None]]
     holds: list[tuple[int, int | None, str]]
-    ails: list[tuple[int, int | None, str]]
+    outages: list[tuple[int, int | None, str]]
     beside: int | None
 
 
@@ -51,25 +55,26 @@ def names_of(story: Story, scenario: Scenario) -> list[str]:
     ]
 
 
-def build_film_clients(
-    names: Sequence[str], stands: Sequence[list[tuple[int, int | None]]], record: Record
-) -> list[FilmClient]:
-    """Build a `FilmClient` for each named remote client from the trial's record and the servers
-    that the clients used (`stands`).
+def build_animated_clients(
+    names: Sequence[str], servers_used: Sequence[list[tuple[int, int | None]]], record: Record
+) -> list[AnimatedClient]:
+    """Return the servers, locks and outages of each named remote client, for the player to draw.
+
+    `servers_used` has, for each client, the times at which it switched to another server.
     """
     locks = find_lock_holds(record.history, record.end)
     return [
-        FilmClient(
+        AnimatedClient(
             name=name,
-            stands=stands[number],
+            servers_used=servers_used[number],
             holds=sorted(  # The start decides the order, because a client's holds do not overlap.
                 (hold.since, hold.until if hold.until < record.end else None, lock)
                 for lock, held in locks.items()
                 for hold in held
                 if hold.client == number
             ),
-            ails=[
-                (fault.at, fault.until, UNPLUGGED if fault.shape == "unplug" else STANDS_STILL)
+            outages=[
+                (fault.at, fault.until, UNPLUGGED if fault.shape == "unplug" else PAUSED)
                 for fault in record.faults
                 if record.nodes + number in fault.nodes
                 and (fault.shape == "unplug" or fault.kind == "pause")

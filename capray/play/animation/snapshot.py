@@ -1,4 +1,4 @@
-"""Query the state of a film at one point in time.
+"""Query the state of an animation at one point in time.
 
 The static pages use `Instant` to look up the network partitions, the value on each node, the
 leaders and the lock holders for each picture.
@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from bisect import bisect_right
 
-from capray.play.films.film import Film, NodeSnapshot
-from capray.play.films.remote_clients import STANDS_STILL
-from capray.play.films.write_outcomes import is_complete_partition
+from capray.play.animation.recorder import Animation, NodeSnapshot
+from capray.play.animation.remote_clients import PAUSED
+from capray.play.animation.write_outcomes import is_complete_partition
 from capray.record.record import FaultWindow
 
 LEADS = ("leader", "primary")
@@ -18,20 +18,20 @@ KEEPS_NOTHING = "client"  # The role of a node that holds no replica.
 
 
 class Instant:
-    """The state of `film` at time `at`, in microseconds."""
+    """The state of `animation` at time `at`, in microseconds."""
 
-    def __init__(self, film: Film, at: int) -> None:
-        self.film, self.at = film, at
+    def __init__(self, animation: Animation, at: int) -> None:
+        self.animation, self.at = animation, at
 
     def look(self, node: int) -> NodeSnapshot:
         """Return the snapshot of `node` that is current at this time."""
-        looks = self.film.looks[node]
+        looks = self.animation.looks[node]
         return looks[max(0, bisect_right(looks, self.at, key=lambda look: look.at) - 1)]
 
     @property
     def cuts(self) -> list[FaultWindow]:
         """The network partitions that are active at this time, with the newest last."""
-        faults = self.film.faults
+        faults = self.animation.faults
         return [
             fault for fault in faults if fault.groups and self._is_during(fault.at, fault.until)
         ]
@@ -53,13 +53,13 @@ class Instant:
     @property
     def count(self) -> int:
         """The number of nodes."""
-        return len(self.film.names)
+        return len(self.animation.names)
 
     def held(self, key: str) -> dict[int, list[str]]:
         """Map each running replica of `key` to its values as sorted strings. A replica may hold no
         value, one value or several siblings.
         """
-        keepers = (self.film.judged.keepers or {}).get(key) or range(self.count)
+        keepers = (self.animation.judged.keepers or {}).get(key) or range(self.count)
         out = {}
         for node in keepers:
             look = self.look(node)
@@ -74,16 +74,18 @@ class Instant:
         """The names of the running nodes that consider themselves the leader or primary."""
         looks = map(self.look, range(self.count))
         return [
-            name for name, look in zip(self.film.names, looks) if look.up and look.role in LEADS
+            name
+            for name, look in zip(self.animation.names, looks)
+            if look.up and look.role in LEADS
         ]
 
     def is_still(self, name: str) -> bool:
         """Return whether the remote client called `name` is paused at this time."""
         return any(
-            what == STANDS_STILL and self._is_during(since, until)
-            for person in self.film.people
+            what == PAUSED and self._is_during(since, until)
+            for person in self.animation.people
             if person.name == name
-            for since, until, what in person.ails
+            for since, until, what in person.outages
         )
 
     @property
@@ -91,7 +93,7 @@ class Instant:
         """The names of the clients that believe they hold a lock, including paused clients."""
         return [
             person.name
-            for person in self.film.people
+            for person in self.animation.people
             if any(self._is_during(since, until) for since, until, _ in person.holds)
         ]
 
@@ -99,6 +101,6 @@ class Instant:
         return since <= self.at and (until is None or self.at < until)
 
 
-def has_locks(film: Film) -> bool:
-    """Return whether any named client holds a lock at some time in the film."""
-    return any(person.holds for person in film.people)
+def has_locks(animation: Animation) -> bool:
+    """Return whether any named client holds a lock at some time in the animation."""
+    return any(person.holds for person in animation.people)

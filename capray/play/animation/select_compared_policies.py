@@ -1,8 +1,8 @@
 """Choose the databases that the player shows side by side.
 
 The databases come from a story file and its variants, from the built-in lesson, or from the
-policies and `--set` options of the command line. The result is a `Stage`, in which each database
-has a title that distinguishes it from the others.
+policies and `--set` options of the command line. The result is a `PlayerSession`, in which each
+database has a title that distinguishes it from the others.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Any
 from msgspec.structs import asdict, replace
 
 from capray.errors import invalid_value, show_us
-from capray.play.films.side_by_side_state import Stage, Store
+from capray.play.animation.player_session import PlayerSession, Store
 from capray.play.site.incidents import incidents
 from capray.policies import load
 from capray.policies.profiles import registered_profile
@@ -31,42 +31,43 @@ LESSON_NODES = 3
 MOST_NODES = 30  # More nodes do not fit in the player's ring layout.
 
 
-def build_stage_from_file(
+def build_session_from_file(
     file: Path | None,
     policies: Sequence[str],
     settings: Sequence[str],
-    setup: Mapping[str, Any],
+    overrides: Mapping[str, Any],
     variant: str = "",
-) -> Stage:
-    """Choose the databases and the steps that `capray play` shows, and return them as a `Stage`.
+) -> PlayerSession:
+    """Choose the databases and the steps that `capray play` shows, and return them as a
+    `PlayerSession`.
 
     The player shows the story in `file`, or the lesson if `file` is None, beside those variants
     that have the same steps. If `variant` is given, only that variant is shown. Any `policies`
-    replace the story's databases, `settings` are the `--set` options, and `setup` overrides the
+    replace the story's databases, `settings` are the `--set` options, and `overrides` replaces the
     story's fields. Raise InputError for invalid input.
     """
-    raw = {**(lesson() if file is None else read_toml(file)), **setup}
-    stage = build_stage_from_dict(raw, policies, settings, variant, is_lesson=file is None)
+    raw = {**(lesson() if file is None else read_toml(file)), **overrides}
+    session = build_session_from_dict(raw, policies, settings, variant, is_lesson=file is None)
     incident = incidents().get(file.stem) if file is not None else None
     if incident and not (policies or settings):
         names = dict(zip(("", *raw.get("variants", {})), incident.columns))
-        shown = (variant,) if variant else ("", *stage.variants)
-        stage.stores = tuple(
-            replace(store, title=names[name]) for store, name in zip(stage.stores, shown)
+        shown = (variant,) if variant else ("", *session.variants)
+        session.stores = tuple(
+            replace(store, title=names[name]) for store, name in zip(session.stores, shown)
         )
-    return stage
+    return session
 
 
-def build_stage_from_dict(
+def build_session_from_dict(
     raw: dict[str, Any],
     policies: Sequence[str] = (),
     settings: Sequence[str] = (),
     variant: str = "",
     is_lesson: bool = False,
-) -> Stage:
+) -> PlayerSession:
     """Choose the databases and the steps that the player shows for a story in parsed TOML, and
-    return them as a `Stage`. The options are those of `build_stage_from_file`. Raise InputError for
-    invalid input.
+    return them as a `PlayerSession`. The options are those of `build_session_from_file`. Raise
+    InputError for invalid input.
     """
     raw = dict(raw)
     if variant:
@@ -94,7 +95,7 @@ def build_stage_from_dict(
     stores = _retitle_by_difference(
         [_build_store(name, story) for name, story in zip(names, plain)]
     )
-    return Stage(stores, _lines(raw.get("steps", "")), variants)
+    return PlayerSession(stores, _lines(raw.get("steps", "")), variants)
 
 
 def _retitle_by_difference(stores: list[Store]) -> list[Store]:

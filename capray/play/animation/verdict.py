@@ -20,9 +20,9 @@ from capray.measures.applications.locks import find_lock_holds, overlapping_hold
 from capray.measures.inputs.phases import is_ok
 from capray.measures.inputs.transaction_ledger import BUSY, transaction_attempts
 from capray.measures.inputs.trial_data import LOCKS
-from capray.play.films.anomalies import TrialAnomalies
-from capray.play.films.remote_clients import without_lock_notifications
-from capray.play.films.write_outcomes import (
+from capray.play.animation.anomalies import TrialAnomalies
+from capray.play.animation.remote_clients import without_lock_notifications
+from capray.play.animation.write_outcomes import (
     FEW,
     find_conflicting_writes,
     is_complete_partition,
@@ -47,7 +47,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
         answer: The answer in a few words.
         reach: A sentence that qualifies the answer, or "".
         moral: The conclusion as a text that stands alone.
-        figure: (time, short answer, truth) for each change of the answer during the film.
+        figure: (time, short answer, truth) for each change of the answer during the animation.
         rivals: The history indexes of each pair of acknowledged writes that conflict.
     """
 

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from capray.choose.question import TuningQuestion, enumerate_candidates
 from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
-from capray.play.films.film import Film
-from capray.play.films.select_compared_policies import build_stage_from_dict
+from capray.play.animation.recorder import Animation
+from capray.play.animation.select_compared_policies import build_session_from_dict
 from capray.play.site.incidents import file_of
 from capray.play.site.story_page import story_page
 from capray.play.site.story_presentation import load_presentation
@@ -27,8 +27,8 @@ S = 1_000_000
 ROWS = st.lists(st.sampled_from(["a", "to", "shop", "and", "x<y>"]), min_size=2, max_size=4)
 
 
-def film(name: str) -> Film:
-    shown = build_stage_from_dict(read_toml(file_of(name))).show()
+def film(name: str) -> Animation:
+    shown = build_session_from_dict(read_toml(file_of(name))).show()
     return shown.stores[0]["film"]  # type: ignore[no-any-return]
 
 
@@ -107,7 +107,7 @@ LOCKED = {"locked": {"transactions": {"style": "for_update"}}}
 def test_columns_are_titled_by_what_their_applications_do_otherwise() -> None:
     def titles(**more: object) -> list[str]:
         return [
-            one.title for one in build_stage_from_dict({**RENT, "variants": LOCKED | more}).stores
+            one.title for one in build_session_from_dict({**RENT, "variants": LOCKED | more}).stores
         ]
 
     styles = ("read_then_write", "for_update")
@@ -118,7 +118,7 @@ def test_columns_are_titled_by_what_their_applications_do_otherwise() -> None:
 
 def test_play_sets_what_the_application_does() -> None:
     given = ["transactions.think=2s", "1.transactions.style=in_place"]
-    stores = build_stage_from_dict({**RENT, "variants": LOCKED}, settings=given).stores
+    stores = build_session_from_dict({**RENT, "variants": LOCKED}, settings=given).stores
     assert [one.story.scenario().transactions for one in stores] == [
         {"think": "2s", "style": style} for style in ("in_place", "for_update")
     ]

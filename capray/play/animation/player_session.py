@@ -1,8 +1,8 @@
 """The state behind a player page: the databases shown side by side, and their common steps.
 
 A page can change only the steps and how far time runs. The databases, their settings and their
-seeds are fixed when the `Stage` is built. `Stage.show` records a film of each database, and
-`Stage.save` exports the steps as a story file.
+seeds are fixed when the `PlayerSession` is built. `PlayerSession.show` records an animation of each
+database, and `PlayerSession.save` exports the steps as a story file.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import msgspec
 
 from capray.engines.watchdog import watch_for_stall
 from capray.errors import InputError, TrialsFailed, error_text, invalid_value, show_us
-from capray.play.films.film import LONGEST_US, Film, FilmRecorder
+from capray.play.animation.recorder import LONGEST_US, Animation, AnimationRecorder
 from capray.play.prose.step_text import describe_step
 from capray.scenario.stories.steps import (
     Step,
@@ -27,7 +27,7 @@ from capray.scenario.stories.steps import (
 from capray.scenario.stories.story import AFTER_US, Story, step_request, story_toml
 from capray.simulation.trial import simulate
 
-AHEAD_US = 20_000_000  # A film is recorded for at least this long after its last step.
+AHEAD_US = 20_000_000  # An animation is recorded for at least this long after its last step.
 MOST_STEPS = 500
 
 
@@ -48,7 +48,7 @@ class Store(msgspec.Struct, frozen=True, kw_only=True):
         """Return whether the database is a counter, which accepts only integers."""
         return str(self.story.setup.get("settings", {}).get("type")).endswith("-counter")
 
-    def answers(self) -> Sequence[str]:
+    def extra_operations(self) -> Sequence[str]:
         """Return the operations that remote clients can send, apart from reads and writes."""
         return self.story.scenario().answers
 
@@ -78,8 +78,8 @@ class Scene(msgspec.Struct, frozen=True, kw_only=True):
     who: str
 
 
-class DecisiveMoment(msgspec.Struct, frozen=True, kw_only=True):
-    """A time at which the outcome of a trial was decided, with a sentence on what happened."""
+class FailureCause(msgspec.Struct, frozen=True, kw_only=True):
+    """The event that made a trial's failure likely: its time, and a sentence that describes it."""
 
     at: int
     says: str
@@ -90,7 +90,7 @@ class PlayerData(msgspec.Struct, frozen=True, kw_only=True):
 
     `counts` is true if written values must be integers. `answers` lists the operations other than
     reads and writes that all databases support, and `levels` lists their common consistency levels.
-    `live` is true if the page can request new films.
+    `live` is true if the page can request new animations.
     """
 
     title: str
@@ -104,7 +104,7 @@ class PlayerData(msgspec.Struct, frozen=True, kw_only=True):
     counts: bool = False
     answers: list[str] = []
     levels: list[str] = []
-    turns: list[DecisiveMoment] = []
+    turns: list[FailureCause] = []
 
 
 class ExportedStory(msgspec.Struct, frozen=True, kw_only=True):
@@ -114,7 +114,7 @@ class ExportedStory(msgspec.Struct, frozen=True, kw_only=True):
     digests: dict[str, str]
 
 
-class Stage:
+class PlayerSession:
     """Several databases that run the same steps, for the player to show side by side.
 
     Every database after the first is a variant of the first one's story. `variants` maps the name
@@ -128,14 +128,16 @@ class Stage:
         self.lines = list(lines)
         self.variants = variants
         # The latest recorder of each database, which is reused if the next story begins alike.
-        self.cameras: dict[int, FilmRecorder] = {}
-        # The decisive moments of the original steps, if the caller has computed them.
-        self.turns: list[DecisiveMoment] = []
+        self.recorders: dict[int, AnimationRecorder] = {}
+        # The causes of the failures under the original steps, if the caller has computed them.
+        self.turns: list[FailureCause] = []
 
     def show(self, lines: Sequence[str] | None = None, until: int = 0) -> PlayerData:
-        """Record a film of each database for the steps in `lines`, at least up to time `until`.
+        """Record an animation of each database for the steps in `lines`, at least up to time
+        `until`.
 
-        If `lines` is None, the stage's original steps are used. Raise InputError for invalid steps.
+        If `lines` is None, the session's original steps are used. Raise InputError for invalid
+        steps.
         """
         opening, scenes = parse_scenes(self.lines if lines is None else lines)
         last = scenes[-1].at if scenes else 0
@@ -145,8 +147,10 @@ class Stage:
             )
         until = max(until, last + AHEAD_US)
         stories = [with_steps(store.story, scenes) for store in self.stores]
-        films = [self._film(number, story, until) for number, story in enumerate(stories)]
-        keys = [key for number in sorted(self.cameras) for key in self.cameras[number].keys]
+        animations = [
+            self._record_animation(number, story, until) for number, story in enumerate(stories)
+        ]
+        keys = [key for number in sorted(self.recorders) for key in self.recorders[number].keys]
         return PlayerData(
             title=self._title(scenes),
             opening=opening,
@@ -157,14 +161,14 @@ class Stage:
                     "title": store.title,
                     "about": store.about,
                     "decides": store.decides,
-                    "film": film,
+                    "film": animation,  # Released programs and the page's scripts read this key.
                 }
-                for store, film in zip(self.stores, films)
+                for store, animation in zip(self.stores, animations)
             ],
             until=until,
             longest=last + LONGEST_US,
             counts=any(store.counts() for store in self.stores),
-            answers=_common([store.answers() for store in self.stores]),
+            answers=_common([store.extra_operations() for store in self.stores]),
             levels=_common([store.levels() for store in self.stores]),
             turns=self.turns if scenes == parse_scenes(self.lines)[1] else [],
         )
@@ -175,26 +179,26 @@ class Stage:
         title = self.stores[0].story.story
         return title if not first or scenes[:1] == first else "Played by hand"
 
-    def _film(self, number: int, story: Story, until: int) -> Film:
-        """Record the film of the database with the index `number`. Raise TrialsFailed if its policy
-        hangs or raises an exception other than InputError.
+    def _record_animation(self, number: int, story: Story, until: int) -> Animation:
+        """Record the animation of the database with the index `number`. Raise TrialsFailed if its
+        policy hangs or raises an exception other than InputError.
         """
-        recorder = self.cameras.get(number)
+        recorder = self.recorders.get(number)
         try:
             if recorder is None or recorder.story != story or recorder.now > until:
-                recorder = FilmRecorder(story, recorder)
+                recorder = AnimationRecorder(story, recorder)
             trial = recorder.trial
             with watch_for_stall(lambda: trial.now):
                 recorder.advance(until)
-            film = recorder.film()
+            animation = recorder.animation()
         except InputError:
             raise
         except Exception as error:  # noqa: BLE001  # A policy may raise any exception.
-            self.cameras.pop(number, None)
+            self.recorders.pop(number, None)
             title = self.stores[number].title
             raise TrialsFailed(f"{title} failed in this trial:\n{error_text(error)}") from None
-        self.cameras[number] = recorder
-        return film
+        self.recorders[number] = recorder
+        return animation
 
     def save(self, lines: Sequence[str], until: int = 0) -> ExportedStory:
         """Export the steps in `lines` as a story file that runs at least up to time `until`. Raise
@@ -247,14 +251,15 @@ def without_expectation(scene: Scene) -> Scene:
     )
 
 
-def with_steps(story: Story, scenes: Sequence[Scene], setup: Mapping[str, Any] = {}) -> Story:
-    """Return the story with its steps replaced by `scenes` and its fields overridden by `setup`. A
-    story without a background workload does not gain one.
+def with_steps(story: Story, scenes: Sequence[Scene], overrides: Mapping[str, Any] = {}) -> Story:
+    """Return the story with the steps `scenes` and the scenario fields in `overrides`.
+
+    A story without a background workload does not gain one.
     """
     steps = read_steps([scene.line for scene in scenes])
     if story.scenario().keeps_logs:
         steps = tuple(map(_for_a_log, steps))
-    changed = msgspec.structs.replace(story, steps=steps, setup={**story.setup, **setup})
+    changed = msgspec.structs.replace(story, steps=steps, setup={**story.setup, **overrides})
     if changed.asks_load() and not story.asks_load():
         no_workload = {**changed.setup.get("workload", {}), "rate": 0}
         return msgspec.structs.replace(changed, setup={**changed.setup, "workload": no_workload})
@@ -271,9 +276,9 @@ def _for_a_log(step: Step) -> Step:
 
 
 def parse_scenes(lines: Sequence[str]) -> tuple[str, list[Scene]]:
-    """Parse the lines of a story into its opening comment and its scenes.
+    """Parse the lines of a story into its opening comment and its steps, prepared for display.
 
-    The comments after a step become that scene's remark. Raise InputError for an invalid step.
+    The comments after a step become that step's remark. Raise InputError for an invalid step.
     """
     split_lines = [split_remark(line) for line in lines]
     steps = read_steps([step for step, _ in split_lines if step])
@@ -303,9 +308,7 @@ def parse_scenes(lines: Sequence[str]) -> tuple[str, list[Scene]]:
 
 
 def format_scene_lines(opening: str, scenes: Sequence[Scene]) -> list[str]:
-    """Format an opening comment and scenes as story lines. This is the inverse of
-    `parse_scenes`.
-    """
+    """Format an opening comment and steps as story lines, which `parse_scenes` can read back."""
     first = [f"# {opening}"] if opening else []
     return first + [f"{s.line}  # {s.remark}" if s.remark else s.line for s in scenes]
 

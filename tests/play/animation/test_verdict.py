@@ -10,8 +10,8 @@ import pytest
 
 from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
-from capray.play.films.film import Film
-from capray.play.site.key_moments import films_of, moments_of
+from capray.play.animation.recorder import Animation
+from capray.play.site.story_events import animations_of, list_story_events
 from capray.play.site.story_presentation import presentation_from_dict
 from capray.report.prose.story_formatting import NarratedStory, print_story
 from capray.scenario.stories.story import story_from_dict
@@ -83,8 +83,8 @@ def in_terminal(raw: dict[str, Any]) -> NarratedStory:
     return narrate_story(story, record, measure(record))
 
 
-def filmed(raw: dict[str, Any]) -> Film:
-    return films_of(presentation_from_dict(raw, Path("mine.toml")).sides[0].shown)[0]
+def filmed(raw: dict[str, Any]) -> Animation:
+    return animations_of(presentation_from_dict(raw, Path("mine.toml")).sides[0].shown)[0]
 
 
 @pytest.mark.parametrize("case", ENDS)
@@ -125,7 +125,9 @@ def test_a_table_that_has_no_room_puts_the_nodes_below(capsys: pytest.CaptureFix
 def test_a_refusal_for_want_of_copies_says_so() -> None:
     settings = {"min_replicas_to_write": 1, "min_replicas_max_lag": "1s"}
     raw = {**REDIS, "settings": settings, "steps": "3s cut A|B,C\n6s write n = 4 at A"}
-    [cell] = moments_of(presentation_from_dict(raw, Path("mine.toml")).sides[0].shown)[-1].cells
+    [cell] = list_story_events(presentation_from_dict(raw, Path("mine.toml")).sides[0].shown)[
+        -1
+    ].cells
     assert cell[:2] == ("refused", "was heard by too few copies")
 
 
