@@ -119,6 +119,8 @@ class Paxos:
         # timestamp.
         promised = m.ballot[0] > max(r.promised[0], r.committed[0])
         if promised:
+            # The promise is logged before the response, because an acceptor that forgot it could
+            # accept an older proposal. With a periodic commit log, a host crash can still lose it.
             r = self._keep(m.key, replace(r, promised=m.ballot))
         self.host.send(src, Promise(m.id, promised, r))
 
@@ -146,6 +148,8 @@ class Paxos:
         if self.host.expired(m.created, self.timeout_us):
             return
         r = self._register(m.key)
+        # A late commit must not replace a newer one. Its cell can be applied anyway, because the
+        # cell's timestamp decides whether it wins.
         if m.ballot > r.committed:
             r = replace(r, committed=m.ballot, committed_cell=m.cell)
             if r.accepted <= m.ballot:
@@ -222,6 +226,7 @@ class Paxos:
         self._next_phase(t, PREPARE)
         t.ballot = (
             self._ballot_time(t.least),
+            # The node's number keeps the ballots of two coordinators distinct at equal times.
             self.host.new_id() * self.host.nodes + self.host.node,
         )
         for node in t.replicas:
@@ -263,10 +268,14 @@ class Paxos:
         last = max(promises, key=lambda p: p.committed)
         pending = max(promises, key=lambda p: p.accepted)
         t.least = pending.accepted[0] + 1
+        # A quorum may have accepted that proposal, so it may already be decided. Proposing anything
+        # else first could decide two values.
         if pending.accepted > last.committed and pending.accepted_cell[0] >= 0:
             t.repairing = True
             self._propose(t, pending.accepted_cell)
             return
+        # An acceptor remembers only one proposal. The last commit must therefore be on a quorum
+        # before a new proposal replaces it, or the read of the row could miss it.
         missing = [src for src, p in t.promises.items() if p.committed < last.committed]
         for node in missing:
             self.host.send(
@@ -311,6 +320,8 @@ class Paxos:
     def _propose(self, t: Transaction, cell: Cell) -> None:
         self._next_phase(t, PROPOSE)
         if cell[0] >= 0:
+            # The cell takes the ballot's time, even if it comes from an earlier proposal.
+            # Last-write-wins then orders the cells as Paxos decided them.
             cell = (t.ballot[0], cell[1], cell[2])
         t.cell = cell
         for node in t.replicas:
@@ -388,6 +399,7 @@ class Paxos:
         t.least = least
         t.repairing = False
         self._next_phase(t, PREPARE)
+        # Two coordinators that retried at once would keep invalidating each other's promises.
         self.host.later(self.host.stream.below(CONTENTION_SLEEP_US), self._again, t.id)
         self.host.never(self._timed_out, t.id)
 

@@ -92,9 +92,16 @@ class Raft(Elections):
         See section 5.4.2 of the Raft paper and section 6.4 of the thesis.
         """
         limit = self.settings.max_inflight
+        # The leader knows nothing about its followers' logs. It assumes that they are complete,
+        # which costs one rejected probe if it is wrong, instead of sending the whole log.
         self.progress = {peer: Progress(self.log.last + 1, limit) for peer in self.peers}
         self.matches = dict.fromkeys(self.voters, 0)
+        # An earlier leader may have left an unapplied membership change anywhere in the log, and
+        # two changes at once could create disjoint quorums. Assuming that the last entry is such a
+        # change avoids a search, and at worst refuses changes until the log is applied.
         self.matches[self.node] = self.pending_change = self.log.last
+        # Entries of earlier terms commit only together with an entry of this term. Without the
+        # empty entry, they and all linearizable reads would wait for a client's next write.
         self.lead_append(Entry(self.term, NONE, 0, "", None))
 
     def lead_ends(self) -> None:
@@ -177,6 +184,8 @@ class Raft(Elections):
         """
         commit = self.commit
         for peer in self.peers:
+            # A heartbeat has no log position for the follower to check. Beyond `match`, the
+            # follower may hold entries of a deposed leader, and must not commit them.
             match = self.progress[peer].match
             self.say(peer, Heartbeat(self.term, min(commit, match), reader, round))
 
@@ -184,6 +193,8 @@ class Raft(Elections):
         active = int(self.promotable)
         for peer, progress in self.progress.items():
             active += progress.active and peer not in self.learners
+            # The flag is reset so that each check needs fresh responses. Otherwise an isolated
+            # leader would never step down.
             progress.active = False
         return active >= self.quorum
 
@@ -211,6 +222,8 @@ class Raft(Elections):
         if index <= self.commit:
             return False
         agreed = committed_index(self.matches.values())
+        # An entry of an earlier term can be on a majority and still be overwritten, because a
+        # member with a newer last term can win an election without it (figure 8 of the paper).
         if agreed <= self.commit or self.log.term(agreed) != self.term:
             return False
         first = self.log.term(self.commit) != self.term
@@ -251,6 +264,7 @@ class Raft(Elections):
                 self.send_append(src, True)
             return
         paused = progress.paused()
+        # A late or repeated acknowledgement says nothing new, and must not lower `match`.
         if not progress.update(message.index):
             return
         if progress.state == PROBE or (
@@ -259,6 +273,7 @@ class Raft(Elections):
             progress.become_replicate()
         elif progress.state == REPLICATE:
             progress.arrived(message.index)
+        # Learners are not in `matches`, because they do not count towards a quorum.
         if src in self.matches:
             self.matches[src] = progress.match
         if self.maybe_commit(message.index):
@@ -276,6 +291,8 @@ class Raft(Elections):
             return
         progress.active = True
         progress.probed = False
+        # If all appends in flight were lost, no acknowledgement would ever free the window. Each
+        # heartbeat response therefore frees one slot.
         if progress.state == REPLICATE and progress.paused():
             progress.inflight.popleft()
         if progress.match < self.log.last:
@@ -342,6 +359,8 @@ class Raft(Elections):
 
     def on_append(self, src: int, message: Append) -> None:
         self.hear_leader(src)
+        # Committed entries always match the leader's, and may have been compacted here. The
+        # follower therefore reports its commit index instead of comparing them.
         if message.index < self.commit:
             self.say(src, AppendResponse(self.term, self.commit))
             return
@@ -359,12 +378,16 @@ class Raft(Elections):
             self.stable = min(self.stable, end - taken)
             self.unsaved.append(message)
         if message.commit > self.commit:
+            # Only the entries up to `end` are known to match the leader's. Later entries may be
+            # left over from a deposed leader.
             self.commit_to(min(message.commit, end))
         self.say(src, AppendResponse(self.term, end))
 
     def on_snapshot(self, src: int, message: InstallSnapshot) -> None:
         self.hear_leader(src)
         if message.index > self.commit:
+            # If the log already has the snapshot's last entry, restoring the snapshot would discard
+            # later entries that this follower may have acknowledged.
             if self.log.matches(message.index, message.log_term):
                 self.commit_to(message.index)
             else:
@@ -390,6 +413,8 @@ class Raft(Elections):
 
         A single voter, or a leader that uses lease reads, responds without sending heartbeats.
         """
+        # A new leader has all committed entries, but its commit index may be behind its
+        # predecessor's. A read at that index could miss an acknowledged write.
         if self.log.term(self.commit) != self.term:
             self.postponed.append((reader, round))
         elif self.quorum == 1 or self.settings.read_only_option == "lease":
@@ -411,6 +436,8 @@ class Raft(Elections):
         read[1] |= 1 << peer
         if read[1].bit_count() < self.quorum:
             return
+        # This heartbeat left after the earlier reads had arrived, so it also proves that no other
+        # leader had been elected by then.
         for earlier in list(self.unconfirmed):
             self.hand_back(*earlier, self.unconfirmed.pop(earlier)[0])
             if earlier == (reader, round):

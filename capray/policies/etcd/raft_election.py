@@ -113,6 +113,8 @@ class Elections:
         settings = self.settings
         if self.ticking:
             self.elapsed = 0
+            # With equal timeouts, the followers would campaign together and split the vote in every
+            # term.
             self.timeout = settings.election_ticks + self.stream.below(settings.election_ticks)
         else:
             shortest, longest = settings.election_timeout_us, settings.election_timeout_max_us
@@ -180,6 +182,8 @@ class Elections:
     def become_follower(self, term: int, lead: int) -> None:
         """Become a follower of `lead` in `term`. `lead` is NONE if no leader is known."""
         was = self.state
+        # The vote is kept within a term. A candidate that steps down could otherwise vote a second
+        # time, and two leaders could win the same term.
         if term != self.term:
             self.term, self.vote = term, NONE
         self.lead = lead
@@ -250,7 +254,11 @@ class Elections:
         if message.term < self.term:
             self.turn_away(src, kind)
             return False
+        # A pre-vote and its approval carry a term that nobody has begun yet. Adopting that term
+        # would depose the leader, which is what the pre-vote phase exists to prevent.
         if kind is Vote or kind is PreVote:
+            # The request is ignored without adopting its term, so that a member that has lost only
+            # its own link to the leader cannot force an election.
             if self.in_lease():
                 return False
             if kind is Vote:
@@ -262,8 +270,8 @@ class Elections:
     def turn_away(self, src: int, kind: type[Any]) -> None:
         """Reject a message from a lower term, and tell a stale leader or pre-candidate the term.
 
-        A stale leader is told only with check-quorum or pre-vote, because it would then not learn
-        the term from this member's vote requests.
+        A stale leader is told only with check-quorum or pre-vote. With those options, this member's
+        vote requests do not raise the leader's term, so the leader has no other way to learn it.
         """
         if kind is Heartbeat or kind is Append:
             if self.settings.check_quorum or self.settings.asks_first:
@@ -311,6 +319,8 @@ class Elections:
 
     def on_vote(self, src: int, message: Vote) -> None:
         newer = self.log.up_to_date(message.index, message.log_term)
+        # Every committed entry is on a majority. Refusing a less up-to-date log therefore ensures
+        # that the winner has all committed entries (section 5.4.1).
         granted = newer and self.may_vote_for(src)
         if granted:
             self.vote = src
@@ -320,6 +330,8 @@ class Elections:
     def on_pre_vote(self, src: int, message: PreVote) -> None:
         newer = self.log.up_to_date(message.index, message.log_term)
         granted = newer and (message.term > self.term or self.may_vote_for(src))
+        # An approval repeats the future term, because the pre-candidate would discard a response
+        # from a term below its own. A rejection tells it this member's real term.
         self.say(src, PreVoteResponse(message.term if granted else self.term, not granted))
 
     def on_vote_response(self, src: int, message: VoteResponse) -> None:

@@ -110,6 +110,9 @@ class Quorum:
                 self.log.take(*about)
         if not self.others:  # KafkaRaftClient.initialize
             self._run()
+        # A leader serves its entries before they are on its disk, so a crash may have lost some
+        # that followers hold. Leading the same epoch again could put different entries at those
+        # offsets.
         elif self.leader == self.owner.node:
             self._resign()
         elif self.leader == NOBODY:
@@ -123,6 +126,8 @@ class Quorum:
         """
         self.log.save(self.log.end, tuple(Entry(self.epoch, record) for record in records))
         self.writes.append((self.log.end, then))
+        # The leader counts its own copy only once it is on disk. Otherwise a host crash could leave
+        # a committed record on less than a majority.
         self.owner.when_synced(self._flushed, self.epoch, self.log.end)
         self._answer_parked()
 
@@ -137,11 +142,15 @@ class Quorum:
         The source is LeaderState.maybeUpdateHighWatermark.
         """
         agreed = sorted(self.ends.values(), reverse=True)[self.majority - 1]
+        # A record of an earlier epoch can be on a majority and still be truncated by a later
+        # leader.
         if agreed <= self.commit or agreed <= self.log.epochs.starts[-1][1]:
             return
         begins = self.commit <= self.log.epochs.starts[-1][1]
         self.log.commit_to(agreed)
         self._answer_parked()
+        # The controller starts only now, because it must have applied the records of all earlier
+        # epochs before it decides anything.
         if begins:
             self.server.leads()
         while self.writes and self.writes[0][0] <= self.commit:
@@ -153,6 +162,7 @@ class Quorum:
         changed.
         """
         was, before = self.state, (self.epoch, self.voted, self.leader)
+        # The vote is kept within an epoch, because a second vote could elect a second leader.
         if epoch == self.epoch and voted == NOBODY:
             voted = self.voted
         self.state, self.epoch, self.leader, self.voted = state, epoch, leader, voted
@@ -229,7 +239,9 @@ class Quorum:
             self._wait(self._check_us())
         else:  # LeaderState.timeUntilCheckQuorumExpires
             self.owner.never(self._time_is_up)
+        # Without a record of this epoch, the records of earlier epochs could not be committed.
         self.append([None], lambda _: None)
+        # Replication is pulled, so the voters must be told from whom to fetch.
         self._greet()
 
     def _check_us(self) -> int:
@@ -396,9 +408,12 @@ class Quorum:
 
     def _hear_voter(self, src: int, asked: FetchMetadata) -> None:
         self.heard.add(src)
+        # The leader itself completes the majority.
         if len(self.heard) >= self.majority - 1:
             self.heard = set()
             self._wait(self._check_us())
+        # A fetch offset acknowledges the records before it only if the voter's log has not
+        # diverged.
         if not self._parts(asked):
             self.ends[src] = asked.end
             self._maybe_commit()
@@ -429,6 +444,8 @@ class Quorum:
         if answer.error:
             self.calm = self.owner.elapsed + RETRY_US
             return
+        # The entries continue the log as it ended when the fetch was sent. If the end has moved
+        # since, they would land at the wrong offsets.
         if self.state != FOLLOWER or answer.epoch != self.epoch or end != self.log.end:
             return
         self.has_fetched = True

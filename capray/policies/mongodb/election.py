@@ -73,6 +73,7 @@ class Election:
         return least_us + self.me.stream.below(most)
 
     def _on_election_timeout(self) -> None:
+        # The timer restarts first, so that a member that cannot stand now, or loses, tries again.
         self.heard_of_primary()
         self.stand()
 
@@ -143,6 +144,8 @@ class Election:
         me = self.me
         me.term = self.voted_in = me.term + 1
         self.votes = set()
+        # Votes are requested only once the own vote is on disk. A member that forgot it in a crash
+        # could vote again in the same term.
         me.store_vote(me.term, partial(self._own_vote_is_stored, me.term))
 
     def _own_vote_is_stored(self, term: int) -> None:
@@ -165,6 +168,8 @@ class Election:
     def _take_vote(self, node: int, dry_run: bool, vote: Vote | str) -> None:
         self.asked.discard(node)
         if isinstance(vote, Vote):
+            # The term is handled first, because a newer term ends the candidacy and the vote must
+            # then not count.
             self.me.hear_term(vote.term)
             if not dry_run:  # the members that respond get a new timeout (resetMemberTimeouts)
                 self.me.peers[node].heard = self.me.elapsed
@@ -206,6 +211,8 @@ class Election:
         answer = partial(me.answer, src, asked, Vote, me.term, granted)
         if granted and not asked.dry_run:
             self.voted_in = asked.term
+            # The response waits for the disk, so that a restarted member cannot vote twice in one
+            # term. A dry run promises nothing and needs no write.
             me.store_vote(asked.term, answer)
         else:
             answer()
@@ -218,6 +225,7 @@ class Election:
         votes even while it sees a primary.
         """
         me = self.me
+        # Refusing an older oplog ensures that the winner has every write that a majority holds.
         if asked.term < me.term or asked.last < me.oplog.last:
             return False
         if not asked.dry_run and self.voted_in == asked.term:
@@ -230,6 +238,8 @@ class Election:
         me, limit = self.me, self.settings.catch_up_timeout_us
         me.become_primary()
         for peer in me.peers.values():
+            # The winner is only as recent as the members that voted for it. Fresh heartbeats show
+            # whether another member has newer writes, which would otherwise be rolled back.
             peer.has_answered = False
             peer.beat_early()
         if limit is not None:
@@ -328,6 +338,7 @@ class Election:
         ]
         if electable and len(caught_up) + 1 >= self.needed:
             successor = max(electable, key=lambda node: self.priorities[node])
+            # Otherwise a former primary with the highest priority would take over again.
             self.frozen_until = me.elapsed + FROZEN_US
             me.become_secondary()
             me.lines.to(successor, "step up").ask(lambda _: None, HAND_OVER_US, StepUp, me.term)

@@ -43,6 +43,7 @@ class Election:
 
     def hear(self, reply: HeartbeatReply) -> None:
         """Collect a heartbeat reply, unless the reply belongs to an earlier round."""
+        # A late reply does not show that its sender is reachable now.
         if reply.round == self.round:
             self.replies.append(reply)
 
@@ -91,6 +92,8 @@ class Election:
     def may_stand(self) -> bool:
         """Return whether this server is quorum-connected and hears no server that is content."""
         quorum = len(self.replies) + 1 >= self.majority
+        # A content peer still hears a working leader. Raising the ballot anyway would depose that
+        # leader only because this server has lost its link to it.
         return quorum and not any(reply.happy for reply in self.replies)
 
 

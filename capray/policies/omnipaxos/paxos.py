@@ -102,6 +102,8 @@ class SequencePaxos:
 
     def reconnected(self, peer: int) -> None:
         """Ask `peer` for a new Prepare, because messages of the previous session may be lost."""
+        # AcceptDecide has no log position. After a lost message, the follower would append entries
+        # at the wrong index, so it accepts none until it is synchronized again.
         if peer == self.log.promise[1]:
             self.role, self.phase = FOLLOWER, RECOVER
         self.say(peer, PrepareRequest(self.log.promise))
@@ -175,8 +177,12 @@ class SequencePaxos:
             return
         best = self.best
         assert best is not None
+        # The ballot counts before the length. A longer log from an older ballot can end in entries
+        # that were never decided, and lack entries that were.
         if (message.accepted_in, message.length) > (best.accepted_in, best.length):
             self.best = best = message
+        # A majority overlaps every majority that decided an entry, so `best` has all decided
+        # entries.
         if 1 + len(self.followers()) >= self.majority:
             self.begin_accepting(best)
 
@@ -192,6 +198,8 @@ class SequencePaxos:
             if peer.promise is not None:
                 log.decide(peer.promise.decided)
         waiting, self.waiting = tuple(self.waiting), []
+        # Queued commands come after the adopted log, because they must not take the position of an
+        # entry that may be decided.
         if waiting:
             log.append(waiting)
         self.phase = ACCEPT
@@ -213,6 +221,7 @@ class SequencePaxos:
             start = min(best.length, promise.length)
         else:
             start = promise.decided
+        # A new session lets the follower discard messages from before this synchronization.
         peer.session += 1
         peer.count = 1
         peer.told_length, peer.told_decided = len(log.entries), log.decided
@@ -256,6 +265,8 @@ class SequencePaxos:
         self.place, self.owes_answer = (0, 0), False
         log.make_promise(message.ballot)
         length = start = len(log.entries)
+        # The promise carries only what the leader may lack. Logs from different ballots are known
+        # to agree only up to the decided length.
         if log.accepted_in > message.accepted_in:
             start = message.decided
         elif log.accepted_in == message.accepted_in:

@@ -179,6 +179,8 @@ class Election:
         """Return whether vote `a` beats vote `b` by epoch, zxid and server id
         (totalOrderPredicate).
         """
+        # The leader takes no transactions from its followers, so the most recent history must win.
+        # The server id only breaks ties, so that all servers choose alike.
         return (a.epoch, a.zxid, a.leader) > (b.epoch, b.zxid, b.leader)
 
     def agreeing(self) -> int:
@@ -205,6 +207,8 @@ class Election:
         if n.round > self.round:
             self.round = n.round
             self.received.clear()
+            # The vote adopted in the old round may name a server that has since failed, so the new
+            # round starts again from this server's own history.
             own = self._own()
             self._propose(n if self.better(n, own) else own)
         elif n.round < self.round:
@@ -219,6 +223,7 @@ class Election:
         """
         self.received[src] = n
         if self.peer.is_quorum(self.agreeing()):
+            # Deciding at once could elect a server while a better vote is still in flight.
             self.finalizing = True
             self.peer.later(self.peer.settings.finalize_wait_us, self.on_timer)
 
@@ -231,6 +236,8 @@ class Election:
             if self._established(self.received, n):
                 self._decide(n)
                 return True
+        # These votes are counted across rounds. A restarted or isolated server is in another round
+        # than the working ensemble, and must join it without a new election.
         self.outside[src] = n
         if self._established(self.outside, n):
             self.round = n.round

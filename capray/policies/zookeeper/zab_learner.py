@@ -167,11 +167,15 @@ class Learner:
         peer = self.peer
         if self.stage != REGISTERING:
             return
+        # Accepting an epoch is a promise to follow no older leader. The newer leader may already
+        # count on that promise.
         if message.epoch < peer.accepted:
             peer.look()
             return
         self.stage = ACCEPTED
         self.epoch = message.epoch
+        # A repeated acceptance reports -1, so that this server counts towards only one leader's
+        # quorum for the epoch.
         current, zxid = -1, peer.db.last_zxid()
         if message.epoch > peer.accepted:
             current = peer.current
@@ -221,6 +225,8 @@ class Learner:
         # Otherwise the server's own file applies (ZooKeeper.processReconfig).
         if peer.settings.reconfig_enabled:
             peer.adopt(message.ensemble)
+        # The epoch is written after the history. A server that crashed with the new epoch but an
+        # old history would otherwise win elections and lose committed transactions.
         peer.enter_epoch(self.epoch)
         peer.send(self.leader, Ack(make_zxid(self.epoch)))
         outstanding = [packet for packet in self.aside if type(packet) is Proposal]
@@ -247,6 +253,8 @@ class Learner:
         if self.stage != IN_STEP or message.epoch != self.epoch:
             return
         self.stage = SERVING
+        # The history is committed only now, because UPTODATE is the first proof that a quorum holds
+        # it.
         peer.db.commit_up_to(self.covered)
         peer.serve(self.epoch)
         aside, self.aside = self.aside, []
