@@ -119,8 +119,8 @@ class ActiveFault:
             network.restart(t, node)
             network.notify_node(t, node, "end-" + effect, self.index)
             return
-        holder = others[0].fault_index
-        host_up = not any(other.effect == "crash-host" for other in others)
+        holder, _ = others[0]
+        host_up = not any(other == "crash-host" for _, other in others)
         if host_up and network.hosts_down >> node & 1:
             network.boot_host(t, node)
         network.notify_node(t, node, "stays-down", holder, host_up)

@@ -9,7 +9,7 @@ of the cost. The values are the same as `Lane.sample_latency` gives one by one.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 from mypy_extensions import i64
 
@@ -25,20 +25,14 @@ NOT_PRESAMPLED: list[int] = []  # Shared by all lanes, because most never presam
 # How many random numbers a named or reconnected lane uses before it presamples in blocks. Many such
 # lanes carry no more messages than that.
 SINGLES_BEFORE_BLOCKS: Final = 48
-
-
-class LatencyTables(NamedTuple):
-    """A link's latency distributions by message kind, with the first level of each table."""
-
-    tables: list[InverseCdf]
-    levels: list[list[int]]
-    distinct_levels: list[list[int]]
+# A link's latency tables by message kind, the first level of each table, and the distinct levels.
+LatencyTables = tuple[list[InverseCdf], list[list[int]], list[list[int]]]
 
 
 def build_latency_tables(tables: list[InverseCdf]) -> LatencyTables:
     """Prepare the latency tables of the message kinds for fast sampling."""
     levels = [times.first for times in tables]
-    return LatencyTables(tables, levels, list({id(level): level for level in levels}.values()))
+    return tables, levels, list({id(level): level for level in levels}.values())
 
 
 def with_arrival_time(message: Delivery, due: int) -> Delivery:

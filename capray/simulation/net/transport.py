@@ -14,7 +14,7 @@ subclass in `network.py` starts and ends the faults.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from capray.record.record import FaultWindow, TraceEvent
 from capray.replica.messages import KINDS
@@ -49,13 +49,6 @@ from capray.simulation.net.wire_interface import Wire
 
 if TYPE_CHECKING:
     from capray.simulation.net.active_fault import ActiveFault
-
-
-class FaultEffect(NamedTuple):
-    """What an active fault does to a node, such as `crash-host` or `pause`."""
-
-    fault_index: int
-    effect: str
 
 
 class Transport(Wire):
@@ -557,12 +550,13 @@ class Transport(Wire):
         if (index := self.blocking_faults.get((dst, src))) is not None:
             return index
         crashes = self.faults_on_node(dst, ("crash-host",))
-        return crashes[-1].fault_index if crashes else -1
+        index, _ = crashes[-1] if crashes else (-1, "")
+        return index
 
-    def faults_on_node(self, node: int, kinds: tuple[str, ...]) -> list[FaultEffect]:
-        """Return the active faults that have one of the effects `kinds` on `node`."""
+    def faults_on_node(self, node: int, kinds: tuple[str, ...]) -> list[tuple[int, str]]:
+        """Return (fault index, effect) for each active fault that has one of `kinds` on `node`."""
         return [
-            FaultEffect(index, effect)
+            (index, effect)
             for index, active in self.active_faults.items()
             for target, effect in active.node_effects
             if target == node and effect in kinds
