@@ -73,8 +73,8 @@ class Node:
         self.database = self._new_database()
         self.servers = ServerProcesses(directory, self.database.files())
         self.client = Client(self.scenario.workload, number, self.scenario.nodes, plan.seed)
-        self.client.of_logs = self.scenario.keeps_logs
-        self.keys = sorted({*self.client.names, *(each.key for each in self.scenario.requests)})
+        self.client.uses_logs = self.scenario.keeps_logs
+        self.keys = sorted({*self.client.key_names, *(each.key for each in self.scenario.requests)})
         self.has_replica = any(number in self.scenario.placement(key) for key in self.keys)
         self.is_client_new = False  # Whether the host was lost, and has not been restarted yet.
         self.roles: list[tuple[int, int, str]] = []
@@ -202,7 +202,7 @@ class Node:
         self.servers.kill()
         for attempt in self.attempts:  # A pending poll must not consume records that nobody sees.
             attempt.cancel()
-        self.client.lose(self.now_us(), "host down" if is_host_lost else "connection reset")
+        self.client.abort_pending(self.now_us(), "host down" if is_host_lost else "connection reset")
         if is_host_lost:
             self._spawn(self.database.close())
             self.database = self._new_database()
@@ -255,7 +255,7 @@ class Node:
             due_us += gap_us
         if scenario.workload.rate or not scenario.requests:
             await self._sleep_until(scenario.final_us)
-            for key in self.client.names:
+            for key in self.client.key_names:
                 await self.request(scenario.final_us, "read", key, None, is_final=True)
 
     async def request(

@@ -180,6 +180,6 @@ def simulate_first_leader(scenario: Scenario, seed: int) -> int | None:
     healthy = msgspec.structs.replace(scenario, faults=(), duration_us=scenario.load_us)
     trial = Trial(healthy, seed)
     trial.advance(min((fault.at_us for fault in scenario.faults), default=0))
-    while not trial.network.led and trial.now < healthy.end_us:
+    while not trial.network.has_had_leader and trial.now < healthy.end_us:
         trial.advance(trial.now + STEP_US)
-    return trial.network.leader if trial.network.led else None
+    return trial.network.leader if trial.network.has_had_leader else None
