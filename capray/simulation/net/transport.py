@@ -91,9 +91,8 @@ class Transport(Wire):
         # The lanes of named connections, by source, destination and the name's code.
         self.named_lanes: dict[tuple[int, int, int], Lane] = {}
         self.connection_names = {0: ""}  # Connection names by their code.
-        share_one_table = (
-            len(self.default_latencies.distinct_levels) == 1 and not self.region_latencies
-        )
+        _, _, distinct_levels = self.default_latencies
+        share_one_table = len(distinct_levels) == 1 and not self.region_latencies
         self.presampler = PresampledLatencies(
             self.default_lanes, self.latency_tables[0] if share_one_table and not COMPILED else None
         )
