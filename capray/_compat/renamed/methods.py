@@ -6,6 +6,27 @@ it, because `member_aliases.py` extends the old name to all subclasses.
 """
 
 RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
+    "capray.browser.runtime.worker": {"Worker": {"staged": "current_session"}},
+    "capray.checkers.weak.set_visibility_solver": {
+        "CommutingHistory": {"unanswered": "missing_adds"}
+    },
+    "capray.play.animation.player_session": {
+        "PlayerSession": {"cameras": "recorders"},
+        "Store": {"answers": "extra_operations"},
+    },
+    "capray.play.animation.recorder": {
+        "AnimationRecorder": {"film": "animation", "stands": "servers_used"}
+    },
+    "capray.play.animation.remote_clients": {
+        "AnimatedClient": {"ails": "outages", "stands": "servers_used"}
+    },
+    "capray.play.animation.snapshot": {"Instant": {"film": "animation"}},
+    "capray.play.server": {"Server": {"stage": "session"}},
+    "capray.play.site.machines_svg": {"MachinesDrawing": {"cast": "value_colours"}},
+    "capray.play.site.share_card": {"Card": {"moment": "draw_event"}},
+    "capray.report.figures.static.headline_dots": {
+        "DotsDrawing": {"stores": "draw_configurations"}
+    },
     "capray.simulation.batched_random": {
         "BatchSampler": {
             "draw": "sample_blocks",
@@ -61,11 +82,6 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "stuck": "held",
             "unanswered_since": "oldest_unacked_time",
         },
-        "PresampledLatencies": {
-            "draw": "sample_latency",
-            "drawer": "sampler",
-            "out": "default_lanes",
-        },
         "LinkDegradation": {
             "delay": "added_delay_us",
             "double_ppm": "duplication_ppm",
@@ -73,6 +89,11 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "free": "idle_at",
             "late_ppm": "reordering_ppm",
             "loses": "loses_packet",
+        },
+        "PresampledLatencies": {
+            "draw": "sample_latency",
+            "drawer": "sampler",
+            "out": "default_lanes",
         },
     },
     "capray.simulation.net.network": {
@@ -169,6 +190,15 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         }
     },
     "capray.simulation.nodes.machine": {
+        "Disk": {
+            "busy": "current_sync_end",
+            "completed": "mark_synced",
+            "filled": "full_faults",
+            "forgot": "lost_records",
+            "last_sync": "last_sync_end",
+            "next": "next_sync_end",
+            "times": "sync_times",
+        },
         "Machine": {
             "away": "is_non_member",
             "busy": "busy_until",
@@ -183,15 +213,6 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "touched": "fault_counters",
             "true_clock": "has_exact_clock",
         },
-        "Disk": {
-            "busy": "current_sync_end",
-            "completed": "mark_synced",
-            "filled": "full_faults",
-            "forgot": "lost_records",
-            "last_sync": "last_sync_end",
-            "next": "next_sync_end",
-            "times": "sync_times",
-        },
     },
     "capray.simulation.nodes.node": {
         "Node": {
@@ -203,6 +224,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         }
     },
     "capray.simulation.nodes.peers": {
+        "ConnectionEnd": {"hung_up": "close_count", "number": "name_code"},
         "Peers": {
             "ended": "closed_in_pause",
             "hear": "apply_notice",
@@ -211,7 +233,6 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "takes": "accepts_message",
             "wake": "note_closed_in_pause",
         },
-        "ConnectionEnd": {"hung_up": "close_count", "number": "name_code"},
     },
     "capray.simulation.nodes.process": {
         "Process": {
@@ -222,4 +243,6 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         }
     },
     "capray.simulation.trial": {"Trial": {"soonest": "next_event_time", "take": "pop_event"}},
+    "capray.why.reseeded_trial_forks": {"ForkRunner": {"leave": "run_forks"}},
+    "capray.why.root_cause_search": {"RootCauseSearch": {"branches": "forks"}},
 }

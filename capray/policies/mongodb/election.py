@@ -191,6 +191,7 @@ class Election:
             self.withdraw()
 
     def _stop_asking(self) -> None:
+        # Closing the connections keeps a late dry-run vote from counting in the real election.
         for node in sorted(self.asked):
             self.me.lines.to(node, "votes").close()
         self.votes, self.asked = None, set()
