@@ -95,36 +95,48 @@ def engine_figures(share: int = 1) -> Iterator[Figure]:
 
 
 def actor_figures() -> Iterator[Figure]:
-    """Yield the time of the engine `actors` against `tasks` on the default grid up to 9 nodes.
+    """Yield the times of `mixed` and `actors` against `tasks` on the default grid up to 9 nodes.
 
     The first seed, which `capray sweep` runs on actors, is measured alone and then with all seeds.
     """
     sweep = build_partition_sweep("default")
-    jobs = [job for job in jobs_of(sweep) if job[1].nodes <= MOST_NODE_ACTORS]
-    first_seed = [job for job in jobs if job[2] == sweep.first_seed]
+    jobs = [job for job in jobs_of(sweep) if job.scenario.nodes <= MOST_NODE_ACTORS]
+    first_seed = [job for job in jobs if job.seed == sweep.first_seed]
     yield from compare_actors_with_tasks("first_seed", first_seed)
     yield from compare_actors_with_tasks("all_seeds", jobs)
 
 
 def compare_actors_with_tasks(name: str, jobs: list[Job]) -> Iterator[Figure]:
-    """Run `jobs` in tasks and on actors, and yield the times and the number of identical digests.
+    """Run `jobs` on three engines, and yield the times and the number of identical digests.
 
-    The times include computing the metrics and starting the actors, but not starting Ray. Raises
-    TrialsFailed if a trial fails or has different results on the two engines.
+    The time of `mixed` covers both a run of all jobs in tasks and the run of the first seed on
+    actors from its predictions. The engine `actors` has no predictions. The times include computing
+    the metrics and starting the actors, but not starting Ray. Raises TrialsFailed if a trial fails
+    or has different results on two engines.
     """
     from capray.engines.ray_cluster import start_ray
 
     start_ray()
-    tasks, actors = _time_engine("tasks", jobs), _time_engine("actors", jobs)
-    for key, scenario, seed in jobs:
-        outcome = reconcile_outcomes(actors.rows[key], tasks.rows[key])
-        if isinstance(outcome, TrialFailure):
-            raise TrialsFailed(f"{scenario.policy} with seed {seed}: {outcome.reason}")
-    prefix = f"actors_vs_tasks_{name}"
-    yield make_bench_result(f"{prefix}_time", actors.wall_s, "s", "tasks", tasks.wall_s)
-    if tasks.cpu_s:  # Only Linux reports the CPU time of Ray's processes.
-        yield make_bench_result(f"{prefix}_cpu_time", actors.cpu_s, "s", "tasks", tasks.cpu_s)
-    yield make_bench_result(f"{prefix}_same_digest", len(jobs), "trials", "all trials", len(jobs))
+    tasks = _time_engine("tasks", jobs)
+    for engine in ("mixed", "actors"):
+        timed = _time_engine(engine, jobs)
+        for key, scenario, seed in jobs:
+            row = timed.rows[key]
+            # `mixed` reports its own disagreements as failures, whose reason must be kept.
+            outcome = (
+                row if isinstance(row, TrialFailure) else reconcile_outcomes(row, tasks.rows[key])
+            )
+            if isinstance(outcome, TrialFailure):
+                raise TrialsFailed(f"{scenario.policy} with seed {seed}: {outcome.reason}")
+        prefix, count = f"{engine}_vs_tasks_{name}", len(jobs)
+        yield make_bench_result(f"{prefix}_time", timed.wall_s, "s", "tasks", tasks.wall_s)
+        if tasks.cpu_s:  # Only Linux reports the CPU time of Ray's processes.
+            yield make_bench_result(f"{prefix}_cpu_time", timed.cpu_s, "s", "tasks", tasks.cpu_s)
+        if engine == "mixed":
+            yield make_bench_result(
+                f"{prefix}_predicted", timed.predicted, "trials", "all trials", count
+            )
+        yield make_bench_result(f"{prefix}_same_digest", count, "trials", "all trials", count)
 
 
 class TimedRun(NamedTuple):
@@ -133,16 +145,27 @@ class TimedRun(NamedTuple):
     rows: dict[int, Outcome]
     wall_s: float
     cpu_s: float
+    predicted: int = 0  # The trials that ran on actors from a verified prediction.
 
 
 def _time_engine(engine: str, jobs: list[Job]) -> TimedRun:
+    """Run `jobs` on an engine as a sweep does, and measure the time."""
+    rows, predicted, after = {}, 0, {}
     with Engine(EngineConfig(engine=engine)) as opened:
+        on_actors = opened.choose_actor_jobs(jobs, jobs[0].seed)
+        awaiting = {job.key for job in on_actors}
         before, began = _read_cpu_seconds(), time.perf_counter()
-        rows = {key: row for key, row, _ in opened.run(jobs, build_default_row)}
-        wall_s, after = time.perf_counter() - began, _read_cpu_seconds()
-    # Only living processes count, because the previous run's actors may exit during this run.
+        for result, site in opened.run_with_sites(jobs, build_default_row, on_actors):
+            rows[result.key] = result.outcome
+            predicted += site.predicted
+            if result.key in awaiting and not site.awaits_actors:
+                awaiting.remove(result.key)
+                if not awaiting:  # `mixed` stops its actors right after their last result.
+                    after = _read_cpu_seconds()
+        wall_s, after = time.perf_counter() - began, after | _read_cpu_seconds()
+    # Exited children do not count, because the previous run's actors may exit during this run.
     cpu_s = sum(own - before.get(process, (0.0,))[0] for process, (own, _) in after.items())
-    return TimedRun(rows, wall_s, cpu_s)
+    return TimedRun(rows, wall_s, cpu_s, predicted)
 
 
 def simpy_figures(turns: int = 8) -> Iterator[Figure]:

@@ -6,16 +6,12 @@ Ray. It also picks the most typical seed, whose results are shown to the user.
 
 from __future__ import annotations
 
-import os
-import signal
-from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ProcessPoolExecutor, as_completed
-from concurrent.futures.process import BrokenProcessPool
+from collections.abc import Callable, Sequence
 from functools import cached_property
 from itertools import combinations
 from typing import Any
 
-from capray.choose.comparison_metrics import MACHINES, Criterion, Row, select_criteria
+from capray.choose.comparison_metrics import MACHINES, Criterion, select_criteria
 from capray.choose.elimination_race import Standing, race
 from capray.choose.question import Candidate, TuningQuestion, format_run_command
 from capray.choose.setting_advice_and_safety import safest_first
@@ -25,9 +21,9 @@ from capray.choose.transaction_comparison_metrics import (
 )
 from capray.choose.yearly_cost import add_yearly_cost, count_lost_writes_by_fault
 from capray.engines.engine import Engine
-from capray.engines.trial_jobs import Ending, Job, attempt_trial, relax_gc
 from capray.errors import TrialFailure, TrialsFailed
 from capray.measures.measure import measure
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.sweep.compare import is_regression
@@ -46,34 +42,6 @@ def measure_candidate_trial(scenario: Scenario, record: Record) -> dict[str, Any
     if len(record.faults) > 1 and row.get("lost_writes"):
         row |= count_lost_writes_by_fault(record)
     return row
-
-
-def _initialize_worker() -> None:
-    """Prepare a pool worker. It ignores Ctrl-C, because the parent process handles interrupts."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-    relax_gc()
-
-
-def run_in_process_pool(
-    jobs: Sequence[Job], reduce: Callable[[Scenario, Record], Any] = measure_candidate_trial
-) -> Iterator[Ending]:
-    """Run trials on all CPU cores of this machine, and yield their results as they finish.
-
-    A process pool is used because Ray takes longer to start than the first round takes to run.
-    `reduce` turns each trial into its result inside the worker process.
-    """
-    workers = min(len(jobs), os.cpu_count() or 1)
-    with ProcessPoolExecutor(workers, initializer=_initialize_worker) as pool:
-        running = {pool.submit(attempt_trial, *job[1:], reduce): job[0] for job in jobs}
-        try:
-            for ended in as_completed(running):
-                yield running[ended], ended.result(), 0
-        except BrokenProcessPool:
-            raise TrialsFailed(
-                "a worker process died, perhaps because it was killed or ran out of memory"
-            ) from None
-        finally:
-            pool.shutdown(cancel_futures=True)
 
 
 class CandidateTrials:
@@ -117,10 +85,7 @@ class CandidateTrials:
         done = sum(map(len, self.rows.values()))
         total = done + len(jobs)
         progress(done, total, self.messages, None)
-        local = engine.where.engine == "local"
-        for number, outcome, _ in (
-            run_in_process_pool(jobs) if local else engine.run(jobs, measure_candidate_trial)
-        ):
+        for number, outcome, _ in engine.run_on_all_cores(jobs, measure_candidate_trial):
             setting, seed = wanted[number]
             if isinstance(outcome, TrialFailure):
                 typed = format_run_command(self.asked, self.settings[setting], seed)

@@ -7,18 +7,17 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple
 
-from capray.choose.trials import run_in_process_pool
 from capray.configs.advice import Settings
 from capray.configs.usual_faults import SECOND_US, UsualFault
 from capray.engines.engine import Engine
 from capray.errors import InputWarning, TrialFailure, TrialsFailed
 from capray.measures.measure import measure
+from capray.plain_data import Raw
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario, from_dict
 
 # A shorter time without a write is only the distance between two requests.
 LEAST_OUTAGE_US = 2 * SECOND_US
-Raw = dict[str, Any]  # a scenario as plain data
 Progress = Callable[[str, int, int], None]  # the stage, the finished trials and all its trials
 # The metric that a trial needs for each field of `Outcome`.
 MEASURED_BY = ("lost_writes", "gap_write_us", "stale_share_ordered")
@@ -190,9 +189,9 @@ class FaultRunner(NamedTuple):
             scenario = self.scenario({**self.levels.get(row.level, {}), **settings}, row.fault)
             jobs += [(len(jobs) + n, scenario, seed) for n, seed in enumerate(seeds)]
             places += [(row, seed) for seed in seeds]
-        run = run_in_process_pool if self.engine.where.engine == "local" else self.engine.run
         self.progress(stage, 0, len(jobs))
-        for done, (number, metrics, _) in enumerate(run(jobs, measure_fault_trial), 1):
+        results = self.engine.run_on_all_cores(jobs, measure_fault_trial)
+        for done, (number, metrics, _) in enumerate(results, 1):
             row, seed = places[number]
             if isinstance(metrics, TrialFailure):
                 raise TrialsFailed(f"the trial in which {row.fault.name} failed: {metrics.reason}")

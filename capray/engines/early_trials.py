@@ -2,7 +2,7 @@
 
 Starting Ray takes several seconds and half of a small machine, which would delay the first figure.
 So one child per CPU runs trials at once. Ray starts when every point has its first result, or after
-`MOST_S`. The children are killed as soon as Ray is up, and the caller reruns any trial that they
+`LATEST_RAY_START_S`. The children are killed as soon as Ray is up, and the caller reruns any trial that they
 left unfinished. The children are forked only on Linux.
 
 A child takes a whole family of trials at a time, and simulates their common beginning only once
@@ -17,75 +17,107 @@ import signal
 import struct
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from multiprocessing.connection import Connection
 from pickle import UnpicklingError
 from queue import Empty, SimpleQueue
 from tempfile import TemporaryFile
 from threading import Thread
 
+from capray.engines.cross_check import PredictionStore
 from capray.engines.shared_prefix import group_families, run_family
-from capray.engines.trial_jobs import Ending, Job, Then, relax_gc
+from capray.engines.trial_jobs import Job, JobResult, JobTuple, Then, relax_gc
+from capray.simulation.arrival_recorder import Prediction
 
-LATER = 10  # The children's niceness, which gives Ray's start priority.
+CHILD_NICENESS = 10  # The children's niceness, which gives Ray's start priority.
 # Ray starts after this many seconds even if some points have no result yet. The first seed of the
 # built-in sweep must fit well within this time, because Ray's start would delay its figure.
-MOST_S = 60.0
+LATEST_RAY_START_S = 60.0
 # Families are split so that each CPU gets at least this many, because a family runs on one CPU.
-FAMILIES_A_CPU = 2
-NUMBER = struct.Struct("I")
+FAMILIES_PER_CPU = 2
+FAMILY_NUMBER = struct.Struct("I")
+ChildMessage = tuple[JobResult, Prediction]
 Pipe = tuple[Connection, Connection]  # The end for reading and the end for writing.
 
 
 def run_while_ray_starts(
-    jobs: list[Job], then: Then | None, start: Callable[[], object]
-) -> Iterator[Ending]:
+    jobs: Sequence[JobTuple],
+    then: Then | None,
+    start: Callable[[], object],
+    predictions: PredictionStore | None = None,
+) -> Iterator[JobResult]:
     """Run `jobs` in child processes, and yield each result that is ready before Ray.
 
     The jobs start in order, except that a job starts with the first job of its family. `start`
-    starts Ray. It is called when the jobs of the first seed have finished or after `MOST_S`, unless
+    starts Ray. It is called when the jobs of the first seed have finished or after `LATEST_RAY_START_S`, unless
     no job is left. No job runs here if there are no more jobs than CPUs, or without `then`, because
-    whole records are too large to send to the parent.
+    whole records are too large to send to the parent. `predictions` receives those that it wants.
     """
-    count = len(os.sched_getaffinity(0)) if sys.platform == "linux" else 0
-    if then is None or len(jobs) <= count:
+    cpus = len(os.sched_getaffinity(0)) if sys.platform == "linux" else 0
+    if then is None or len(jobs) <= cpus:
         start()
         return
-    first, left = {key for key, _, seed in jobs if seed == jobs[0][2]}, len(jobs)
-    families = group_families(jobs, max(1, len(first) // (FAMILIES_A_CPU * count)))
-    ended: SimpleQueue[Ending] = SimpleQueue()
-    context, latest = multiprocessing.get_context("fork"), time.monotonic() + MOST_S
-    # The children share this file's position, so each family's number is read only once.
+    store = predictions or PredictionStore()
+    first_seed_keys, unfinished = {key for key, _, seed in jobs if seed == jobs[0][2]}, len(jobs)
+    families = group_families(jobs, max(1, len(first_seed_keys) // (FAMILIES_PER_CPU * cpus)))
+    received: SimpleQueue[ChildMessage] = SimpleQueue()
+    deadline = time.monotonic() + LATEST_RAY_START_S
+    with _forked_children(cpus, families, then, store.wanted, received) as any_is_alive:
+        while first_seed_keys and time.monotonic() < deadline and any_is_alive():
+            try:
+                result, prediction = received.get(timeout=0.1)
+            except Empty:
+                continue
+            store.add(result.key, prediction)
+            first_seed_keys.discard(result.key)
+            unfinished -= 1
+            yield result
+        if unfinished:
+            start()
+    while not received.empty():
+        result, prediction = received.get()
+        store.add(result.key, prediction)
+        yield result
+
+
+@contextmanager
+def _forked_children(
+    count: int,
+    families: list[list[Job]],
+    then: Then,
+    predicted_keys: set[int],
+    received: SimpleQueue[ChildMessage],
+) -> Iterator[Callable[[], bool]]:
+    """Let `count` children run `families` during the `with` block, and kill them afterwards.
+
+    The block gets a function that says whether a child is still alive. After the block, `received`
+    has every result that a child sent.
+    """
+    context = multiprocessing.get_context("fork")
+    # The children share this file's position, so each family's number is read only once. A
+    # `multiprocessing.Queue` has a lock, which a child that dies would never release.
     with TemporaryFile(buffering=0) as numbers:
-        numbers.write(b"".join(map(NUMBER.pack, range(len(families)))))
+        numbers.write(b"".join(map(FAMILY_NUMBER.pack, range(len(families)))))
         numbers.seek(0)
         pipes = [context.Pipe(duplex=False) for _ in range(count)]
+        shared = families, then, predicted_keys, numbers.fileno(), pipes
         children = [
-            context.Process(
-                target=_work, args=(families, then, numbers.fileno(), at, pipes), daemon=True
-            )
-            for at in range(count)
+            context.Process(target=_run_child, args=(*shared, index), daemon=True)
+            for index in range(count)
         ]
-        readers = [Thread(target=_read, args=(near, ended), daemon=True) for near, _ in pipes]
+        readers = [
+            Thread(target=_receive_results, args=(read_end, received), daemon=True)
+            for read_end, _ in pipes
+        ]
         try:
             for child in children:
                 child.start()
             for reader in readers:  # Threads start last, because forking with threads is unsafe.
                 reader.start()
-            for _, far in pipes:
-                far.close()
-            while (
-                first and time.monotonic() < latest and any(child.is_alive() for child in children)
-            ):
-                try:
-                    ending = ended.get(timeout=0.1)
-                except Empty:
-                    continue
-                first.discard(ending[0])
-                left -= 1
-                yield ending
-            if left:
-                start()
+            for _, write_end in pipes:
+                write_end.close()
+            yield lambda: any(child.is_alive() for child in children)
         finally:
             for child in children:
                 if child.pid is not None:  # A child without a pid was never started.
@@ -93,32 +125,38 @@ def run_while_ray_starts(
                     child.join()
     for reader in readers:
         reader.join()
-    while not ended.empty():
-        yield ended.get()
 
 
-def _work(families: list[list[Job]], then: Then, numbers: int, at: int, pipes: list[Pipe]) -> None:
-    """Run families in child number `at` until none is left, and send each result to the parent."""
+def _run_child(
+    families: list[list[Job]],
+    then: Then,
+    predicted_keys: set[int],
+    numbers_file: int,
+    pipes: list[Pipe],
+    index: int,
+) -> None:
+    """Run families in the child `index` until none is left, and send each result to the parent."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     # With these ends open, a child would block forever after its parent's death.
-    for near, _ in pipes:
-        near.close()
-    results = pipes[at][1]
+    for read_end, _ in pipes:
+        read_end.close()
+    _, write_end = pipes[index]
     null_device = os.open(os.devnull, os.O_RDWR)
     for stream in (0, 1, 2):  # A policy's own output is hidden, as in a Ray task.
         os.dup2(null_device, stream)
-    os.nice(LATER)
+    os.nice(CHILD_NICENESS)
     relax_gc()
-    while number := os.read(numbers, NUMBER.size):
-        for ending in run_family(families[NUMBER.unpack(number)[0]], then):
-            results.send(ending)
+    while number := os.read(numbers_file, FAMILY_NUMBER.size):
+        family = families[FAMILY_NUMBER.unpack(number)[0]]
+        for message in run_family(family, then, any(job.key in predicted_keys for job in family)):
+            write_end.send(message)
 
 
-def _read(results: Connection, ended: SimpleQueue[Ending]) -> None:
-    """Put the results that one child sends into the queue `ended`, until the child exits."""
+def _receive_results(read_end: Connection, received: SimpleQueue[ChildMessage]) -> None:
+    """Put the results that one child sends into the queue `received`, until the child exits."""
     try:
         while True:
-            ended.put(results.recv())
+            received.put(read_end.recv())
     # The child has exited, perhaps in the middle of a message.
     except (EOFError, OSError, UnpicklingError):
-        results.close()
+        read_end.close()

@@ -31,22 +31,23 @@ from ray.util.scheduling_strategies import (
 from capray.engines import pickle_by_value  # noqa: F401 (registers how a scenario is pickled)
 from capray.errors import InputError, invalid_value
 
-HEAD_GONE_S = 30.0  # Half of Ray's gcs_rpc_server_reconnect_timeout_s.
-LOOK_EVERY_S = 5.0
+HEAD_TIMEOUT_S = 30.0  # Half of Ray's gcs_rpc_server_reconnect_timeout_s.
+CHECK_EVERY_S = 5.0
 # A raylet that contacts its object store too early waits a second by default before it tries again.
 # These variables shorten that wait.
-QUICKLY = {
+FAST_START_VARIABLES = {
     "RAY_raylet_client_connect_timeout_milliseconds": "50",
     "RAY_raylet_client_num_connect_attempts": "600",
 }
-TRIES = 4  # The attempts to start Ray, each of which times out after 30 s.
-PAUSE_S = 2.0  # The pause before the second attempt. Each later pause is twice as long.
+START_ATTEMPTS = 4  # The attempts to start Ray, each of which times out after 30 s.
+FIRST_RETRY_PAUSE_S = 2.0  # The pause before the second attempt. Each later pause is twice as long.
 # A bundle of a placement group admits 1,000 actors, and replaced actors leave it late.
 MOST_IN_GROUP = 900
-HERE = str(Path(__file__).parents[2])  # The folder that contains this copy of the package.
-_joined = ""  # The address of the control store (GCS) of the cluster that `start_ray` joined.
+PACKAGE_PARENT = str(Path(__file__).parents[2])  # The folder that contains this copy of capray.
+# The address of the control store (GCS) of the cluster that `start_ray` joined.
+_joined_address = ""
 # This lock is held during Ray's shutdown, because a Ray call at that time would restart Ray.
-_asking = threading.Lock()
+_shutdown_lock = threading.Lock()
 
 
 def start_ray(address: str | None = None, dashboard: bool = False) -> None:
@@ -55,7 +56,7 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
     The address `auto` finds a running cluster. `dashboard` starts Ray's dashboard with a local Ray.
     The call does nothing if Ray is already connected, and raises InputError if it cannot connect.
     """
-    with _asking:
+    with _shutdown_lock:
         if ray.is_initialized():
             return
     options: dict[str, Any] = {
@@ -65,7 +66,7 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
     }
     try:
         if address is None:
-            os.environ.update({**QUICKLY, **os.environ})
+            os.environ.update({**FAST_START_VARIABLES, **os.environ})
             # The address "local" starts a new Ray even if another cluster runs on this machine.
             options |= {"address": "local", "include_dashboard": dashboard}
             context = _start_with_retries(
@@ -74,16 +75,16 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
             if dashboard:
                 _print_dashboard_address(context.dashboard_url)
         else:
-            _knock(address)
+            _check_reachable(address)
             if not address.startswith("ray://"):
                 options["job_config"] = SameCaprayJobConfig()
             ray.init(address=address, **options)
     except Exception as error:  # noqa: BLE001 (Ray raises a bare Exception on a timeout.)
-        raise _refusal(address, _cause(error)[:160]) from None
+        raise _start_error(address, _summarize_error(error)[:160]) from None
     if not (address or "").startswith("ray://"):
-        global _joined
-        _joined = ray.get_runtime_context().gcs_address
-        threading.Thread(target=_watch_head, args=(_joined,), daemon=True).start()
+        global _joined_address
+        _joined_address = ray.get_runtime_context().gcs_address
+        threading.Thread(target=_watch_head, args=(_joined_address,), daemon=True).start()
 
 
 class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
@@ -96,26 +97,26 @@ class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        folder = HERE
+        folder = PACKAGE_PARENT
 
         def import_drivers_capray() -> None:  # A nested function is pickled by value.
             sys.path.insert(0, folder)
             importlib.import_module("capray.errors")  # Later imports follow the package's path.
             sys.path.remove(folder)
 
-        if Path("capray").is_dir() and Path.cwd().resolve() != Path(HERE).resolve():
+        if Path("capray").is_dir() and Path.cwd().resolve() != Path(PACKAGE_PARENT).resolve():
             hook = {"worker_process_setup_hook": import_drivers_capray}
             self.set_runtime_env({**self.runtime_env, **hook})
 
 
 class RayStartTimeout(InputError):
-    """Ray did not start on this machine within its time limit, in any of `TRIES` attempts."""
+    """Ray did not start on this machine within its time limit, in any of `START_ATTEMPTS` attempts."""
 
 
 def _start_with_retries(start: Callable[[], Any]) -> Any:
     """Call `start` to start Ray, and try again with a growing pause if the start times out."""
     earlier_children = _child_processes()
-    for tries_left in reversed(range(TRIES)):
+    for tries_left in reversed(range(START_ATTEMPTS)):
         try:
             return start()
         except Exception as error:
@@ -124,7 +125,7 @@ def _start_with_retries(start: Callable[[], Any]) -> Any:
             _kill_half_started_ray(_child_processes() - earlier_children)
             if not tries_left:
                 raise
-            pause = PAUSE_S * 2 ** (TRIES - 1 - tries_left)
+            pause = FIRST_RETRY_PAUSE_S * 2 ** (START_ATTEMPTS - 1 - tries_left)
             note = f"Ray did not start in time on this busy machine. Trying again in {pause:g} s."
             print(note, file=sys.stderr, flush=True)
             time.sleep(pause)
@@ -161,7 +162,7 @@ def _print_dashboard_address(address: str | None) -> None:
     print(f"To list the node actors, run: {command}", file=sys.stderr, flush=True)
 
 
-def _refusal(address: str | None, cause: str) -> InputError:
+def _start_error(address: str | None, cause: str) -> InputError:
     """Return the error that says why Ray is unavailable and what the user can do instead."""
     home = os.path.expanduser("~")
     if os.path.join(home, ".ray") in cause:
@@ -182,27 +183,27 @@ def leave_ray() -> None:
 
     Ray's shutdown takes over a second, so it runs in a thread, for which Python waits at exit.
     """
-    if _joined and _is_in(_joined):
-        _asking.acquire()
-        threading.Thread(target=_leave).start()
+    if _joined_address and _is_connected_to(_joined_address):
+        _shutdown_lock.acquire()
+        threading.Thread(target=_shut_down_and_unlock).start()
 
 
-def _leave() -> None:
+def _shut_down_and_unlock() -> None:
     try:
         ray.shutdown()
     finally:
-        _asking.release()
+        _shutdown_lock.release()
 
 
-def _is_in(gcs: str) -> bool:
+def _is_connected_to(gcs: str) -> bool:
     """Return whether this process is still connected to the cluster whose control store is
     `gcs`.
     """
-    with _asking:
+    with _shutdown_lock:
         return bool(ray.is_initialized() and ray.get_runtime_context().gcs_address == gcs)
 
 
-def _cause(error: Exception) -> str:
+def _summarize_error(error: Exception) -> str:
     """Return the first line of Ray's error, followed by its last line if the first ends in a
     colon.
     """
@@ -214,19 +215,19 @@ def _cause(error: Exception) -> str:
 
 def _watch_head(gcs: str) -> None:
     """Exit with code 2 if the head's control store at `gcs` (host:port) is silent for
-    `HEAD_GONE_S`.
+    `HEAD_TIMEOUT_S`.
 
     Ray would exit after a minute with a message about its internals. Until then every call to the
     head hangs, so an exception could not reach the main thread.
     """
     host, _, port = gcs.rpartition(":")
-    heard = time.monotonic()
-    while _is_in(gcs):
+    last_reached = time.monotonic()
+    while _is_connected_to(gcs):
         try:
-            socket.create_connection((host.strip("[]"), int(port)), timeout=LOOK_EVERY_S).close()
-            heard = time.monotonic()
+            socket.create_connection((host.strip("[]"), int(port)), timeout=CHECK_EVERY_S).close()
+            last_reached = time.monotonic()
         except OSError:
-            if time.monotonic() - heard > HEAD_GONE_S:
+            if time.monotonic() - last_reached > HEAD_TIMEOUT_S:
                 print(
                     f"\ncapray: engine: The Ray cluster's head node, {gcs}, has died. The finished "
                     "trials are kept, and the same command resumes on any cluster or engine.",
@@ -234,10 +235,10 @@ def _watch_head(gcs: str) -> None:
                     flush=True,
                 )
                 os._exit(2)
-        time.sleep(LOOK_EVERY_S)
+        time.sleep(CHECK_EVERY_S)
 
 
-def _knock(address: str) -> None:
+def _check_reachable(address: str) -> None:
     """Raise OSError or ValueError if nothing listens at `address`.
 
     Ray itself would wait minutes. An address that is not `host:port`, such as `auto`, is not
@@ -266,13 +267,17 @@ class MachineMonitor:
 
     def __init__(self) -> None:
         self.alive: dict[str, str] = {}  # Each machine's address, by Ray's id.
-        self.due = 0.0
+        self.next_check = 0.0
 
-    def call(self) -> None:
-        """Print a note for each machine that has died, checking at most once in `LOOK_EVERY_S`."""
-        if time.monotonic() < self.due or not _joined or not _is_in(_joined):
+    def report_deaths(self) -> None:
+        """Print a note for each machine that has died, checking at most once in `CHECK_EVERY_S`."""
+        if (
+            time.monotonic() < self.next_check
+            or not _joined_address
+            or not _is_connected_to(_joined_address)
+        ):
             return
-        self.due = time.monotonic() + LOOK_EVERY_S
+        self.next_check = time.monotonic() + CHECK_EVERY_S
         alive = {node["NodeID"]: node["NodeManagerAddress"] for node in machines()}
         for gone in self.alive.keys() - alive.keys():
             note = f"The machine {self.alive[gone]} has died, so its trials will run again."

@@ -16,27 +16,36 @@ import ctypes
 import gc
 import os
 import signal
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from contextlib import suppress
 
 import msgspec
 
-from capray.engines.trial_jobs import Ending, Job, Then, apply_postprocess, attempt_trial
+from capray.engines.trial_jobs import (
+    Job,
+    JobResult,
+    JobTuple,
+    Then,
+    apply_postprocess,
+    as_jobs,
+    attempt_trial,
+)
 from capray.engines.watchdog import watch_for_stall
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
+from capray.simulation.arrival_recorder import ArrivalRecorder, Prediction
 from capray.simulation.shorten_partition import heal_time_us, prefix_key, shorten_partition
 from capray.simulation.trial import Trial
 
 PR_SET_PDEATHSIG = 1  # The option of prctl(2) that sends a process a signal when its parent dies.
 
 
-def group_families(jobs: list[Job], largest: int) -> list[list[Job]]:
+def group_families(jobs: Iterable[JobTuple], largest: int) -> list[list[Job]]:
     """Divide `jobs` into families of at most `largest` jobs, in the order of their first jobs."""
     families: list[list[Job]] = []
     growing: dict[Hashable, list[Job]] = {}
     keys: dict[int, Hashable] = {}  # The seeds of a point share one scenario object.
-    for job in jobs:
+    for job in as_jobs(jobs):
         _, scenario, seed = job
         if id(scenario) not in keys:
             keys[id(scenario)] = prefix_key(scenario)
@@ -48,39 +57,48 @@ def group_families(jobs: list[Job], largest: int) -> list[list[Job]]:
     return families
 
 
-def run_family(family: list[Job], then: Then) -> Iterator[Ending]:
-    """Run the jobs of one family, and yield (key, outcome, 0) for each job like `run_local`."""
-    left = {key: (scenario, seed) for key, scenario, seed in family}
+def run_family(
+    family: list[Job], then: Then, predicts: bool = False
+) -> Iterator[tuple[JobResult, Prediction]]:
+    """Run the jobs of one family, and yield each result, with its trial's arrivals if `predicts`."""
+    unfinished = {job.key: job for job in family}
     # A function with the method `whole` runs its trials itself (see `attempt_trial`).
     if len(family) > 1 and not hasattr(then, "whole"):
         # After an error, the remaining trials run from their beginning. Each of them then reports
         # its own error, or succeeds if the error lies in another trial's part of the simulation.
         with suppress(Exception, SystemExit):
-            for key, record in _simulate_family(family):
-                yield key, apply_postprocess(left[key][0], record, then), 0
-                del left[key]
-    for key, (scenario, seed) in left.items():
-        yield key, attempt_trial(scenario, seed, then), 0
+            for job, record, prediction in _simulate_family(family, ArrivalRecorder(predicts)):
+                yield JobResult(job.key, apply_postprocess(job.scenario, record, then)), prediction
+                del unfinished[job.key]
+    for key, scenario, seed in unfinished.values():
+        recorder = ArrivalRecorder(predicts)
+        outcome = attempt_trial(scenario, seed, then, recorder=recorder)
+        yield JobResult(key, outcome), recorder.prediction
 
 
-def _simulate_family(family: list[Job]) -> Iterator[tuple[int, Record]]:
-    """Yield the key and the record of each job, from the shortest partition to the longest."""
-    *others, (last_key, longest, seed) = sorted(family, key=lambda job: heal_time_us(job[1]))
-    trial = Trial(longest, seed)
-    for key, shorter, _ in others:
-        _advance(trial, heal_time_us(shorter) - 1)
-        yield key, _finish_in_fork(trial, shorter)
-    _advance(trial, longest.end_us)
-    yield last_key, trial.record()
+def _simulate_family(
+    family: list[Job], recorder: ArrivalRecorder
+) -> Iterator[tuple[Job, Record, Prediction]]:
+    """Yield each job with its record and prediction, from the shortest partition to the longest."""
+    *shorter_jobs, longest = sorted(family, key=lambda job: heal_time_us(job.scenario))
+    trial = Trial(longest.scenario, longest.seed)
+    for job in shorter_jobs:
+        # The partition ends before any other event of its instant, so the fork must come earlier.
+        _advance(trial, heal_time_us(job.scenario) - 1, recorder)
+        yield job, *_finish_in_fork(trial, job.scenario, recorder)
+    _advance(trial, longest.scenario.end_us, recorder)
+    yield longest, trial.record(), recorder.prediction
 
 
-def _advance(trial: Trial, until: int) -> None:
+def _advance(trial: Trial, until: int, recorder: ArrivalRecorder) -> None:
     with watch_for_stall(lambda: trial.now):
-        trial.advance(until)
+        recorder.advance(trial, until)
 
 
-def _finish_in_fork(trial: Trial, shorter: Scenario) -> Record:
-    """Finish a copy of `trial` as a trial of `shorter`, and return the copy's record.
+def _finish_in_fork(
+    trial: Trial, shorter: Scenario, recorder: ArrivalRecorder
+) -> tuple[Record, Prediction]:
+    """Finish a copy of `trial` as a trial of `shorter`, and return its record and prediction.
 
     Raises msgspec.DecodeError if the copy fails. The copy computes no metrics, because a custom
     metric may use a library whose threads do not survive a fork.
@@ -95,12 +113,12 @@ def _finish_in_fork(trial: Trial, shorter: Scenario) -> Record:
                 reader.close()
                 gc.freeze()  # Otherwise garbage collection would touch, and so copy, every page.
                 shorten_partition(trial, shorter)
-                _advance(trial, shorter.end_us)
-                writer.write(msgspec.msgpack.encode(trial.record()))
+                _advance(trial, shorter.end_us, recorder)
+                writer.write(msgspec.msgpack.encode((trial.record(), recorder.prediction)))
                 writer.flush()
             finally:
                 os._exit(0)  # Skip the exit handlers that were inherited from the worker.
         writer.close()
         encoded = reader.read()
     os.waitpid(process, 0)
-    return msgspec.msgpack.decode(encoded, type=Record)
+    return msgspec.msgpack.decode(encoded, type=tuple[Record, Prediction])

@@ -1,6 +1,6 @@
 """Jobs and their outcomes, and the `local` engine. All engines share these definitions.
 
-A job is a tuple (key, scenario, seed). Its outcome is the trial's record, or the result of applying
+A job is a key, a scenario and a seed. Its outcome is the trial's record, or the result of applying
 the caller's function `then` to the record. An exception in a policy or in `then` becomes a
 `TrialFailure`, so that one trial cannot stop the others. The module also chooses the sample that
 the engine `mixed` runs twice, and compares the two outcomes. It must not import Ray.
@@ -20,41 +20,77 @@ from capray.engines.watchdog import watch_for_stall
 from capray.errors import TrialFailure, error_text
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.simulation.trial import RARELY, Trial
+from capray.simulation.arrival_recorder import ArrivalRecorder
+from capray.simulation.trial import GC_THRESHOLDS, Trial
 
 # The trials that run on all fleets at once. With this many, a turn's overhead hardly counts. Each
 # trial needs well under 1 MB per node.
 DEFAULT_IN_FLIGHT = 512
-PARTS = 100
+PROGRESS_STEPS = 100  # How often a trial reports its progress, if the caller asks for that.
 # The most nodes of a sampled trial, because each node actor takes a second of CPU time to start.
-LARGEST: Final = 3
+MOST_SAMPLED_NODES: Final = 3
 # The fraction of a run's cost that the sample may have, unless one trial per policy costs more.
-COMPARED: Final = 0.06
-MOST_RIDERS: Final = 100
+SAMPLE_COST_FRACTION: Final = 0.06
+MOST_EXTRA_SAMPLES: Final = 100
 
 
-Job = tuple[int, Scenario, int]  # (the caller's key, scenario, seed)
 Outcome = Any  # A record, the result of `then`, or a TrialFailure.
-Ending = tuple[int, Outcome, int]  # (the job's key, outcome, lookahead windows on the actors)
+JobTuple = tuple[int, Scenario, int]  # Callers may pass a plain tuple instead of a `Job`.
 Then = Callable[[Scenario, Record], Any]
-Tell = Callable[[int, int], None]  # Receives a trial's virtual time and its end time.
+ProgressCallback = Callable[[int, int], None]  # Receives a trial's virtual time and its end time.
 
 
 SITE_KINDS: Final = ("actors", "tasks", "local")
-DIFFER: Final = "the trial gave different results with node actors ({}) and without them ({})"
+RESULTS_DIFFER: Final = (
+    "the trial gave different results with node actors ({}) and without them ({})"
+)
 # The sample must not consume numbers from the `random` module, which the user's program may seed.
 _sampler: Final = random.Random()
 
 
+class Job(NamedTuple):
+    """A trial to run. The caller chooses the `key`, which must be unique and not negative."""
+
+    key: int
+    scenario: Scenario
+    seed: int
+
+
+class JobResult(NamedTuple):
+    """The outcome of the job `key`, and the number of windows that it took on node actors."""
+
+    key: int
+    outcome: Outcome
+    windows: int = 0
+
+
 class Site(NamedTuple):
-    """The place where a trial ran: one of `SITE_KINDS`, and Ray's ids of the machines involved."""
+    """Where and how a trial ran.
+
+    Attributes:
+        kind: One of `SITE_KINDS`.
+        machines: Ray's ids of the machines involved.
+        nodes_per_actor: The most nodes that one actor hosted, or 0 without actors.
+        predicted: Whether the actors ran the whole trial from verified predictions of its arrivals.
+        awaits_actors: Whether the result is preliminary, because a run on actors will follow.
+        cross_checked: Whether the trial ran both on actors and elsewhere.
+    """
 
     kind: str
     machines: frozenset[str] = frozenset()
-    nodes_per_actor: int = 0  # The most nodes that one actor hosted, or 0 without actors.
+    nodes_per_actor: int = 0
+    predicted: bool = False
+    awaits_actors: bool = False
+    cross_checked: bool = False
 
 
 LOCAL: Final = Site("local")
+Ending = JobResult
+
+
+def as_jobs(jobs: Iterable[JobTuple]) -> list[Job]:
+    """Return `jobs` as named tuples."""
+    return [job if isinstance(job, Job) else Job(*job) for job in jobs]
 
 
 def actor_key(key: int) -> int:
@@ -64,16 +100,21 @@ def actor_key(key: int) -> int:
 
 def relax_gc() -> None:
     """Make garbage collection rare in this process, because trials create few reference cycles."""
-    gc.set_threshold(*RARELY)
+    gc.set_threshold(*GC_THRESHOLDS)
 
 
 def attempt_trial(
-    scenario: Scenario, seed: int, then: Then | None = None, tell: Tell | None = None
+    scenario: Scenario,
+    seed: int,
+    then: Then | None = None,
+    tell: ProgressCallback | None = None,
+    recorder: ArrivalRecorder | None = None,
 ) -> Outcome:
     """Run one trial of the resolved `scenario` in this process, and return its outcome.
 
     If `then` has a method `whole`, that method runs the trial instead, so that it can inspect the
-    trial on the way. Otherwise `tell` is called regularly with the trial's progress.
+    trial on the way. Otherwise `tell` is called regularly with the trial's progress, or
+    `recorder` collects the trial's arrivals.
     """
     try:
         if (whole := getattr(then, "whole", None)) is not None:
@@ -81,10 +122,10 @@ def attempt_trial(
         trial, end = Trial(scenario, seed), scenario.end_us
         with watch_for_stall(lambda: trial.now):
             if tell is not None:
-                for part in range(1, PARTS):
-                    trial.advance(end * part // PARTS)
+                for part in range(1, PROGRESS_STEPS):
+                    trial.advance(end * part // PROGRESS_STEPS)
                     tell(trial.now, end)
-            trial.advance(end)
+            (recorder or ArrivalRecorder(enabled=False)).advance(trial, end)
         return apply_postprocess(scenario, trial.record(), then)
     except (Exception, SystemExit) as error:  # noqa: BLE001 (A policy may raise anything.)
         return TrialFailure(error_text(error))
@@ -99,9 +140,9 @@ def apply_postprocess(scenario: Scenario, record: Record, then: Then | None) -> 
 
 
 def run_local(
-    jobs: Iterable[Job], then: Then | None = None, tell: Tell | None = None
-) -> Iterator[Ending]:
-    """Run `jobs` one after another in this process, and yield (key, outcome, 0) for each job.
+    jobs: Iterable[JobTuple], then: Then | None = None, tell: ProgressCallback | None = None
+) -> Iterator[JobResult]:
+    """Run `jobs` one after another in this process, and yield the result of each job.
 
     This is the `local` engine.
     """
@@ -109,7 +150,7 @@ def run_local(
     relax_gc()
     try:
         for key, scenario, seed in jobs:
-            yield key, attempt_trial(scenario, seed, then, tell), 0
+            yield JobResult(key, attempt_trial(scenario, seed, then, tell))
     finally:
         gc.set_threshold(*before)
 
@@ -122,7 +163,7 @@ def reconcile_outcomes(on_actors: Outcome, in_task: Outcome) -> Outcome:
     failed_twice = isinstance(on_actors, TrialFailure) and isinstance(in_task, TrialFailure)
     if failed_twice or _are_equal(on_actors, in_task):
         return in_task
-    return TrialFailure(DIFFER.format(_summarize(on_actors), _summarize(in_task)))
+    return TrialFailure(RESULTS_DIFFER.format(_summarize(on_actors), _summarize(in_task)))
 
 
 def _are_equal(left: Any, right: Any) -> bool:
@@ -156,47 +197,52 @@ def estimate_trial_cost(scenario: Scenario) -> float:
     return scenario.hosts * (1.0 + scenario.workload.rate) * scenario.end_us
 
 
-def pick_cross_checked_jobs(jobs: list[Job], known: Collection[str] = ()) -> list[Job]:
+def pick_cross_checked_jobs(jobs: Iterable[JobTuple], known: Collection[str] = ()) -> list[Job]:
     """Choose a random sample of `jobs` that the engine `mixed` runs on node actors too.
 
-    The candidates are the trials of the last seed with at most `LARGEST` hosts, or with the
+    The candidates are the trials of the last seed with at most `MOST_SAMPLED_NODES` hosts, or with the
     smallest cluster if all clusters are larger. Each policy that has a candidate and is not in
     `known` gets one trial, with a randomly chosen configuration. That trial is the cheapest
-    candidate with a fault, or the cheapest candidate if none has a fault. `_riding_along` adds more
+    candidate with a fault, or the cheapest candidate if none has a fault. `_pick_extra_samples` adds more
     trials.
     """
-    last = max((seed for _, _, seed in jobs), default=0)
-    largest = max(LARGEST, min((job[1].hosts for job in jobs), default=0))
-    fitting = [job for job in jobs if job[2] == last and job[1].hosts <= largest]
+    all_jobs = as_jobs(jobs)
+    last = max((job.seed for job in all_jobs), default=0)
+    largest = max(MOST_SAMPLED_NODES, min((job.scenario.hosts for job in all_jobs), default=0))
+    fitting = [job for job in all_jobs if job.seed == last and job.scenario.hosts <= largest]
     chosen: dict[str, dict[bytes, Job]] = {}
     for job in sorted(
-        fitting, key=lambda job: (not job[1].faults, estimate_trial_cost(job[1]), job[0])
+        fitting,
+        key=lambda job: (not job.scenario.faults, estimate_trial_cost(job.scenario), job.key),
     ):
-        settings = msgspec.json.encode(job[1].settings, order="deterministic")
-        chosen.setdefault(job[1].policy, {}).setdefault(settings, job)
+        settings = msgspec.json.encode(job.scenario.settings, order="deterministic")
+        chosen.setdefault(job.scenario.policy, {}).setdefault(settings, job)
     sample = [
         _sampler.choice(list(by_settings.values()))
         for name, by_settings in chosen.items()
         if name not in known
     ]
-    return sample + _riding_along(sample, jobs)
+    return sample + _pick_extra_samples(sample, all_jobs)
 
 
-def _riding_along(chosen: list[Job], jobs: list[Job]) -> list[Job]:
+def _pick_extra_samples(chosen: list[Job], jobs: list[Job]) -> list[Job]:
     """Choose further random trials that are no larger and no longer than the `chosen` trials.
 
     These trials need no additional actors or turns. A trial is added only if the whole sample then
-    stays within the fraction `COMPARED` of the run's cost. The first seed is excluded, because the
+    stays within the fraction `SAMPLE_COST_FRACTION` of the run's cost. The first seed is excluded, because the
     user is waiting for it.
     """
     if not chosen:
         return []
-    hosts, end_us = max(job[1].hosts for job in chosen), max(job[1].end_us for job in chosen)
-    first, taken = min(seed for _, _, seed in jobs), {key for key, _, _ in chosen}
-    left = COMPARED * sum(estimate_trial_cost(job[1]) for job in jobs) - sum(
-        estimate_trial_cost(job[1]) for job in chosen
+    hosts, end_us = (
+        max(job.scenario.hosts for job in chosen),
+        max(job.scenario.end_us for job in chosen),
     )
-    riders: list[Job] = []
+    first, taken = min(seed for _, _, seed in jobs), {key for key, _, _ in chosen}
+    left = SAMPLE_COST_FRACTION * sum(estimate_trial_cost(job.scenario) for job in jobs) - sum(
+        estimate_trial_cost(job.scenario) for job in chosen
+    )
+    extra: list[Job] = []
     for job in _sampler.sample(jobs, len(jobs)):
         key, scenario, seed = job
         fits = (
@@ -204,7 +250,7 @@ def _riding_along(chosen: list[Job], jobs: list[Job]) -> list[Job]:
             and scenario.end_us <= end_us
             and estimate_trial_cost(scenario) <= left
         )
-        if fits and seed != first and key not in taken and len(riders) < MOST_RIDERS:
-            riders.append(job)
+        if fits and seed != first and key not in taken and len(extra) < MOST_EXTRA_SAMPLES:
+            extra.append(job)
             left -= estimate_trial_cost(scenario)
-    return riders
+    return extra

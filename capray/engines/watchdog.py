@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 LIMIT_S = 60.0  # Seconds of CPU time. A normal window takes milliseconds.
-LOOK_EVERY_S = 1.0
+CHECK_EVERY_S = 1.0
 
 
 class NeverEnds(Exception):
@@ -34,7 +34,7 @@ def thread_cpu_time_s(thread: int) -> float:
     return time.clock_gettime(time.pthread_getcpuclockid(thread))
 
 
-def _nothing() -> object:
+def _no_progress() -> object:
     """Report no progress. This is the default for a watchdog's `progress`."""
     return None
 
@@ -43,23 +43,21 @@ class Watchdog:
     """Raises `NeverEnds` in a thread that makes no progress between `begin` and `end`."""
 
     def __init__(
-        self, limit_s: float | None = None, progress: Callable[[], object] = _nothing
+        self, limit_s: float | None = None, progress: Callable[[], object] = _no_progress
     ) -> None:
-        """Start the watchdog's thread. The limit restarts whenever the result of `progress`
-        changes.
-        """
+        """Start the watchdog's thread. Its timer restarts whenever `progress` returns a new value."""
         self.limit_s = LIMIT_S if limit_s is None else limit_s
         self.progress = progress
         self.thread: int | None = None
-        self.began = 0.0
-        self.seen: object = None
+        self.cpu_s_at_progress = 0.0
+        self.last_progress: object = None
         self.closed = threading.Event()
         self.lock = threading.Lock()
         threading.Thread(target=self._watch, daemon=True).start()
 
     def begin(self) -> None:
         """Start watching the calling thread."""
-        self.began = thread_cpu_time_s(threading.get_ident())
+        self.cpu_s_at_progress = thread_cpu_time_s(threading.get_ident())
         self.thread = threading.get_ident()
 
     def end(self) -> None:
@@ -78,19 +76,19 @@ class Watchdog:
         self.closed.set()
 
     def _watch(self) -> None:
-        while not self.closed.wait(min(LOOK_EVERY_S, self.limit_s)):
+        while not self.closed.wait(min(CHECK_EVERY_S, self.limit_s)):
             with self.lock:
                 thread = self.thread
                 if thread is None:
                     continue
                 used = thread_cpu_time_s(thread)
-                seen = self.progress()
-                if seen != self.seen:
-                    self.seen, self.began = seen, used
-                elif used - self.began > self.limit_s:
+                progress = self.progress()
+                if progress != self.last_progress:
+                    self.last_progress, self.cpu_s_at_progress = progress, used
+                elif used - self.cpu_s_at_progress > self.limit_s:
                     # Restart the limit, because another trial in the same turn of a node actor may
                     # be stuck too.
-                    self.began = used
+                    self.cpu_s_at_progress = used
                     ctypes.pythonapi.PyThreadState_SetAsyncExc(
                         ctypes.c_ulong(thread), ctypes.py_object(NeverEnds)
                     )
@@ -99,9 +97,9 @@ class Watchdog:
 # A platform without threads, such as a browser, sets this function to replace the Watchdog.
 without_threads: Callable[[Callable[[], object]], None] | None = None
 # Watchdogs are reused, because starting a thread costs as much as a short trial.
-_idle: list[Watchdog] = []
+_idle_watchdogs: list[Watchdog] = []
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_idle.clear)  # Threads do not survive a fork.
+    os.register_at_fork(after_in_child=_idle_watchdogs.clear)  # Threads do not survive a fork.
 
 
 @contextmanager
@@ -111,12 +109,12 @@ def watch_for_stall(progress: Callable[[], object]) -> Iterator[None]:
         without_threads(progress)
         yield
         return
-    dog = _idle.pop() if _idle else Watchdog()
-    dog.limit_s, dog.progress = LIMIT_S, progress
-    dog.begin()
+    watchdog = _idle_watchdogs.pop() if _idle_watchdogs else Watchdog()
+    watchdog.limit_s, watchdog.progress = LIMIT_S, progress
+    watchdog.begin()
     try:
         yield
     finally:
-        dog.end()
-        dog.progress = _nothing
-        _idle.append(dog)
+        watchdog.end()
+        watchdog.progress = _no_progress
+        _idle_watchdogs.append(watchdog)

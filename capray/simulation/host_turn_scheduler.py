@@ -1,37 +1,40 @@
 """Schedule the node actors' turns for a batch of trials on the `actors` engine.
 
-A "host" here is one node actor. A trial waits only for its own nodes, and its next window is
-planned as soon as they have reported. In one turn, a host receives all the work that has
-accumulated for it since its last turn. Batching matters because a turn costs as much as several
-windows, since the actor's process starts with cold CPU caches. This module produces and consumes
-bytes, and does not import Ray.
+A trial waits only for its own nodes, and its next window is planned as soon as they have reported.
+In one turn, a node actor receives all the work that has accumulated for it since its last turn.
+Batching matters because a turn costs as much as several lookahead windows, since the actor's process
+starts with cold CPU caches. This module produces and consumes bytes, and does not import Ray.
 
 Trials that differ only in their partition's duration form a family. Only the longest of them, the
 leader, starts at once. Each of the others follows when the leader has reached the time at which the
-follower's partition heals, and runs up to that time in one window (`WindowedTrial.order_prefix`).
+follower's partition heals, and the leader's arrivals up to that time are the follower's prediction.
 """
 
 from __future__ import annotations
 
 import pickle
 from bisect import bisect_left
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
 
 from capray.scenario.scenario import Scenario
+from capray.simulation.arrival_recorder import PredictedWindow, Prediction, encode_arrivals
 from capray.simulation.shorten_partition import heal_time_us
-from capray.simulation.windowed import Deed, NodeHost, Order, WindowedTrial, encode
+from capray.simulation.windowed import NetworkCall, NodeHost, Order, WindowedTrial, encode
 
-Opening = tuple[int, int, Scenario, int]  # (slot, node, scenario, seed)
-Over = tuple[WindowedTrial, list[bytes]]  # A finished trial and its nodes' encoded records.
+NewNode = tuple[int, int, Scenario, int]  # (slot, node, scenario, seed)
+FinishedTrial = tuple[WindowedTrial, list[bytes]]  # The trial and its nodes' encoded records.
 
-# A host's orders are the nodes to create (pickled, because a scenario can contain the user's
-# classes), the windows to run, and the nodes whose trial has ended. Its answer has the reports on
-# the windows and the records of the finished nodes.
-_orders: Final = msgspec.msgpack.Decoder(tuple[bytes, msgspec.Raw, list[tuple[int, int]]]).decode
-_answer: Final = msgspec.msgpack.Decoder(
-    tuple[list[tuple[int, int, int, list[Deed]]], list[tuple[int, int, bytes]]]
+# A turn has the nodes to create (pickled, because a scenario can contain the user's classes), the
+# windows to run, and the nodes whose trial has ended. The answer has the reports on the windows and
+# the records of the finished nodes.
+_decode_turn: Final = msgspec.msgpack.Decoder(
+    tuple[bytes, msgspec.Raw, list[tuple[int, int]]]
+).decode
+_decode_answer: Final = msgspec.msgpack.Decoder(
+    tuple[list[tuple[int, int, int, list[NetworkCall]]], list[tuple[int, int, bytes]]]
 ).decode
 REWEIGH_TURNS: Final = 128  # The trials' weights are recomputed after this many turns.
 # All followers start when their leader has stored this many arrivals, which take about 10 MB.
@@ -40,76 +43,96 @@ MOST_ARRIVALS = 30_000
 
 def run_turn(host: NodeHost, orders: bytes) -> bytes:
     """Run one turn in a node actor: create new nodes, finish old ones, and run the windows."""
-    opens, windows, closes = _orders(orders)
-    if opens:
-        host.open_each(pickle.loads(opens))
-    left = [(slot, node, host.finish(slot, node)) for slot, node in closes]
-    return encode((msgspec.Raw(host.round(windows)), left))
+    new_nodes, windows, ended_nodes = _decode_turn(orders)
+    if new_nodes:
+        host.open_deferring_errors(pickle.loads(new_nodes))
+    records = [(slot, node, host.finish(slot, node)) for slot, node in ended_nodes]
+    return encode((msgspec.Raw(host.run_windows(windows)), records))
 
 
-def _weigh(trial: WindowedTrial) -> float:
+def _urgency_weight(trial: WindowedTrial) -> float:
     """Return the cube of the number of windows that `trial` has left at its pace so far."""
-    left = (trial.rounds + 1) * max(0, trial.until - trial.limit) / (trial.limit + 1) + 1
-    return left * left * left
+    time_left = max(0, trial.until - trial.window_end)
+    windows_left = (trial.window_count + 1) * time_left / (trial.window_end + 1) + 1
+    # The cube lets one long trial outweigh many short ones, because the batch ends with it.
+    return windows_left * windows_left * windows_left
 
 
 class TrialBatch:
     """The trials that one network actor is running, with the pending work for each node actor."""
 
     def __init__(self, hosts: int, nodes_per_host: int) -> None:
-        self.nodes_per_host = nodes_per_host
+        """Create an empty batch for `hosts` node actors, each of which runs `nodes_per_host` nodes."""
+        self.nodes_per_actor = nodes_per_host
         self.trials: dict[int, WindowedTrial] = {}
-        # The pending work of each host.
-        self.opens: list[list[Opening]] = [[] for _ in range(hosts)]
-        self.windows: list[list[Order]] = [[] for _ in range(hosts)]
-        self.closes: list[list[tuple[int, int]]] = [[] for _ in range(hosts)]
-        self.by_node = [windows for windows in self.windows for _ in range(nodes_per_host)]
-        self.left: dict[int, dict[int, bytes]] = {}  # Records of finished nodes, by trial and node.
-        self.busy: list[int] = []  # The hosts that are working, in the order of their answers.
+        # The pending work of each node actor.
+        self.new_nodes: list[list[NewNode]] = [[] for _ in range(hosts)]
+        self.orders: list[list[Order]] = [[] for _ in range(hosts)]
+        self.ended_nodes: list[list[tuple[int, int]]] = [[] for _ in range(hosts)]
+        # The same lists as in `orders`, so they must be cleared and never replaced.
+        self.orders_by_node = [orders for orders in self.orders for _ in range(nodes_per_host)]
+        self.node_records: dict[int, dict[int, bytes]] = {}  # By ended trial and node.
+        self.busy_actors: list[int] = []  # In the order in which their answers are read.
         self.turns = 0
         # The trials that wait for each leader, with the shortest partition last.
         self.followers: dict[int, list[WindowedTrial]] = {}
-        self.weights: dict[int, float] = {}  # The result of `_weigh` for each trial.
-        # For each host, the summed weights of its first `counted` windows.
+        self.weights: dict[int, float] = {}  # The result of `_urgency_weight` for each trial.
+        # For each actor, the summed weights of its first `weighed_orders` orders. Keeping the sum
+        # saves adding up the same orders in every turn that the actor waits.
         self.urgency = [0.0] * hosts
-        self.counted = [0] * hosts
+        self.weighed_orders = [0] * hosts
 
     def begin(self, key: int, scenario: Scenario, seed: int, plain: bool = False) -> None:
         """Start or restart a trial under `key`, and plan its first window."""
-        trial = self._open(key, scenario, seed, plain)
-        if not trial.order(self.by_node):
-            self._stop(trial)
+        self._plan_or_stop(self._create_trial(key, scenario, seed, plain))
 
-    def begin_family(self, family: list[tuple[int, Scenario, int]]) -> None:
+    def begin_predicted(
+        self, key: int, scenario: Scenario, seed: int, prediction: Prediction
+    ) -> None:
+        """Start a trial under `key` whose arrivals an earlier run has predicted."""
+        trial = self._create_trial(key, scenario, seed, plain=True)
+        trial.use_prediction(prediction)
+        self._plan_or_stop(trial)
+
+    def begin_family(self, family: Sequence[tuple[int, Scenario, int]]) -> None:
         """Start trials (key, scenario, seed) that have the same seed and the same `prefix_key`."""
         if len(family) == 1:
             self.begin(*family[0])
             return
         longest_first = sorted(family, key=lambda job: -heal_time_us(job[1]))
-        leader, *followers = [self._open(key, one, seed) for key, one, seed in longest_first]
-        leader.arrived, self.followers[leader.slot] = [], followers
-        if not leader.order(self.by_node):
-            self._stop(leader)
+        leader, *followers = [self._create_trial(*job) for job in longest_first]
+        leader.arrivals, self.followers[leader.slot] = [], followers
+        self._plan_or_stop(leader)
 
-    def _open(self, key: int, scenario: Scenario, seed: int, plain: bool = False) -> WindowedTrial:
+    def _create_trial(
+        self, key: int, scenario: Scenario, seed: int, plain: bool = False
+    ) -> WindowedTrial:
         """Create a trial's network, and ask the node actors to create its nodes."""
         trial = self.trials[key] = WindowedTrial(scenario, seed, key, plain)
         for node in range(scenario.hosts):
-            self.opens[node // self.nodes_per_host].append((key, node, scenario, seed))
+            self.new_nodes[node // self.nodes_per_actor].append((key, node, scenario, seed))
         return trial
+
+    def _plan_or_stop(self, trial: WindowedTrial) -> None:
+        if not trial.plan_next_window(self.orders_by_node):
+            self._stop(trial)
 
     def _start_followers(self, leader: WindowedTrial) -> None:
         """Start the followers whose prefix `leader` has finished, or all if it cannot go on."""
-        followers, arrived = self.followers[leader.slot], leader.arrived or []
-        starts_all = leader.over or len(arrived) > MOST_ARRIVALS
-        while followers and (starts_all or heal_time_us(followers[-1].scenario) <= leader.limit):
-            follower = followers.pop()
-            until = min(heal_time_us(follower.scenario), leader.limit)
-            follower.rounds = leader.rounds  # `_weigh` needs the pace so far.
-            follower.order_prefix(arrived[: bisect_left(arrived, (until,))], until, self.by_node)
-        if not followers:
-            del self.followers[leader.slot]
-            leader.arrived = None
+        followers, arrivals = self.followers[leader.slot], leader.arrivals or []
+        starts_all = leader.is_over or len(arrivals) > MOST_ARRIVALS
+        while followers:
+            heal_us = heal_time_us(followers[-1].scenario)
+            if heal_us > leader.window_end and not starts_all:
+                return
+            follower, end = followers.pop(), min(heal_us, leader.window_end)
+            prefix = arrivals[: bisect_left(arrivals, (end,))]
+            encoded = encode_arrivals(prefix, follower.scenario.hosts)
+            follower.use_prediction([PredictedWindow(end, encoded)])
+            follower.window_count = leader.window_count  # `_urgency_weight` needs the pace so far.
+            self._plan_or_stop(follower)
+        del self.followers[leader.slot]
+        leader.arrivals = None
 
     def _stop(self, trial: WindowedTrial) -> None:
         """Ask the node actors for the records of a trial that has ended.
@@ -119,63 +142,63 @@ class TrialBatch:
         """
         if trial.slot in self.followers:
             self._start_followers(trial)
-        if trial.overrun:
+        if trial.must_restart:
             self.begin(trial.slot, trial.scenario, trial.seed, plain=True)
             return
-        self.left[trial.slot] = {}
+        self.node_records[trial.slot] = {}
         for node in range(trial.scenario.hosts):
-            self.closes[node // self.nodes_per_host].append((trial.slot, node))
+            self.ended_nodes[node // self.nodes_per_actor].append((trial.slot, node))
 
     def next_turn(self) -> tuple[int, bytes]:
-        """Choose the idle host whose work is most urgent, and return the host and its orders.
+        """Choose the idle node actor whose work is most urgent, and return its index and its turn.
 
-        The host is -1 if no idle host has work. The trials with the most windows left decide how
-        many turns the whole batch needs, so their hosts go first and other trials share those turns.
-        For the built-in sweep this takes a third fewer turns than serving the hosts in rotation.
+        The index is -1 if no idle actor has work. The trials with the most windows left decide how
+        many turns the whole batch needs, so their actors go first and other trials share those
+        turns. For the built-in sweep this takes a third fewer turns than a fixed rotation.
         """
         if not self.turns % REWEIGH_TURNS:
             for key in list(self.followers):
                 self._start_followers(self.trials[key])
-            self.weights = {key: _weigh(trial) for key, trial in self.trials.items()}
-        weights, urgency, counted = self.weights, self.urgency, self.counted
+            self.weights = {key: _urgency_weight(trial) for key, trial in self.trials.items()}
+        weights, urgency, weighed = self.weights, self.urgency, self.weighed_orders
         best, highest = -1, -1.0
-        for host, windows in enumerate(self.windows):
-            if host in self.busy or not (windows or self.opens[host] or self.closes[host]):
+        for actor, orders in enumerate(self.orders):
+            if actor in self.busy_actors:
                 continue
-            total = urgency[host]
-            for order in windows[counted[host] :]:
+            if not (orders or self.new_nodes[actor] or self.ended_nodes[actor]):
+                continue
+            total = urgency[actor]
+            for order in orders[weighed[actor] :]:
                 total += weights.get(order[0], 1.0)
-            urgency[host], counted[host] = total, len(windows)
+            urgency[actor], weighed[actor] = total, len(orders)
             if total > highest:
-                best, highest = host, total
+                best, highest = actor, total
         if best < 0:
             return -1, b""
-        opens, windows, closes = self.opens[best], self.windows[best], self.closes[best]
-        orders = encode((pickle.dumps(opens) if opens else b"", windows, closes))
-        opens.clear()
-        windows.clear()
-        closes.clear()
-        urgency[best], counted[best] = 0.0, 0
-        self.busy.append(best)
+        new_nodes, orders, ended = self.new_nodes[best], self.orders[best], self.ended_nodes[best]
+        turn = encode((pickle.dumps(new_nodes) if new_nodes else b"", orders, ended))
+        new_nodes.clear()
+        orders.clear()
+        ended.clear()
+        urgency[best], weighed[best] = 0.0, 0
+        self.busy_actors.append(best)
         self.turns += 1
-        return best, orders
+        return best, turn
 
-    def absorb(self, answered: bytes) -> list[Over]:
-        """Process the answer of the first busy host, and return the trials that are now
-        complete.
-        """
-        del self.busy[0]
-        trials, by_node = self.trials, self.by_node
-        reports, parts = _answer(answered)
-        for key, node, wake, deeds in reports:
+    def apply_answer(self, answered: bytes) -> list[FinishedTrial]:
+        """Process the answer of the first busy actor, and return the trials that it completes."""
+        del self.busy_actors[0]
+        trials, by_node = self.trials, self.orders_by_node
+        reports, parts = _decode_answer(answered)
+        for key, node, next_time, calls in reports:
             trial = trials[key]
-            if trial.hear(node, wake, deeds) and not trial.order(by_node):
+            if trial.add_report(node, next_time, calls) and not trial.plan_next_window(by_node):
                 self._stop(trial)
-        over: list[Over] = []
+        finished: list[FinishedTrial] = []
         for key, node, part in parts:
-            left = self.left[key]
-            left[node] = part
-            if len(left) == trials[key].scenario.hosts:
-                del self.left[key]
-                over.append((trials.pop(key), [left[number] for number in sorted(left)]))
-        return over
+            records = self.node_records[key]
+            records[node] = part
+            if len(records) == trials[key].scenario.hosts:
+                del self.node_records[key]
+                finished.append((trials.pop(key), [records[number] for number in sorted(records)]))
+        return finished

@@ -4,26 +4,27 @@ The lookahead L is the smallest latency of any link. If the earliest pending eve
 nothing that a node does before T + L can reach another node before T + L. Each node can therefore
 run that window of virtual time independently. One window has three steps:
 
-1. In the network actor, `WindowedTrial.order` gives each node the messages that are due in the
-   window.
-2. In a node actor, `NodeHost.round` runs the node's events and returns its "deeds", which are the
-   messages that it sent and its other network calls.
-3. In the network actor, `WindowedTrial.hear` collects the deeds, and `WindowedTrial._judge` passes
-   them to the simulated network in a deterministic order. The network queues each message for a
-   later window, holds it or drops it. Message bodies stay encoded throughout.
+1. In the network actor, `WindowedTrial.plan_next_window` gives each node an order with the messages
+   that are due in the window.
+2. In a node actor, `NodeHost.run_windows` runs the node's events and returns a report with its
+   network calls, such as the messages that it sent.
+3. In the network actor, `WindowedTrial.add_report` collects the calls, and `flush_network_calls`
+   passes them to the simulated network in a deterministic order. The network queues each message
+   for a later window, holds it or drops it. Message bodies stay encoded throughout.
 
 A window ends before the network's next own event, such as a fault or a TCP timer. A node that is
 the only active one continues into further windows until it sends something.
 
 If the trial uses TCP and the smallest latency is far below the median, the window is extended by
-looking at the latencies that the links will sample next (`Transport.horizon`). If a message then
+looking at the latencies that the links will sample next (`Transport.earliest_arrival`). If a message then
 arrives inside a window that has already run, the trial restarts with fixed windows and gives the
 same result.
 
-A trial that begins like another trial can run that common prefix in a single window, because the
-other trial's arrivals predict its own (`WindowedTrial.order_prefix`). The network then processes
-all the nodes' deeds as usual. If the resulting arrivals equal the prediction, every node has seen
-exactly the messages of a normal run. Otherwise the trial restarts with fixed windows.
+If another run has predicted the arrivals at every node, a window can be of any length. The nodes
+receive the predicted arrivals, and the network then processes their calls as usual. If the resulting
+arrivals equal the prediction, every node has seen exactly the messages of a normal run, because the
+first wrong arrival would have been computed from correct calls. Otherwise the trial restarts with
+fixed windows. A prediction can therefore change the cost of a trial, but not its result.
 
 This module does not import Ray. `capray.engines.actors.channels` moves the bytes. The method is
 conservative synchronisation (Chandy and Misra 1979; Nicol, "Parallel discrete-event simulation of
@@ -45,35 +46,36 @@ from capray.record.record import NodeRecord, Operation, Record
 from capray.replica.messages import Message, Notice
 from capray.replica.monotonic_clock import NEVER_US
 from capray.scenario.scenario import Scenario
-from capray.simulation.events import FAULT, TIMER, Entry, pop, push
+from capray.simulation.arrival_recorder import Prediction, encode_arrivals, encode_fault
+from capray.simulation.events import FAULT, TIMER, Entry, pop
 from capray.simulation.net.network import Network
 from capray.simulation.net.wide_messages import WIDE_TAG, pack_if_wide, unpack_wide_arrivals
-from capray.simulation.net.wire_interface import ANNOUNCED, CLOSED, Wire
+from capray.simulation.net.wire_interface import ANNOUNCE_CALL, CLOSE_CALL, Wire
 from capray.simulation.nodes.node import Node
 from capray.simulation.trial import assemble_record, node_record
 
 # Extending a window requires inspecting every link, so it is only done if the median latency
 # exceeds the smallest latency by this factor.
-AHEAD_PAYS: Final = 4
-# A node reports this as its next wake-up time if its policy raised an exception. The body of its
-# only deed is then the error text.
+EXTEND_ABOVE_RATIO: Final = 4
+# A node reports this as the time of its next event if its policy raised an exception. The body of
+# its only network call is then the error text.
 FAILED: Final = -1
 
+# These two are plain tuples, because a trial creates tens of thousands of each.
 # One network call of a node: (time, node, counter, dst, kind, size, body). A message to several
-# nodes is one deed. For a role announcement, the body is the role's name.
-Deed = tuple[int, int, int, int | tuple[int, ...], int, int, msgspec.Raw]
+# nodes is one call. For a role announcement, the body is the role's name.
+NetworkCall = tuple[int, int, int, int | tuple[int, ...], int, int, msgspec.Raw]
 # One window for one node: (slot, node, until, alone_until, arrivals). The slot identifies the
-# trial. Arrivals are queue entries. A fault event is shaped like a `Delivery`, with its name and
-# arguments encoded in the body.
-Order = tuple[int, int, int, int, list[Entry]]
+# trial. The arrivals are queue entries in their order, which are already encoded if predicted.
+Order = tuple[int, int, int, int, list[Entry] | msgspec.Raw]
 
 encode: Final = msgspec.msgpack.Encoder().encode
-_orders: Final = msgspec.msgpack.Decoder(list[tuple[int, int, int, int, msgspec.Raw]]).decode
-decode_reports = msgspec.msgpack.Decoder(list[tuple[int, int, int, list[Deed]]]).decode
-_text = msgspec.msgpack.Decoder(str)
-_words = msgspec.msgpack.Decoder(tuple[Any, ...]).decode
-_node_record = msgspec.msgpack.Decoder(NodeRecord)
-_when = itemgetter(0, 1)
+decode_reports = msgspec.msgpack.Decoder(list[tuple[int, int, int, list[NetworkCall]]]).decode
+_decode_orders: Final = msgspec.msgpack.Decoder(list[tuple[int, int, int, int, msgspec.Raw]]).decode
+_decode_text: Final = msgspec.msgpack.Decoder(str).decode
+_decode_fault: Final = msgspec.msgpack.Decoder(tuple[Any, ...]).decode
+_decode_node_record: Final = msgspec.msgpack.Decoder(NodeRecord).decode
+_time_and_node: Final = itemgetter(0, 1)
 
 
 def arrivals_decoder(scenario: Scenario) -> msgspec.msgpack.Decoder[list[Entry]]:
@@ -100,7 +102,7 @@ class HostedNode:
         self.lookahead = scenario.lookahead_us
 
     def run(self, until: int, alone_until: int, arrivals: msgspec.Raw) -> int:
-        """Queue the arrivals, run all events before `until`, and return the next event's time.
+        """Run the arrivals and the node's own events before `until`, and return the next time.
 
         As long as the node makes no network call, it continues up to `alone_until`.
         """
@@ -111,16 +113,21 @@ class HostedNode:
             except msgspec.ValidationError:
                 entries = unpack_wide_arrivals(arrivals, self.decode, self.node.scenario.messages)
             for entry in entries:
-                push(queue, entry[:5] + _words(entry[5]) if entry[2] == FAULT else entry)
+                arrival = entry[:5] + _decode_fault(entry[5]) if entry[2] == FAULT else entry
+                # The arrivals are sorted, so merging them with the queue is cheaper than pushing
+                # them, of which a predicted window has hundreds.
+                while queue and queue[0] < arrival:
+                    node.handle(pop(queue))
+                node.handle(arrival)
         while queue:
             due: int = queue[0][0]
             if due >= until:
-                if due >= alone_until or self.wire.deeds:
+                if due >= alone_until or self.wire.outbox:
                     return due
                 until = min(alone_until, due + self.lookahead)
             event = pop(queue)
             if event[2] == TIMER:
-                node.meet_timer(due, event)
+                node.handle_timer(due, event)
             else:
                 node.handle(event)
         return NEVER_US
@@ -132,32 +139,32 @@ class NodeHost:
 
     def __init__(self) -> None:
         self.hosted: dict[tuple[int, int], HostedNode] = {}
-        self.failed: dict[tuple[int, int], Exception] = {}  # The errors of `open_each`.
+        self.open_errors: dict[tuple[int, int], Exception] = {}
 
     def open(self, trials: list[tuple[int, int, Scenario, int]]) -> None:
         """Create a node for each (slot, node, scenario, seed), replacing any node in that slot."""
         for slot, node, scenario, seed in trials:
             self.hosted[slot, node] = HostedNode(scenario, node, seed)
 
-    def open_each(self, trials: list[tuple[int, int, Scenario, int]]) -> None:
+    def open_deferring_errors(self, trials: list[tuple[int, int, Scenario, int]]) -> None:
         """Create the nodes like `open`, but report a constructor's error in the node's first window."""
         for opening in trials:
             try:
                 self.open([opening])
             except Exception as error:  # noqa: BLE001  # A policy's error ends only its own trial.
-                self.failed[opening[:2]] = error
+                self.open_errors[opening[:2]] = error
 
-    def round(self, orders: bytes | msgspec.Raw) -> bytes:
+    def run_windows(self, orders: bytes | msgspec.Raw) -> bytes:
         """Run one window on each of the hosted nodes that `orders` lists, and return their reports.
 
-        `orders` is a list of `Order`, and the result is a list of (slot, node, next wake-up time,
-        deeds). Both are encoded as MessagePack.
+        `orders` is a list of `Order`, and the result is a list of (slot, node, time of the next
+        event, network calls). Both are encoded as MessagePack.
         """
         hosted = self.hosted
         reports: list[Entry] = []
-        for slot, node, until, alone_until, arrivals in _orders(orders):
-            if self.failed and (slot, node) in self.failed:
-                reports.append(_failure_report(slot, node, self.failed[slot, node]))
+        for slot, node, until, alone_until, arrivals in _decode_orders(orders):
+            if self.open_errors and (slot, node) in self.open_errors:
+                reports.append(_failure_report(slot, node, self.open_errors[slot, node]))
                 continue
             hosted_node = hosted[slot, node]
             try:
@@ -166,8 +173,8 @@ class NodeHost:
                 reports.append(_failure_report(slot, node, error))
                 continue
             wire = hosted_node.wire
-            reports.append((slot, node, wake, wire.deeds))
-            wire.deeds = []
+            reports.append((slot, node, wake, wire.outbox))
+            wire.outbox = []
         try:
             return encode(reports)
         except Exception:  # noqa: BLE001  # Encode the reports singly to find the bad one.
@@ -175,12 +182,12 @@ class NodeHost:
 
     def finish(self, slot: int, node: int) -> bytes:
         """Remove a node whose trial has ended, and return its encoded part of the record."""
-        if self.failed.pop((slot, node), None) is not None:
+        if self.open_errors.pop((slot, node), None) is not None:
             return b""  # A failed trial has no record.
         finished = self.hosted.pop((slot, node)).node
         return encode(node_record(finished, finished.scenario.end_us))
 
-    def leave(self, slot: int, node: int, end: int) -> bytes:
+    def partial_record(self, slot: int, node: int, end: int) -> bytes:
         """Return a node's encoded part of the record up to time `end`, and keep the node."""
         return encode(node_record(self.hosted[slot, node].node, end))
 
@@ -194,9 +201,9 @@ class NodeHost:
         """Submit an interactive request, and return its id and the node's encoded report."""
         hosted_node = self.hosted[slot, node]
         request = hosted_node.node.call(at, f, key, value)
-        deeds, hosted_node.wire.deeds = hosted_node.wire.deeds, []
+        calls, hosted_node.wire.outbox = hosted_node.wire.outbox, []
         return request, encode(
-            [(slot, node, hosted_node.queue[0][0] if hosted_node.queue else NEVER_US, deeds)]
+            [(slot, node, hosted_node.queue[0][0] if hosted_node.queue else NEVER_US, calls)]
         )
 
     def finished(self, slot: int, node: int, request: int) -> Operation | None:
@@ -207,37 +214,33 @@ class NodeHost:
 
 def _failure_report(slot: int, node: int, error: Exception) -> Entry:
     """Build the report for a node whose policy raised an exception."""
-    return slot, node, FAILED, [(0, 0, 0, 0, ANNOUNCED, 0, error_text(error))]
+    return slot, node, FAILED, [(0, 0, 0, 0, ANNOUNCE_CALL, 0, error_text(error))]
 
 
 def _make_encodable(report: Entry) -> Entry:
     """Return `report` in a form that MessagePack can encode, or else a report of the failure."""
     try:
-        report = (*report[:3], [(*deed[:6], pack_if_wide(deed[6])) for deed in report[3]])
+        report = (*report[:3], [(*call[:6], pack_if_wide(call[6])) for call in report[3]])
         encode(report)
     except Exception as error:  # noqa: BLE001  # The policy sent data that cannot be encoded.
         return _failure_report(report[0], report[1], error)
     return report
 
 
-def _tag(body: msgspec.Raw) -> str:
+def _message_class_name(body: msgspec.Raw) -> str:
     """Return the class name of an encoded message, which is stored in its first items."""
     items = msgspec.msgpack.decode(body)
     return str(items[1] if items[0] == WIDE_TAG else items[0])
-
-
-def _encode_fault(entry: Entry) -> Entry:
-    """Return a fault event in the shape of a message, in which it travels to a node actor."""
-    return (*entry[:5], encode(entry[5:]), 0, 0, 0)
 
 
 class WindowedTrial:
     """The network actor's part of one running trial: the network and the planning of windows."""
 
     __slots__ = (
-        *("ahead", "awaited", "deeds", "failure", "limit", "lookahead", "network", "over"),
-        *("overrun", "queue", "rounds", "scenario", "seed", "shuffled", "slot", "until", "wakes"),
-        *("arrived", "predicted"),
+        *("arrivals", "calls", "calls_need_sorting", "extends_windows", "failure", "is_over"),
+        *("lookahead", "missing_reports", "must_restart", "network", "next_event_times"),
+        *("predicted_windows", "queue", "scenario", "seed", "slot", "unchecked_arrivals", "until"),
+        *("was_predicted", "window_count", "window_end"),
     )
 
     def __init__(self, scenario: Scenario, seed: int, slot: int, plain: bool = False) -> None:
@@ -247,199 +250,241 @@ class WindowedTrial:
         self.slot = slot
         self.queue: list[tuple[Any, ...]] = []
         self.network = Network(scenario, seed, self.queue)
-        self.network.label = _tag
-        self.wakes = [0] * scenario.hosts
-        self.awaited = 0  # The number of nodes that have yet to report on this window.
-        self.deeds: list[Deed] = []  # Reported, but not yet passed to the network.
-        self.shuffled = False  # Whether `deeds` come from several nodes and need sorting.
+        self.network.message_name = _message_class_name
+        self.next_event_times = [0] * scenario.hosts  # The first event in each node's own queue.
+        self.missing_reports = 0  # The number of nodes that have yet to report on this window.
+        self.calls: list[NetworkCall] = []  # Reported, but not yet passed to the network.
+        self.calls_need_sorting = False  # Whether `calls` come from several nodes.
         self.lookahead = scenario.lookahead_us
         self.until = scenario.end_us
-        self.rounds = 0
-        self.over = False  # Whether the trial has reached `until` or has failed.
+        self.window_count = 0
+        self.window_end = 0
+        self.is_over = False  # Whether the trial has reached `until` or has failed.
         self.failure = ""
-        self.limit = 0  # The end of the current window.
-        usual = self.network.tables[0].draw(1 << 63) + scenario.link_used.floor_us
-        self.ahead = not plain and self.network.tcp and usual > AHEAD_PAYS * self.lookahead
-        if self.ahead:
-            # `horizon` needs latencies to be sampled singly.
-            self.network.drawn_ahead.drawer = None
-        # Whether a finished window had the wrong arrivals, so that the trial must restart.
-        self.overrun = False
-        # All arrivals so far in the order of their times, or None if nothing needs them.
-        self.arrived: list[Entry] | None = None
-        # The arrivals that `order_prefix` gave to the nodes, until they have been checked.
-        self.predicted: list[Entry] | None = None
+        median_us = self.network.latency_tables[0].draw(1 << 63) + scenario.link_used.floor_us
+        self.extends_windows = (
+            not plain and self.network.tcp and median_us > EXTEND_ABOVE_RATIO * self.lookahead
+        )
+        if self.extends_windows:
+            # `earliest_arrival` needs latencies to be sampled singly.
+            self.network.presampler.sampler = None
+        self.must_restart = False  # Whether a window has run with the wrong arrivals.
+        # If this is a list, it receives all arrivals in the order of their times.
+        self.arrivals: list[Entry] | None = None
+        self.predicted_windows: Prediction = []  # Those that have yet to run, with the next last.
+        # The predicted arrivals of the current window by node, until they have been checked.
+        self.unchecked_arrivals: tuple[bytes, ...] | None = None
+        self.was_predicted = False  # Whether predicted windows cover the whole trial.
 
-    def plan(self) -> list[Order]:
+    def use_prediction(self, prediction: Prediction) -> None:
+        """Make the trial begin with the predicted windows. Lookahead windows follow if needed."""
+        self.predicted_windows = prediction[::-1]
+        self.was_predicted = bool(prediction) and prediction[-1].end_us > self.until
+
+    def next_orders(self) -> list[Order]:
         """Return an order for each node with work in the next window, or [] at the trial's end."""
         orders: list[Order] = []
-        self.order([orders] * len(self.wakes))
+        self.plan_next_window([orders] * len(self.next_event_times))
         return orders
 
-    def order(self, by_node: list[list[Order]]) -> bool:
+    def plan_next_window(self, by_node: list[list[Order]]) -> bool:
         """Pass the nodes' reported network calls to the network, and plan the next window.
 
         Each node's order is appended to its list in `by_node`. Returns False if the trial has no
         further window. This is one of the hottest functions of the `actors` engine.
         """
-        if self.predicted is not None:
-            self._check_prefix()
-        elif self.deeds:
-            self._judge()
-        queue, wakes, slot = self.queue, self.wakes, self.slot
-        now = wake = min(wakes)
-        if queue and queue[0][0] <= wake:
-            now = queue[0][0] if queue[0][1] >= 0 else self._after_agenda(wake)
-        if now > self.until or self.failure or self.overrun:
-            self.over = True
+        if self.unchecked_arrivals is not None:
+            self._check_predicted_window()
+        elif self.calls:
+            self.flush_network_calls()
+        if self.predicted_windows and not self.must_restart:
+            self._plan_predicted_window(by_node)
+            return True
+        queue = self.queue
+        now = min(self.next_event_times)
+        if queue and queue[0][0] <= now:
+            now = queue[0][0] if queue[0][1] >= 0 else self._run_network_events_until(now)
+        if now > self.until or self.failure or self.must_restart:
+            self.is_over = True
             return False
-        end, agenda = self.until + 1, self.network.agenda.due
-        if agenda and agenda[-1] < end:
-            end = agenda[-1]
+        self._plan_lookahead_window(now, by_node)
+        return True
+
+    def _plan_lookahead_window(self, now: int, by_node: list[list[Order]]) -> None:
+        """Plan the window that begins at `now`, which is the time of the first event of any node."""
+        queue, next_times, slot = self.queue, self.next_event_times, self.slot
+        # The network's next own event, such as a partition, may stop messages that are in flight,
+        # so no node may receive anything from that time on yet.
+        end, timer_times = self.until + 1, self.network.timers.queued_times
+        if timer_times and timer_times[-1] < end:
+            end = timer_times[-1]
         # A triggered fault begins one fixed lookahead after its event, so the window cannot be
         # extended while such a fault is waiting.
-        ahead = self.ahead and not self.network.armed
+        extends = self.extends_windows and not self.network.armed_faults
         limit = now + self.lookahead
-        if ahead or end < limit:
-            limit = self._ahead(end) if ahead else end
+        if extends or end < limit:
+            limit = self._extended_window_end(end) if extends else end
         inboxes: dict[int, list[Entry]] = {}
         while queue and queue[0][0] < limit:
             entry = pop(queue)
             node: int = entry[1]
-            if self.arrived is not None:
-                self.arrived.append(entry)
+            if self.arrivals is not None:
+                self.arrivals.append(entry)
             if entry[2] == FAULT:
-                entry = _encode_fault(entry)
+                entry = encode_fault(entry)
             if node in inboxes:
                 inboxes[node].append(entry)
                 continue
             inboxes[node] = [entry]
-            if ahead and entry[0] < wakes[node]:
-                limit = min(limit, self.network.horizon(node, entry[0]))
+            # The arrival wakes the node before its own next event, so the node may send earlier
+            # than `_extended_window_end` assumed.
+            if extends and entry[0] < next_times[node]:
+                limit = min(limit, self.network.earliest_arrival(node, entry[0]))
+        # From here on, `end` is the time of the first event that lies outside this window. A node
+        # that is alone in the window can run until then, which saves a turn for each idle timer.
         if queue and queue[0][0] < end:
             end = queue[0][0]
-        for node, wake in enumerate(wakes):
-            if wake < end and node not in inboxes:
-                if wake < limit:
+        for node, next_time in enumerate(next_times):
+            if next_time < end and node not in inboxes:
+                if next_time < limit:
                     inboxes[node] = []
                 else:
-                    end = wake
-        alone_until = end if len(inboxes) == 1 and not self.ahead else limit
+                    end = next_time
+        alone_until = end if len(inboxes) == 1 and not self.extends_windows else limit
         for node, inbox in inboxes.items():
             by_node[node].append((slot, node, limit, alone_until, inbox))
-        self.rounds += 1
-        self.awaited = len(inboxes)
-        self.limit = limit
-        return True
+        self.window_count += 1
+        self.missing_reports = len(inboxes)
+        self.window_end = limit
 
-    def order_prefix(self, arrivals: list[Entry], until: int, by_node: list[list[Order]]) -> None:
-        """Plan a first window up to `until`, in which the nodes receive the predicted `arrivals`."""
-        inboxes: list[list[Entry]] = [[] for _ in self.wakes]
-        for entry in arrivals:
-            inboxes[entry[1]].append(_encode_fault(entry) if entry[2] == FAULT else entry)
-        for node, inbox in enumerate(inboxes):
-            by_node[node].append((self.slot, node, until, until, inbox))
-        self.predicted, self.limit, self.awaited = arrivals, until, len(inboxes)
-        self.rounds += 1
+    def _plan_predicted_window(self, by_node: list[list[Order]]) -> None:
+        """Give every node its arrivals of the next predicted window."""
+        end, arrivals = self.predicted_windows.pop()
+        for node, encoded in enumerate(arrivals):
+            by_node[node].append((self.slot, node, end, end, msgspec.Raw(encoded)))
+        self.unchecked_arrivals = arrivals
+        self.window_count += 1
+        self.missing_reports = len(arrivals)
+        self.window_end = end
 
-    def _check_prefix(self) -> None:
-        """Run the network through the window of `order_prefix`, and check the predicted arrivals."""
-        self.arrived = []
-        self._judge()
-        while self.queue and self.queue[0][0] < self.limit and not self.failure:
+    def _check_predicted_window(self) -> None:
+        """Run the network through the current window, and compare its arrivals with the predicted."""
+        arrivals: list[Entry] = []
+        self.arrivals = arrivals
+        self.flush_network_calls()
+        while self.queue and self.queue[0][0] < self.window_end and not self.failure:
             self._run_next_event()
-        # An error does not count yet, because a wrong prediction may have caused it.
-        self.overrun = bool(self.failure) or self.arrived != self.predicted
-        self.arrived = self.predicted = None
+        # An error does not count yet, because a wrong prediction may have caused it. Comparing the
+        # bytes covers every time and every message body, and needs no decoding.
+        self.must_restart = bool(self.failure) or (
+            encode_arrivals(arrivals, len(self.next_event_times)) != self.unchecked_arrivals
+        )
+        self.arrivals = self.unchecked_arrivals = None
 
     def _run_next_event(self) -> None:
         """Run the next event if it is the network's own, and otherwise note it as an arrival."""
         entry = pop(self.queue)
         if entry[1] < 0:
-            self.network.happen(entry)
-        elif self.arrived is not None:
-            self.arrived.append(entry)
+            try:
+                self.network.handle_event(entry)
+            except Exception as error:  # noqa: BLE001  # A user's fault ends only its own trial.
+                self.failure = self.failure or error_text(error)
+        elif self.arrivals is not None:
+            self.arrivals.append(entry)
 
-    def _after_agenda(self, wake: int) -> int:
+    def _run_network_events_until(self, first_node_event: int) -> int:
         """Run the network's own events that precede all node events, and return the next time.
 
-        `wake` is the time of the earliest event in any node's own queue.
+        `first_node_event` is the time of the earliest event in any node's own queue.
         """
         queue = self.queue
-        while queue and queue[0][0] <= wake:
+        while queue and queue[0][0] <= first_node_event:
             now: int = queue[0][0]
-            if queue[0][1] >= 0 or now > self.until or self.failure or self.overrun:
+            if queue[0][1] >= 0 or now > self.until or self.failure or self.must_restart:
                 return now
-            try:
-                self.network.happen(pop(queue))
-            # A user's fault class ends only its own trial.
-            except Exception as error:  # noqa: BLE001
-                self.failure = error_text(error)
-        return wake
+            self._run_next_event()
+        return first_node_event
 
-    def _ahead(self, limit: int) -> int:
+    def _extended_window_end(self, limit: int) -> int:
         """Return the latest window end, up to `limit`, before which no new message can arrive."""
-        horizon = self.network.horizon
-        for wake, node in sorted(zip(self.wakes, range(len(self.wakes)))):
-            if wake >= limit:
+        earliest_arrival, next_times = self.network.earliest_arrival, self.next_event_times
+        for next_time, node in sorted(zip(next_times, range(len(next_times)))):
+            if next_time >= limit:
                 break
-            limit = min(limit, horizon(node, wake))
+            limit = min(limit, earliest_arrival(node, next_time))
         return limit
 
-    def absorb(self, reports: list[tuple[int, int, list[Deed]]]) -> None:
-        """Store the nodes' reports on a window, and pass their network calls to the network.
+    def apply_reports(self, reports: list[tuple[int, int, list[NetworkCall]]]) -> None:
+        """Store the nodes' reports on a lookahead window, and pass their calls to the network.
 
-        Each report is (node, next wake-up time, network calls).
+        Each report is (node, time of its next event, network calls).
         """
-        for node, wake, deeds in reports:
-            self.hear(node, wake, deeds)
-        self._judge()
+        for node, wake, calls in reports:
+            self.add_report(node, wake, calls)
+        self.flush_network_calls()
 
-    def hear(self, node: int, wake: int, deeds: list[Deed]) -> bool:
-        """Store one node's report on the window, and return whether all nodes have now reported."""
-        self.wakes[node] = wake
+    def add_report(self, node: int, wake: int, deeds: list[NetworkCall]) -> bool:
+        """Store one node's report on the window, and return whether all nodes have now reported.
+
+        `wake` is the time of the node's next event, and `deeds` are its network calls.
+        """
+        self.next_event_times[node] = wake
         if wake == FAILED:
-            self.failure = self.failure or _text.decode(deeds[0][6])
-        elif not self.deeds:
-            self.deeds = deeds
+            self.failure = self.failure or _decode_text(deeds[0][6])
+        elif not self.calls:
+            self.calls = deeds
         elif deeds:
-            self.deeds += deeds
-            self.shuffled = True
-        self.awaited = awaited = self.awaited - 1
-        return not awaited
+            self.calls += deeds
+            self.calls_need_sorting = True
+        self.missing_reports = missing = self.missing_reports - 1
+        return not missing
 
-    def _judge(self) -> None:
+    def flush_network_calls(self) -> None:
         """Pass the nodes' network calls to the network, sorted by time, node and sending order."""
-        network, queue, deeds, self.deeds = self.network, self.queue, self.deeds, []
-        if self.shuffled:
-            deeds.sort(key=_when)
-            self.shuffled = False
-        in_prefix, is_noted = self.predicted is not None, self.arrived is not None
+        network, queue, calls, self.calls = self.network, self.queue, self.calls, []
+        if self.calls_need_sorting:
+            # This is the order of the `local` engine, whichever node reported first. The sort is
+            # stable, so each node's calls of one instant keep their order.
+            calls.sort(key=_time_and_node)
+            self.calls_need_sorting = False
+        arrivals = self.arrivals
+        is_predicted = self.unchecked_arrivals is not None
+        # A body is a view of a whole turn's buffer. It needs a copy if it may be kept for long,
+        # which a partition, a crashed host and the `arrivals` of a trial with followers do.
+        keeps_arrivals = arrivals is not None and not is_predicted
         try:
-            for t, node, counter, dst, kind, size, body in deeds:
-                # Outside a prefix, only an event that an earlier deed scheduled can be due.
-                while queue and queue[0][0] <= t and (queue[0][1] < 0 or in_prefix):
-                    self._run_next_event()
+            for t, node, counter, dst, kind, size, body in calls:
+                # In a lookahead window, only an event that an earlier call scheduled can be due. In
+                # a predicted window, the arrivals must leave the queue on time, because a later
+                # partition would otherwise find them in flight.
+                while queue and queue[0][0] <= t and (is_predicted or queue[0][1] < 0):
+                    if arrivals is not None and queue[0][1] >= 0:
+                        arrivals.append(pop(queue))
+                    else:
+                        self._run_next_event()
                 if kind < 0:
                     assert isinstance(dst, int)
-                    self._judge_other(t, node, dst, kind, _text.decode(body))
+                    self._apply_control_call(t, node, dst, kind, _decode_text(body))
                     continue
-                # Copy a body that a partition or `arrived` may hold, so that it does not keep the
-                # whole round's buffer alive.
-                kept = body.copy() if network.cuts or network.dead or is_noted else body
+                kept = (
+                    body.copy()
+                    if network.blocked_links or network.hosts_down or keeps_arrivals
+                    else body
+                )
                 if isinstance(dst, int):
-                    network.post(t, node, counter, dst, kept, kind, size)
+                    network.send(t, node, counter, dst, kept, kind, size)
                 else:
-                    network.carry(t, node, counter, dst, kept, kind, size)
+                    network.multicast(t, node, counter, dst, kept, kind, size)
         except Exception:  # noqa: BLE001  # For example, a policy sent to an unknown node.
             self.failure = self.failure or traceback.format_exc()
-        if self.ahead and queue and queue[0][0] < self.limit:
-            self.overrun = not self.failure
+        if self.extends_windows and queue and queue[0][0] < self.window_end:
+            self.must_restart = not self.failure
 
-    def _judge_other(self, t: int, node: int, dst: int, kind: int, name: str) -> None:
-        if kind == ANNOUNCED:
+    def _apply_control_call(self, t: int, node: int, dst: int, kind: int, name: str) -> None:
+        """Pass a call that is no message to the network: an announcement, a close or a connect."""
+        if kind == ANNOUNCE_CALL:
             self.network.announce(t, node, name)
-        elif kind == CLOSED:
+        elif kind == CLOSE_CALL:
             self.network.close(t, node, dst, name)
         else:
             self.network.connect(t, node, dst, name)
@@ -447,7 +492,7 @@ class WindowedTrial:
     def record(self, parts: list[bytes], end: int | None = None) -> Record:
         """Build the trial's record from the nodes' encoded parts, up to `end` if it is given."""
         end = self.scenario.end_us if end is None else end
-        node_records = [_node_record.decode(part) for part in parts]
+        node_records = [_decode_node_record(part) for part in parts]
         return assemble_record(self.scenario, self.seed, self.network, node_records, end)
 
 
@@ -455,8 +500,9 @@ def simulate_in_windows(scenario: Scenario, seed: int, plain: bool = False) -> R
     """Run a trial in windows like the `actors` engine, but in one process. Tests use this."""
     host, trial = NodeHost(), WindowedTrial(scenario, seed, 0, plain)
     host.open([(0, node, scenario, seed) for node in range(scenario.hosts)])
-    while orders := trial.plan():
-        trial.absorb([report[1:] for report in decode_reports(host.round(encode(orders)))])
-        if trial.overrun:
+    while orders := trial.next_orders():
+        reports = decode_reports(host.run_windows(encode(orders)))
+        trial.apply_reports([report[1:] for report in reports])
+        if trial.must_restart:
             return simulate_in_windows(scenario, seed, plain=True)
     return trial.record([host.finish(0, node) for node in range(scenario.hosts)])

@@ -8,6 +8,7 @@ complete, its manifest gets the totals, none of which is part of the digest:
     "ran_on": {"actors": 78, "tasks": 156, "local": 0}    each row of the table counts once
     "machines": 1          the most machines that one invocation of the sweep used
     "cross_checked": 78    rows whose trial ran both on node actors and elsewhere, and agreed
+    "predicted": 78        rows whose run on actors used predicted arrivals throughout
     "nodes_per_actor": {"5": 1, "25": 0}    by cluster size; 0 if no trial of a size used actors
 
 A trial that ran on node actors counts under `actors`, even if it also ran elsewhere.
@@ -18,6 +19,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -30,7 +32,7 @@ PHRASES = {"actors": "on Ray node actors", "tasks": "in Ray tasks", "local": "lo
 PHRASES["real"] = "on real servers"
 
 
-class _Entry(msgspec.Struct, frozen=True, omit_defaults=True):
+class _LogLine(msgspec.Struct, frozen=True, omit_defaults=True):
     """One line of `ran_on.jsonl`. A later line for the same key replaces an earlier line."""
 
     key: str
@@ -40,6 +42,7 @@ class _Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     cross_checked: bool = False
     nodes: int = 0  # The size of the cluster, or 0 if an earlier release ran the trial.
     nodes_per_actor: int = 0
+    predicted: bool = False
 
 
 class RanOnLog:
@@ -48,38 +51,40 @@ class RanOnLog:
     def __init__(self, directory: Path) -> None:
         """Read the lines that earlier invocations of the sweep wrote."""
         self.path = directory / RAN_ON_FILE
-        self.entries: dict[str, _Entry] = {}
+        self.entries: dict[str, _LogLine] = {}
         self.machines: set[str] = set()
         text = self.path.read_bytes() if self.path.exists() else b""
         # A kill can leave half a line, and the next line must not be appended to that half.
         self.separator = b"\n" if text and not text.endswith(b"\n") else b""
         for line in text.splitlines():
             with suppress(msgspec.DecodeError, UnicodeDecodeError):
-                entry = msgspec.json.decode(line, type=_Entry)
+                entry = msgspec.json.decode(line, type=_LogLine)
                 self.entries[entry.key] = entry
 
-    def adopt(self, keys: Iterable[str], engine: str) -> None:
+    def add_unlogged(self, keys: Iterable[str], engine: str) -> None:
         """Attribute the rows that have no line to `engine`, the engine that their manifest names.
 
         Such rows come from a release that did not write this file. In those releases, the engine
         `mixed` kept the results of its Ray tasks.
         """
         kind = engine if engine in PHRASES else "tasks"
-        self._append([_Entry(key, kind) for key in keys if key not in self.entries])
+        self._append([_LogLine(key, kind) for key in keys if key not in self.entries])
 
-    def add(
-        self,
-        keys: Iterable[str],
-        site: Site,
-        awaits_actors: bool = False,
-        cross_checked: bool = False,
-        nodes: int = 0,
-    ) -> None:
+    def add(self, keys: Iterable[str], site: Site, nodes: int = 0) -> None:
         """Record that the trial behind the rows `keys`, with `nodes` nodes, ran at `site`."""
         self.machines |= site.machines
         count = max(1, len(self.machines))
-        facts = site.kind, count, awaits_actors, cross_checked, nodes, site.nodes_per_actor
-        self._append([_Entry(key, *facts) for key in keys])
+        entry = partial(
+            _LogLine,
+            ran_on=site.kind,
+            machines=count,
+            awaits_actors=site.awaits_actors,
+            cross_checked=site.cross_checked,
+            nodes=nodes,
+            nodes_per_actor=site.nodes_per_actor,
+            predicted=site.predicted,
+        )
+        self._append([entry(key) for key in keys])
 
     def awaits_actors(self, key: str) -> bool:
         """Return whether the row `key` is preliminary until its trial has run on node actors."""
@@ -93,10 +98,11 @@ class RanOnLog:
             "ran_on": {kind: counts[kind] for kind in (*SITE_KINDS, *counts)},
             "machines": max((entry.machines for entry in entries), default=1),
             "cross_checked": sum(entry.cross_checked for entry in entries),
+            "predicted": sum(entry.predicted for entry in entries),
             "nodes_per_actor": _find_nodes_per_actor(entries),
         }
 
-    def _append(self, entries: list[_Entry]) -> None:
+    def _append(self, entries: list[_LogLine]) -> None:
         if entries:
             with self.path.open("ab") as file:
                 file.write(self.separator + msgspec.json.Encoder().encode_lines(entries))
@@ -104,7 +110,7 @@ class RanOnLog:
             self.entries.update((entry.key, entry) for entry in entries)
 
 
-def _find_nodes_per_actor(entries: list[_Entry]) -> dict[str, int]:
+def _find_nodes_per_actor(entries: list[_LogLine]) -> dict[str, int]:
     """Map each cluster size to the most nodes that one actor hosted, which is 0 without actors.
 
     The result is empty if the size of some trial is unknown, because it could then be wrong.
@@ -130,11 +136,20 @@ def describe_where_trials_ran(manifest: Mapping[str, Any]) -> str:
     if not counts:
         return ""
     (first_count, first_phrase), *others = counts
-    parts = [f"{_count(first_count, 'trial')} ran {first_phrase}"]
+    parts = [f"{_count_with_noun(first_count, 'trial')} ran {first_phrase}"]
     parts += [f"{count} {phrase}" for count, phrase in others]
-    sentence = f"{_join(parts)}, on {_count(manifest.get('machines', 1), 'machine')}"
+    sentence = (
+        f"{_join_with_and(parts)}, on {_count_with_noun(manifest.get('machines', 1), 'machine')}"
+    )
     if checked := manifest.get("cross_checked"):
-        sentence += f"; {_count(checked, 'trial')} ran both with and without actors and agreed"
+        sentence += (
+            f"; {_count_with_noun(checked, 'trial')} ran both with and without actors and agreed"
+        )
+    if predicted := manifest.get("predicted"):
+        sentence += (
+            f". In {_count_with_noun(predicted, 'trial')}, the node actors ran ahead on the messages that the "
+            "first run predicted, and the network actor verified every message"
+        )
     return f"{sentence}.{_describe_cluster_sizes(manifest.get('nodes_per_actor'))}"
 
 
@@ -147,15 +162,15 @@ def _describe_cluster_sizes(nodes_per_actor: object) -> str:
         sizes.setdefault(nodes_per_actor[nodes], []).append(nodes)
     ways = {0: "without actors", 1: "with one actor for each node"}
     return "".join(
-        f" Clusters of {_join(alike)} {'node' if alike == ['1'] else 'nodes'} ran "
+        f" Clusters of {_join_with_and(alike)} {'node' if alike == ['1'] else 'nodes'} ran "
         f"{ways.get(most, f'with up to {most} nodes on each actor')}."
         for most, alike in sizes.items()
     )
 
 
-def _join(parts: list[str]) -> str:
+def _join_with_and(parts: list[str]) -> str:
     return f"{', '.join(parts[:-1])} and {parts[-1]}" if len(parts) > 1 else parts[0]
 
 
-def _count(number: int, noun: str) -> str:
+def _count_with_noun(number: int, noun: str) -> str:
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

@@ -21,16 +21,10 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from capray.engines.engine import REAL, Engine, EngineConfig, make_engine_config
-from capray.engines.trial_jobs import (
-    Job,
-    Outcome,
-    Site,
-    actor_key,
-    reconcile_outcomes,
-    run_local,
-)
+from capray.engines.trial_jobs import Job, Outcome, Site, run_local
 from capray.errors import TrialFailure, TrialsFailed, invalid_value
-from capray.measures.measure import current_name, measure
+from capray.measures.measure import find_column, measure
+from capray.plain_data import Row
 from capray.real.stored_records import is_real, load_record, real_columns, remove_record
 from capray.record.record import Record
 from capray.scenario.faults import FIELD_DURATIONS
@@ -49,7 +43,7 @@ from capray.sweep.grid import (
 from capray.sweep.provenance import build_provenance
 from capray.sweep.ran_on import RanOnLog
 from capray.sweep.replay_command import replay_command
-from capray.sweep.results import LazyRows, Results, Row, new_manifest
+from capray.sweep.results import LazyRows, Results, new_manifest
 from capray.sweep.study_registry import load_study
 from capray.sweep.user_measures import (
     Function,
@@ -191,24 +185,22 @@ def run_sweep(
     stage = Stage(sweep, planned, sweep.first_seed, sweep.seeds)
     results = Results(directory)
     manifest = manifest_of(sweep, where.engine, command)
-    with ExitStack() as until_ended:
+    with ExitStack() as engine_scope:
         opened = _open_engine(sweep, where, stage, results, progress)
-        until_ended.enter_context(opened)
-        again = partial(_measure_again, sweep, results) if is_real(manifest) else None
-        with results.opened(manifest, again or partial(rerun_row, sweep), fresh) as index:
+        engine_scope.enter_context(opened)
+        remeasure = partial(_measure_again, sweep, results) if is_real(manifest) else None
+        with results.opened(manifest, remeasure or partial(rerun_row, sweep), fresh) as index:
             _remove_busy_trials(results, manifest, index)
-            run_ = _Run(results, manifest, sweep, index, progress)
-            run_.stages(stage, opened)
-            if run_.failed:
-                summary = (
-                    f"{run_.failed} of {run_.total} trials failed, the first with {run_.reason!r}"
-                )
+            running = _RunningSweep(results, manifest, sweep, index, progress)
+            running.run_stages(stage, opened)
+            if running.failed:
+                summary = f"{running.failed} of {running.total} trials failed, the first with {running.first_error!r}"
                 listed = f"{results.failures_path} has a command that replays each failure"
                 raise TrialsFailed(f"{summary} ({listed}); the other {len(index)} trials are kept")
-            until_ended.close()
-            digest = "" if run_.added else results.digest_as_it_is(manifest, len(index))
+            engine_scope.close()
+            digest = "" if running.has_run_trials else results.digest_as_it_is(manifest, len(index))
             if not digest:
-                manifest |= run_.totals()
+                manifest |= running.site_totals()
                 results.write_manifest(manifest)  # The report, which `ended` starts, reads it.
             ended()
             return digest or results.finish(manifest), LazyRows(results.trials_path, index)
@@ -285,16 +277,16 @@ class Stage:
                     scenario = scenario_of(sweep, point, seed)
                 number = numbers.setdefault((scenario.digest(), seed), len(self.jobs))
                 if number == len(self.jobs):
-                    self.jobs.append((number, scenario, seed))
+                    self.jobs.append(Job(number, scenario, seed))
                     self.places.append([])
                 self.places[number].append(point)
 
     def keys_of(self, number: int) -> list[str]:
         """Return the keys of the rows that the job `number` produces."""
-        return [key_of(point, self.jobs[number][2]) for point in self.places[number]]
+        return [key_of(point, self.jobs[number].seed) for point in self.places[number]]
 
 
-class _Run:
+class _RunningSweep:
     """The state of a running sweep: its stored rows, failures and progress."""
 
     def __init__(
@@ -309,126 +301,112 @@ class _Run:
         self.progress = progress or (lambda *_: None)
         self.log = RanOnLog(results.path)
         self.earlier_engine = str(results.manifest().get("engine"))
-        # By job: the result that came first, for each trial that runs with and without actors.
-        self.first_runs: dict[int, tuple[Outcome, Site] | None] = {}
         self.messages = self.failed = self.total = 0
-        self.added = False  # whether there was any trial to run
-        self.reason = ""  # the last line of the first failed trial's error
-        self.values: dict[str, Any] = {}  # the stopping rule's metric, by trial key
+        self.has_run_trials = False  # whether there was any trial to run
+        self.first_error = ""  # the last line of the first failed trial's error
+        self.stopping_values: dict[str, Any] = {}  # the stopping rule's metric, by trial key
         for row in LazyRows(results.trials_path, index) if sweep.until else ():
-            self.note(row)
+            self.note_stopping_metric(row)
 
-    def stages(self, stage: Stage, engine: Engine | RealEngine) -> None:
+    def run_stages(self, stage: Stage, engine: Engine | RealEngine) -> None:
         """Run the first stage, and then add seeds to every point whose confidence interval is too
         wide.
         """
         until, first = self.sweep.until, stage.first
         while True:
-            self.stage(stage, engine)
+            self.run_stage(stage, engine)
             seeds = stage.first + stage.seeds - first
             growing = [point for point in stage.points if until and point.has_seed(seeds)]
-            left = [point for point in growing if not self.narrow(point, seeds)]
+            left = [point for point in growing if not self.has_enough_seeds(point, seeds)]
             if not left or not until or self.failed:
                 break
             stage = Stage(self.sweep, left, stage.first + stage.seeds, until.more(seeds))
 
-    def stage(self, stage: Stage, engine: Engine | RealEngine) -> None:
+    def run_stage(self, stage: Stage, engine: Engine | RealEngine) -> None:
         """Run the trials of `stage` that the directory lacks, and append their rows."""
         self.total += sum(map(len, stage.places))
-        is_mixed = engine.where.engine == "mixed"
-        jobs = [job for job in stage.jobs if self.needs_run(stage.keys_of(job[0]), is_mixed)]
+        jobs, on_actors = self.select_jobs(stage, engine)
         self.progress(len(self.index), self.total, self.messages, None, self.failed)
         if not jobs:
             return
-        self.added = True
-        self.log.adopt(self.index, self.earlier_engine)
+        self.has_run_trials = True
+        self.log.add_unlogged(self.index, self.earlier_engine)
         if not self.failed:
             self.results.forget_failures()
             self.results.renew_manifest(self.manifest)
-        on_actors = engine.choose_actor_jobs(jobs, self.sweep.first_seed)
-        self.first_runs = {job[0]: None for job in on_actors}
-        endings = engine.run_with_sites(jobs, make_row_builder(self.sweep), on_actors)
-        for (key, outcome, rounds), site in endings:
+        awaiting_actors = {job.key for job in on_actors}
+        for result, site in engine.run_with_sites(jobs, make_row_builder(self.sweep), on_actors):
             began = time.perf_counter()
-            newest = self.take(stage, key, outcome, site)
+            key, outcome, windows = result
+            if not site.awaits_actors:
+                awaiting_actors.discard(key)
+            newest = self.store_outcome(stage, key, outcome, site)
             if newest:
-                newest |= {"wall_rounds": rounds, "wall_append_s": time.perf_counter() - began}
-                newest["wall_awaiting_actors"] = len(self.first_runs)
+                newest |= {"wall_rounds": windows, "wall_append_s": time.perf_counter() - began}
+                newest["wall_awaiting_actors"] = len(awaiting_actors)
             self.messages += newest.get("messages") or 0
             self.progress(len(self.index), self.total, self.messages, newest, self.failed)
-        # If Ray did not start, a trial that failed in the preview has had no second run.
-        for number, first in list(self.first_runs.items()):
-            del self.first_runs[number]
-            if first is not None and isinstance(first[0], TrialFailure):
-                self.take(stage, number, *first)
 
-    def needs_run(self, keys: list[str], is_mixed: bool) -> bool:
-        """Return whether a trial must run because one of its rows (`keys`) is missing.
+    def select_jobs(self, stage: Stage, engine: Engine | RealEngine) -> tuple[list[Job], list[Job]]:
+        """Return the jobs of `stage` that must run, and those of them that run on actors too.
 
-        On the engine `mixed`, a trial must also run if its stored row is a preliminary result that
-        a run on node actors has yet to confirm.
+        A job must run if one of its rows is missing. An interrupted sweep also leaves preliminary
+        rows, whose jobs run again if this engine can confirm them on node actors.
         """
-        return any(
-            key not in self.index or (is_mixed and self.log.awaits_actors(key)) for key in keys
-        )
+        missing, unconfirmed = set(), []
+        for job in stage.jobs:
+            keys = stage.keys_of(job.key)
+            if any(key not in self.index for key in keys):
+                missing.add(job.key)
+            if job.key in missing or any(map(self.log.awaits_actors, keys)):
+                unconfirmed.append(job)
+        on_actors = engine.choose_actor_jobs(unconfirmed, self.sweep.first_seed)
+        selected = missing | {job.key for job in on_actors}
+        return [job for job in unconfirmed if job.key in selected], on_actors
 
-    def take(self, stage: Stage, key: int, outcome: Outcome, site: Site) -> Row:
-        """Store one result of a trial, and return its row. The row is empty if the trial failed.
-
-        If the trial runs twice, its first result is stored at once, so that the report can show it.
-        If the second result is different, the row is removed again and the trial fails.
-        """
-        number = key if key >= 0 else actor_key(key)
+    def store_outcome(self, stage: Stage, number: int, outcome: Outcome, site: Site) -> Row:
+        """Store an outcome of the job `number`, and return its row, which is empty for a failure."""
         _, scenario, seed = stage.jobs[number]
         places = [coordinates(self.sweep, point, scenario, seed) for point in stage.places[number]]
         keys = [place["key"] for place in places]
-        runs_twice, first = number in self.first_runs, self.first_runs.pop(number, None)
-        if first is not None:
-            on_actors, other = (outcome, first[0]) if key < 0 else (first[0], outcome)
-            outcome = reconcile_outcomes(on_actors, other)
-            machines = site.machines | first[1].machines
-            site = (site if key < 0 else first[1])._replace(machines=machines)
-        elif runs_twice:
-            self.first_runs[number] = outcome, site
-        is_final = number not in self.first_runs
         if isinstance(outcome, TrialFailure):
-            if is_final:
-                self.results.remove_rows(self.index, keys)
-                self.fail(places, outcome)
+            # The trial has a preliminary row if only its second run has failed or disagreed.
+            self.results.remove_rows(self.index, keys)
+            self.record_failure(places, outcome)
             return {}
-        cross_checked = first is not None and site.kind == "actors"
-        self.log.add(keys, site, not is_final, cross_checked, scenario.nodes)
+        # The log comes first, so that a kill cannot leave a preliminary row that looks final.
+        self.log.add(keys, site, scenario.nodes)
         for place in places:
             if place["key"] not in self.index:
-                self.keep({**place, **outcome})
+                self.append_row({**place, **outcome})
         return {**places[-1], **outcome}
 
-    def totals(self) -> dict[str, Any]:
+    def site_totals(self) -> dict[str, Any]:
         """Return the manifest's counts of where the trials ran and how many were cross-checked."""
-        self.log.adopt(self.index, self.earlier_engine)
+        self.log.add_unlogged(self.index, self.earlier_engine)
         return self.log.totals(self.index)
 
-    def fail(self, places: list[Row], failure: TrialFailure) -> None:
+    def record_failure(self, places: list[Row], failure: TrialFailure) -> None:
         """Record a failed trial for each point that shares it, with the command that replays it."""
         for place in places:
             replay = replay_command(self.manifest, place)
             self.results.fail({**place, "error": str(failure), "replay": replay})
         self.failed += len(places)
-        self.reason = self.reason or failure.reason
+        self.first_error = self.first_error or failure.reason
 
-    def keep(self, row: Row) -> None:
+    def append_row(self, row: Row) -> None:
         """Append a row to the results and add it to the index."""
         self.index[row["key"]] = self.results.append(row)
-        self.note(row)
+        self.note_stopping_metric(row)
 
-    def note(self, row: Row) -> None:
+    def note_stopping_metric(self, row: Row) -> None:
         """Remember the row's value of the metric that the stopping rule uses."""
         if self.sweep.until:
-            self.values[row["key"]] = row.get(current_name(self.sweep.until.measure))
+            self.stopping_values[row["key"]] = row.get(find_column(self.sweep.until.measure, row))
 
-    def narrow(self, point: Point, seeds: int) -> bool:
+    def has_enough_seeds(self, point: Point, seeds: int) -> bool:
         """Return whether the stopping rule is satisfied for a point that has `seeds` seeds."""
         assert self.sweep.until is not None
         first = self.sweep.first_seed
         keys = [key_of(point, seed) for seed in range(first, first + seeds)]
-        return self.sweep.until.narrow([self.values.get(key) for key in keys])
+        return self.sweep.until.narrow([self.stopping_values.get(key) for key in keys])

@@ -54,7 +54,7 @@ def summary(table: FaultTable) -> str:
 def simulate(monkeypatch):
     """Return a function that builds a table from one seed of the faults with the given words."""
     monkeypatch.setattr("capray.configs.fault_table.seed_count", lambda nodes: 1)
-    monkeypatch.setattr("capray.configs.fault_trials.run_in_process_pool", run_local)
+    monkeypatch.setattr("capray.engines.process_pool.run_in_process_pool", run_local)
     monkeypatch.setattr("capray.configs.usual_faults.AFTER_DETECTION_US", 0)
 
     def build(policy: str, settings: dict, *endings: str, length_s: int = 8) -> FaultTable:

@@ -62,7 +62,7 @@ def test_a_cluster_that_the_users_program_joined_is_not_left(
     fake.init()  # the program's own
     ray_cluster.start_ray()
     ray_cluster.leave_ray()
-    with ray_cluster._asking:
+    with ray_cluster._shutdown_lock:
         assert fake.cluster == "127.0.0.1:2"
 
 
@@ -103,7 +103,7 @@ def test_a_start_that_times_out_is_retried_and_only_its_own_processes_are_killed
         fake.init()
 
     monkeypatch.setattr(ray, "init", init)
-    monkeypatch.setattr(ray_cluster, "PAUSE_S", 0.01)
+    monkeypatch.setattr(ray_cluster, "FIRST_RETRY_PAUSE_S", 0.01)
     earlier_ray = [str(tmp_path / "gcs_server")]
     with subprocess.Popen(earlier_ray, executable="cat", **PIPES) as unrelated:
         ray_cluster.start_ray()
@@ -123,10 +123,10 @@ def test_patience_has_an_end(monkeypatch: pytest.MonkeyPatch) -> None:
 
     monkeypatch.setattr(ray, "is_initialized", lambda: False)
     monkeypatch.setattr(ray, "init", init)
-    monkeypatch.setattr(ray_cluster, "PAUSE_S", 0.0)
+    monkeypatch.setattr(ray_cluster, "FIRST_RETRY_PAUSE_S", 0.0)
     with pytest.raises(InputError, match="timed out during startup.*--engine local"):
         ray_cluster.start_ray()
-    assert len(tries) == ray_cluster.TRIES
+    assert len(tries) == ray_cluster.START_ATTEMPTS
 
 
 def test_workers_get_a_setup_hook_only_if_the_working_directory_has_another_capray(
@@ -136,7 +136,7 @@ def test_workers_get_a_setup_hook_only_if_the_working_directory_has_another_capr
     for folder, wanted in (
         (tmp_path / "clone", True),
         (tmp_path, False),
-        (ray_cluster.HERE, False),
+        (ray_cluster.PACKAGE_PARENT, False),
     ):
         monkeypatch.chdir(folder)
         job = ray_cluster.SameCaprayJobConfig()

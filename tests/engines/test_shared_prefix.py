@@ -6,18 +6,22 @@ import os
 import sys
 from typing import Any
 
+import msgspec
 import pytest
 from msgspec.structs import replace
+from support.engine_scenarios import everything_at_once
 
-from capray.engines import shared_prefix
+from capray.engines import cross_check, shared_prefix
+from capray.engines.cross_check import PredictionStore
 from capray.engines.early_trials import run_while_ray_starts
 from capray.engines.shared_prefix import group_families, run_family
-from capray.engines.trial_jobs import Job, run_local
+from capray.engines.trial_jobs import Job, attempt_trial, run_local
 from capray.policies import POLICIES
 from capray.policies.abd.replica import Abd
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario, from_dict
-from capray.simulation import host_turn_scheduler
+from capray.simulation import arrival_recorder, host_turn_scheduler
+from capray.simulation.arrival_recorder import ArrivalRecorder, Prediction
 from capray.simulation.host_turn_scheduler import TrialBatch, run_turn
 from capray.simulation.windowed import NodeHost
 
@@ -35,7 +39,7 @@ def partitioned(for_ms: int, after_ms: int = 600, fault: Any = (), **fields: Any
 
 
 def family(lengths: tuple[int, ...] = (1500, 300, 1200), **fields: Any) -> list[Job]:
-    return [(ms, partitioned(ms, **fields), 7) for ms in lengths]
+    return [Job(ms, partitioned(ms, **fields), 7) for ms in lengths]
 
 
 def digest(_: Scenario, record: Record) -> str:
@@ -47,18 +51,35 @@ def run_in_batch(jobs: list[Job], may_restart: bool = True) -> tuple[dict[int, s
     host, batch, outcomes, windows = NodeHost(), TrialBatch(1, 9), {}, 0
     batch.begin_family(jobs)
     while batch.trials:
-        windows += len(batch.windows[0])
-        for trial, parts in batch.absorb(run_turn(host, batch.next_turn()[1])):
+        windows += len(batch.orders[0])
+        for trial, parts in batch.apply_answer(run_turn(host, batch.next_turn()[1])):
             outcomes[trial.slot] = trial.failure or trial.record(parts).digest()
-        assert may_restart or not batch.opens[0]
+        assert may_restart or not batch.new_nodes[0]
     return outcomes, windows
+
+
+def run_predicted(job: Job, prediction: Prediction) -> tuple[str, bool]:
+    """Run a job from a prediction. Return its digest or error, and whether the prediction held."""
+    host, batch = NodeHost(), TrialBatch(1, 9)
+    batch.begin_predicted(*job, prediction)
+    while not (finished := batch.apply_answer(run_turn(host, batch.next_turn()[1]))):
+        pass
+    [(trial, parts)] = finished
+    return trial.failure or trial.record(parts).digest(), trial.was_predicted
+
+
+def run_forked(jobs: list[Job]) -> dict[int, Any]:
+    return {result.key: result.outcome for result, _ in run_family(jobs, digest)}
 
 
 def assert_shared_like_separate(jobs: list[Job], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(shared_prefix, "attempt_trial")  # No trial may run from its beginning.
     assert group_families(jobs, len(jobs)) == [jobs]
     separate = sorted(run_local(jobs, digest))
-    assert sorted(run_family(jobs, digest)) == separate
+    forked = sorted(run_family(jobs, digest, predicts=True))
+    assert [result for result, _ in forked] == separate
+    shortest, prediction = forked[0]  # A fork has recorded the end of this prediction.
+    assert run_predicted(min(jobs), prediction) == (shortest.outcome, True)
     assert run_in_batch(jobs, may_restart=False)[0] == {
         key: outcome for key, outcome, _ in separate
     }
@@ -88,7 +109,7 @@ def test_unusual_scenarios_have_the_same_records(
 def test_a_request_that_is_due_after_the_shorter_trials_load_is_not_sent() -> None:
     jobs = family(after_ms=0, workload={"rate": 3})
     separate = {key: outcome for key, outcome, _ in run_local(jobs, digest)}
-    assert {key: outcome for key, outcome, _ in run_family(jobs, digest)} == separate
+    assert run_forked(jobs) == separate
     assert run_in_batch(jobs)[0] == separate
 
 
@@ -118,7 +139,7 @@ class FailsAfterTwoSeconds(Abd):
 
 def test_an_error_fails_only_the_trials_that_reach_it() -> None:
     jobs = family((3000, 300, 1200), policy=f"{__name__}:FailsAfterTwoSeconds")
-    forked = {key: outcome for key, outcome, _ in run_family(jobs, digest)}
+    forked = run_forked(jobs)
     for outcomes in (forked, run_in_batch(jobs)[0]):
         assert outcomes[300] == next(run_local(jobs[1:], digest))[1]
         assert "too late" in outcomes[1200] and "too late" in outcomes[3000]
@@ -141,5 +162,50 @@ def test_the_first_trials_of_a_sweep_share_their_beginning(monkeypatch: pytest.M
     jobs = family(tuple(range(100, 900, 100)))
     monkeypatch.delattr(shared_prefix, "attempt_trial")
     monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 1})
-    ended = run_while_ray_starts(jobs, digest, lambda: None)
+    store = PredictionStore([100, 200])
+    ended = run_while_ray_starts(jobs, digest, lambda: None, store)
     assert sorted(ended) == sorted(run_local(jobs, digest))
+    predictions = store.pop_all()
+    assert predictions.keys() == {100, 200} and predictions[100][0] is predictions[200][0]
+
+
+def record_prediction(job: Job) -> tuple[str, Prediction]:
+    recorder = ArrivalRecorder()
+    return attempt_trial(job.scenario, job.seed, digest, recorder=recorder), recorder.prediction
+
+
+@pytest.mark.parametrize("policy", POLICIES if os.environ.get("CAPRAY_FULL") else ["etcd", "abd"])
+def test_a_prediction_holds_through_every_kind_of_fault(
+    policy: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(arrival_recorder, "WINDOW_ARRIVALS", 100)
+    times = {"duration_us": 7_000 * MS, "quiet_us": 100 * MS}
+    scenario = Scenario(policy=policy, nodes=3, faults=everything_at_once(3), **times).resolved()
+    expected, prediction = record_prediction(Job(0, scenario, 1))
+    assert len(prediction) > 1 and run_predicted(Job(0, scenario, 1), prediction) == (
+        expected,
+        True,
+    )
+
+
+@pytest.mark.parametrize("error", ["late", "missing", "body"])
+def test_one_wrong_arrival_is_noticed_and_does_not_change_the_result(error: str) -> None:
+    [job] = family((300,))
+    expected, [window] = record_prediction(job)
+    *earlier, last = msgspec.msgpack.decode(window.arrivals[0])
+    other_body = next(arrival[5] for arrival in earlier if arrival[5] != last[5])
+    changed = {"late": [[last[0] + 1, *last[1:]]], "body": [[*last[:5], other_body, *last[6:]]]}
+    wrong = msgspec.msgpack.encode(earlier + changed.get(error, []))
+    prediction = [window._replace(arrivals=(wrong, *window.arrivals[1:]))]
+    assert run_predicted(job, prediction) == (expected, False)
+
+
+def test_predictions_beyond_the_memory_limits_are_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
+    [job] = family((300,))
+    expected, prediction = record_prediction(job)
+    monkeypatch.setattr(cross_check, "MOST_STORED_BYTES", 100)
+    store = PredictionStore([0])
+    store.add(0, prediction)
+    assert prediction and store.pop_all() == {}
+    monkeypatch.setattr(arrival_recorder, "MOST_BYTES", 100)
+    assert record_prediction(job) == (expected, [])

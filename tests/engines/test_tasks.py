@@ -34,11 +34,11 @@ class FakeRay:
         context = SimpleNamespace(get_node_id=lambda: "one machine")
         monkeypatch.setattr(ray, "get_runtime_context", lambda: context)
 
-    def remote(self, jobs: list[tuple[Scenario, int]], then: Any) -> Callable[[], Any]:
-        self.given.append([seed for _, seed in jobs])
+    def remote(self, jobs: list[tuple[Scenario, int, bool]], then: Any) -> Callable[[], Any]:
+        self.given.append([seed for _, seed, _ in jobs])
         return lambda: tasks._simulate_whole(jobs, then)
 
-    def attempt(self, scenario: Scenario, seed: int, then: Any) -> str:
+    def attempt(self, scenario: Scenario, seed: int, then: Any, recorder: Any) -> str:
         if seed == 13:
             raise ray.exceptions.WorkerCrashedError
         self.now += seed / 1000
@@ -46,7 +46,7 @@ class FakeRay:
 
 
 def run(fake: FakeRay, seeds: list[int]) -> list[tuple[int, str]]:
-    jobs: list[Job] = [(number, SCENARIO, seed) for number, seed in enumerate(seeds)]
+    jobs: list[Job] = [Job(number, SCENARIO, seed) for number, seed in enumerate(seeds)]
     ended = [(number, outcome) for number, outcome, _ in tasks.run_tasks(jobs)]
     assert sorted(number for number, _ in ended) == list(range(len(seeds)))
     return ended

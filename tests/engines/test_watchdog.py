@@ -92,10 +92,13 @@ def test_the_next_trial_of_a_process_is_watched_by_its_own_progress_and_limit(mo
     monkeypatch.setattr(watchdog, "_idle", [])
     with watch_for_stall(lambda: None):
         pass
-    [dog] = watchdog._idle
+    [dog] = watchdog._idle_watchdogs
     monkeypatch.setattr(watchdog, "LIMIT_S", 0.05)
     with watch_for_stall(time.thread_time):  # what it looks at goes on all the time
-        assert not watchdog._idle and (dog.limit_s, dog.progress) == (0.05, time.thread_time)
+        assert not watchdog._idle_watchdogs and (dog.limit_s, dog.progress) == (
+            0.05,
+            time.thread_time,
+        )
     with watch_for_stall(lambda: 0), pytest.raises(NeverEnds):
         while True:
             pass
@@ -127,15 +130,15 @@ def test_in_one_round_of_a_node_s_host_every_endless_trial_ends_and_the_sound_on
     trials = {slot: WindowedTrial(one, 0, slot, True) for slot, one in enumerate(scenarios)}
     host.open([(slot, node, one, 0) for slot, one in enumerate(scenarios) for node in range(3)])
     while orders := [
-        order for trial in trials.values() if not trial.over for order in trial.plan()
+        order for trial in trials.values() if not trial.is_over for order in trial.next_orders()
     ]:
         host.watchdog.begin()
-        rows = decode_reports(host.round(encode(orders)))
+        rows = decode_reports(host.run_windows(encode(orders)))
         host.watchdog.end()
         for slot, trial in trials.items():
             found = [row[1:] for row in rows if row[0] == slot]
             if found:
-                trial.absorb(found)
+                trial.apply_reports(found)
     host.watchdog.close()
     assert [trial.failure.rstrip().endswith("NeverEnds") for trial in trials.values()] == [
         True,

@@ -55,8 +55,10 @@ def test_a_message_that_is_not_named_is_told_in_the_same_line_on_every_engine(
     assert attempt_trial(scenario, 1) == UNNAMED
     host, trial = NodeHost(), WindowedTrial(scenario, 1, 0)
     host.open([(0, node, scenario, 1) for node in range(3)])
-    while orders := trial.plan():
-        trial.absorb([report[1:] for report in decode_reports(host.round(encode(orders)))])
+    while orders := trial.next_orders():
+        trial.apply_reports(
+            [report[1:] for report in decode_reports(host.run_windows(encode(orders)))]
+        )
     assert trial.failure == UNNAMED
 
 

@@ -14,6 +14,7 @@ import pytest
 
 from capray.engines import engine
 from capray.engines.trial_jobs import (
+    JobResult,
     Site,
     actor_key,
     pick_cross_checked_jobs,
@@ -40,14 +41,21 @@ def fake_ray(
     """Run tasks on machine a and actors on machine b. Return the seeds that ran on actors."""
     seeds: list[int] = []
 
-    def run_on_ray(opened: Any, jobs: Any, on_actors: Any, then: Any, sites: Any) -> Iterator[Any]:
+    def run_on_ray(
+        opened: Any, jobs: Any, on_actors: Any, then: Any, sites: Any, _: Any
+    ) -> Iterator[Any]:
         for ending in run_local(jobs, then):
             sites[ending[0]] = Site("tasks", frozenset("a"))
             yield ending
-        for job, (key, row, _) in zip(on_actors, run_local(on_actors, then)):
+        for job, (key, row, __) in zip(on_actors, run_local(on_actors, then)):
             seeds.append(job[2])
-            sites[actor_key(key)] = Site("actors", frozenset("b"), opened.where.nodes_per_actor)
-            yield actor_key(key), alter_on_actors(row), 1
+            sites[actor_key(key)] = Site(
+                "actors",
+                frozenset("b"),
+                opened.where.nodes_per_actor,
+                predicted=job.scenario.nodes == 4,
+            )
+            yield JobResult(actor_key(key), alter_on_actors(row), 1)
 
     monkeypatch.setattr(engine, "_ray_is_up", lambda: True)
     monkeypatch.setattr(engine.Engine, "_connect", lambda _: True)
@@ -100,6 +108,15 @@ def test_clusters_that_need_over_nine_actors_run_without_actors_and_the_output_s
     run_sweep(small(seeds=1, nodes=(10, 3, 9)), tmp_path, nodes_per_actor=nodes_per_actor)
     assert counts(tmp_path)[:2] == (on_actors, 6 - on_actors)
     assert describe_where_trials_ran(Results(tmp_path).manifest()).endswith(f"agreed. {ending}")
+
+
+def test_the_output_says_how_many_trials_ran_on_actors_from_a_prediction(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fake_ray(monkeypatch)
+    run_sweep(small(seeds=1, nodes=(3, 4)), tmp_path)
+    sentence = describe_where_trials_ran(Results(tmp_path).manifest())
+    assert "4 trials ran both with and without actors and agreed. In 2 trials, the" in sentence
 
 
 def test_a_sweep_that_stops_after_the_preview_resumes_on_the_actors(

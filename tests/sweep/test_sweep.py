@@ -261,11 +261,13 @@ def test_in_windows_a_raising_policy_ends_its_own_trial_only(monkeypatch):
     host, trials = NodeHost(), {0: WindowedTrial(bad, 0, 0), 1: WindowedTrial(good, 0, 1)}
     for slot, trial in trials.items():
         host.open([(slot, node, trial.scenario, 0) for node in range(3)])
-    while orders := [order for one in trials.values() if not one.over for order in one.plan()]:
-        reports = decode_reports(host.round(encode(orders)))
+    while orders := [
+        order for one in trials.values() if not one.is_over for order in one.next_orders()
+    ]:
+        reports = decode_reports(host.run_windows(encode(orders)))
         for slot, trial in trials.items():
             if mine := [report[1:] for report in reports if report[0] == slot]:
-                trial.absorb(mine)
+                trial.apply_reports(mine)
     assert "too much" in trials[0].failure
     record = trials[1].record([host.finish(1, node) for node in range(3)])
     assert record.digest() == simulate(good, 0).digest()
@@ -279,7 +281,7 @@ def test_on_actors_a_raising_constructor_ends_its_own_trial_only(monkeypatch):
     batch.begin(0, bad, 0)
     batch.begin(1, good, 0)
     while batch.trials:
-        for trial, parts in batch.absorb(run_turn(host, batch.next_turn()[1])):
+        for trial, parts in batch.apply_answer(run_turn(host, batch.next_turn()[1])):
             ended[trial.slot] = trial.failure or trial.record(parts).digest()
     assert "node 1 cannot be built" in ended[0]
     assert ended[1] == simulate(good, 0).digest()

@@ -16,5 +16,6 @@ other. A message from node A to node B takes this path:
 5. In its next turn, B's node actor decodes the message and calls the replica's `on_message`.
 
 A turn costs much more than a message. A fleet therefore runs many trials at once, and one turn
-carries the orders of all these trials (`simulation/host_turn_scheduler.py`).
+carries the orders of all these trials (`simulation/host_turn_scheduler.py`). If an earlier run has
+predicted the arrivals, the windows are long and the network actor verifies the prediction instead.
 """

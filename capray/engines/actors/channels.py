@@ -1,7 +1,7 @@
 """Carry turns between the network actor and its node actors.
 
-In a turn, the network actor sends a node actor its orders (`ask`) and later reads the answer
-(`answer`). Both are opaque bytes here. There are two channels with the same methods:
+In a turn, the network actor sends a node actor its orders (`send_turn`) and later reads the
+answer (`receive_answer`). Both are opaque bytes here. There are two channels with the same methods:
 
 - `UnixSockets` is the default if all actors of a fleet are on one machine, because a trial needs
   thousands of turns and a Ray call costs several times more than a write to a socket. Ray's
@@ -29,41 +29,39 @@ from ray.exceptions import GetTimeoutError, RayError, RayTaskError
 from capray.engines.ray_cluster import current_machine
 
 # A turn can take minutes on an overloaded machine. A dead actor is noticed without this timeout.
-PATIENCE_S: Final = 3600.0
-ALIVE_WITHIN_S: Final = 60.0
+TURN_TIMEOUT_S: Final = 3600.0
+PROBE_TIMEOUT_S: Final = 60.0
 # The interval of the checks for node actors that died before they connected.
-LOOK_EVERY_S: Final = 1.0
-LONGEST_PATH: Final = 100  # The longest socket path in bytes. Linux allows 107.
+CHECK_EVERY_S: Final = 1.0
+LONGEST_SOCKET_PATH: Final = 100  # The longest socket path in bytes. Linux allows 107.
 # At most this many node actors of one machine run at once, which fills a fleet's two CPUs. The
 # other node actors collect orders meanwhile, so that their turns are fewer and larger.
-AT_ONCE: Final = 2
-LENGTH: Final = struct.Struct("!Q")  # The prefix that gives a message's length.
+MOST_BUSY_ACTORS: Final = 2
+LENGTH_PREFIX: Final = struct.Struct("!Q")  # The prefix that gives a message's length.
 
 
-class HostsDied(Exception):
+class NodeActorDied(Exception):
     """At least one node actor has died, and the orders that it was running are lost."""
 
 
 @contextmanager
-def _noticing_deaths() -> Iterator[None]:
-    """Turn Ray's report of a dead actor into HostsDied. Exceptions from the actor's code pass
-    through.
-    """
+def _translate_actor_death() -> Iterator[None]:
+    """Turn Ray's report of a dead actor into NodeActorDied, but pass the actor's own exceptions."""
     try:
         yield
     except RayTaskError:
         raise
     except RayError as error:
-        raise HostsDied from error
+        raise NodeActorDied from error
 
 
-def open_channel(hosts: list[Any], ray_calls: bool = False) -> Carrier:
-    """Open a channel to the node actors `hosts`. Raises HostsDied if a node actor is dead.
+def open_channel(hosts: list[Any], ray_calls: bool = False) -> Channel:
+    """Open a channel to the node actors `hosts`. Raises NodeActorDied if a node actor is dead.
 
     The channel uses Unix sockets if all the actors are on this machine, unless `ray_calls` is set.
     """
-    with _noticing_deaths():
-        machines = ray.get([host.machine.remote() for host in hosts], timeout=PATIENCE_S)
+    with _translate_actor_death():
+        machines = ray.get([actor.machine.remote() for actor in hosts], timeout=TURN_TIMEOUT_S)
     on_one_machine = set(machines) == {current_machine()}
     use_sockets = on_one_machine and hasattr(socket, "AF_UNIX") and not ray_calls
     channel = UnixSockets(hosts) if use_sockets else RayCallChannel(hosts)
@@ -75,21 +73,19 @@ class RayCallChannel:
     """A channel that sends each turn as a plain Ray call, which works across machines."""
 
     def __init__(self, hosts: list[Any]) -> None:
-        self.hosts = hosts
+        self.node_actors = hosts
         self.machines: list[str] = []  # Ray's id of the machine of each node actor
-        self.at_once = len(hosts)  # The number of node actors that may run at once.
+        self.most_busy = len(hosts)  # The number of node actors that may run at once.
         self.calls: dict[int, Any] = {}
 
-    def ask(self, host: int, orders: bytes) -> None:
-        """Send `orders` to the idle node actor with the index `host`, without waiting for the
-        answer.
-        """
-        self.calls[host] = self.hosts[host].serve.remote(orders)
+    def send_turn(self, host: int, orders: bytes) -> None:
+        """Send `orders` to the idle node actor with the index `host`, without waiting."""
+        self.calls[host] = self.node_actors[host].serve_call.remote(orders)
 
-    def answer(self, host: int) -> bytes:
-        """Wait for the answer of the node actor `host`. Raises HostsDied if the actor has died."""
-        with _noticing_deaths():
-            return bytes(ray.get(self.calls.pop(host), timeout=PATIENCE_S))
+    def receive_answer(self, host: int) -> bytes:
+        """Wait for the answer of the node actor `host`. Raises NodeActorDied if the actor has died."""
+        with _translate_actor_death():
+            return bytes(ray.get(self.calls.pop(host), timeout=TURN_TIMEOUT_S))
 
     def close(self) -> None:
         """Do nothing, because plain Ray calls hold no connection."""
@@ -99,17 +95,17 @@ class FramedSocket:
     """One end of a Unix socket that carries whole messages, each preceded by its length."""
 
     def __init__(self, end: socket.socket) -> None:
-        self.end = end
+        self.socket = end
         self.reader = open(end.fileno(), "rb", 1 << 16, closefd=False)  # noqa: SIM115 (see `close`)
 
     def send(self, message: bytes) -> None:
         """Send one message. Raises OSError if the other end is closed."""
-        self.end.sendall(LENGTH.pack(len(message)) + message)
+        self.socket.sendall(LENGTH_PREFIX.pack(len(message)) + message)
 
     def receive(self) -> bytes:
         """Wait for the next message and return it. Raises EOFError if the other end is closed."""
-        head = self.reader.read(LENGTH.size)
-        length = LENGTH.unpack(head)[0] if len(head) == LENGTH.size else 1
+        head = self.reader.read(LENGTH_PREFIX.size)
+        length = LENGTH_PREFIX.unpack(head)[0] if len(head) == LENGTH_PREFIX.size else 1
         message = self.reader.read(length)
         if len(message) < length:
             raise EOFError
@@ -118,10 +114,10 @@ class FramedSocket:
     def close(self) -> None:
         """Close the socket, so that `receive` at the other end raises EOFError."""
         self.reader.close()
-        self.end.close()
+        self.socket.close()
 
 
-def _wake_without_pushing() -> None:
+def _use_batch_scheduling() -> None:
     """Keep this thread from preempting the sender whenever a message wakes the thread.
 
     The sender usually has more to send, so Linux's batch scheduling saves an eighth of the time on
@@ -134,7 +130,7 @@ def _wake_without_pushing() -> None:
 
 def connect_framed_socket(path: str) -> FramedSocket:
     """Connect a node actor to the network actor, which listens on the Unix socket at `path`."""
-    _wake_without_pushing()
+    _use_batch_scheduling()
     with socket.socket(socket.AF_UNIX) as end:
         end.connect(path)
         return FramedSocket(end.dup())
@@ -143,33 +139,34 @@ def connect_framed_socket(path: str) -> FramedSocket:
 class UnixSockets(RayCallChannel):
     """A channel with one Unix socket to each node actor, all of which must be on this machine.
 
-    Each node actor stays in one long Ray call, `attend`, and takes no other call until `close`.
+    Each node actor stays in one long Ray call, `serve_socket`, and takes no other call until `close`.
     """
 
     def __init__(self, hosts: list[Any]) -> None:
-        """Make every node actor connect. Raises HostsDied if a node actor is dead."""
+        """Make every node actor connect. Raises NodeActorDied if a node actor is dead."""
         super().__init__(hosts)
-        _wake_without_pushing()
-        self.at_once = AT_ONCE
-        self.serving: list[Any] = []
-        self.lines: list[FramedSocket] = []
+        _use_batch_scheduling()
+        self.most_busy = MOST_BUSY_ACTORS
+        self.serve_calls: list[Any] = []
+        self.sockets: list[FramedSocket] = []
         folder = _private_folder()
         try:
-            with socket.socket(socket.AF_UNIX) as door:
-                door.bind(str(folder / "s"))
-                door.listen()
-                door.settimeout(LOOK_EVERY_S)
-                for host in hosts:
-                    self.serving.append(host.attend.remote(str(folder / "s")))
-                    self.lines.append(self._join(door))
+            with socket.socket(socket.AF_UNIX) as listener:
+                listener.bind(str(folder / "s"))
+                listener.listen()
+                listener.settimeout(CHECK_EVERY_S)
+                # One actor connects at a time, so that the sockets are in the order of the actors.
+                for actor in hosts:
+                    self.serve_calls.append(actor.serve_socket.remote(str(folder / "s")))
+                    self.sockets.append(self._accept(listener))
         finally:
             shutil.rmtree(folder, ignore_errors=True)
 
-    def _join(self, door: socket.socket) -> FramedSocket:
-        """Accept the connection of the node actor on which `attend` was just called."""
+    def _accept(self, listener: socket.socket) -> FramedSocket:
+        """Accept the connection of the node actor on which `serve_socket` was just called."""
         while True:
             try:
-                end = door.accept()[0]
+                end = listener.accept()[0]
             except TimeoutError:
                 self._raise_if_dead()
                 continue
@@ -177,58 +174,54 @@ class UnixSockets(RayCallChannel):
             return FramedSocket(end)
 
     def _raise_if_dead(self, wait_s: float = 0.0) -> None:
-        """Raise HostsDied or the actor's own exception if a call of `attend` fails within
-        `wait_s`.
-        """
-        over, _ = ray.wait(self.serving, timeout=wait_s)
-        with _noticing_deaths():
-            ray.get(over)
+        """Raise NodeActorDied or the actor's own exception if an actor fails within `wait_s`."""
+        finished, _ = ray.wait(self.serve_calls, timeout=wait_s)
+        with _translate_actor_death():
+            ray.get(finished)
 
-    def _death(self) -> HostsDied:
+    def _wait_for_cause_of_death(self) -> NodeActorDied:
         """Wait until Ray says why a node actor closed its socket, and raise or return the error."""
-        self._raise_if_dead(ALIVE_WITHIN_S)
-        return HostsDied()
+        self._raise_if_dead(PROBE_TIMEOUT_S)
+        return NodeActorDied()
 
-    def ask(self, host: int, orders: bytes) -> None:
-        """Send `orders` to the idle node actor `host`. Raises HostsDied if the actor has died."""
+    def send_turn(self, host: int, orders: bytes) -> None:
+        """Send `orders` to the idle node actor `host`. Raises NodeActorDied if the actor has died."""
         try:
-            self.lines[host].send(orders)
+            self.sockets[host].send(orders)
         except OSError as error:
-            raise self._death() from error
+            raise self._wait_for_cause_of_death() from error
 
-    def answer(self, host: int) -> bytes:
-        """Wait for the answer of the node actor `host`. Raises HostsDied if the actor has died."""
+    def receive_answer(self, host: int) -> bytes:
+        """Wait for the answer of the node actor `host`. Raises NodeActorDied if the actor has died."""
         try:
-            return self.lines[host].receive()
+            return self.sockets[host].receive()
         except (OSError, EOFError) as error:
-            raise self._death() from error
+            raise self._wait_for_cause_of_death() from error
 
     def close(self) -> None:
         """Close the sockets, so that the node actors take plain Ray calls again."""
-        for line in self.lines:
-            line.close()
+        for connection in self.sockets:
+            connection.close()
 
 
-Carrier = RayCallChannel | UnixSockets
+Channel = RayCallChannel | UnixSockets
 
 
 def _private_folder() -> Path:
     """Create a folder that only this user can enter, with a path short enough for a Unix socket."""
     folder = Path(tempfile.mkdtemp(prefix="capray-"))
-    if len(bytes(folder)) + 2 <= LONGEST_PATH:
+    if len(bytes(folder)) + 2 <= LONGEST_SOCKET_PATH:
         return folder
     folder.rmdir()
     return Path(tempfile.mkdtemp(prefix="capray-", dir="/tmp"))
 
 
 def probe_actors(hosts: list[Any]) -> list[bool]:
-    """Return for each node actor whether it still answers. Close the channel before calling
-    this.
-    """
+    """Return for each node actor whether it still answers. The channel must be closed."""
     alive = []
-    for call in [host.process_id.remote() for host in hosts]:
+    for call in [actor.process_id.remote() for actor in hosts]:
         try:
-            ray.get(call, timeout=ALIVE_WITHIN_S)
+            ray.get(call, timeout=PROBE_TIMEOUT_S)
             alive.append(True)
         except (RayError, GetTimeoutError):
             alive.append(False)

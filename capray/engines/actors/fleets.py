@@ -24,33 +24,41 @@ import msgspec
 import ray
 from ray.exceptions import RayError, RayTaskError
 
-from capray.engines.actors.network_actor import SUSPECT, NetworkActor
+from capray.engines.actors.network_actor import SUSPECT_AFTER_DEATHS, NetworkActor
 from capray.engines.actors.reservation import release_cpus, reserve_cpus
 from capray.engines.ray_cluster import actor_options, machines
 from capray.engines.tasks import TaskRun, first_line, iter_finished_jobs
 from capray.engines.trial_jobs import (
     DEFAULT_IN_FLIGHT,
-    Ending,
     Job,
+    JobResult,
+    JobTuple,
     Outcome,
     Site,
     Then,
     apply_postprocess,
+    as_jobs,
     estimate_trial_cost,
 )
 from capray.errors import InputError, TrialFailure
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
+from capray.simulation.arrival_recorder import Prediction
 
 # A network actor uses a little less than one CPU, and its node actors together a little more.
-CPUS_A_FLEET = 2
-CALLS = 2  # With this many calls pending, a fleet does not have to wait for the driver.
-STARTS = 5  # The run fails if its fleets start this often each without finishing a trial.
-JOBS_A_FLEET = 8  # With fewer trials than this, starting another fleet costs more than it saves.
+CPUS_PER_FLEET = 2
+PENDING_CALLS = 2  # With this many calls pending, a fleet does not have to wait for the driver.
+MOST_STARTS = 5  # The run fails if its fleets start this often each without finishing a trial.
+FEWEST_JOBS_PER_FLEET = (
+    8  # With fewer trials than this, starting another fleet costs more than it saves.
+)
 ACTOR_BYTES = 80_000_000  # A node actor's process was measured at 60 to 80 MB of private memory.
+# A fleet holds at most this many trials with a prediction. Each of their turns has so much work that
+# a few trials keep the fleet busy, and more trials would only take more memory.
+MOST_PREDICTED = 8
 FEWEST_ACTORS = 10  # A fleet may always have this many node actors, whatever memory Ray reports.
 
-_opened = count(1)
+_sweep_numbers = count(1)
 _record_decoder = msgspec.msgpack.Decoder(Record)
 
 
@@ -78,8 +86,9 @@ class Fleet:
         self.ray_calls = ray_calls
         self.reservation: Any = None  # The placement group, if the fleet has one.
         self.restarts = 0
-        self.given: dict[int, Job] = {}
-        self.fresh: list[Job] = []  # The jobs that are assigned but not sent yet.
+        self.unfinished: dict[int, Job] = {}
+        self.unsent: list[Job] = []  # The jobs that are assigned but not sent yet.
+        self.predictions: dict[int, Prediction] = {}  # Those of the unfinished jobs.
         self.calls: deque[Any] = deque()
         self.network = self._start()
 
@@ -87,7 +96,7 @@ class Fleet:
         title = self.title + (f" start {self.restarts + 1}" if self.restarts and self.title else "")
         options: dict[str, Any] = {"name": title.replace("{}", "network")} if title else {}
         if self.machine:
-            self.reservation = reserve_cpus(self.machine, CPUS_A_FLEET)
+            self.reservation = reserve_cpus(self.machine, CPUS_PER_FLEET)
             options |= actor_options(self.machine, self.reservation)
         return (
             ray.remote(NetworkActor)
@@ -95,27 +104,30 @@ class Fleet:
             .remote(self.nodes_per_actor, self.placement, title, self.ray_calls)
         )
 
-    def load(self) -> float:
+    def estimated_load(self) -> float:
         """Return the estimated cost of the fleet's unfinished trials."""
-        return sum(estimate_trial_cost(scenario) for _, scenario, _ in self.given.values())
+        return sum(estimate_trial_cost(scenario) for _, scenario, _ in self.unfinished.values())
 
-    def take(self, job: Job) -> None:
-        """Assign `job` to this fleet. The next call of `ask` sends the job to the network actor."""
-        self.given[job[0]] = job
-        self.fresh.append(job)
+    def assign(self, job: JobTuple, prediction: Prediction | None = None) -> None:
+        """Assign `job` to this fleet. The next call of `submit` sends it to the network actor."""
+        named = Job(*job)
+        self.unfinished[named.key] = named
+        self.unsent.append(named)
+        if prediction:
+            self.predictions[named.key] = prediction
 
-    def ask(self, in_flight: int) -> None:
-        """Send the newly assigned jobs, and keep `CALLS` calls pending while the fleet has work."""
-        while self.given and len(self.calls) < CALLS:
-            self.calls.append(self.network.work.remote(self.fresh, in_flight))
-            self.fresh = []
+    def submit(self, in_flight: int) -> None:
+        """Send the newly assigned jobs, and keep `PENDING_CALLS` calls pending while the fleet has work."""
+        while self.unfinished and len(self.calls) < PENDING_CALLS:
+            known = self.predictions
+            predictions = {job.key: known[job.key] for job in self.unsent if job.key in known}
+            self.calls.append(self.network.work.remote(self.unsent, in_flight, predictions))
+            self.unsent = []
 
     def restart(self) -> list[Job]:
-        """Replace the dead or unreachable network actor, and return the jobs that were lost with
-        it.
-        """
-        lost = list(self.given.values())
-        self.given, self.fresh, self.calls = {}, [], deque()
+        """Replace the dead or unreachable network actor, and return its unfinished jobs."""
+        lost = list(self.unfinished.values())
+        self.unfinished, self.unsent, self.predictions, self.calls = {}, [], {}, deque()
         self.restarts += 1
         self.close()
         if self.machine and self.machine not in {node["NodeID"] for node in machines()}:
@@ -123,7 +135,9 @@ class Fleet:
         self.network = self._start()
         return lost
 
-    def run(self, jobs: Iterable[Job], in_flight: int = DEFAULT_IN_FLIGHT) -> Iterator[Ending]:
+    def run(
+        self, jobs: Iterable[JobTuple], in_flight: int = DEFAULT_IN_FLIGHT
+    ) -> Iterator[JobResult]:
         """Run all `jobs` on this fleet alone, and yield each job when it finishes."""
         return iter_finished_jobs(FleetRun([self], jobs, in_flight))
 
@@ -148,50 +162,51 @@ class Fleets:
         ray_calls: bool = False,
     ) -> None:
         """Plan `number` fleets, or as many as the cluster has CPUs for if `number` is 0."""
-        self.asked = number, nodes_per_actor, placement, title
+        self.number, self.nodes_per_actor = number, nodes_per_actor
+        self.placement, self.title = placement, title
         self.ray_calls = ray_calls
 
-    def fit_to(self, jobs: list[Job]) -> None:
+    def limit_to(self, jobs: list[Job]) -> None:
         """Limit the actors that will start to what `jobs` need and to what fits into memory.
 
         The engine `mixed` calls this, because its user did not ask for hundreds of processes. A
         number of fleets that the user has chosen is kept.
         """
-        number, nodes_per_actor, placement, title = self.asked
         hosts = max(scenario.hosts for _, scenario, _ in jobs)
         memory = sum(float(node["Resources"].get("memory", 0)) for node in machines())
         most_actors = max(FEWEST_ACTORS, int(memory / 2 / ACTOR_BYTES))
-        if hosts > nodes_per_actor * most_actors:
-            nodes_per_actor = -(-hosts // most_actors)
+        if hosts > self.nodes_per_actor * most_actors:
+            self.nodes_per_actor = -(-hosts // most_actors)
             note = f"{hosts} node actors do not fit into memory, so each actor hosts up to"
-            print(f"capray: note: {note} {nodes_per_actor} nodes.", file=sys.stderr, flush=True)
-        fitting = most_actors // -(-hosts // nodes_per_actor)
-        number = number or min(len(place_fleets()), fitting, -(-len(jobs) // JOBS_A_FLEET))
-        self.asked = number, nodes_per_actor, placement, title
+            note += f" {self.nodes_per_actor} nodes."
+            print(f"capray: note: {note}", file=sys.stderr, flush=True)
+        fitting = most_actors // -(-hosts // self.nodes_per_actor)
+        self.number = self.number or min(
+            len(place_fleets()), fitting, -(-len(jobs) // FEWEST_JOBS_PER_FLEET)
+        )
 
     @cached_property
     def fleets(self) -> list[Fleet]:
         """Return the fleets, starting their network actors on first use."""
-        number, nodes_per_actor, placement, title = self.asked
-        places, turn = place_fleets(number), next(_opened)
+        places, title, sweep_number = place_fleets(self.number), self.title, next(_sweep_numbers)
         if title:
             # Ray may not have released the actor names of this process's previous sweep yet.
-            title += " {}" + (f" sweep {turn}" if turn > 1 else "")
+            title += " {}" + (f" sweep {sweep_number}" if sweep_number > 1 else "")
         several = title and len(places) > 1
         titles = [f"{title} fleet {i}" if several else title for i in range(len(places))]
         return [
-            Fleet(nodes_per_actor, placement, fleet_title, machine, self.ray_calls)
+            Fleet(self.nodes_per_actor, self.placement, fleet_title, machine, self.ray_calls)
             for fleet_title, machine in zip(titles, places)
         ]
 
     def run(
         self,
-        jobs: Iterable[Job],
+        jobs: Iterable[JobTuple],
         in_flight: int = DEFAULT_IN_FLIGHT,
         then: Then | None = None,
         sites: dict[int, Site] | None = None,
-    ) -> Iterator[Ending]:
-        """Run all `jobs`, and yield (key, outcome, rounds) in the order in which they finish.
+    ) -> Iterator[JobResult]:
+        """Run all `jobs`, and yield their results in the order in which they finish.
 
         The arguments are those of `FleetRun`. Raises InputError if the actors keep dying.
         """
@@ -207,12 +222,12 @@ def place_fleets(number: int = 0) -> list[str]:
     """Choose a machine for each of `number` fleets, and return Ray's ids of those machines.
 
     Each fleet goes to the machine with the most CPUs per fleet. If `number` is 0, there is one
-    fleet for every `CPUS_A_FLEET` CPUs of a machine, and at least one fleet.
+    fleet for every `CPUS_PER_FLEET` CPUs of a machine, and at least one fleet.
     """
     cpus = {
         str(machine["NodeID"]): float(machine["Resources"].get("CPU", 0)) for machine in machines()
     }
-    number = number or max(1, sum(int(count // CPUS_A_FLEET) for count in cpus.values()))
+    number = number or max(1, sum(int(count // CPUS_PER_FLEET) for count in cpus.values()))
     fleets = dict.fromkeys(cpus, 0)
     places = []
     for _ in range(number):
@@ -229,49 +244,66 @@ class FleetRun:
     def __init__(
         self,
         fleets: list[Fleet],
-        jobs: Iterable[Job],
+        jobs: Iterable[JobTuple],
         in_flight: int = DEFAULT_IN_FLIGHT,
         then: Then | None = None,
         sites: dict[int, Site] | None = None,
+        predictions: dict[int, Prediction] | None = None,
     ) -> None:
         """Queue `jobs`, and divide the limit `in_flight` evenly among the fleets.
 
         Each fleet may run at least one job at a time. The driver applies `then` to each record.
-        `sites` receives the place where each job ran.
+        `sites` receives the place where each job ran. `predictions` has predicted arrivals by key.
         """
         self.fleets = fleets
-        # The largest clusters go first, and within one size the most expensive trials.
-        priority = lambda job: (-job[1].hosts, -estimate_trial_cost(job[1]), job[0])
-        self.waiting = deque(sorted(jobs, key=priority))
-        self.share = max(1, in_flight // len(fleets))
+        self.predictions = predictions or {}
+        # Trials without a prediction go first, because they need by far the most turns. Larger
+        # clusters go next, because a fleet can add node actors only while it runs no trial.
+        self.waiting = deque(
+            sorted(
+                as_jobs(jobs),
+                key=lambda job: (
+                    job.key in self.predictions,
+                    -job.scenario.hosts,
+                    -estimate_trial_cost(job.scenario),
+                    job.key,
+                ),
+            )
+        )
+        self.in_flight_per_fleet = max(1, in_flight // len(fleets))
         self.then = then
         self.sites = sites
-        self.deaths: dict[int, int] = {}
-        self.failures = 0  # The deaths of fleets since a trial last finished.
-        self.alone = TaskRun([], 1, then, sites)
+        self.job_deaths: dict[int, int] = {}
+        self.fleet_deaths = 0  # The deaths of fleets since a trial last finished.
+        self.suspect_tasks = TaskRun([], 1, then, sites)
 
-    def ask(self) -> list[Any]:
-        """Assign waiting jobs to the least loaded fleets, and return the Ray calls that are
-        pending.
-        """
+    def submit(self) -> list[Any]:
+        """Assign waiting jobs to the least loaded fleets, and return the pending Ray calls."""
         # A fleet gets a few spare jobs, so that it can continue without waiting for the driver.
-        ahead = self.share + self.share // 8 + 1
+        most_jobs = self.in_flight_per_fleet + self.in_flight_per_fleet // 8 + 1
         while self.waiting:
-            roomy = [fleet for fleet in self.fleets if len(fleet.given) < ahead]
-            if not roomy:
+            with_room = [
+                fleet
+                for fleet in self.fleets
+                if len(fleet.unfinished) < most_jobs and len(fleet.predictions) < MOST_PREDICTED
+            ]
+            if not with_room:
                 break
-            min(roomy, key=Fleet.load).take(self.waiting.popleft())
+            job = self.waiting.popleft()
+            min(with_room, key=Fleet.estimated_load).assign(job, self.predictions.get(job.key))
         for fleet in self.fleets:
-            fleet.ask(self.share)
-        return [fleet.calls[0] for fleet in self.fleets if fleet.calls] + self.alone.ask()
+            fleet.submit(self.in_flight_per_fleet)
+        return [
+            fleet.calls[0] for fleet in self.fleets if fleet.calls
+        ] + self.suspect_tasks.submit()
 
-    def take(self, call: Any) -> Iterator[Ending]:
+    def collect(self, call: Any) -> Iterator[JobResult]:
         """Yield the trials that the completed Ray call `call` has finished.
 
         Raises InputError if the actors keep dying.
         """
-        if call in self.alone.running:
-            yield from self.alone.take(call)
+        if call in self.suspect_tasks.running:
+            yield from self.suspect_tasks.collect(call)
             return
         fleet = next(fleet for fleet in self.fleets if fleet.calls and fleet.calls[0] == call)
         try:
@@ -279,36 +311,40 @@ class FleetRun:
         except RayTaskError:
             raise  # The actor's code raised an exception, so a restart would not help.
         except RayError as error:
-            self._replace(fleet, error)
+            self._restart_fleet(fleet, error)
             return
-        for key, record, text, rounds, given_back, used_machines in answer:
-            job = fleet.given.pop(key, None)
-            if job is not None and given_back:
-                self.alone.waiting.append(job)
+        for result in answer:
+            job = fleet.unfinished.pop(result.key, None)
+            fleet.predictions.pop(result.key, None)
+            self.predictions.pop(result.key, None)
+            if job is not None and result.given_back:
+                self.suspect_tasks.waiting.append(job)
             elif job is not None:
-                self.failures = 0
+                self.fleet_deaths = 0
                 if self.sites is not None:
-                    sharing = min(fleet.nodes_per_actor, job[1].hosts)
-                    self.sites[key] = Site("actors", frozenset(used_machines), sharing)
-                yield key, self._outcome(job[1], record, text), rounds
+                    sharing = min(fleet.nodes_per_actor, job.scenario.hosts)
+                    used = frozenset(result.machines)
+                    self.sites[job.key] = Site("actors", used, sharing, result.predicted)
+                outcome = self._decode_outcome(job.scenario, result.record, result.error)
+                yield JobResult(job.key, outcome, result.rounds)
 
-    def _outcome(self, scenario: Scenario, record: bytes, failure: str) -> Outcome:
+    def _decode_outcome(self, scenario: Scenario, record: bytes, failure: str) -> Outcome:
         if failure:
             return TrialFailure(failure)
         return apply_postprocess(scenario, _record_decoder.decode(record), self.then)
 
-    def _replace(self, fleet: Fleet, error: RayError) -> None:
+    def _restart_fleet(self, fleet: Fleet, error: RayError) -> None:
         """Restart the dead `fleet`, and queue its unfinished jobs again."""
-        self.failures += 1
-        if self.failures >= STARTS * len(self.fleets):
+        self.fleet_deaths += 1
+        if self.fleet_deaths >= MOST_STARTS * len(self.fleets):
             raise InputError(
                 f"engine: The Ray actors keep dying ({first_line(error)}). The finished trials are "
                 "kept, and the same command resumes the sweep."
             )
-        time.sleep(0.1 * self.failures)
+        time.sleep(0.1 * self.fleet_deaths)
         for job in fleet.restart():
-            self.deaths[job[0]] = self.deaths.get(job[0], 0) + 1
-            if self.deaths[job[0]] >= SUSPECT:
-                self.alone.waiting.append(job)
+            self.job_deaths[job.key] = self.job_deaths.get(job.key, 0) + 1
+            if self.job_deaths[job.key] >= SUSPECT_AFTER_DEATHS:
+                self.suspect_tasks.waiting.append(job)
             else:
                 self.waiting.appendleft(job)

@@ -7,7 +7,7 @@ While some node actors run their turns, the network actor processes another node
 
 The network actor starts and owns the node actors, which serve any number of trials of any cluster
 size. If a node actor dies, the network actor replaces it and reruns the trials in flight from their
-beginning, with identical results. A trial that was in flight during `SUSPECT` deaths goes back to
+beginning, with identical results. A trial that was in flight during `SUSPECT_AFTER_DEATHS` deaths goes back to
 the driver instead. If the network actor dies, the driver starts a new fleet (`fleets.py`). If a
 handler of a policy raises an exception, only that trial fails, and the other trials continue.
 """
@@ -16,33 +16,36 @@ from __future__ import annotations
 
 import os
 from collections import Counter, deque
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 import ray
 
-from capray.engines.actors.channels import Carrier, HostsDied, open_channel, probe_actors
+from capray.engines.actors.channels import Channel, NodeActorDied, open_channel, probe_actors
 from capray.engines.actors.node_actor import NodeActor
 from capray.engines.interactive_trial import InteractiveTrial
 from capray.engines.ray_cluster import current_machine, node_actor_options
 from capray.engines.shared_prefix import group_families
-from capray.engines.trial_jobs import Job, relax_gc
+from capray.engines.trial_jobs import Job, JobTuple, as_jobs, relax_gc
 from capray.errors import InputError
 from capray.record.record import Record
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
-from capray.simulation.host_turn_scheduler import Over, TrialBatch
+from capray.simulation.arrival_recorder import Prediction
+from capray.simulation.host_turn_scheduler import FinishedTrial, TrialBatch
 from capray.simulation.net.network import Network
 from capray.simulation.windowed import WindowedTrial, decode_reports, encode
 
 # A trial that was in flight during this many deaths of actors is suspected of causing them.
-SUSPECT = 3
+SUSPECT_AFTER_DEATHS = 3
 
 
 class TrialResult(NamedTuple):
     """The end of one trial on a fleet: its record as MessagePack, or the text of its error.
 
     `given_back` means that the trial has no result, because node actors kept dying while it ran.
-    `machines` holds Ray's ids of the machines on which the trial's actors ran.
+    `machines` holds Ray's ids of the machines on which the trial's actors ran. `rounds` counts the
+    windows, and `predicted` says that all of them were predicted and verified.
     """
 
     key: int
@@ -51,23 +54,26 @@ class TrialResult(NamedTuple):
     rounds: int
     given_back: bool = False
     machines: tuple[str, ...] = ()
+    predicted: bool = False
 
 
-def _fly(flight: TrialBatch, carrier: Carrier) -> list[Over]:
+def run_until_trial_ends(batch: TrialBatch, channel: Channel) -> list[FinishedTrial]:
     """Give the node actors turns until at least one trial has finished, and return those trials.
 
     This loop is not a method, because Ray wraps every method of an actor class for tracing.
     """
-    over: list[Over] = []
+    finished: list[FinishedTrial] = []
     while True:
-        while len(flight.busy) < carrier.at_once:
-            host, orders = flight.next_turn()
-            if host < 0:
+        # The actors get new turns before finished trials are returned, so that they keep working
+        # while the records are assembled.
+        while len(batch.busy_actors) < channel.most_busy:
+            actor, turn = batch.next_turn()
+            if actor < 0:
                 break
-            carrier.ask(host, orders)
-        if over:
-            return over
-        over = flight.absorb(carrier.answer(flight.busy[0]))
+            channel.send_turn(actor, turn)
+        if finished:
+            return finished
+        finished = batch.apply_answer(channel.receive_answer(batch.busy_actors[0]))
 
 
 class NetworkActor(InteractiveTrial):
@@ -99,44 +105,45 @@ class NetworkActor(InteractiveTrial):
         self.title = title
         self.ray_calls = ray_calls
         self.machine = current_machine()
-        self.hosts: list[Any] = []
+        self.node_actors: list[Any] = []
         self.starts: Counter[int] = Counter()  # How often each node actor was started.
-        self.carrier: Carrier | None = None
+        self.channel: Channel | None = None
         self.waiting: deque[Job] = deque()
-        self.flight = TrialBatch(0, nodes_per_actor)
+        self.predictions: dict[int, Prediction] = {}  # Those of the unfinished trials.
+        self.batch = TrialBatch(0, nodes_per_actor)
         # For each trial, how often a node actor died while the trial was in flight.
         self.deaths: Counter[int] = Counter()
         self.trial: WindowedTrial | None = None  # The trial that `open` started.
 
     # ---- node actors -----------------------------------------------------------------------------
-    def prepare(self, nodes: int) -> int:
-        """Start enough node actors for a cluster of `nodes` nodes, and return how many there
-        are.
-        """
+    def ensure_node_actors(self, nodes: int) -> int:
+        """Start enough node actors for a cluster of `nodes` nodes, and return their number."""
         wanted = -(-nodes // self.nodes_per_actor)
-        if len(self.hosts) < wanted:
-            self._take_down()
-            self.hosts += [self._start(host) for host in range(len(self.hosts), wanted)]
-        return len(self.hosts)
+        if len(self.node_actors) < wanted:
+            self._requeue_and_disconnect()
+            self.node_actors += [
+                self._start_node_actor(index) for index in range(len(self.node_actors), wanted)
+            ]
+        return len(self.node_actors)
 
-    def _take_down(self) -> None:
+    def _requeue_and_disconnect(self) -> None:
         """Close the channel to the node actors, and queue the trials in flight to start again."""
-        trials, self.flight = self.flight.trials.values(), TrialBatch(0, self.nodes_per_actor)
-        self.waiting.extendleft((trial.slot, trial.scenario, trial.seed) for trial in trials)
-        if self.carrier is not None:
-            self.carrier.close()
-            self.carrier = None
+        trials, self.batch = self.batch.trials.values(), TrialBatch(0, self.nodes_per_actor)
+        self.waiting.extendleft(Job(trial.slot, trial.scenario, trial.seed) for trial in trials)
+        if self.channel is not None:
+            self.channel.close()
+            self.channel = None
 
-    def _start(self, host: int) -> Any:
-        first = host * self.nodes_per_actor
+    def _start_node_actor(self, index: int) -> Any:
+        first = index * self.nodes_per_actor
         last = first + self.nodes_per_actor - 1
         name = f"node {first}" if first == last else f"nodes {first} to {last}"
-        self.starts[host] += 1
-        if self.starts[host] > 1:  # Ray releases a dead actor's name only after a delay.
-            name += f" ({self.starts[host]})"
+        self.starts[index] += 1
+        if self.starts[index] > 1:  # Ray releases a dead actor's name only after a delay.
+            name += f" ({self.starts[index]})"
         name = self.title.replace("{}", name)
         options: dict[str, Any] = {"name": name} if self.title else {}
-        options |= node_actor_options(self.placement, host)
+        options |= node_actor_options(self.placement, index)
         return ray.remote(NodeActor).options(num_cpus=0, **options).remote(name)
 
     def __repr__(self) -> str:
@@ -146,121 +153,149 @@ class NetworkActor(InteractiveTrial):
         """Return the id of this actor's operating system process."""
         return os.getpid()
 
-    def host_processes(self) -> list[int]:
+    def node_actor_process_ids(self) -> list[int]:
         """Return the process ids of the node actors, so that tests can kill them."""
-        self._take_down()
-        return list(ray.get([host.process_id.remote() for host in self.hosts]))
+        self._requeue_and_disconnect()
+        return list(ray.get([actor.process_id.remote() for actor in self.node_actors]))
 
     def state(self) -> dict[str, int]:
         """Return the number of node actors (`hosts`) and of replaced node actors (`replaced`)."""
-        return {"hosts": len(self.hosts), "replaced": self.starts.total() - len(self.hosts)}
+        return {
+            "hosts": len(self.node_actors),
+            "replaced": self.starts.total() - len(self.node_actors),
+        }
 
     # ---- many trials -----------------------------------------------------------------------------
-    def work(self, jobs: list[Job], in_flight: int) -> list[TrialResult]:
+    def work(
+        self,
+        jobs: Sequence[JobTuple],
+        in_flight: int,
+        predictions: dict[int, Prediction] | None = None,
+    ) -> list[TrialResult]:
         """Queue `jobs`, run trials until at least one finishes, and return the finished trials.
 
         At most `in_flight` trials run at once. Unfinished trials continue in the next call. The
-        result is empty only if no trial is left.
+        result is empty only if no trial is left. `predictions` has the predicted arrivals of some jobs.
         """
-        self.waiting.extend(jobs)
+        self.waiting.extend(as_jobs(jobs))
+        self.predictions |= predictions or {}
         ended: list[TrialResult] = []
-        while not ended and (self.waiting or self.flight.trials):
+        while not ended and (self.waiting or self.batch.trials):
             try:
-                self._take_on(in_flight)
-                self.carrier = self.carrier or open_channel(self.hosts, self.ray_calls)
-                ended = [self._end(*over) for over in _fly(self.flight, self.carrier)]
-            except HostsDied:
-                ended = self._mend()
+                self._begin_waiting_trials(in_flight)
+                self.channel = self.channel or open_channel(self.node_actors, self.ray_calls)
+                finished = run_until_trial_ends(self.batch, self.channel)
+                ended = [self._build_result(*trial) for trial in finished]
+            except NodeActorDied:
+                ended = self._replace_dead_actors()
         return ended
 
-    def _take_on(self, in_flight: int) -> None:
+    def _begin_waiting_trials(self, in_flight: int) -> None:
         """Start waiting trials until `in_flight` trials are running.
 
         A trial that needs more node actors waits until the running trials have finished.
         """
-        if not self.flight.trials:
-            hosts = self.prepare(max(scenario.hosts for _, scenario, _ in self.waiting))
-            self.flight = TrialBatch(hosts, self.nodes_per_actor)
-        flight, waiting = self.flight, self.waiting
+        if not self.batch.trials:
+            actors = self.ensure_node_actors(max(scenario.hosts for _, scenario, _ in self.waiting))
+            self.batch = TrialBatch(actors, self.nodes_per_actor)
+        batch, waiting = self.batch, self.waiting
         starting: list[Job] = []
-        while waiting and len(flight.trials) + len(starting) < in_flight:
-            if waiting[0][1].hosts > len(flight.by_node):
+        while waiting and len(batch.trials) + len(starting) < in_flight:
+            if waiting[0].scenario.hosts > len(batch.orders_by_node):
                 break
-            starting.append(waiting.popleft())
+            job = waiting.popleft()
+            if job.key in self.predictions:
+                batch.begin_predicted(*job, self.predictions[job.key])
+            else:
+                starting.append(job)
         for family in group_families(starting, len(starting)):
-            flight.begin_family(family)
+            batch.begin_family(family)
 
-    def _end(self, trial: WindowedTrial, left: list[bytes]) -> TrialResult:
+    def _build_result(self, trial: WindowedTrial, parts: list[bytes]) -> TrialResult:
         del self.deaths[trial.slot]
-        record = b"" if trial.failure else encode(trial.record(left))
-        assert self.carrier is not None
-        used_hosts = -(-trial.scenario.hosts // self.nodes_per_actor)
-        machines = tuple({self.machine, *self.carrier.machines[:used_hosts]})
-        return TrialResult(trial.slot, record, trial.failure, trial.rounds, machines=machines)
+        self.predictions.pop(trial.slot, None)
+        record = b"" if trial.failure else encode(trial.record(parts))
+        assert self.channel is not None
+        used_actors = -(-trial.scenario.hosts // self.nodes_per_actor)
+        machines = tuple({self.machine, *self.channel.machines[:used_actors]})
+        return TrialResult(
+            trial.slot,
+            record,
+            trial.failure,
+            trial.window_count,
+            False,
+            machines,
+            trial.was_predicted,
+        )
 
-    def _mend(self) -> list[TrialResult]:
+    def _replace_dead_actors(self) -> list[TrialResult]:
         """Replace the dead node actors, and queue the trials in flight to start again.
 
-        Returns the trials that were in flight during `SUSPECT` deaths. These trials go back to the
+        Returns the trials that were in flight during `SUSPECT_AFTER_DEATHS` deaths. These trials go back to the
         driver, because one of them may be what kills the actors.
         """
-        self.deaths.update(self.flight.trials.keys())
-        suspects = [key for key in self.flight.trials if self.deaths[key] >= SUSPECT]
+        self.deaths.update(self.batch.trials.keys())
+        suspects = [key for key in self.batch.trials if self.deaths[key] >= SUSPECT_AFTER_DEATHS]
         for key in suspects:
-            del self.deaths[key], self.flight.trials[key]
-        self._take_down()
-        for host, alive in enumerate(probe_actors(self.hosts)):
+            del self.deaths[key], self.batch.trials[key]
+            self.predictions.pop(key, None)
+        self._requeue_and_disconnect()
+        for index, alive in enumerate(probe_actors(self.node_actors)):
             if not alive:
-                ray.kill(self.hosts[host])
-                self.hosts[host] = self._start(host)
+                ray.kill(self.node_actors[index])
+                self.node_actors[index] = self._start_node_actor(index)
         return [TrialResult(key, b"", "", 0, given_back=True) for key in suspects]
 
     # ---- one trial by hand: the interactive cluster on actors ------------------------------------
     def open(self, scenario: Scenario, seed: int) -> None:
         """Start one trial that the caller drives step by step."""
-        self.prepare(scenario.hosts)
-        self._take_down()
+        self.ensure_node_actors(scenario.hosts)
+        # A node actor that serves a socket takes no Ray calls, which the methods below need.
+        self._requeue_and_disconnect()
+        # A trial cannot restart after the caller has seen its answers, so its windows are fixed.
         self.trial = WindowedTrial(scenario, seed, 0, plain=True)
         nodes = range(scenario.hosts)
-        ray.get([self._host(node).open.remote([(0, node, scenario, seed)]) for node in nodes])
+        ray.get([self._actor_of(node).open.remote([(0, node, scenario, seed)]) for node in nodes])
 
-    def _opened(self) -> WindowedTrial:
+    def _open_trial(self) -> WindowedTrial:
         if self.trial is None:
             raise InputError("No trial is open. Call open(scenario, seed) first.")
         return self.trial
 
     def _network(self) -> Network:
-        return self._opened().network
+        return self._open_trial().network
 
-    def _host(self, node: int) -> Any:
+    def _actor_of(self, node: int) -> Any:
         """Return the node actor that hosts `node`."""
-        self._opened()
-        return self.hosts[node // self.nodes_per_actor]
+        self._open_trial()
+        return self.node_actors[node // self.nodes_per_actor]
 
     def advance(self, until: int) -> None:
         """Run the open trial up to and including the virtual time `until`, in microseconds."""
-        trial = self._opened()
+        trial = self._open_trial()
         trial.until = until
-        while orders := trial.plan():
-            calls = [self._host(order[1]).round.remote(encode([order])) for order in orders]
+        while orders := trial.next_orders():
+            calls = [
+                self._actor_of(order[1]).run_windows.remote(encode([order])) for order in orders
+            ]
             reports = map(decode_reports, ray.get(calls))
-            trial.absorb([row[1:] for report in reports for row in report])
+            trial.apply_reports([row[1:] for report in reports for row in report])
 
     def call(self, node: int, at: int, f: str, key: str, value: Any) -> int:
         """Submit a request from the client of `node` at virtual time `at`, and return its id."""
-        request, report = ray.get(self._host(node).call.remote(0, node, at, f, key, value))
-        self._opened().absorb([row[1:] for row in decode_reports(report)])
+        request, report = ray.get(self._actor_of(node).call.remote(0, node, at, f, key, value))
+        self._open_trial().apply_reports([row[1:] for row in decode_reports(report)])
         return int(request)
 
     def finished(self, node: int, request: int) -> Any:
         """Return the operation of the newest request, or None while `request` is still open."""
-        return ray.get(self._host(node).finished.remote(0, node, request))
+        return ray.get(self._actor_of(node).finished.remote(0, node, request))
 
     def peek(self, node: int, key: str) -> Any:
         """Return the value that the replica on `node` holds for `key`, or None if its process is
         down.
         """
-        return ray.get(self._host(node).peek.remote(0, node, key))
+        return ray.get(self._actor_of(node).peek.remote(0, node, key))
 
     def partition(self, groups: str, at: int) -> int:
         """Partition the network at virtual time `at`, and return the index of the new fault.
@@ -277,11 +312,13 @@ class NetworkActor(InteractiveTrial):
 
     def record(self, end: int) -> Record:
         """Return the record of the open trial up to virtual time `end`. The trial stays open."""
-        nodes = range(self._opened().scenario.hosts)
-        left = ray.get([self._host(node).leave.remote(0, node, end) for node in nodes])
-        return self._opened().record(left, end)
+        nodes = range(self._open_trial().scenario.hosts)
+        parts = ray.get(
+            [self._actor_of(node).partial_record.remote(0, node, end) for node in nodes]
+        )
+        return self._open_trial().record(parts, end)
 
     def close(self) -> bytes:
         """End the open trial, and return its record as MessagePack."""
-        record, self.trial = self.record(self._opened().scenario.end_us), None
+        record, self.trial = self.record(self._open_trial().scenario.end_us), None
         return encode(record)

@@ -22,9 +22,7 @@ from capray.simulation.windowed import NodeHost
 
 
 class NodeActor(NodeHost):
-    """One node of the simulated cluster in every trial in flight. `ray.remote` makes it an
-    actor.
-    """
+    """One node of the simulated cluster in every trial in flight. `ray.remote` makes it an actor."""
 
     def __init__(self, title: str = "node") -> None:
         """`title` is the actor's name in Ray's dashboard and logs."""
@@ -49,17 +47,17 @@ class NodeActor(NodeHost):
         """Return the id of this actor's operating system process."""
         return os.getpid()
 
-    def attend(self, path: str) -> None:
+    def serve_socket(self, path: str) -> None:
         """Serve turns over the Unix socket at `path` until the network actor closes the socket."""
         with (
             suppress(ConnectionError, EOFError),
-            closing(connect_framed_socket(path)) as line,
+            closing(connect_framed_socket(path)) as connection,
             self.watchdog,
         ):
             while True:
-                line.send(serve_turn(self, line.receive()))
+                connection.send(serve_turn(self, connection.receive()))
 
-    def serve(self, order: bytes) -> bytes:
+    def serve_call(self, order: bytes) -> bytes:
         """Serve one turn that arrives as a plain Ray call, and return the answer."""
         with self.watchdog:
             return serve_turn(self, order)

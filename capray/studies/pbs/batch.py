@@ -271,7 +271,7 @@ class Batch:
         trial, first = self.trial, self.setup.n
         self._later(WARM_UP_US, "write", 1)
         while self.left:
-            event = trial.take()
+            event = trial.pop_event()
             at, node = event[0], event[1]
             if node >= first:
                 trial.nodes[node].handle(event)
@@ -286,7 +286,7 @@ class Batch:
                 if event[3] == "write" and event[4] < self.samples:
                     self._later(at + SPACING_US, "write", event[4] + 1)
             else:
-                trial.network.happen(event)
+                trial.network.handle_event(event)
             trial.now = at
 
     def _later(self, at: int, kind: str, key: int) -> None:

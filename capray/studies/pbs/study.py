@@ -17,7 +17,7 @@ from __future__ import annotations
 import math
 import sys
 from argparse import ArgumentParser, Namespace
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 from math import comb
@@ -29,6 +29,7 @@ from msgspec.structs import replace
 
 from capray.engines.engine import ENGINES
 from capray.errors import duration_us, invalid_value
+from capray.plain_data import Row
 from capray.studies.framework.measured_vs_published import Answer, group_by, intervals_overlap
 from capray.studies.pbs.batch import (
     MOST_COORDINATORS,
@@ -40,7 +41,7 @@ from capray.studies.pbs.batch import (
     scenario_of,
 )
 from capray.sweep.provenance import build_provenance
-from capray.sweep.results import Results, Row, new_manifest, sort_rows_by_key
+from capray.sweep.results import Results, new_manifest, sort_rows_by_key
 from capray.sweep.run import Progress
 from capray.sweep.stats import Z, binomial_ranks, round_significant, wilson_interval
 
@@ -131,19 +132,11 @@ def run_jobs(jobs: Iterable[Job], engine: str, address: str | None = None) -> It
     if engine == "local":
         yield from (batch_row(*job) for job in jobs)
         return
-    import ray
-
     from capray.engines.ray_cluster import start_ray
+    from capray.engines.tasks import map_in_tasks
 
     start_ray(address)
-    remote = ray.remote(num_cpus=1)(batch_row)
-    queue, running = deque(jobs), list[Any]()
-    limit = 2 * max(1, int(ray.cluster_resources().get("CPU", 1)))
-    while queue or running:
-        while queue and len(running) < limit:
-            running.append(remote.remote(*queue.popleft()))
-        ready, running = ray.wait(running, num_returns=1)
-        yield from ray.get(ready)
+    yield from map_in_tasks(batch_row, jobs)
 
 
 def run_study(
@@ -439,10 +432,11 @@ BATCH = 25_000  # The maximum number of keys in one trial, unless --seeds is giv
 
 
 def add_read_times(plain: Setup, anchors: list[PublishedValue], asked: Sequence[int] = ()) -> Setup:
-    """Return the setup with the times of its second reads filled in.
+    """Return the configuration with the delays after a write at which each sample reads again.
 
-    The times are `asked`, or else the published time at which P(fresh) reaches 0.999. The times of
-    the curve are added unless almost every read is fresh from the start.
+    The delays are `asked` or, if that is empty, the published time at which the probability of a
+    fresh read reaches 0.999. The times of the plotted curve are added unless almost every read is
+    fresh from the start.
     """
     near_certain = [
         anchor for anchor in anchors if anchor.label == plain.label and anchor.value >= 0.999

@@ -18,7 +18,7 @@ import msgspec
 import pytest
 
 from capray.engines.interactive_cluster import Cluster
-from capray.engines.trial_jobs import Ending, run_local
+from capray.engines.trial_jobs import JobResult, run_local
 from capray.errors import InputError
 from capray.policies import POLICIES, load
 from capray.record.record import Record
@@ -160,12 +160,12 @@ def test_a_node_actor_that_dies_is_replaced_and_only_its_trials_are_run_again(
     fleet: object,
 ) -> None:
     list(fleet.run([(0, short("abd", link="wan-3dc"), 0)]))  # type: ignore[attr-defined]  # starts them
-    pids = ray.get(fleet.network.host_processes.remote())  # type: ignore[attr-defined]
+    pids = ray.get(fleet.network.node_actor_process_ids.remote())  # type: ignore[attr-defined]
     found, wanted = run_while_killing(fleet, pids[1])
     assert found == wanted
     state = ray.get(fleet.network.state.remote())  # type: ignore[attr-defined]
     assert (state["replaced"], fleet.restarts) == (1, 0)  # type: ignore[attr-defined]
-    after = ray.get(fleet.network.host_processes.remote())  # type: ignore[attr-defined]
+    after = ray.get(fleet.network.node_actor_process_ids.remote())  # type: ignore[attr-defined]
     assert after[1] != pids[1] and (after[0], after[2]) == (pids[0], pids[2])
 
 
@@ -225,7 +225,7 @@ def test_an_answer_may_name_its_call_by_an_equal_reference(monkeypatch: pytest.M
         def ask(self) -> list[Any]:
             return self.calls
 
-        def take(self, call: Any) -> Iterator[Ending]:
+        def take(self, call: Any) -> Iterator[JobResult]:
             assert call is self.calls.pop()
             yield 0, "ended", 1
 

@@ -12,9 +12,9 @@ import pytest
 
 fleet = pytest.importorskip("capray.engines.actors.fleets")
 
-from capray.engines import engine, mixed_cross_check
+from capray.engines import mixed_cross_check
 from capray.engines import ray_cluster as raycluster
-from capray.engines.trial_jobs import DIFFER
+from capray.engines.trial_jobs import RESULTS_DIFFER, JobResult
 from capray.errors import TrialFailure
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
@@ -87,7 +87,7 @@ class Unstarted(fleet.Fleet):  # type: ignore[misc,name-defined]
     def _start(self) -> Any:
         return SimpleNamespace(
             work=SimpleNamespace(
-                remote=lambda fresh, in_flight: ([key for key, *_ in fresh], in_flight)
+                remote=lambda fresh, in_flight, _: ([key for key, *_ in fresh], in_flight)
             )
         )
 
@@ -98,17 +98,17 @@ def test_the_fleet_with_the_least_to_do_is_given_the_next_trial_and_no_more_than
     one, two = Unstarted(), Unstarted()
     jobs = [job(1, 5, 40), *(job(key, 3, 10) for key in range(2, 20))]
     run = fleet.FleetRun([one, two], jobs, in_flight=8)
-    assert run.ask() == [one.calls[0], two.calls[0]]
-    assert list(one.given)[:1] == [1]
-    assert len(one.given) == len(two.given) == 4 + 1
+    assert run.submit() == [one.calls[0], two.calls[0]]
+    assert list(one.unfinished)[:1] == [1]
+    assert len(one.unfinished) == len(two.unfinished) == 4 + 1
     # 5 x 40 is 6.7 times 3 x 10: the other came last again
-    assert list(two.given)[:4] == [2, 3, 4, 5]
-    assert [call[0] for call in one.calls] == [list(one.given), []] and {
+    assert list(two.unfinished)[:4] == [2, 3, 4, 5]
+    assert [call[0] for call in one.calls] == [list(one.unfinished), []] and {
         call[1] for call in one.calls
     } == {4}
-    del one.given[1]
-    assert run.ask() and len(one.given) == 5
-    assert not fleet.FleetRun([Unstarted()], [], in_flight=4).ask()
+    del one.unfinished[1]
+    assert run.submit() and len(one.unfinished) == 5
+    assert not fleet.FleetRun([Unstarted()], [], in_flight=4).submit()
 
 
 def test_a_closed_fleet_has_no_pending_call_that_could_restart_it(
@@ -117,17 +117,24 @@ def test_a_closed_fleet_has_no_pending_call_that_could_restart_it(
     monkeypatch.setattr("ray.is_initialized", lambda: False)
     idle = Unstarted()
     run = fleet.FleetRun([idle], [job(7)])
-    assert run.ask()
-    idle.given.clear()
+    assert run.submit()
+    idle.unfinished.clear()
     idle.close()
-    assert not run.ask()
+    assert not run.submit()
+
+
+def test_a_fleet_holds_only_a_few_predicted_trials_and_gets_the_others_first() -> None:
+    predictions = {key: ["a window"] for key in range(20)}
+    one = Unstarted()
+    fleet.FleetRun([one], [job(key) for key in range(22)], predictions=predictions).submit()
+    assert list(one.unfinished) == [20, 21, *range(fleet.MOST_PREDICTED)]
 
 
 def test_the_largest_clusters_are_run_first_and_of_each_size_the_costliest() -> None:
     jobs = [job(1, 3, 5), job(2, 5, 5), job(3, 3, 50), job(4, 5, 5, rate=90.0)]
     run = fleet.FleetRun([Unstarted()], jobs, in_flight=8)
-    run.ask()
-    assert list(run.fleets[0].given) == [4, 2, 3, 1]
+    run.submit()
+    assert list(run.fleets[0].unfinished) == [4, 2, 3, 1]
 
 
 # ---- engine `mixed` ------------------------------------------------------------------------------
@@ -180,15 +187,15 @@ def test_the_actors_start_once_every_trial_has_its_first_answer(
         def __init__(self, jobs: list[Any], *_: Any) -> None:
             self.jobs = list(jobs)
 
-        def ask(self) -> list[int]:
+        def submit(self) -> list[int]:
             return [one[0] for one in self.jobs[:1]]
 
-        def take(self, call: int) -> Any:
+        def collect(self, call: int) -> Any:
             ended.append(self.jobs.pop(0)[0])
-            yield call, "same", 0
+            yield JobResult(call, "same")
 
     monkeypatch.setattr(mixed_cross_check, "TaskRun", lambda jobs, *_: OneByOne(jobs))
-    monkeypatch.setattr(mixed_cross_check, "FleetRun", lambda _, jobs, *__: OneByOne(jobs))
+    monkeypatch.setattr(mixed_cross_check, "FleetRun", lambda _, jobs, *__, **___: OneByOne(jobs))
     monkeypatch.setattr("ray.wait", lambda calls, num_returns: (calls[:1], []))
     told = [key for key, _, _ in mixed_cross_check.run_mixed(jobs, Actors(), 1)]
     assert sorted(told) == [0, 1, 2, 3] and started == [[0, 1]]
@@ -207,12 +214,12 @@ THERE = TrialFailure("Error: there")
         (
             {"record": "aa"},
             {"record": "bb"},
-            TrialFailure(DIFFER.format("aa", "bb")),
+            TrialFailure(RESULTS_DIFFER.format("aa", "bb")),
         ),
         (
             THERE,
             {"record": "bb"},
-            TrialFailure(DIFFER.format("'Error: there'", "bb")),
+            TrialFailure(RESULTS_DIFFER.format("'Error: there'", "bb")),
         ),
         (THERE, TrialFailure("Error: here"), TrialFailure("Error: here")),
     ],
@@ -222,8 +229,10 @@ def test_a_trial_that_has_two_results_has_failed(
 ) -> None:
     jobs = [job(0), job(1, 5)]
     ended = [(-1, on_actors, 7), (0, in_task, 0), (1, "b", 0)]
-    monkeypatch.setattr(mixed_cross_check, "iter_finished_jobs", lambda *_: iter(ended))
-    monkeypatch.setattr(mixed_cross_check, "FleetRun", lambda *_: None)
+    monkeypatch.setattr(
+        mixed_cross_check, "iter_finished_jobs", lambda *_: map(JobResult._make, ended)
+    )
+    monkeypatch.setattr(mixed_cross_check, "FleetRun", lambda *_, **__: None)
     monkeypatch.setattr(mixed_cross_check, "TaskRun", lambda *_: None)
     fleets = SimpleNamespace(fleets=[])
     answers = list(mixed_cross_check.run_mixed(jobs, fleets, 1))
@@ -235,34 +244,13 @@ def test_a_dead_machine_is_told_once(
 ) -> None:
     alive = [{"NodeID": name, "NodeManagerAddress": f"{name}.example"} for name in "ab"]
     monkeypatch.setattr(raycluster, "machines", lambda: alive)
-    monkeypatch.setattr(raycluster, "_is_in", lambda _: True)
-    monkeypatch.setattr(raycluster, "LOOK_EVERY_S", 0)
-    monkeypatch.setattr(raycluster, "_joined", "a head")
+    monkeypatch.setattr(raycluster, "_is_connected_to", lambda _: True)
+    monkeypatch.setattr(raycluster, "CHECK_EVERY_S", 0)
+    monkeypatch.setattr(raycluster, "_joined_address", "a head")
     roll = raycluster.MachineMonitor()
-    roll.call()
+    roll.report_deaths()
     alive.pop()
-    roll.call()
-    roll.call()
+    roll.report_deaths()
+    roll.report_deaths()
     said = "capray: note: The machine b.example has died, so its trials will run again.\n"
     assert capsys.readouterr().err == said
-
-
-def test_what_is_kept_for_the_actors_before_ray_is_up_is_drawn_anew(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    settings = [{"durable": False}, {"write_back": False}, {}]
-    jobs = [
-        (key, msgspec.structs.replace(job(0)[1], settings=one), 0)
-        for key, one in enumerate(settings)
-    ]
-    kept = set()
-
-    def ahead(given: list[Any], *_: Any) -> Any:
-        kept.update(key for key, *_ in jobs if jobs[key] not in given)
-        return [(key, "done", 0) for key, *_ in jobs]
-
-    monkeypatch.setattr("capray.engines.early_trials.run_while_ray_starts", ahead)
-    monkeypatch.setattr(engine, "_ray_is_up", lambda: False)
-    for _ in range(60):
-        list(engine.Engine(engine.EngineConfig()).run(jobs))
-    assert kept == {0, 1, 2}

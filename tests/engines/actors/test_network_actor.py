@@ -139,8 +139,8 @@ def test_large_orders_and_reports_pass_each_other(
     lines = channels.UnixSockets([threads.remote(node_actor.NodeActor).remote() for _ in range(2)])
     orders = [b"a" * 4_000_000, b"b" * 4_000_000]
     for host, order in enumerate(orders):
-        lines.ask(host, order)
-    assert [lines.answer(0), lines.answer(1)] == orders
+        lines.send_turn(host, order)
+    assert [lines.receive_answer(0), lines.receive_answer(1)] == orders
     lines.close()
 
 
@@ -153,7 +153,7 @@ def test_an_actor_that_is_woken_lets_its_sender_go_on(
     os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
     monkeypatch.setattr(node_actor, "serve_turn", lambda *_: bytes([os.sched_getscheduler(0)]))
     lines = channels.UnixSockets([threads.remote(node_actor.NodeActor).remote()])
-    lines.ask(0, b"?")
-    theirs = lines.answer(0)[0]
+    lines.send_turn(0, b"?")
+    theirs = lines.receive_answer(0)[0]
     lines.close()
     assert theirs == os.sched_getscheduler(0) == os.SCHED_BATCH

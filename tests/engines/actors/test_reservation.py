@@ -74,5 +74,5 @@ def test_the_mixed_engine_starts_only_the_actors_that_it_needs_and_that_fit(
 ) -> None:
     fake_cluster(monkeypatch, {"a": 16}, memory=100 * fleets.ACTOR_BYTES)
     planned = fleets.Fleets()
-    planned.fit_to([(0, Scenario(policy="abd", nodes=nodes), 0)] * trials)
-    assert planned.asked[:2] == (number, nodes_per_actor)
+    planned.limit_to([(0, Scenario(policy="abd", nodes=nodes), 0)] * trials)
+    assert (planned.number, planned.nodes_per_actor) == (number, nodes_per_actor)

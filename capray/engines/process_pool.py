@@ -1,0 +1,44 @@
+"""Run trials in a pool of local processes, which is how `Engine.run_on_all_cores` avoids Ray.
+
+`capray choose` and `capray run --config` use the pool, because Ray takes longer to start than their
+first round of trials takes to run.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ProcessPoolExecutor, as_completed
+from concurrent.futures.process import BrokenProcessPool
+
+from capray.engines.trial_jobs import JobResult, JobTuple, Then, attempt_trial, relax_gc
+from capray.errors import TrialsFailed
+
+
+def _initialize_worker() -> None:
+    """Prepare a pool worker. It ignores Ctrl-C, because the parent process handles interrupts."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    relax_gc()
+
+
+def run_in_process_pool(jobs: Sequence[JobTuple], then: Then) -> Iterator[JobResult]:
+    """Run jobs on all CPU cores of this machine, and yield their results as they finish.
+
+    `then` runs inside the worker, so that no whole record is sent back. Raises TrialsFailed if a
+    worker dies.
+    """
+    workers = max(1, min(len(jobs), os.cpu_count() or 1))
+    with ProcessPoolExecutor(workers, initializer=_initialize_worker) as pool:
+        keys = {
+            pool.submit(attempt_trial, scenario, seed, then): key for key, scenario, seed in jobs
+        }
+        try:
+            for future in as_completed(keys):
+                yield JobResult(keys[future], future.result())
+        except BrokenProcessPool:
+            raise TrialsFailed(
+                "a worker process died, perhaps because it was killed or ran out of memory"
+            ) from None
+        finally:
+            pool.shutdown(cancel_futures=True)

@@ -1,0 +1,84 @@
+"""Record what arrives at each node in a local trial, as a prediction for the trial's run on actors.
+
+A lookahead window holds only one or two events, so node actors spend most of their time waiting for
+each other. If their arrivals are known in advance, they can run thousands of events in one window.
+The network actor does not trust a prediction, and checks it against the messages that the node
+actors really send (`windowed.py`).
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+import msgspec
+
+from capray.simulation.events import FAULT, Entry
+from capray.simulation.trial import Trial
+
+# A predicted window ends after about this many arrivals, because the recorder and the network actor
+# hold all messages of a window in memory.
+WINDOW_ARRIVALS = 4_000
+STEPS: Final = 100  # The recorder counts the arrivals this many times in a trial.
+MOST_BYTES = 32_000_000  # A trial with more arrivals than this gets no prediction.
+
+_encode: Final = msgspec.msgpack.Encoder().encode
+
+
+class PredictedWindow(NamedTuple):
+    """The encoded arrivals of each node, from the end of the previous window until before `end_us`."""
+
+    end_us: int
+    arrivals: tuple[bytes, ...]
+
+
+Prediction = list[PredictedWindow]  # Consecutive windows from the beginning of a trial.
+
+
+def encode_fault(entry: Entry) -> Entry:
+    """Return a fault event in the shape of a message, so that a node actor needs one decoder."""
+    return (*entry[:5], _encode(entry[5:]), 0, 0, 0)
+
+
+def encode_arrivals(events: list[Entry], nodes: int) -> tuple[bytes, ...]:
+    """Encode events from the network's queue as one list for each node, without the network's own."""
+    # The network's own events have the node -1, so they go into the extra list.
+    by_node: list[list[Entry]] = [[] for _ in range(nodes + 1)]
+    for event in events:
+        by_node[event[1]].append(
+            event if event[2] != FAULT or event[1] < 0 else encode_fault(event)
+        )
+    return tuple([_encode(arrivals) for arrivals in by_node[:nodes]])
+
+
+def prediction_bytes(prediction: Prediction) -> int:
+    """Return the size of the encoded arrivals of a prediction."""
+    return sum([len(encoded) for window in prediction for encoded in window.arrivals])
+
+
+class ArrivalRecorder:
+    """Advances one local trial and collects its `prediction`, which stays empty unless `enabled`."""
+
+    def __init__(self, enabled: bool = True) -> None:
+        self.enabled = enabled
+        self.prediction: Prediction = []
+
+    def advance(self, trial: Trial, until: int) -> None:
+        """Run `trial` up to and including `until`, and end a predicted window there."""
+        step = trial.scenario.end_us // STEPS + 1
+        while self.enabled and trial.now < until:
+            events: list[Entry] = []
+            trial.arrivals = events
+            while trial.now < until and len(events) < WINDOW_ARRIVALS:
+                trial.advance(min(until, trial.now + step))
+            trial.arrivals = None
+            self._add_window(trial.now + 1, events, trial.scenario.hosts)
+        trial.advance(until)
+
+    def _add_window(self, end_us: int, events: list[Entry], nodes: int) -> None:
+        try:
+            self.prediction.append(PredictedWindow(end_us, encode_arrivals(events, nodes)))
+            self.enabled = prediction_bytes(self.prediction) <= MOST_BYTES
+        except Exception:  # noqa: BLE001  # For example, an integer has more than 64 bits.
+            self.enabled = False
+        if not self.enabled:
+            self.prediction = []
