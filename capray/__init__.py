@@ -39,8 +39,8 @@ if TYPE_CHECKING:
     from capray.record.record import Operation as Operation
     from capray.record.record import Record as Record
     from capray.rendering.curves_file import plot_curves as plot_curves
-    from capray.rendering.results_directory import draw as draw
     from capray.rendering.results_directory import save_figures as save_figures
+    from capray.rendering.results_directory import write_report as write_report
     from capray.report.figures.interactive.spacetime import spacetime as spacetime
     from capray.report.figures.interactive.timeline import timeline as timeline
     from capray.scenario.scenario import Scenario as Scenario
@@ -59,6 +59,8 @@ if TYPE_CHECKING:
     from capray.sweep.results import Results as Results
     from capray.sweep.run import run_sweep as run_sweep
     from capray.version import VERSION as __version__  # noqa: F401 (an editor's)
+
+    draw = write_report
 
 _FACE = {
     "Answer": "studies.framework.measured_vs_published",
@@ -79,7 +81,7 @@ _FACE = {
     "answer_from": "studies.framework.measured_vs_published",
     "check": "checkers.check",
     "compare_results": "sweep.compare",
-    "draw": "rendering.results_directory",
+    "draw": "rendering.results_directory:write_report",  # The earlier name of `write_report`.
     "measure": "measures.measure",
     "plot_curves": "rendering.curves_file",
     "read_config": "configs.reader",
@@ -93,6 +95,7 @@ _FACE = {
     "spacetime": "report.figures.interactive.spacetime",
     "timeline": "report.figures.interactive.timeline",
     "write_history": "record.history_files",
+    "write_report": "rendering.results_directory",
     "__version__": "version:VERSION",
 }
 __all__ = [name for name in _FACE if name[0] != "_"]

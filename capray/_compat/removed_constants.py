@@ -304,6 +304,9 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.sweep": {
         "MEASURED_BY": {"ladder": "capray.studies.ladder", "pacelc": "capray.studies.pacelc"}
     },
+    "capray.sweep.adaptive_seeds": {
+        "USUAL": ("availability", "stale_share_during", "failover_write_us")
+    },
     "capray.sweep.grid": {
         "MEASURED_BY": {
             "ladder": "capray.studies.ladder.verdict_table",

@@ -1,8 +1,8 @@
 """Render the HTML report and the figures of a results directory from the files in it.
 
-`capray report`, every command that writes results, and `capray.draw` use this module. It chooses
-the kind of page for the directory, replays the trials that the page shows in detail, and stores a
-script's own figures. The figures themselves are drawn in `capray.report`.
+`capray report`, every command that writes results, and `capray.write_report` use this module. It
+chooses the kind of page for the directory, replays the trials that the page shows in detail, and
+stores a script's own figures. The figures themselves are drawn in `capray.report`.
 """
 
 from __future__ import annotations
@@ -36,6 +36,15 @@ from capray.theme import database_name
 
 WHY = "why.json"  # the findings of `capray why`, stored with a single trial
 FEW = 16  # the most configurations for which a study's report shows individual trials
+# The file names of a sweep's exported figures, by each figure's key in the report. Earlier versions
+# used the keys as file names.
+FIGURE_FILE_NAMES = {
+    "allowed": "availability-bound",
+    "answered": "availability-by-duration",
+    "lengths": "metrics-by-duration",
+    "signature": "availability-vs-staleness",
+    "sizes": "metrics-by-cluster-size",
+}
 
 
 def replay_featured_trials(
@@ -118,7 +127,9 @@ def save_figures(
     """Write the figures of a results directory into its `figures/` folder.
 
     The data of the standard figures, or the results that a study computed, are written beside the
-    figures as CSV.
+    figures as CSV. A sweep's figures are named after what they plot, such as
+    `availability-by-duration`. The file names of earlier versions, such as `answered.svg`, are
+    links to these files.
 
     Args:
         directory: A results directory.
@@ -130,7 +141,7 @@ def save_figures(
         font: The font family of the figures' text.
 
     Returns:
-        The paths of the files that were written.
+        The paths of the files and the links that were written.
 
     Raises:
         InputError: A format or the width is invalid, or capray's optional extra `png` is needed but
@@ -159,7 +170,23 @@ def save_figures(
     problem = files.write_pictures(wanted, files.PictureFormat(width, font))
     if problem:
         raise InputError(problem)
-    return sorted([*wanted, *(folder / f"{name}.csv" for name in numbers)])
+    written = [*wanted, *(folder / f"{name}.csv" for name in numbers)]
+    return sorted([*written, *_link_earlier_names(written)])
+
+
+def _link_earlier_names(files: Collection[Path]) -> Iterator[Path]:
+    """Make each renamed figure available under its earlier file name, and yield those paths."""
+    earlier_names = {name: earlier for earlier, name in FIGURE_FILE_NAMES.items()}
+    for file in files:
+        if file.stem not in earlier_names:
+            continue
+        link = file.with_stem(earlier_names[file.stem])
+        link.unlink(missing_ok=True)
+        try:
+            link.symlink_to(file.name)
+        except OSError:  # Some file systems have no symbolic links.
+            replace_file(link, file.read_bytes())
+        yield link
 
 
 def _drop_plotly_figures(wanted: dict[Path, Any]) -> dict[Path, Any]:
@@ -200,6 +227,10 @@ def _figures(results: Results, width: float) -> tuple[dict[str, Any], dict[str, 
     if manifest["kind"] == "pbs":
         return {**custom, **pbs.figures(results)}, {}
     drawn, numbers = build_print_figures(results.rows(), manifest, round(width * POINT))
+    drawn, numbers = (
+        {FIGURE_FILE_NAMES.get(key, key): value for key, value in by_key.items()}
+        for by_key in (drawn, numbers)
+    )
     return {**custom, **drawn}, numbers
 
 
@@ -247,8 +278,8 @@ def _told_story(manifest: dict[str, Any]) -> StorySection | None:
 
 
 def store_custom_figures(directory: Path, **drawn: Any) -> None:
-    """Store a script's Plotly figures by name in a results directory, so that `draw` includes them
-    in the report before the standard figures.
+    """Store a script's Plotly figures by name in a results directory, so that `write_report`
+    includes them in the report before the standard figures.
     """
     (directory / "figures").mkdir(parents=True, exist_ok=True)
     for name, figure in drawn.items():
@@ -264,12 +295,14 @@ def load_custom_figures(directory: Path) -> list[tuple[str, str]]:
     ]
 
 
-def draw(
+def write_report(
     directory: str | Path,
     known: dict[str, Record] | None = None,
     ended: Callable[[], None] = lambda: None,
 ) -> Path:
     """Render the HTML report of a results directory, as `capray report` does.
+
+    `capray.draw` is an earlier name of this function.
 
     Args:
         directory: A results directory with at least one finished trial.
@@ -286,10 +319,10 @@ def draw(
         InputError: The directory is not a valid results directory or has no finished trial.
 
     Example:
-        >>> draw("results/mine").name
+        >>> write_report("results/mine").name
         'report.html'
     """
-    from capray.report.pages.sweep_page import write_report
+    from capray.report.pages import sweep_page
 
     directory = Path(directory)
     results = Results(directory)
@@ -331,7 +364,7 @@ def draw(
         return results.manifest()
 
     custom_figures = load_custom_figures(directory)
-    write_report(rows, manifest, trials, page, custom_figures, notes, at_last, asked)
+    sweep_page.write_report(rows, manifest, trials, page, custom_figures, notes, at_last, asked)
     return page
 
 

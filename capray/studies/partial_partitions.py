@@ -256,7 +256,7 @@ class OutcomeCell(NamedTuple):
         return None if self.published is None else self.outcome == self.published
 
     def answer(self) -> Answer:
-        """Convert the cell to an answer."""
+        """Return the cell as one result of the study."""
         served = f"{self.served:.0f} of {self.nodes} nodes available"
         silent = f"write outage {self.silence_s:.1f} s, leader changes: {self.changes:.0f}"
         return Answer(

@@ -337,7 +337,7 @@ COLUMNS = (
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """Return the answers of every variant, in the order of the variants."""
+    """Return the election times of every configuration, in the order of the sweep."""
     answers: list[Answer] = []
     for variant in sweep.variants:
         trials = rows_with_label(rows, variant.label)
@@ -351,7 +351,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
 def answers_for_range(name: str, rows: Sequence[Row], as_published: bool = True) -> list[Answer]:
     """Return the mean and the quantiles of the election time for one timeout range, in ms.
 
-    The answers include the published values if there are any and `as_published` is true. An
+    The results include the published values if there are any and `as_published` is true. An
     unfinished election counts as longer than all others, and a statistic that depends on one is
     None.
 

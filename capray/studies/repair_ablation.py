@@ -139,9 +139,7 @@ def variant(label: str, parts: Sequence[str], repair_every: str, **more: Any) ->
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """Return an answer for each metric, variant and partition duration, without published
-    values.
-    """
+    """Return each metric by configuration and partition duration, without published values."""
     answers: list[Answer] = []
     for configuration in sweep.variants:
         for cut in sorted(sweep.grids[0].durations, key=duration_us):

@@ -179,7 +179,7 @@ CASES = (ReplacementCase(3, 1), ReplacementCase(5, 1), ReplacementCase(5, 2))
 
 
 def case_of(answer: Answer) -> ReplacementCase:
-    """Return the cluster size and the number of failed servers that an answer describes."""
+    """Return the cluster size and the number of failed servers that a result describes."""
     return ReplacementCase(answer["servers"], answer["dead"])
 
 
@@ -296,7 +296,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
-    """Return one answer for each configuration, case and order, in the order of the table."""
+    """Return one result for each configuration, case and order, in the order of the table."""
     by_label = group_by(rows, lambda row: str(row["label"]))
     place_of = itemgetter("store", "case", "order")
     labels = {place_of(variant.about): variant.label for variant in sweep.variants}
@@ -346,7 +346,7 @@ def rule_of(store: StoreConfig, case: ReplacementCase, order: str) -> str:
 
 
 def format_case_cell(answer: Answer) -> str:
-    """Return the text of an answer's table cell."""
+    """Return the text of the table cell that shows one result of the study."""
     if answer.simulated == STOPS.name:
         return f"{int(answer['longest_pause_s'] + 0.5)} s outage"
     return _CELL_TEXTS[answer.simulated]

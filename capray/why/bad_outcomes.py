@@ -1,6 +1,7 @@
 """The kinds of failure that `capray why` can explain, such as lost writes and stale reads.
 
-Each entry of `ENDS` counts its failures in a trial's record. The keys are the values of `--end`.
+Each entry of `ENDS` counts its failures in a trial's record. `vocabulary.FAILURES` has the names
+of the keys for `--failure`.
 """
 
 from __future__ import annotations

@@ -25,13 +25,14 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from capray.errors import invalid_value
+from capray.errors import unknown_name
 from capray.record.record import Record
 from capray.report.prose.trial_violation import describe_trial_violation, name_nodes
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial, resolve_scenario
 from capray.sweep.stats import wilson_interval
+from capray.vocabulary import FAILURES, stored_name
 from capray.why.bad_outcomes import ENDS, count_bad_outcomes, count_requests_to_failed_nodes
 from capray.why.narrate_events import (
     FAULT,
@@ -233,9 +234,9 @@ def why(
     Args:
         scenario: The scenario, as a `Scenario` or as a dict of its fields.
         seed: The seed of the trial.
-        end: The failure to explain: `lost` (lost writes), `locks` (a lock with two holders), `old`
-            (stale reads), `truth` (not linearizable) or `unanswered` (failed requests). The
-            default is the first of these that the trial has.
+        end: The failure to explain: `lost-writes`, `two-lock-holders`, `stale-reads`,
+            `not-linearizable` or `unavailable`. The spellings of `Why.end` are accepted too.
+            The default is the first of these that the trial has.
         tick: A progress callback, which receives the examined time in microseconds and the number
             of forks so far.
         names: The names of the nodes, for the descriptions of events.
@@ -252,8 +253,9 @@ def why(
     >>> answer.end, answer.by_luck, answer.events[0].said
     ('unanswered', False, '1 of 3 nodes, the leader, was isolated for 1 s')
     """
+    end = stored_name(end, FAILURES)
     if end and end not in ENDS:
-        raise invalid_value("end", end, f"one of {', '.join(ENDS)}")
+        raise unknown_name("end", end, FAILURES.values())
     scenario = resolve_scenario(scenario)
     record, early = _records(scenario, seed)
     failures = count_bad_outcomes(record)

@@ -30,7 +30,7 @@ MAY_IMPORT = {
     "report": "vocabulary errors plain_data display_table text_files atomic_write theme record replica policies checkers measures sweep",
     "studies": "errors plain_data display_table plain_tables text_files atomic_write theme record replica policies scenario simulation engines checkers measures guarantees real sweep report",
     "benchmarks": "errors atomic_write record replica scenario simulation engines checkers sweep report studies",
-    "why": "errors atomic_write theme record replica scenario simulation measures sweep report",
+    "why": "vocabulary errors atomic_write theme record replica scenario simulation measures sweep report",
     "searching": "vocabulary errors plain_data atomic_write record replica policies scenario simulation engines checkers measures guarantees sweep report",
     "play": "errors display_table atomic_write theme record replica policies scenario simulation engines checkers measures",
     "rendering": "errors plain_data atomic_write theme record replica policies scenario real sweep report studies why play",

@@ -178,7 +178,9 @@ def test_a_good_end_has_no_why() -> None:
     lucky = next(s for s in range(9) if Trial(scenario, s).nodes[0].stream.below(4))
     assert why(scenario, lucky) is None
     assert why(scenario, unlucky(scenario), "lost") is None
-    with pytest.raises(InputError, match="end: 'sad' is not accepted; it takes one of lost, "):
+    with pytest.raises(
+        InputError, match="end: 'sad' is not accepted; it takes one of lost-writes, "
+    ):
         why(scenario, 0, "sad")
 
 

@@ -42,7 +42,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "Request": "CheckOptions",
         "judge": "check_loaded_history",
     },
-    "capray.commands.choose": {"find_out": "run_and_print_choice"},
+    "capray.commands.choose": {"Fears": "Faults", "find_out": "run_and_print_choice"},
     "capray.commands.cli": {"show": "print_json_line"},
     "capray.commands.course": {
         "carry_out": "run_course_command",

@@ -8,6 +8,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.rendering.results_directory": {
         "chosen_trials": "replay_featured_trials",
         "distance": "distance_from_featured",
+        "draw": "write_report",
         "keep_figures": "store_custom_figures",
         "kept_figures": "load_custom_figures",
     },

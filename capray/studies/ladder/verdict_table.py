@@ -241,7 +241,7 @@ class LadderCell(NamedTuple):
         return next((row for row in self.rows if row.get(f"holds_{level}") == "invalid"), None)
 
     def answer(self) -> Answer:
-        """Convert the cell to an answer.
+        """Return the cell as one result of the study.
 
         For each violated level, `broken` holds a counterexample, the number of violating trials and
         the 95% Wilson interval of their fraction. `unbroken_below` is an upper bound on that
@@ -284,7 +284,7 @@ class LadderCell(NamedTuple):
         )
 
     def as_json(self) -> dict[str, Any]:
-        """Return the cell's answer as `--json` prints it."""
+        """Return the cell's result as `--json` prints it."""
         return self.answer().as_json()
 
 

@@ -386,7 +386,7 @@ def build_pacelc_points(rows: Sequence[Row]) -> list[PacelcPoint]:
 
 
 def answers(rows: Sequence[Row]) -> list[Answer]:
-    """Return the answers of the PACELC study: each slope, and each configuration's class and
+    """Return the results of the PACELC study: each slope, and each configuration's class and
     metrics.
 
     The published values are the slopes that the protocols imply, and Abadi's classes.
@@ -421,5 +421,5 @@ def answers(rows: Sequence[Row]) -> list[Answer]:
 
 
 def answers_as_json(rows: Sequence[Row]) -> list[dict[str, Any]]:
-    """Return the answers as `--json` prints them."""
+    """Return the PACELC study's results as `--json` prints them."""
     return [answer.as_json() for answer in answers(rows)]

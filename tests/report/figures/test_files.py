@@ -134,3 +134,24 @@ def test_a_format_or_a_width_that_is_none_is_refused() -> None:
         save_figures(RESULTS, "gif")
     with pytest.raises(InputError, match="width"):
         save_figures(RESULTS, "svg", width=3)
+
+
+def test_figures_are_named_after_metrics_and_their_earlier_names_still_open(tmp_path, monkeypatch):
+    keys = ("allowed", "answered", "lengths", "signature", "sizes")
+    figures = ({key: f"<svg>{key}</svg>" for key in keys}, {key: f"{key}\n" for key in keys})
+    monkeypatch.setattr("capray.report.figures.for_print.build_print_figures", lambda *_: figures)
+    for name in ("manifest.json", "trials.jsonl"):
+        (tmp_path / name).symlink_to(RESULTS / name)
+    (tmp_path / "figures").mkdir()
+    (tmp_path / "figures" / "signature.csv").write_text("written by an earlier version")
+    files = save_figures(tmp_path, "svg")
+    assert {file.stem for file in files if not file.is_symlink()} == {
+        "availability-bound",
+        "availability-by-duration",
+        "availability-vs-staleness",
+        "metrics-by-cluster-size",
+        "metrics-by-duration",
+    }
+    for key in keys:
+        assert (tmp_path / "figures" / f"{key}.csv").read_text() == f"{key}\n"
+        assert (tmp_path / "figures" / f"{key}.svg").read_text() == f"<svg>{key}</svg>"
