@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from capray._compat.variant_labels import with_coordinates
 from capray.engines.engine import EngineConfig
+from capray.plain_data import Row
 from capray.studies import raft_elections
 from capray.studies.framework.measured_vs_published import answers_table
 from capray.studies.raft_elections import (
@@ -20,7 +21,6 @@ from capray.studies.raft_elections import (
     answers_for_range,
 )
 from capray.sweep.grid import Grid, Sweep, Variant, sweep_of
-from capray.sweep.results import Row
 from capray.sweep.run import run_sweep
 
 

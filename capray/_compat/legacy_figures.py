@@ -12,6 +12,7 @@ from typing import Any
 import plotly.graph_objects as go
 
 from capray._compat.legacy_triangle_figure import triangle
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.figures.files import SCALE, to_static_dict, write_pictures
 from capray.report.figures.interactive.measure_vs_axis import plot_measures_vs_axis
@@ -27,7 +28,7 @@ from capray.report.figures.interactive.style import (
 from capray.report.figures.interactive.sweep_figures import length_axis
 from capray.report.figures.interactive.timeline import timeline
 from capray.report.pages.labels_and_captions import MeasureColumn
-from capray.report.plot_series import Estimate, Point, Row, SymlogScale, estimate, main_size
+from capray.report.plot_series import Estimate, Point, SymlogScale, estimate, main_size
 from capray.report.prose.story_formatting import NarratedStory
 
 __all__ = ["SCALE", "to_static_dict", "triangle"]

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
+from capray.plain_data import Row
 from capray.report.cap_points import LARGEST, estimate_cap_point
 from capray.report.figures.interactive.style import (
     FAINT,
@@ -28,7 +29,6 @@ from capray.report.figures.interactive.style import (
     scatter,
 )
 from capray.report.plot_series import (
-    Row,
     by_seed,
     estimate,
     first_measured_column,

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, TypedDict, Unpack, overload
 
 from capray.atomic_write import write_file
 from capray.errors import InputError, invalid_value, require_writable
+from capray.plain_data import Row
 from capray.report.curve_axes import line_label
 from capray.report.curves import (
     AVAILABILITY,
@@ -32,7 +33,7 @@ from capray.report.figures.static.curves_svg import LEAST_WIDTH, WIDE, draw_curv
 from capray.report.metric_titles import join_titles
 from capray.report.pages.curves_html import curves_as_page
 from capray.report.pages.sweep_page import add_display_names, variants_of
-from capray.report.plot_series import Row, normalize_rows, sort_rows
+from capray.report.plot_series import normalize_rows, sort_rows
 from capray.sweep.results import LazyRows, Results
 from capray.theme import DARK, LIGHT
 

@@ -18,6 +18,7 @@ from msgspec.structs import asdict
 
 from capray.atomic_write import replace_file
 from capray.errors import InputError, invalid_value, warn_input
+from capray.plain_data import Row
 from capray.real.stored_records import is_real, load_record
 from capray.record.record import Record
 from capray.rendering.fault_caveats import extract_fault_details, fault_notes
@@ -30,7 +31,7 @@ from capray.studies.pbs import page as pbs
 from capray.sweep.grid import variant_display_names
 from capray.sweep.import_runs import first_run_per_label
 from capray.sweep.replay_command import replay, scenario_of_row
-from capray.sweep.results import Results, Row, require_coordinates
+from capray.sweep.results import Results, require_coordinates
 from capray.sweep.run import traced_window
 from capray.theme import database_name
 

@@ -15,9 +15,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from capray.plain_data import Row
 from capray.report.plot_series import (
     Estimate,
-    Row,
     by_seed,
     clamp_interval,
     estimate,

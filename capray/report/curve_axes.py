@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple, TypeVar
 
+from capray.plain_data import Row
 from capray.report.figures.interactive.measure_vs_setting import swept_settings
-from capray.report.plot_series import Row, pick_size_and_duration
+from capray.report.plot_series import pick_size_and_duration
 from capray.sweep.user_measures import GRID
 
 # A setting, a cluster size or a duration gets a log scale if its values span this factor.

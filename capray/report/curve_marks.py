@@ -10,9 +10,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from capray.errors import InputError
+from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 from capray.report.curve_axes import DURATION, NODES, CurveAxis, Tick
-from capray.report.plot_series import Row
 from capray.sweep.grid import points, scenario_of, sweep_of
 from capray.theme import format_duration
 

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from capray.errors import invalid_value
 from capray.measures.measure import definition_of
+from capray.plain_data import Row
 from capray.report.configuration_styles import (
     assign_configuration_styles,
 )
@@ -21,7 +22,7 @@ from capray.report.curve_axes import NODES, CurveAxis, Tick, find_curve_axes, li
 from capray.report.curve_marks import find_axis_marks
 from capray.report.figures.interactive.style import LineStyle
 from capray.report.metric_titles import title_of
-from capray.report.plot_series import Estimate, Row, best_estimate, merge_names_across_sizes
+from capray.report.plot_series import Estimate, best_estimate, merge_names_across_sizes
 from capray.report.prose.curves_caption import (
     describe_curves,
     describe_missing_values,

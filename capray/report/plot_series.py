@@ -16,10 +16,10 @@ from typing import Any, NamedTuple
 
 from capray.errors import duration_us, show_us
 from capray.measures.measure import definition_of
+from capray.plain_data import Row
 from capray.sweep.stats import MetricSummary, is_censored, mean_interval, wilson_interval
 from capray.sweep.user_measures import GRID, is_user_measure
 
-Row = dict[str, Any]
 OF_RESULT = "of result"  # the column that names a row's result in a comparison
 WORKLOAD = "workload in words"  # The column that describes a point's workload for captions.
 BROKE = "what broke"  # the column that describes a point's faults other than the partition

@@ -14,11 +14,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from capray.errors import duration_us
+from capray.plain_data import Row
 from capray.report.plot_series import (
     BROKE,
     WORKLOAD,
     Estimate,
-    Row,
     estimate,
     measure_value,
     names_by_label,

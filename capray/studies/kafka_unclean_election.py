@@ -26,6 +26,7 @@ from typing import Any, NamedTuple
 
 from capray.measures.consistency.list_anomalous_operations import wrong_answers
 from capray.measures.inputs.phases import intended_start_us, is_ok
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.message_outcomes_by_config import MessageOutcomes, draw_messages
@@ -34,7 +35,6 @@ from capray.studies.framework.measured_vs_published import Answer, answer_from, 
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.results import Row
 from capray.theme import LIGHT, percent
 
 SECOND = 1_000_000

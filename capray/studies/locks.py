@@ -30,6 +30,7 @@ import plotly.graph_objects as go
 
 from capray.errors import duration_us
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.figures.interactive.style import INK, SHADE, apply_common_layout
 from capray.scenario.scenario import Scenario
@@ -38,7 +39,6 @@ from capray.studies.framework.measured_vs_published import Answer, answer_from
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.results import Row
 from capray.sweep.run import build_default_row
 from capray.theme import LIGHT
 

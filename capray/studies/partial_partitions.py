@@ -26,6 +26,7 @@ import plotly.graph_objects as go
 
 from capray.errors import show_us
 from capray.measures.measure import measure
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.figures.interactive.style import INK
 from capray.scenario.partition_shapes import resolve
@@ -47,7 +48,6 @@ from capray.studies.partial_partition_rules import (
     ZAB,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.results import Row
 from capray.theme import LIGHT, LINES
 
 QUESTION = "Which databases stay available in a partial network partition?"

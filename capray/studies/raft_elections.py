@@ -48,6 +48,7 @@ import plotly.graph_objects as go
 from msgspec.structs import replace
 
 from capray.errors import InputError, invalid_value
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.figures.interactive.style import (
     INK,
@@ -66,7 +67,6 @@ from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.results import Row
 
 # Each range of timeouts runs this many elections first. If none of them ends, no more are run.
 PILOT = 30

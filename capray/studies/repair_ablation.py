@@ -29,6 +29,7 @@ import plotly.graph_objects as go
 from msgspec.structs import replace
 
 from capray.errors import duration_us, invalid_value
+from capray.plain_data import Row
 from capray.report.figures.interactive.style import (
     apply_common_layout,
     assign_line_styles,
@@ -47,7 +48,6 @@ from capray.studies.framework.measured_vs_published import FIRST, Answer, answer
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.results import Row
 from capray.sweep.stats import MetricSummary
 from capray.theme import LINES
 

@@ -25,6 +25,7 @@ from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.replica import majority
 from capray.scenario.scenario import Scenario
@@ -33,7 +34,6 @@ from capray.studies.framework.measured_vs_published import Answer, group_by, ren
 from capray.studies.framework.page import Page, Part
 from capray.studies.framework.study import Study, select_names
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.results import Row
 from capray.sweep.run import build_default_row
 from capray.theme import DARK, LIGHT
 

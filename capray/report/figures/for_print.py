@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from capray.plain_data import Row
 from capray.report.curves import Curves, build_curves, curves_as_csv
 from capray.report.figures.interactive.sweep_figures import plot_sweep_figures
 from capray.report.figures.static.by_duration import (
@@ -27,7 +28,6 @@ from capray.report.pages.labels_and_captions import CAPTIONS, SUMMARY
 from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.plot_series import (
     MEMBERS,
-    Row,
     best_estimate,
     build_series,
     count_missing,

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from capray.display_table import DisplayTable, TableCell, TableRow
+from capray.plain_data import Row
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.headline_dots import draw_headline_dots
 from capray.report.pages.comparison_panels import render_comparison_panels
@@ -15,7 +16,7 @@ from capray.report.pages.html import collapsible_section, write_page
 from capray.report.pages.sections import definitions_section
 from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.pages.trial_table import trials_table
-from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, Row, normalize_rows, sort_rows
+from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, normalize_rows, sort_rows
 from capray.report.prose.comparison import NarratedComparison
 from capray.sweep.compare import describe_left_out
 

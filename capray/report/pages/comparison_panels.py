@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from html import escape
 
+from capray.plain_data import Row
 from capray.report.configuration_styles import GREY
 from capray.report.curve_axes import CurveAxis, find_curve_axes, line_label
 from capray.report.curves import (
@@ -26,7 +27,6 @@ from capray.report.figures.static.curves_svg import draw_curve_panel, shared_val
 from capray.report.figures.static.plot_frame import PlotArea
 from capray.report.pages.curves_html import line_sample_svg
 from capray.report.pages.html import collapsible_section
-from capray.report.plot_series import Row
 from capray.report.prose.curves_caption import AXIS_NAMES, describe_curves
 from capray.report.summary_by_database import default_size_and_duration
 from capray.sweep.user_measures import GRID

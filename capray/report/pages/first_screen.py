@@ -11,11 +11,12 @@ from html import escape
 from typing import Any, NamedTuple
 
 from capray.errors import duration_us
+from capray.plain_data import Row
 from capray.report.figures.static.canvas import PAGE
 from capray.report.figures.static.headline_dots import draw_headline_dots, draw_narrow
 from capray.report.pages.html import collapsible_section, embed_json
 from capray.report.pages.summary_table import render_summary_table
-from capray.report.plot_series import Row, deadline_of
+from capray.report.plot_series import deadline_of
 from capray.report.prose.headline import format_partition_duration, headline
 from capray.report.prose.spread import describe_hidden_results
 from capray.report.summary_by_database import (

@@ -11,13 +11,14 @@ from collections.abc import Sequence
 from html import escape
 
 from capray.display_table import DisplayTable, TableCell
+from capray.plain_data import Row
 from capray.report.figures.interactive.style import format_estimate_briefly, format_trial_coverage
 from capray.report.pages.labels_and_captions import (
     MeasureColumn,
     definition_of,
     select_measure_columns,
 )
-from capray.report.plot_series import Row, best_estimate, count_missing
+from capray.report.plot_series import best_estimate, count_missing
 from capray.report.prose.headline import describe_conditions
 from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 

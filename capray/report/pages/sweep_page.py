@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.cap_points import LARGEST
 from capray.report.curves import Curves, build_curves
@@ -52,7 +53,6 @@ from capray.report.pages.trial_table import (
 from capray.report.plot_series import (
     BROKE,
     WORKLOAD,
-    Row,
     deadline_of,
     labels,
     normalize_rows,

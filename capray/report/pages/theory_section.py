@@ -10,14 +10,10 @@ from collections.abc import Mapping, Sequence
 from html import escape
 from typing import Any
 
+from capray.plain_data import Row
 from capray.report.cap_points import counterexamples
 from capray.report.pages.html import collapsible_section
-from capray.report.plot_series import (
-    Row,
-    deadline_of,
-    names_by_label,
-    partitioned_rows,
-)
+from capray.report.plot_series import deadline_of, names_by_label, partitioned_rows
 
 EXPECTED = "<h3>Why each configuration behaves as it does</h3><dl class=theory>{lines}</dl>"
 NOT_TESTED = """

@@ -11,9 +11,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain, groupby
 from typing import Any
 
+from capray.plain_data import Row
 from capray.report.pages.html import collapsible_section, embed_json
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
-from capray.report.plot_series import Row
 from capray.sweep.replay_command import replay_command
 
 COORDINATES = ("label", "nodes", "duration", "shape", "seed")

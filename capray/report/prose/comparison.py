@@ -12,8 +12,9 @@ from typing import Any, NamedTuple
 
 from capray.errors import duration_us, show_us
 from capray.measures.measure import DEFINITIONS
+from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
-from capray.report.plot_series import DEFAULT_DEADLINE_US, Row
+from capray.report.plot_series import DEFAULT_DEADLINE_US
 from capray.report.summary_by_database import (
     PartitionSummary,
     default_size_and_duration,

@@ -7,10 +7,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from capray.errors import InputError
+from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 from capray.report.curve_axes import DURATION, NODES, CurveAxis
 from capray.report.metric_titles import title_of
-from capray.report.plot_series import BROKE, WORKLOAD, Row, describe_missing
+from capray.report.plot_series import BROKE, WORKLOAD, describe_missing
 from capray.sweep.partition_side_sizes import side_sizes
 from capray.theme import format_count, join_names
 

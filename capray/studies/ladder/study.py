@@ -36,6 +36,7 @@ from capray.checkers.specs.builtin import model_named
 from capray.errors import InputError
 from capray.guarantees.documented import FaultColumn, LadderConfig
 from capray.guarantees.trial_levels import BUDGET, CHAIN, LEVELS, has_merge_versions
+from capray.plain_data import Row
 from capray.report.figures.interactive.style import INK, LineStyle, apply_common_layout
 from capray.studies.framework.drawing import make_scatter
 from capray.studies.framework.measured_vs_published import Answer, group_by, render_html_table
@@ -56,7 +57,6 @@ from capray.studies.ladder.faults_and_explanations import (
 from capray.studies.ladder.verdict_table import (
     NONE,
     LadderCell,
-    Row,
     build_ladder_cells,
     rank,
     row_of,

@@ -23,6 +23,7 @@ from capray.guarantees.trial_levels import (
 )
 from capray.measures.inputs.replica_version_intervals import build_key_versions
 from capray.measures.measure import measure
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import Answer, group_by
@@ -30,7 +31,6 @@ from capray.studies.ladder.configurations import RUNGS
 from capray.studies.ladder.faults_and_explanations import FAULTS
 from capray.sweep.stats import mean_of, round_significant, wilson_interval
 
-Row = dict[str, Any]
 KEPT = (  # The standard metrics that a ladder row keeps.
     *("availability", "availability_worst_node", "availability_during"),
     *("stale_share", "staleness_max_us", "versions_behind_max"),

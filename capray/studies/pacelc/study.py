@@ -31,6 +31,7 @@ from typing import Any
 import plotly.graph_objects as go
 
 from capray.errors import duration_us, invalid_value
+from capray.plain_data import Row
 from capray.report.figures.interactive.style import COLOURS as COLOUR_RING
 from capray.report.figures.interactive.style import (
     INK,
@@ -58,7 +59,6 @@ from capray.studies.pacelc.trials import (
     TOLERANCE,
     WORST_AVAILABLE,
     PacelcPoint,
-    Row,
     Slope,
     answers,
     build_pacelc_points,

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
+from capray.plain_data import Row
 from capray.report.cap_points import CapPoint, estimate_cap_pair
 from capray.report.configuration_styles import assign_configuration_styles
 from capray.report.figures.interactive import style
@@ -42,7 +43,6 @@ from capray.report.figures.interactive.style import (
     with_opacity,
 )
 from capray.report.plot_series import (
-    Row,
     healthy_rows,
     labels,
     main_size,

@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import cycle
 from typing import Any, NamedTuple
 
+from capray.plain_data import Row
 from capray.report.configuration_styles import assign_configuration_styles, select_initial_labels
 from capray.report.figures.interactive.style import (
     LineStyle,
@@ -30,7 +31,6 @@ from capray.report.figures.interactive.style import (
 from capray.report.pages.labels_and_captions import MeasureColumn
 from capray.report.plot_series import (
     Estimate,
-    Row,
     SymlogScale,
     best_estimate,
     count_missing,

@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
+from capray.plain_data import Row
 from capray.report.figures.interactive.measure_vs_axis import Axis, Plain, plot_measures_vs_axis
 from capray.report.pages.labels_and_captions import select_measure_columns
-from capray.report.plot_series import Row
 from capray.sweep.user_measures import GRID
 
 

@@ -10,6 +10,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
+from capray.plain_data import Row
 from capray.report.figures.interactive.style import (
     escape_for_plotly,
     format_estimate,
@@ -21,7 +22,6 @@ from capray.report.figures.interactive.style import (
     scatter,
 )
 from capray.report.plot_series import (
-    Row,
     count_missing,
     estimate,
     main_size,

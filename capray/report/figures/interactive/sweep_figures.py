@@ -11,13 +11,13 @@ from collections.abc import Collection, Mapping, Sequence
 
 import plotly.graph_objects as go
 
+from capray.plain_data import Row
 from capray.report.curve_axes import DURATION, NODES, value_with_most
 from capray.report.figures.interactive.cap_plane import STILL, frame_of, plot_cap_plane
 from capray.report.figures.interactive.measure_vs_axis import Axis, Plain, plot_measures_vs_axis
 from capray.report.pages.labels_and_captions import select_measure_columns
 from capray.report.plot_series import (
     DEFAULT_DEADLINE_US,
-    Row,
     normalize_rows,
     pick_size_and_duration,
     sizes,

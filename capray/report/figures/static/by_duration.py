@@ -14,9 +14,10 @@ from html import escape
 from typing import NamedTuple
 
 from capray.errors import duration_us
+from capray.plain_data import Row
 from capray.report.figures.interactive.style import format_estimate_briefly
 from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
-from capray.report.plot_series import Estimate, Row, estimate, names_by_label
+from capray.report.plot_series import Estimate, estimate, names_by_label
 from capray.report.prose.headline import format_partition_duration
 from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 from capray.theme import LIGHT, format_count

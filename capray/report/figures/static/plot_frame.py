@@ -14,11 +14,12 @@ from html import escape
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
+from capray.plain_data import Row
 from capray.report.curve_axes import CurveAxis, Tick
 from capray.report.curves import CurvePoint, Panel, axis_fraction, is_log_scale, readable_ticks
 from capray.report.figures.interactive.style import LineStyle, format_estimate_briefly
 from capray.report.figures.static.canvas import Drawing
-from capray.report.plot_series import Row, describe_missing
+from capray.report.plot_series import describe_missing
 
 MARGIN = 12  # pixels around a figure
 LETTER = 0.58  # the average width of a letter in the widest of the fonts, relative to its size
