@@ -20,31 +20,19 @@ The JSON output has these fields:
   durations, topologies and settings.
 - `simulated` is the median over seeds. `low` and `high` bound its 95% confidence interval from
   order statistics, or the range if there are fewer than 6 seeds.
-- `within` is true if the simulated value lies in the range of the real runs or within a tolerance.
-  The tolerance is 3 percentage points for availability, and 20% or 0.5 s for times. Stale reads and
-  lost writes agree if both counts are zero or both are positive. info_applied has no tolerance.
-  Healthy latencies (p50_*, in ms) have none either, because the CPU time of five servers on two
-  cores is not simulated.
+- `least` and `most` are the range of the simulated trials.
+- `within` says whether the real median agrees with the simulated trials under the rule in
+  docs/validation.md. If it does not, `why` gives the cause if it is known. Latencies without a
+  fault (p50_*, in ms) are not judged, because the CPU time of five servers is not simulated.
 - `apart` is true if the simulated interval and the real range do not overlap, so that the small
   number of runs does not explain the difference.
-- `again` is the median of additional real runs of the same version, with their number and range
-  (capray/studies/real_servers_data.py). For Cassandra's read availability, it instead pools the
-  recorded runs of three write levels. `again_within` applies the same tolerance to that median.
+- `again` is the median of additional real runs of the same version, with their number and range.
+  For Cassandra's read availability, it instead pools the recorded runs of three write levels.
+  `again_within` applies the same rule to that median.
 
-The metrics are those of the real runs:
-
-- av_* is the availability by phase (before, dur, after), side and request kind.
-- failover_* is the time from the start of the partition to the first success on the majority side.
-  With _all, it is the time until every majority node has had a success.
-- maj_gap_* is the longest time without a success on the majority side.
-- min_last_ok_* is the time from the start of the partition to the minority's last success in it.
-- rec_first_ok_* is the time from the heal to the slowest node's first success.
-- rec_last_bad is the time from the heal to the last unsuccessful operation.
-- stale counts reads of provably overwritten values, and lost_acked counts lost acknowledged writes.
-- info_applied counts the writes with an unknown outcome that were applied. Cassandra keeps no list
-  of applied writes, so for Cassandra it counts the writes that were the newest on some replica.
-
-docs/measured-servers.md explains why Cassandra's numbers vary between runs.
+The metrics are those of the real runs, and capray/studies/real_servers.toml describes them.
+Cassandra keeps no list of applied writes, so for Cassandra `info_applied` counts the writes that
+were the newest on some replica.
 
     python experiments/real_servers.py --system etcd --variant leader_cut --for 20s --json
 """
@@ -61,10 +49,12 @@ from statistics import median
 from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
+from msgspec.structs import replace
 
 from capray.checkers.verdict import NEVER_US
 from capray.errors import duration_us, invalid_value, show_us
 from capray.measures.inputs.phases import is_ok, kind_of
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.figures.interactive.style import (
     FAINT,
@@ -80,17 +70,26 @@ from capray.simulation.trial import simulate
 from capray.studies.framework.drawing import make_panels, make_scatter
 from capray.studies.framework.measured_vs_published import (
     Answer,
-    describe_agreement,
-    describe_missing_values,
     group_by,
     intervals_overlap,
 )
 from capray.studies.framework.page import Page
-from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.framework.real_comparison import (
+    compare_measurement,
+    describe_real_agreement,
+    judge_measurement,
+    summarize_trials,
+)
+from capray.studies.framework.study import Study, all_answers_section, build_mismatch_section
 from capray.studies.policy_presets import ONE
-from capray.studies.real_servers_data import Spread, measured_servers, repeat_measurement
+from capray.studies.real_servers_data import (
+    MEASUREMENTS,
+    Spread,
+    index_measurements,
+    measured_servers,
+    repeat_measurement,
+)
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.results import Row
 from capray.sweep.run import build_default_row
 
 SECOND = 1_000_000
@@ -134,13 +133,13 @@ EARLIER_SEEDS = range(1_000_000, 1_000_003)
 
 # The real ZooKeeper leaders were not partitioned at a random point of their tick, because the
 # clients always started at the same time after the leader. Partitioned leaders kept serving for
-# 10.0 to 10.5 s, until a tick (docs/measured-servers.md), and the recorded leader served for 10.29
-# s. One leader of three won the next election with uncommitted proposals, so it stepped down within
+# 10.0 to 10.5 s, until a tick, and the recorded leader served for 10.29 s.
+# One leader of three won the next election with uncommitted proposals, so it stepped down within
 # the other servers' finalize wait of 0.2 s. The partition therefore came 1.5 to 2 s after a tick. A
 # simulated leader starts serving 0.3 s after time 0. Each trial samples its phase from that range.
 PHASE = {"tick_phase": "1.8s", "tick_phase_width": "0.5s"}
 
-# The policy and settings of each system, from docs/measured-servers.md. Any further settings
+# The policy and settings of each system, from real_servers.toml. Any further settings
 # recreate state that the measured cluster had and that a new simulated cluster lacks.
 SYSTEMS: dict[str, tuple[str, dict[str, Any]]] = {
     "etcd": ("etcd", {"version": "3.4"}),
@@ -467,48 +466,50 @@ def answer_of(
         system, _, variant = about.partition(" ")
     else:
         system, variant = about["system"], about["variant"]
-    values = sorted(value for row in rows if (value := value_of(row, measure)) is not None)
+    simulated = [value_of(row, measure) for row in rows]
+    place = f"{system} {variant}, cut {cut}"
+    if published:
+        real = index_measurements()[system, variant]
+        answer = compare_measurement(MEASUREMENTS, real, measure, simulated, place)
+    else:
+        answer = summarize_trials(MEASUREMENTS, measure, simulated, place)
+    values = sorted(value for value in simulated if value is not None)
     middle, (low, high) = median(values) if values else None, median_interval(values)
     apart = False
     if published and low is not None and high is not None:
         apart = not intervals_overlap(low, high, published.least, published.most)
-    return Answer(
-        measure=measure,
-        published=published and published.median,
-        simulated=middle,
-        low=low,
-        high=high,
-        within=published and is_within_tolerance(measure, middle, published),
-        place=f"{system} {variant}, cut {cut}",
-        left_out=describe_missing_values(len(values), len(rows) - len(values)),
-        about={
-            "published_low": published and published.least,
-            "published_high": published and published.most,
-            "system": system,
-            "variant": variant,
-            "cut": cut,
-            "apart": apart,
-            "trials": len(values),
-            **repeat_run_columns(system, variant, measure, middle, published is not None),
-        },
-    )
+    details = {
+        "published_low": published and published.least,
+        "published_high": published and published.most,
+        "system": system,
+        "variant": variant,
+        "cut": cut,
+        "apart": apart,
+        **repeat_run_columns(system, variant, measure, simulated, published is not None),
+    }
+    # This study reports the median of the trials, because the real values are medians too.
+    return replace(answer, simulated=middle, low=low, high=high, about=details | answer.about)
 
 
 def repeat_run_columns(
-    one: str, variant: str, measure: str, simulated: float | None, comparable: bool
+    one: str,
+    variant: str,
+    measure: str,
+    simulated: list[float | None] | float | None,
+    comparable: bool,
 ) -> dict[str, Any]:
-    """Return an answer's `again*` fields, which are None if there were no additional real runs."""
+    """Return an answer's `again*` fields, which are None if there were no additional real runs.
+
+    `simulated` is the list of the trials' values, or the value of a single trial.
+    """
     names = ("again", "again_low", "again_high", "again_runs", "again_within")
     measured = repeat_measurement(one, variant, measure) if comparable else None
     if measured is None:
         return dict.fromkeys(names)
-    runs, again = measured
-    return dict(
-        zip(
-            names,
-            (*again, runs, is_within_tolerance(measure, simulated, Spread(*[again.median] * 3))),
-        )
-    )
+    (runs, spread), again = measured, index_measurements(repeated=True)[one, variant]
+    trials = simulated if isinstance(simulated, list) else [simulated]
+    within = judge_measurement(MEASUREMENTS, again, measure, trials)
+    return dict(zip(names, (*spread, runs, within)))
 
 
 def median_interval(ordered: list[float]) -> tuple[float | None, float | None]:
@@ -523,21 +524,6 @@ def median_interval(ordered: list[float]) -> tuple[float | None, float | None]:
         rank += 1
     rank = max(rank - 1, 0)
     return (ordered[rank], ordered[-1 - rank]) if n > 1 else (None, None)
-
-
-def is_within_tolerance(measure: str, simulated: float | None, published: Spread) -> bool | None:
-    """Return whether a simulated value agrees with the real runs, or None if there is no tolerance."""
-    middle, least, most = published
-    if measure.startswith("p50") or measure == "info_applied":
-        return None
-    if simulated is None:
-        return False
-    if least <= simulated <= most:
-        return True
-    if measure.startswith(("stale", "lost")) and measure != "stale_max_s":
-        return (simulated > 0) == (middle > 0)
-    tolerance = 0.03 + 1e-9 if measure.startswith("av_") else max(0.5, 0.2 * middle)
-    return abs(simulated - middle) <= tolerance
 
 
 # ---- The report ----------------------------------------------------------------------------------
@@ -563,18 +549,20 @@ READING = """
 measured during the partition unless the title says otherwise. The upper mark shows the median
 and the range of the real runs. The lower mark shows the simulated median with its 95% confidence
 interval.</p>
-<p>A cross marks a value outside the tolerance, which is 3 percentage points for availability and
-20% or 0.5 s for times. Stale reads and lost writes agree if both counts are zero or both are
-positive.</p>"""
+<p>A cross marks a difference, which means that the real median lies outside the range of the
+simulated trials by more than the precision of the measurement.</p>"""
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     """Build the report of the comparison with real servers."""
+    differences = build_mismatch_section(
+        "real servers", answers, MEASUREMENTS.titles, lambda answer: answer["measurement"], 3
+    )
     return Page(
-        answer=describe_agreement(answer.within for answer in answers),
+        answer=describe_real_agreement(answers) or "No real server was measured in this scenario.",
         figures={"real_servers": figure(answers, 3)},
         narrow={"real_servers": figure(answers, 1)},
-        parts=[all_answers_section(answers)],
+        parts=[differences, all_answers_section(answers)],
         reading=READING,
     )
 
@@ -583,7 +571,7 @@ class MarkerKind(NamedTuple):
     """A kind of marker in the figure: its legend name, the answer field that it shows, and its
     style.
 
-    `aside` is the vertical offset from the row. `outside` selects the answers outside the tolerance
+    `aside` is the vertical offset from the row. `outside` selects the answers that differ
     (True), the other answers (False) or all answers (None).
     """
 
@@ -601,7 +589,11 @@ KINDS = (
     MarkerKind("real: additional runs of the same version", "again", LineStyle(FAINT, BAR, ""), 0),
     MarkerKind("simulated: median and 95% confidence interval", "simulated", FITS, -0.17, False),
     MarkerKind(
-        "simulated: outside the tolerance", "simulated", APART._replace(marker="x"), -0.17, True
+        "simulated: differs from the real median",
+        "simulated",
+        APART._replace(marker="x"),
+        -0.17,
+        True,
     ),
 )
 

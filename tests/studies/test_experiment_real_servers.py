@@ -114,7 +114,10 @@ SURE = {
 def test_what_was_measured_comes_out(run: tuple[str, str]) -> None:
     found = answers("--system", run[0], "--variant", run[1], seeds=2)
     for name in SURE[run].split():
-        assert found[name]["within"] is True, found[name]
+        # The rule needs the range of 16 trials, so these two trials get a margin for chance.
+        real, count = found[name].published, name in ("stale", "lost_acked")
+        margin = 0.03 if name.startswith("av_") else 0.35 * real if count else max(0.5, 0.2 * real)
+        assert found[name].simulated == pytest.approx(real, abs=margin), found[name]
 
 
 def test_redis_loses_about_as_many_writes_as_the_real_one() -> None:
@@ -164,10 +167,10 @@ class Again(Client):
         self.left = list(self.asked_then[self.node])
         self.last = 0
 
-    def first(self) -> int:
-        return self.gap()
+    def first_request_time(self) -> int:
+        return self.sample_gap()
 
-    def gap(self) -> int:
+    def sample_gap(self) -> int:
         due = self.left[0].invoke if self.left else NEVER_US
         self.last, since = due, due - self.last
         return since
@@ -211,47 +214,39 @@ def test_a_length_or_a_setting_that_nobody_measured_has_rows_and_nothing_publish
 
 
 # ---- how it is judged ----------------------------------------------------------------------------
-CASES = [
-    ("av_dur_maj_r", 0.90, (0.93, 0.93, 0.93), True),
-    ("av_dur_maj_r", 0.89, (0.93, 0.93, 0.93), False),
-    ("av_dur_maj_r", 0.5, (0.63, 0.49, 0.79), True),
-    ("failover_w", 7.9, (6.7, 6.6, 6.8), True),
-    ("failover_w", 8.1, (6.7, 6.6, 6.8), False),
-    ("failover_w", 0.5, (0.05, 0.02, 0.06), True),
-    ("failover_w", None, (1.0, 1.0, 1.0), False),
-    ("stale", 3.0, (190.0, 160.0, 200.0), True),
-    ("stale", 0.0, (190.0, 160.0, 200.0), False),
-    ("stale", 1.0, (0.0, 0.0, 1.0), True),
-    ("lost_acked", 1.0, (0.0, 0.0, 0.0), False),
-    ("info_applied", 9.0, (30.0, 3.0, 32.0), None),
-    ("stale_max_s", 1.0, (1.5, 1.4, 1.6), True),
-    ("stale_max_s", 0.9, (1.5, 1.4, 1.6), False),
-    ("p50_r", 0.3, (4.0, 4.0, 4.0), None),
-]
+def judge_redis(measure: str, values: list[int | None]) -> Answer:
+    """Judge made-up trials against the real Redis, which lost 194 writes and failed over in 6.694 s."""
+    rows = [{script.COLUMNS[measure]: value} for value in values]
+    real = script.MEASURED["redis", "leader_cut"][measure]
+    return script.answer_of("redis leader_cut", "10s", measure, rows, real)
 
 
-@pytest.mark.parametrize("case", CASES)
-def test_tolerances(
-    case: tuple[str, float | None, tuple[float, float, float], bool | None],
-) -> None:
-    """3 points; 20 % or 0.5 s; the same verdicts; or inside the spread of the real runs."""
-    assert script.is_within_tolerance(*case[:3]) is case[3]
+@pytest.mark.parametrize(
+    ("measure", "values", "agrees"),
+    [
+        ("lost_acked", [180, 210], True),
+        ("lost_acked", [3, 7], False),  # Two positive counts do not agree if their sizes differ.
+        ("lost_acked", [None], None),
+        ("failover_w", [6_700_000, 7_000_000], True),
+        ("failover_w", [6_900_000, 7_000_000], False),
+        ("failover_w", [None], False),
+        ("p50_r", [700], None),
+    ],
+)
+def test_tolerances(measure: str, values: list[int | None], agrees: bool | None) -> None:
+    assert judge_redis(measure, values).within is agrees
 
 
 def test_further_runs_are_told_beside_the_published_ones_and_judged_by_their_median_alone() -> None:
-    def verdict(simulated: float, *asked_for: Any) -> Any:
-        return script.repeat_run_columns(*asked_for, simulated, True)["again_within"]
+    def verdict(simulated: list[float | None], variant: str, comparable: bool = True) -> Any:
+        fields = script.repeat_run_columns("etcd", variant, "rec_first_ok_w", simulated, comparable)
+        return fields["again_within"]
 
-    assert verdict(3.2, "etcd", "follower_cut", "rec_first_ok_w") is True  # 20 runs, median 3.15
-    # inside their spread, 1.2 to 7.7, and yet not like them
-    assert verdict(2.2, "etcd", "follower_cut", "rec_first_ok_w") is False
-    assert verdict(0.88, "etcd", "follower_cut", "av_after_min") is True
-    assert verdict(1.0, "etcd", "leader_cut", "failover_w") is None  # not measured again
-    # another length of the cut
-    assert (
-        script.repeat_run_columns("etcd", "follower_cut", "rec_first_ok_w", 3.2, False)["again"]
-        is None
-    )
+    # The 20 additional runs have a median of 3.15 s, and a range of 1.2 to 7.7 s.
+    assert verdict([2.0, 3.2], "follower_cut") is True
+    assert verdict([2.0, 2.2], "follower_cut") is False
+    assert verdict([2.0, 3.2], "leader_cut") is None  # This partition has no additional runs.
+    assert verdict([2.0, 3.2], "follower_cut", comparable=False) is None
 
 
 @pytest.mark.parametrize("measure", ["av_dur_min_r", "av_dur_maj_r"])

@@ -12,7 +12,7 @@ from support.recordings import KAFKA
 
 from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate
-from capray.studies.kafka_cuts.real_data import EVENTS, REAL, SETTINGS, WHY, RealMeasurement
+from capray.studies.kafka_cuts.real_data import EVENTS, REAL, SETTINGS, RealMeasurement
 from capray.studies.kafka_cuts.study import answers, row_of
 from capray.sweep.grid import points, scenario_of
 
@@ -59,5 +59,5 @@ def test_a_median_is_met_where_it_lies_among_the_trials() -> None:
 
 
 def test_every_fault_and_setting_has_a_number() -> None:
-    assert set(EVENTS) == {real.event for real in REAL} > set(WHY)
+    assert set(EVENTS) == {real.event for real in REAL}
     assert set(SETTINGS) == {real.setting for real in REAL}

@@ -34,10 +34,10 @@ def test_the_page_answers_with_what_the_trials_lost():
 
 
 def test_real_values_lie_among_the_trials_or_say_why_not():
-    few = (["real-rock"], 8, ["real-rock: primary killed for 20 s"])
+    few = (["real-rock"], 16, ["real-rock: primary killed for 20 s"])
     sweep, rows = rows_of(list(SOURCES), 16) if FULL else rows_of(*few)
     found = answers(sweep, rows)
-    assert all(one.within or one["why"] for one in found)
+    assert None not in {one.within for one in found}
     assert sum(one.within for one in found) >= 0.85 * len(found) > 0
 
 

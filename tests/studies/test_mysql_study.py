@@ -7,11 +7,11 @@ from argparse import Namespace
 import pytest
 
 from capray.errors import InputError
+from capray.plain_data import Row
 from capray.simulation.trial import simulate
 from capray.studies.mysql.real_data import METRICS, REAL
 from capray.studies.mysql.study import STUDY, build_page, build_sweep, collect_answers
 from capray.sweep.grid import points, scenario_of
-from capray.sweep.results import Row
 
 SWEEP = build_sweep(Namespace(only=None, scale="default"))
 
@@ -40,7 +40,7 @@ def test_a_median_agrees_only_if_it_lies_in_the_range_of_the_trials() -> None:
     assert [answer.within for answer in collect_answers(SWEEP, [row])] == [True]
     late = {**row, "freed_s": row["freed_s"] + 2}
     [answer] = collect_answers(SWEEP, [late])
-    assert (answer.within, answer["why"]) == (False, "Not explained.")
+    assert (answer.within, answer["why"]) == (False, None)
 
 
 def test_an_unknown_part_is_rejected() -> None:

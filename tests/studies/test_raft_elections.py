@@ -61,7 +61,9 @@ def election(trial: Trial) -> dict[str, Any]:
     row: dict[str, Any] = {"heard_us": None}
     while (row["heard_us"] is None or row["heard_us"] > trial.now) and trial.now < study.LIMIT_US:
         trial.advance(min(study.LIMIT_US, trial.now + 250_000))
-        record: Any = SimpleNamespace(faults=trial.network.windows, trace=trial.network.traced())
+        record: Any = SimpleNamespace(
+            faults=trial.network.fault_windows, trace=trial.network.traced_messages()
+        )
         row = study.measure_election(record)
     return row
 

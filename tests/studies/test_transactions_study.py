@@ -9,15 +9,17 @@ from functools import cache
 import pytest
 from msgspec.structs import replace
 
+from capray.plain_data import Row
+from capray.real.agreement import NEVER
 from capray.simulation.trial import simulate
-from capray.studies.transactions.real_data import MEASURES, MEDIANS, NEVER, WHY
-from capray.studies.transactions.setups import SETUPS
+from capray.studies.transactions.configurations import CONFIGURATIONS
+from capray.studies.transactions.real_data import MEASUREMENTS, MEASURES
 from capray.studies.transactions.study import STUDY
 from capray.sweep.grid import points, scenario_of
-from capray.sweep.results import Row
 
 SWEEP = STUDY.sweep(Namespace(part=None, scale="default"))
 POINTS = {point.variant.label: point for point in points(SWEEP)}
+MEDIANS = {real.scenario["configuration"]: real.medians for real in MEASUREMENTS.measurements}
 FULL = bool(os.environ.get("CAPRAY_FULL"))
 
 
@@ -28,12 +30,13 @@ def trial(label: str, seed: int = 0) -> Row:
 
 
 def test_each_setting_has_its_numbers() -> None:
-    assert MEDIANS.keys() == SETUPS.keys()
+    assert MEDIANS.keys() == CONFIGURATIONS.keys()
     assert {measure for row in MEDIANS.values() for measure in row} == MEASURES.keys()
-    assert all(measure in MEDIANS[setting] for setting, measure in WHY)
 
 
-@pytest.mark.parametrize("label", [name for name, one in SETUPS.items() if one.part == "silence"])
+@pytest.mark.parametrize(
+    "label", [name for name, one in CONFIGURATIONS.items() if one.part == "silence"]
+)
 def test_a_silent_client_holds_its_rows_as_long_as_a_real_one(label: str) -> None:
     """To the grain of the kernel's timers."""
     row = trial(label)
@@ -93,4 +96,6 @@ def test_the_page_says_what_differs_and_why() -> None:
     rows = [trial("killed"), trial("cut for good")]
     assert STUDY.answers is not None
     page = STUDY.page(SWEEP, rows, STUDY.answers(SWEEP, rows))
-    assert page.answer.startswith("Of 5 medians") and "killed" in str(page.parts[0])
+    assert (
+        page.answer.startswith("Of 5 values") and "time to kill the process" in page.parts[0].text
+    )

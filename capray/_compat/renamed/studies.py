@@ -1,6 +1,7 @@
 """Renamed definitions of studies, benchmarks, the search and `capray choose`."""
 
 RENAMED: dict[str, dict[str, str]] = {
+    "capray._compat.measured_tables.plain_tables": {"entries": "parse_named_entries"},
     "capray.benchmarks.bench": {
         "carried": "count_outcome_messages",
         "show": "print_bench_result",
@@ -288,7 +289,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "length_of_cut": "pad_partition_duration",
         "page_of": "page",
         "system": "resolve_system",
-        "within": "is_within_tolerance",
     },
     "capray.studies.real_servers_data": {"measured_again": "repeat_measurement"},
     "capray.studies.redis_failover": {
@@ -300,6 +300,10 @@ RENAMED: dict[str, dict[str, str]] = {
         "Case": "ReplacementCase",
         "Store": "StoreConfig",
         "cell": "format_case_cell",
+    },
+    "capray.studies.transactions.configurations": {
+        "SETUPS": "CONFIGURATIONS",
+        "Setup": "Configuration",
     },
     "capray.studies.transactions.trial_metrics": {
         "at_commit": "measure_commit_retries",

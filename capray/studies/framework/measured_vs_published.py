@@ -6,19 +6,20 @@ terminal, as CSV, as an HTML table and as error bars.
 
 from __future__ import annotations
 
-import html
 import json
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Any, TypeVar
 
 import msgspec
 
+from capray.display_table import DisplayTable
 from capray.sweep.stats import MetricSummary, Summary, summarize
 from capray.text_files import format_csv
 
 T = TypeVar("T")
 Key = TypeVar("Key", bound=Hashable)
 FIRST = ("measure", "published", "simulated", "low", "high", "within")
+UNKNOWN_CAUSE = "The cause is not known."
 MANY = 100  # With more answers than this, the terminal lists only the disagreements.
 
 
@@ -40,6 +41,7 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
         about: Further fields, which `capray experiment --json` prints and `answer[name]` returns.
         left_out: A phrase that says how many trials had no value and are therefore not part of
             `simulated`, such as "2 of 8 trials had no value". It is empty if every trial counts.
+        title: The metric's name in words. The terminal and the report show it in place of `measure`.
 
     >>> found = Answer(measure="failover_s", simulated=6.9, published=6.7, about={"cut": "10s"})
     >>> found["cut"], list(found.as_json())[:3]
@@ -55,6 +57,7 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
     place: str = ""
     about: dict[str, Any] = {}
     left_out: str = ""
+    title: str = ""
 
     def __getitem__(self, name: str) -> Any:
         """Return the field called `name`, or else the entry of `about` with that name."""
@@ -190,13 +193,13 @@ def print_answers(answers: Sequence[Answer], columns: Sequence[str], as_json: bo
         return
     printed = [answer for answer in answers if len(answers) <= MANY or answer.within is False]
     place_width = max((len(answer.place) for answer in printed), default=0)
+    metric_width = max((20, *(len(answer.title) for answer in printed)))
     for answer in printed:
         simulated = f"{format_answer_value(answer.simulated)} [{format_answer_interval(answer)}]".removesuffix(
             " []"
         )
-        line = (
-            f"{answer.place:{place_width}}  {answer.measure:20} {answer.with_left_out(simulated)}"
-        )
+        metric = f"{answer.title or answer.measure:{metric_width}}"
+        line = f"{answer.place:{place_width}}  {metric} {answer.with_left_out(simulated)}"
         if answer.published is not None:
             verdict = {
                 True: "matches published",
@@ -211,14 +214,14 @@ def print_answers(answers: Sequence[Answer], columns: Sequence[str], as_json: bo
 
 
 def as_csv(answers: Sequence[Answer]) -> str:
-    """Return the answers as CSV, with one row per answer."""
+    """Return a study's results as CSV, with one row for each result."""
     columns = (*FIRST, "left_out") if any(answer.left_out for answer in answers) else FIRST
     rows = [(answer.place, *(answer[name] for name in columns)) for answer in answers]
     return format_csv([("where", *columns), *rows])
 
 
 def answers_table(answers: Sequence[Answer]) -> str:
-    """Render the answers as an HTML table."""
+    """Render a study's results as an HTML table, each beside its published value."""
     heads = (
         *("configuration", "metric", "simulated", "95% confidence interval"),
         *("published", "agrees", "trials"),
@@ -227,7 +230,7 @@ def answers_table(answers: Sequence[Answer]) -> str:
     rows = [
         (
             answer.place,
-            answer.measure.replace("_", " "),
+            answer.title or answer.measure.replace("_", " "),
             answer.with_left_out(format_answer_value(answer.simulated)),
             format_answer_interval(answer),
             "" if answer.published is None else format_answer_value(answer.published),
@@ -242,11 +245,7 @@ def answers_table(answers: Sequence[Answer]) -> str:
 
 def render_html_table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Render headings and rows of plain text as an HTML table, and escape the text."""
-    head = "".join(f"<th>{html.escape(text)}</th>" for text in heads)
-    body = "".join(
-        "<tr>" + "".join(f"<td>{html.escape(text)}</td>" for text in row) + "</tr>" for row in rows
-    )
-    return f"<div class=scroll><table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table></div>"
+    return DisplayTable(list(rows), [heads]).html()
 
 
 # A value with the lower and upper ends of its interval.

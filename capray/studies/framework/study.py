@@ -18,9 +18,11 @@ from typing import Any, NamedTuple
 
 from capray._compat.variant_labels import with_coordinates
 from capray.errors import InputError, invalid_value
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import (
+    UNKNOWN_CAUSE,
     Answer,
     answers_table,
     describe_agreement,
@@ -30,7 +32,7 @@ from capray.studies.framework.measured_vs_published import (
 from capray.studies.framework.page import Page, Part, write_study
 from capray.sweep.grid import Sweep, sweep_of
 from capray.sweep.replay_command import replay, scenario_of_row
-from capray.sweep.results import Results, Row
+from capray.sweep.results import Results
 from capray.sweep.run import build_default_row
 from capray.sweep.study_registry import load_study, report_user_errors
 
@@ -44,7 +46,7 @@ def page_of_answers(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]
 
 
 def all_answers_section(answers: Sequence[Answer]) -> Part:
-    """Return a report section with the table of all answers."""
+    """Return a report section with the table of all of a study's results."""
     return Part("All results", answers_table(answers))
 
 
@@ -212,19 +214,21 @@ def build_mismatch_section(
     place: Callable[[Answer], str],
     decimals: int = 1,
 ) -> Part:
-    """Build the report section that lists the real values outside the simulated range.
+    """Build the report section that lists the real values that differ from the simulation.
 
     `real` names the real system, and `measures` maps each metric to its description. Each row gives
-    the reason for the difference, if the reason is known.
+    the cause of the difference. The section is empty, and a report omits it, if no value differs.
     """
     rows = []
-    for answer in (answer for answer in found if not answer.within):
+    for answer in (answer for answer in found if answer.within is False):
         both = answer["least"], answer["most"]
         ends = (round(x, decimals) if isinstance(x, float) else x for x in both)
         values = (
             format_answer_value(answer.published),
             answer.with_left_out(" to ".join(dict.fromkeys(map(format_answer_value, ends)))),
         )
-        rows.append((place(answer), measures[answer.measure], *values, answer["why"] or ""))
-    heads = ("configuration", "metric", real, "simulated range", "explanation")
-    return Part(f"Differences from {real}", render_html_table(heads, rows))
+        rows.append(
+            (place(answer), measures[answer.measure], *values, answer["why"] or UNKNOWN_CAUSE)
+        )
+    heads = ("configuration", "metric", real, "simulated range", "cause")
+    return Part(f"Differences from {real}", render_html_table(heads, rows) if rows else "")

@@ -11,7 +11,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Sequence
 
-from capray.studies.framework.measured_vs_published import Answer, group_by
+from capray.studies.framework.measured_vs_published import UNKNOWN_CAUSE, Answer, group_by
 from capray.studies.kafka_cuts.real_data import EVENTS, SETTINGS
 from capray.studies.kafka_cuts.study import answers
 from capray.sweep.results import Results
@@ -65,9 +65,10 @@ def _ends(answer: Answer) -> tuple[float, float]:
 
 
 def format_mismatch_table(found: Iterable[Answer]) -> str:
-    """Format a Markdown table that counts the medians outside the simulated range by reason."""
+    """Format a Markdown table that counts the differing medians by their cause."""
     outside = group_by(
-        [answer for answer in found if not answer.within], lambda answer: answer["why"] or ""
+        [answer for answer in found if answer.within is False],
+        lambda answer: answer["why"] or UNKNOWN_CAUSE,
     )
     lines = [("faults", "medians", "explanation"), ("---",) * 3]
     for why, group in outside.items():

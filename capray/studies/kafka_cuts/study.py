@@ -3,8 +3,8 @@ lost?
 
 The study simulates the relevant producer and topic settings under 25 faults, and compares the
 results with measurements of a real Kafka 4.1.1 cluster. In the JSON output, `within` says whether
-the measured median lies in the range of the simulated trials, with a tolerance of 0.1 s for times
-and 1% for counts of writes. If it does not, `why` gives the reason if it is known.
+the real median agrees with the simulated trials under the rule in docs/validation.md. If it does
+not, `why` gives the cause if it is known.
 
     python experiments/kafka_cuts.py --seeds 16
     python experiments/kafka_cuts.py --only leader_30 links_60 --json
@@ -17,36 +17,37 @@ from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from typing import Any
 
+from msgspec.structs import replace
+
 from capray.errors import invalid_value
+from capray.plain_data import Row
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import (
     Answer,
-    answer_from_summary,
-    clamp_summary_interval,
     group_by,
 )
 from capray.studies.framework.page import Page, Part
+from capray.studies.framework.real_comparison import (
+    compare_measurement,
+    describe_real_agreement,
+)
 from capray.studies.framework.study import Study, all_answers_section, build_mismatch_section
 from capray.studies.kafka_cuts.real_data import (
     AT_S,
     EVENTS,
+    MEASUREMENTS,
     MEASURES,
     REAL,
     SETTINGS,
-    WHY,
     ClientTopicConfig,
     FaultCase,
     RealMeasurement,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.results import Row
-from capray.sweep.stats import summarize
 
 SECOND = 1_000_000
 NO_GAP_S = 0.5  # A shorter gap is no outage, because producers write only every 200 ms.
-# The precision of the real runs, in seconds and as a fraction of the writes.
-EXACT_S, COUNTED = 0.1, 0.01
 PLACES = ("out", "min", "maj")
 QUICK = ("leader_10", "leader_30")
 
@@ -196,37 +197,25 @@ def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
 
 
 def _answer(measure: str, real: RealMeasurement, rows: list[Row]) -> Answer:
-    """Check whether the real median lies in the simulated range, allowing for its precision."""
-    values = [float(row[measure]) for row in rows if row.get(measure) is not None]
-    published = real.ranges[measure][0]
-    if measure.startswith("gap") and published < NO_GAP_S:
-        published = 0.0
-    least, most = min(values, default=None), max(values, default=None)
-    slack = COUNTED * published if measure in ("acked", "lost") else EXACT_S
-    low, high = min(values, default=0), max(values, default=0)
-    within = bool(values) and low - slack <= published <= high + slack
-    why = None if within else WHY.get(real.event)
-    about = {"event": real.event, "setting": real.setting, "least": least, "most": most}
-    summary = clamp_summary_interval(summarize([row.get(measure) for row in rows]))
-    trials = len(rows)
-    return answer_from_summary(
-        measure, summary, real.name, published, within, **about, trials=trials, why=why
-    )
+    """Compare one real median with the trials. As in a trial, a very short real gap counts as 0."""
+    measurement = MEASUREMENTS.named(real.name)
+    value = measurement.values[measure]
+    if measure.startswith("gap") and value.median < NO_GAP_S:
+        measurement = replace(measurement, values={measure: replace(value, median=0.0)})
+    simulated = [row.get(measure) for row in rows]
+    about: dict[str, Any] = {"event": real.event, "setting": real.setting, "trials": len(rows)}
+    return compare_measurement(MEASUREMENTS, measurement, measure, simulated, **about)
 
 
 # ---- The report ----------------------------------------------------------------------------------
 def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     """Build the report, which counts the matching medians and explains the others."""
-    within = sum(answer.within is True for answer in found)
-    finding = (
-        f"Of {len(found)} medians measured on a real Kafka cluster, <b>{within}</b> lie "
-        "within the range of the simulated trials."
-    )
+    finding = describe_real_agreement(found)
     return Page(answer=finding, parts=[mismatch_section(found), all_answers_section(found)])
 
 
 def mismatch_section(found: list[Answer]) -> Part:
-    """Build the report section on the real medians outside the simulated range."""
+    """Build the report section on the real medians that differ from the simulation."""
     return build_mismatch_section(
         "a real Kafka cluster", found, MEASURES, lambda answer: answer.place
     )

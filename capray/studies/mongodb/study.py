@@ -4,8 +4,8 @@ The primary and one secondary of a five-member replica set are partitioned from 
 s, under four combinations of write concern and read concern.
 
 The study also repeats failover measurements of real replica sets. In the JSON output, `within` says
-whether the measured value lies in the range of the simulated trials, with the precision of its
-source as the tolerance. If it does not, `why` gives the reason if it is known.
+whether the real value agrees with the simulated trials under the rule in docs/validation.md. If it
+does not, `why` gives the cause if it is known.
 
     python experiments/mongodb.py --scale ci --engine local
     python experiments/mongodb.py --only ours --json
@@ -21,23 +21,33 @@ from typing import Any, NamedTuple
 
 from capray.errors import invalid_value
 from capray.measures.consistency.list_anomalous_operations import wrong_answers
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import (
+    UNKNOWN_CAUSE,
     Answer,
     answer_from,
-    answer_from_summary,
-    clamp_summary_interval,
     group_by,
     render_html_table,
 )
 from capray.studies.framework.page import Page, Part
+from capray.studies.framework.real_comparison import (
+    compare_measurement,
+    describe_real_agreement,
+)
 from capray.studies.framework.study import Study, all_answers_section
-from capray.studies.mongodb.real_data import FAULTS, MEASURES, REAL, SOURCES, WHY, RealMeasurement
+from capray.studies.mongodb.real_data import (
+    FAULTS,
+    MEASUREMENTS,
+    MEASURES,
+    REAL,
+    SOURCES,
+    RealMeasurement,
+)
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.results import Row
 from capray.sweep.run import build_default_row
-from capray.sweep.stats import summarize, summarize_metric
+from capray.sweep.stats import summarize_metric
 from capray.theme import format_duration, percent
 
 SECOND = 1_000_000
@@ -201,17 +211,8 @@ def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
 
 
 def _beside(real: RealMeasurement, measure: str, rows: list[Row]) -> Answer:
-    """Check whether a real value lies in the simulated range, allowing for its precision."""
-    values = [float(row[measure]) for row in rows if row[measure] is not None]
-    published, source = real.measured[measure], SOURCES[real.source]
-    slack = {"election": 0, "lost": source.exact_s * source.rate if published else 0.0}
-    exact = slack.get(measure, source.exact_s)
-    least, most = min(values, default=None), max(values, default=None)
-    within = bool(values) and min(values) - exact <= published <= max(values) + exact
-    why = None if within else WHY.get(f"{real.source} {real.fault}")
-    about: dict[str, Any] = {"source": real.source, "least": least, "most": most, "why": why}
-    summary = clamp_summary_interval(summarize([row[measure] for row in rows]))
-    return answer_from_summary(measure, summary, real.name, published, within, **about)
+    measurement, simulated = MEASUREMENTS.named(real.name), [row[measure] for row in rows]
+    return compare_measurement(MEASUREMENTS, measurement, measure, simulated, source=real.source)
 
 
 # ---- The report ----------------------------------------------------------------------------------
@@ -256,7 +257,7 @@ def tabulate_real_vs_simulated(
     lines: list[Sequence[str]] = []
     for answer in found:
         if answer.about.get("source") == source:
-            why = "" if answer.within else answer["why"] or "The cause is not known."
+            why = (answer["why"] or UNKNOWN_CAUSE) if answer.within is False else ""
             fault = answer.place.partition(": ")[2]
             lines.append(
                 (
@@ -267,7 +268,7 @@ def tabulate_real_vs_simulated(
                     why,
                 )
             )
-    return ("fault", "metric", "real", "simulated range", "explanation"), lines
+    return ("fault", "metric", "real", "simulated range", "cause of a difference"), lines
 
 
 def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
@@ -282,11 +283,8 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
             f"{format_min_max(gaps, format_duration)}, depending on the write concern and "
             "on the timing of the heartbeats."
         )
-    if within := [answer.within for answer in found if answer.within is not None]:
-        sentences.append(
-            f"Of {len(within)} values measured on real servers, {sum(within)} lie within the "
-            "range of the simulated trials."
-        )
+    if agreement := describe_real_agreement(found):
+        sentences.append(agreement)
     parts = []
     for name, source in SOURCES.items():
         (heads, lines), (whose, _, how) = (

@@ -1,23 +1,16 @@
-"""Measurements of real MySQL 8.4.2 servers, and the scenario that repeats each measurement.
+"""The scenarios that repeat the measurements of real MySQL servers.
 
-The servers ran in network namespaces of one busy two-core machine, with default settings except for
-GTIDs and `max_connections = 1000`. A partition dropped all packets in both directions. A client
-beside each server sent that server 20 requests per second, half of them reads, over 5 keys, and gave
-up after 1 s. The transaction workloads had eight clients, as in the study `transactions`.
-
-medians.toml holds the median of at least three runs for each setting. Runs in which the machine was
-overloaded are left out. Times count from the start of the fault.
+measurements.toml has the measured values, the method and the known causes of differences.
 """
 
 from __future__ import annotations
 
-import tomllib
-from importlib.resources import files
 from typing import Any
 
 import msgspec
 
-from capray.studies.transactions.setups import BUSY, LOCAL
+from capray.studies.framework.real_measurements import load_measurements
+from capray.studies.transactions.configurations import BUSY, LOCAL
 
 FAULT_AT_S = 4.2
 KILL_AFTER_S = 5  # in `source_cut_killed`, from the start of the partition to the kill
@@ -41,23 +34,8 @@ FAULTS = {
     "primary_killed": "primary killed",
     "primary_paused": "primary paused",
 }
-METRICS = {
-    "done_pct": "transactions that wrote and committed (%)",
-    "deadlocks_per_1000": "deadlocks per 1,000 transactions",
-    "lost_per_1000": "lost updates per 1,000 transfers",
-    "nobody_pct": "rounds with nobody on call (%)",
-    "freed_s": "row lock released (s)",
-    "write_gap_s": "longest write outage (s)",
-    "async_s": "fallback to asynchronous (s)",
-    "fresh_s": "replica has a new write (s)",
-    "stalest_s": "age of the stalest read (s)",
-    "lost": "acknowledged writes lost",
-    "read_then_lost": "values read and then lost",
-    "errant": "errant transactions",
-    "expelled_s": "member expelled (s)",
-    "error_s": "member in ERROR state (s)",
-    "online_s": "member ONLINE again (s)",
-}
+MEASUREMENTS = load_measurements("capray.studies.mysql")
+METRICS = MEASUREMENTS.titles
 
 
 class RealRun(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -159,5 +137,7 @@ class RealRun(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
         }
 
 
-_MEDIANS = files("capray.studies.mysql").joinpath("medians.toml").read_text(encoding="utf-8")
-REAL = msgspec.convert(tomllib.loads(_MEDIANS)["runs"], tuple[RealRun, ...])
+REAL = tuple(
+    msgspec.convert({**measurement.scenario, "medians": measurement.medians}, RealRun)
+    for measurement in MEASUREMENTS.measurements
+)

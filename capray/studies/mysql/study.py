@@ -2,9 +2,8 @@
 
 The primary of three servers is partitioned from the other two for 30 s, under each mode. A client
 beside each server uses only that server. The study also repeats measurements of real MySQL 8.4.2
-servers. A real median agrees if it lies in the range of the simulated trials. Times may lie up to
-0.5 s outside of the range, and percentages half a point, because they were not measured more
-precisely. The report gives the reason for each remaining difference if the reason is known.
+servers. It judges them by the rule in docs/validation.md, and the report gives the cause of each
+difference if the cause is known.
 
     python experiments/mysql.py --scale ci --engine local
     python experiments/mysql.py --only group --json
@@ -17,23 +16,25 @@ from collections.abc import Sequence
 from typing import Any
 
 from capray.errors import invalid_value
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import (
+    UNKNOWN_CAUSE,
     Answer,
-    answer_from_summary,
-    clamp_summary_interval,
     group_by,
     render_html_table,
 )
 from capray.studies.framework.page import Page, Part
+from capray.studies.framework.real_comparison import (
+    compare_measurement,
+    describe_real_agreement,
+    summarize_trials,
+)
 from capray.studies.framework.study import Study, all_answers_section
-from capray.studies.mysql.differences import explain_difference
-from capray.studies.mysql.real_data import METRICS, REAL, RealRun
+from capray.studies.mysql.real_data import MEASUREMENTS, METRICS, REAL, RealRun
 from capray.studies.mysql.trial_metrics import measure_replication, measure_transactions
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.results import Row
-from capray.sweep.stats import summarize
 
 Table = tuple[Sequence[str], list[Sequence[str]]]  # the column headings and the rows
 MODES = "modes"
@@ -127,37 +128,32 @@ def build_sweep(options: Namespace) -> Sweep:
 
 def measure_trial(scenario: Scenario, record: Record) -> Row:
     """Return a trial's row, with the metrics that were measured on the real servers."""
-    metrics = (
-        measure_transactions(scenario, record) if scenario.clients else measure_replication(record)
-    )
+    if scenario.clients:
+        metrics = measure_transactions(scenario, record)
+    else:
+        replicas = scenario.settings.get("rpl_semi_sync_source_wait_for_replica_count", 1)
+        metrics = measure_replication(record, replicas)
     return {"record": record.digest(), "messages": record.counters["messages"], **metrics}
-
-
-def _summarize(metric: str, label: str, rows: Sequence[Row], real: float | None) -> Answer:
-    values = [float(row[metric]) for row in rows if row[metric] is not None]
-    least, most = min(values, default=None), max(values, default=None)
-    tolerance = 0.5 if metric.endswith(("_s", "_pct")) else 0
-    within = None
-    if real is not None:
-        within = bool(values) and min(values) - tolerance <= real <= max(values) + tolerance
-    why = explain_difference(label, metric) if within is False else None
-    summary = clamp_summary_interval(summarize([row[metric] for row in rows]))
-    return answer_from_summary(
-        metric, summary, label, real, within, least=least, most=most, why=why
-    )
 
 
 def collect_answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
     """Return the metrics of each mode, and then each real median with its simulated range."""
     trials = group_by(rows, lambda row: str(row["label"]))
-    wanted: list[tuple[str, str, float | None]] = [
-        (metric, mode, None) for mode in COMPARED_MODES for metric in MODE_COLUMNS
+
+    def values(label: str, metric: str) -> list[float | None]:
+        return [row[metric] for row in trials[label]]
+
+    modes = [
+        summarize_trials(MEASUREMENTS, metric, values(mode, metric), mode)
+        for mode in COMPARED_MODES
+        if mode in trials
+        for metric in MODE_COLUMNS
     ]
-    wanted += [(metric, run.name, real) for run in REAL for metric, real in run.medians.items()]
-    return [
-        _summarize(metric, label, trials[label], real)
-        for metric, label, real in wanted
-        if label in trials
+    return modes + [
+        compare_measurement(MEASUREMENTS, real, metric, values(real.name, metric))
+        for real in MEASUREMENTS.measurements
+        if real.name in trials
+        for metric in real.values
     ]
 
 
@@ -191,7 +187,7 @@ def tabulate_comparison(answers: Sequence[Answer]) -> Table:
             METRICS[answer.measure],
             f"{answer.published:g}",
             format_range(answer),
-            answer["why"] or "",
+            (answer["why"] or UNKNOWN_CAUSE) if answer.within is False else "",
         )
         for answer in answers
         if answer.published is not None
@@ -208,10 +204,8 @@ def build_page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page
             "replication does.</b> The primary of three servers was partitioned for 30 s. Without "
             "Group Replication, an operator promoted a replica after 15 s."
         )
-    if agree := [answer.within for answer in answers if answer.within is not None]:
-        sentences.append(
-            f"{sum(agree)} of {len(agree)} medians of real servers lie in the range of the trials."
-        )
+    if agreement := describe_real_agreement(answers):
+        sentences.append(agreement)
     parts = []
     for part, title in PARTS.items():
         names = {run.name for run in REAL if part_of(run) == part}

@@ -7,8 +7,9 @@ all of them. The clients write 8 times per second on the majority side and 4 tim
 the old primary. One more client, which has no timeouts, writes once per second.
 
 The study also repeats 14 measurements of real Patroni 3.0.2 hosts under faults of 60 s. Use `--real
-alone` to run only those. In the JSON output, `within` says whether the measured median lies in the
-range of the simulated trials. If it does not, `why` gives the reason if it is known.
+alone` to run only those. In the JSON output, `within` says whether the real median agrees with the
+simulated trials under the rule in docs/validation.md. If it does not, `why` gives the cause if it
+is known.
 
     python experiments/postgres_failover.py --scale ci --engine local
     python experiments/postgres_failover.py --cut 60s 5min --json
@@ -28,33 +29,35 @@ from capray.errors import duration_us
 from capray.measures.consistency.lost_writes import lost_operations
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import TrialData
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.figures.interactive.style import apply_common_layout, assign_line_styles
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.drawing import describe_trial_count, make_scatter
 from capray.studies.framework.measured_vs_published import (
     Answer,
-    answer_from_summary,
-    clamp_summary_interval,
     group_by,
 )
 from capray.studies.framework.page import Page, Part
+from capray.studies.framework.real_comparison import (
+    compare_measurement,
+    describe_real_agreement,
+    summarize_trials,
+)
 from capray.studies.framework.study import Study, all_answers_section, build_mismatch_section
 from capray.studies.postgres_failover.real_data import (
     APART,
     AT_S,
     CUT,
     LASTS_S,
+    MEASUREMENTS,
     MEASURES,
     REAL,
     REWIND,
     TOGETHER,
-    WHY,
     RealMeasurement,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.results import Row
-from capray.sweep.stats import summarize
 
 SECOND = 1_000_000
 REPMGR = {"standby": 1, "promotion": "automatic", "rejoin": "never"}
@@ -228,18 +231,12 @@ def _answer(measure: str, rows: list[Row], real: RealMeasurement | None) -> Answ
     """Summarize one metric of a group of trials, and compare it with the real median if there is
     one.
     """
-    values = [float(row[measure]) for row in rows if row[measure] is not None]
-    summary = clamp_summary_interval(summarize([row[measure] for row in rows]))
-    least, most = min(values, default=None), max(values, default=None)
-    published = within = why = None
-    if real is not None:  # Compare to a tenth of a second, the measurements' precision.
-        published = real.ranges[measure][0]
-        within = bool(values) and round(min(values), 1) <= published <= round(max(values), 1)
-        why = None if within else WHY.get((real.name, measure))
-    label, cut = rows[0]["label"], rows[0]["duration"]
-    place = label if real else f"{label}, {cut}"
-    about = {"system": label, "cut": cut, "least": least, "most": most, "trials": len(rows)}
-    return answer_from_summary(measure, summary, place, published, within, **about, why=why)
+    simulated, label, cut = [row[measure] for row in rows], rows[0]["label"], rows[0]["duration"]
+    about = {"system": label, "cut": cut, "trials": len(rows)}
+    if real is None:
+        return summarize_trials(MEASUREMENTS, measure, simulated, f"{label}, {cut}", **about)
+    measurement = MEASUREMENTS.named(real.name)
+    return compare_measurement(MEASUREMENTS, measurement, measure, simulated, label, **about)
 
 
 # ---- The report ----------------------------------------------------------------------------------
@@ -272,15 +269,9 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which plots lost writes against the write outage for the longest partition."""
     hosts = {entry.label: entry.about["real"] for entry in sweep.variants if "real" in entry.about}
     compared = [entry for entry in answers if entry["system"] not in hosts]
-    beside = [entry for entry in answers if entry.within is not None]
-    parts = [*([mismatch_section(beside, hosts)] if beside else []), all_answers_section(answers)]
+    parts = [mismatch_section(answers, hosts), all_answers_section(answers)]
     if not compared:
-        within = sum(entry.within is True for entry in beside)
-        words = (
-            f"Of {len(beside)} medians measured on real hosts, <b>{within}</b> lie within the "
-            "range of the simulated trials."
-        )
-        return Page(answer=words, parts=parts)
+        return Page(answer=describe_real_agreement(answers), parts=parts)
     cut = max({entry["cut"] for entry in compared}, key=duration_us)
     marks = {(entry["system"], entry.measure): entry for entry in compared if entry["cut"] == cut}
     sentences = [
@@ -299,7 +290,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 
 def mismatch_section(beside: list[Answer], hosts: Mapping[str, str] = {}) -> Part:
-    """Build the report section on the real medians outside the simulated range.
+    """Build the report section on the real medians that differ from the simulation.
 
     `hosts` maps the label of a variant to the name of its real measurement.
     """

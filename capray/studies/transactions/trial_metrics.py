@@ -1,6 +1,6 @@
 """Compute the metrics of the transactions study as they were computed for the real server.
 
-Each part of the study has one function in `PARTS`, and `real_data.py` describes the metrics. Times
+Each part of the study has one function in `PARTS`, and measurements.toml describes the metrics. Times
 are in seconds unless the name says otherwise. None means that the event did not happen in the
 trial.
 """
@@ -20,10 +20,10 @@ from capray.measures.inputs.transaction_ledger import (
     ledger_at,
     transaction_attempts,
 )
+from capray.plain_data import Row
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
-from capray.studies.transactions.setups import FAILS_AT_US, SILENT_AT_US, S
-from capray.sweep.results import Row
+from capray.studies.transactions.configurations import FAILS_AT_US, SILENT_AT_US, S
 
 NEAR = 16  # States that are more commits apart than this are not checked for a long fork.
 

@@ -43,6 +43,7 @@ from capray.policies.zookeeper.zab_messages import (
 )
 from capray.record.record import Record
 from capray.replica import CLOSE, CONNECT, SEND, SET_TIMER
+from capray.replica.tcp import grain_us
 from capray.replica.testing import FakeLink
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario, from_dict
@@ -197,7 +198,9 @@ def test_an_isolated_server_is_back_when_its_vote_is_sent_again(
         )
         own = [op for op in record.history if op.node == 4 and op.invoke >= heal and is_ok(op)]
         back.append((min(op.complete or 0 for op in own) - heal) / SECOND)
-    assert least - 0.7 <= sorted(back)[1] <= most + 0.7
+    # The kernel's timer wheel rounds a pause of 26 s up by 0 to 2 s, depending on the host's uptime.
+    spread = grain_us(26 * SECOND) / 2 / SECOND
+    assert least - spread <= sorted(back)[1] <= most + spread
 
 
 # ---- discovery and synchronisation ---------------------------------------------------------------

@@ -1,6 +1,6 @@
-"""The scenarios that recreate each measurement of a real PostgreSQL in `real_data.py`.
+"""The scenarios that recreate each measurement of a real PostgreSQL in measurements.toml.
 
-`SETUPS` maps the label of each configuration to its scenario. The functions above it build the
+`CONFIGURATIONS` maps the label of each configuration to its scenario. The functions above it build the
 scenarios for the six parts of the study.
 """
 
@@ -28,7 +28,7 @@ LOCAL: Plain = {
 BUSY: Plain = {"keys": 10, "rate": 50, "read_share": 0, "arrivals": "blocking"}
 
 
-class Setup(NamedTuple):
+class Configuration(NamedTuple):
     """One measured configuration: its part of the study, its server settings and its scenario
     fields.
     """
@@ -45,16 +45,16 @@ def _constant(us: int) -> Plain:
 
 
 # ---- Eight clients on a healthy server -----------------------------------------------------------
-def _bank(style: str, isolation: str, accounts: int = 10, **settings: Any) -> Setup:
+def _bank(style: str, isolation: str, accounts: int = 10, **settings: Any) -> Configuration:
     base = {"clients": [{"count": 8}], "workload": {**BUSY, "keys": accounts}}
     base["transactions"] = {"style": style}
-    return Setup("bank", {"isolation": isolation, **settings}, {**LOCAL, **base}, 12)
+    return Configuration("bank", {"isolation": isolation, **settings}, {**LOCAL, **base}, 12)
 
 
-def _on_call(isolation: str) -> Setup:
+def _on_call(isolation: str) -> Configuration:
     base = {"clients": [{"count": 8}], "workload": {"rate": 18}}  # This rate makes four shifts.
     base["transactions"] = {"work": "on_call"}
-    return Setup("on call", {"isolation": isolation}, {**LOCAL, **base}, 12)
+    return Configuration("on call", {"isolation": isolation}, {**LOCAL, **base}, 12)
 
 
 # ---- A client becomes unresponsive ---------------------------------------------------------------
@@ -70,8 +70,8 @@ BY_SERVER: Plain = {**LOCAL["link"], "rto_us": 208_000}
 
 def _silent(
     cut_s: int, server: Given = NONE, client: Given = NONE, blocked_s: int = 0, **base: Any
-) -> Setup:
-    """Build a setup in which a client that holds row locks is partitioned for `cut_s` seconds.
+) -> Configuration:
+    """Build a configuration in which a client that holds row locks is partitioned for `cut_s` seconds.
 
     If `cut_s` is 0 there is no partition, and with `FOR_GOOD` the partition never heals. Unless
     `client` sets another pause, the client sends COMMIT one second after the partition begins. With
@@ -96,7 +96,7 @@ def _silent(
         "requests": requests + ([pays(BLOCKER, "0s", "b,d")] if blocked_s else []),
         "faults": [cut] if cut_s else [],
     }
-    return Setup("silence", dict(server), {**LOCAL, **scenario, **base}, WATCHED_S)
+    return Configuration("silence", dict(server), {**LOCAL, **scenario, **base}, WATCHED_S)
 
 
 def _keepalives(idle: int, interval: int, prefix: str = "tcp_") -> Plain:
@@ -104,8 +104,8 @@ def _keepalives(idle: int, interval: int, prefix: str = "tcp_") -> Plain:
     return {f"{prefix}keepalives_{name}": value for name, value in values.items()}
 
 
-def _slow_commit(cut_s: int, **client: Any) -> Setup:
-    """Build a setup whose COMMIT is sent 1 s before the partition and needs 2 s for its disk write."""
+def _slow_commit(cut_s: int, **client: Any) -> Configuration:
+    """Build a configuration whose COMMIT is sent 1 s before the partition and needs 2 s for its disk write."""
     return _silent(cut_s, {}, {"pause": "2.2s", **client}, disk=_constant(2 * S), link=BY_SERVER)
 
 
@@ -113,8 +113,8 @@ def _slow_commit(cut_s: int, **client: Any) -> Setup:
 TRIES, APART_US = 100, 50_000
 
 
-def _at_commit(to_cut_us: int, on_us: int, pause_us: int = 0) -> Setup:
-    """Build a setup in which each client makes one transfer and is partitioned for 3 s near COMMIT.
+def _at_commit(to_cut_us: int, on_us: int, pause_us: int = 0) -> Configuration:
+    """Build a configuration in which each client makes one transfer and is partitioned for 3 s near COMMIT.
 
     The partition begins between 0.15 COMMIT durations before the COMMIT is sent and the same time
     after its response. The broken link is `to_cut_us` from the client and `on_us` from the server.
@@ -155,7 +155,7 @@ def _at_commit(to_cut_us: int, on_us: int, pause_us: int = 0) -> Setup:
             for machine, at in enumerate(starts, 1)
         ],
     }
-    return Setup("COMMIT", {"lock_timeout": "1s"}, scenario, 15)
+    return Configuration("COMMIT", {"lock_timeout": "1s"}, scenario, 15)
 
 
 # ---- Long forks ----------------------------------------------------------------------------------
@@ -166,8 +166,8 @@ CROWDED: Plain = {
 }
 
 
-def _forks(commit: str, names: str, standbys: int = 1, quick: bool = False) -> Setup:
-    """Build a setup in which four clients increment counters and two read at each of two servers.
+def _forks(commit: str, names: str, standbys: int = 1, quick: bool = False) -> Configuration:
+    """Build a configuration in which four clients increment counters and two read at each of two servers.
 
     The writers pause for 3 ms and the readers for 1.8 ms. With `quick`, the real processes had
     priority over all other work, and they paused for 2 ms and 1 ms.
@@ -186,15 +186,15 @@ def _forks(commit: str, names: str, standbys: int = 1, quick: bool = False) -> S
     }
     settings: Plain = {"standbys": list(range(1, standbys + 1)), "synchronous_commit": commit}
     settings |= {"synchronous_standby_names": names, "busy": not quick}
-    return Setup("fork", settings, scenario, 1 if quick else 4, 1 + standbys)
+    return Configuration("fork", settings, scenario, 1 if quick else 4, 1 + standbys)
 
 
 # ---- Failover ------------------------------------------------------------------------------------
 FAILS_AT_US = 2 * S
 
 
-def _failover(killed: bool = False, cancels: str = "0s", **settings: Any) -> Setup:
-    """Build a setup in which an operator promotes the standby 5 s after the primary fails.
+def _failover(killed: bool = False, cancels: str = "0s", **settings: Any) -> Configuration:
+    """Build a configuration in which an operator promotes the standby 5 s after the primary fails.
 
     The real promotion took 0.23 s. After a kill, the 5 s began 0.1 s after the clients noticed it.
     A real transfer took 22 ms on the busy machine, so each of its four statements takes 4 ms, and
@@ -215,14 +215,14 @@ def _failover(killed: bool = False, cancels: str = "0s", **settings: Any) -> Set
     }
     promoted = FAILS_AT_US + (100_000 if killed else 0) + 5_230_000
     settings |= {"standby": 1, "promote_at_us": promoted, "after_promotion": "alone"}
-    return Setup("failover", settings, {**LOCAL, **scenario}, FAILS_AT_US / S + 24.4, 2)
+    return Configuration("failover", settings, {**LOCAL, **scenario}, FAILS_AT_US / S + 24.4, 2)
 
 
 COMMITTED, REPEATABLE, SERIALIZABLE = "read-committed", "repeatable-read", "serializable"
 IDLE = "idle_in_transaction_session_timeout"
 KILLED: Plain = {"patient": False, "pause": NEVER}
 GIVES_UP: Plain = {"tcp_user_timeout": "10s"}
-SETUPS = {
+CONFIGURATIONS = {
     "read, write; read committed": _bank("read_then_write", COMMITTED),
     "read, write; repeatable read": _bank("read_then_write", REPEATABLE),
     "read, write; serializable": _bank("read_then_write", SERIALIZABLE),
