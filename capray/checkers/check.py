@@ -30,7 +30,7 @@ from capray.checkers.transactions.level_names import translate_level_name
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Verdict
 from capray.checkers.weak.sequential import check_sequential, ties_in_a_process
-from capray.errors import invalid_value
+from capray.errors import invalid_value, unknown_name
 from capray.record.importers.operation_aliases import normalize_operation_names, rename_for_model
 from capray.record.record import Operation
 
@@ -183,7 +183,7 @@ def validate_consistency_level(consistency: str, known: Collection[str]) -> None
             ),
         )
     if consistency not in known:
-        raise invalid_value("consistency", consistency, "one of " + ", ".join(known))
+        raise unknown_name("consistency", consistency, known, "a consistency or isolation level")
 
 
 def are_transactions(ops: Sequence[Operation], model: str | None, consistency: str) -> bool:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from functools import lru_cache
 
 from capray.clients.base import Library
-from capray.errors import invalid_value
+from capray.errors import invalid_value, unknown_name
 from capray.policies.profiles import all_profiles, declared_profile, registered_profile
 from capray.replica import Replica
 from capray.replica.profile import DatabaseProfile
@@ -54,8 +54,8 @@ def load_library(name: str) -> type[Library]:
         place = all_libraries().get(name, "")
     module, _, attribute = place.partition(":")
     if not attribute:
-        accepts = f"one of {', '.join(all_libraries())}, or package.module:Class of your own"
-        raise invalid_value("clients.library", name, accepts)
+        own_class = "package.module:Class of your own"
+        raise unknown_name("clients.library", name, all_libraries(), "a library", also=own_class)
     library = getattr(import_user_module("clients.library", name, module), attribute, None)
     if not (isinstance(library, type) and issubclass(library, Library)):
         raise invalid_value("clients.library", name, "a subclass of capray.clients.base.Library")

@@ -61,8 +61,8 @@ from capray.checkers.suggest_history_fixes import (
 from capray.checkers.transactions import LEVELS, isolation
 from capray.checkers.transactions.level_names import translate_level_name
 from capray.checkers.transactions.micro_ops import BadStep
-from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Verdict
+from capray.commands.support.split_history import SplitHistoryDetector
 from capray.commands.terminal.check_output import as_json, format_proof, print_answer
 from capray.errors import InputError, invalid_value
 from capray.record.history_files import HistoryFile, read_file, read_merged_history
@@ -80,7 +80,6 @@ _EXCUSE_BUDGET = 20_000
 Answer = TypeVar("Answer")
 _VACUOUS = "without anything to check"
 _PICTURES = (".svg", ".png", ".pdf")
-_MOST_LOGGED = 100_000  # larger files are not tested for being one client's part of a run
 
 
 class CheckReport(msgspec.Struct, kw_only=True):
@@ -440,43 +439,6 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
         valid_if=suggest_transaction_fixes(ops, initial, evidence, is_valid) if evidence else [],
         anomalies=analysis.anomalies,
     )
-
-
-class SplitHistoryDetector:
-    """Detects files that are probably parts of one history, because a value that was read in one
-    file was written only in another file.
-
-    Files with more than `_MOST_LOGGED` operations are ignored.
-    """
-
-    def __init__(self) -> None:
-        self.wrote: list[tuple[str, set[Any]]] = []
-        self.missed: list[tuple[str, Any]] = []
-
-    def take(self, file: str, ops: Sequence[Operation], evidence: Evidence | None) -> None:
-        if len(ops) > _MOST_LOGGED:
-            return
-        wrote = {(op.key, canonical(op.value)) for op in ops if op.value is not None}
-        self.wrote.append((file, wrote))
-        for i in evidence.offending if evidence is not None else ():
-            read_value = ops[i].key, canonical(ops[i].result)
-            if ops[i].result is not None and read_value not in wrote:
-                self.missed.append((file, read_value))
-                return
-
-    def of_one_run(self) -> list[str]:
-        """Return a hint to use `--together` for each file that read a value written in another
-        file.
-        """
-        return [
-            (
-                f"{file}: a value that was read here was written in {other}. If the files are "
-                "logs of one run, add --together to check them as one history."
-            )
-            for file, read_value in self.missed
-            for other in [next((name for name, wrote in self.wrote if read_value in wrote), None)]
-            if other is not None
-        ]
 
 
 def _timed(ask: Callable[[], Answer]) -> tuple[Answer, int]:

@@ -152,7 +152,7 @@ def test_claims_may_be_functions_of_ones_own_and_what_stories_expect() -> None:
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (["--claim", "linear"], "claim: 'linear' is not accepted; it takes linearizable, "),
+        (["--claim", "linear"], "claim: 'linear' is not accepted; it takes the name of a property"),
         (["--claim", "search_typo:x"], "claim: 'search_typo:x' is not accepted"),
         (["--claim", "lock_two_holders = 0s"], "claim: 'lock_two_holders = 0s' is not accepted"),
         (

@@ -196,7 +196,8 @@ def read_step(line: str, now_us: int = 0) -> Step:
         who, do, rest = do, VERBS[verb], _somewhere(more.strip())
     do = stored_name(do, STEPS)
     if do not in FORMS:
-        actions = [STEPS.get(action, action) for action in FORMS]
+        usual = ("write", "read", "cut", "heal", "crash")  # The error gives these as examples.
+        actions = dict.fromkeys(STEPS.get(action, action) for action in (*usual, *FORMS))
         raise unknown_name("step", line, actions, "an action of a story", typed=do)
     if do in NAMED and not who:
         raise invalid_value("step", line, f"a named client, as in {FORMS[do]}")
