@@ -168,11 +168,11 @@ def write_previews(out: Path, names: list[str]) -> None:
 
 def write_lesson(out: Path, touch: bool = False) -> None:
     """Write the site's lesson.html."""
-    from capray.play.films.select_compared_policies import build_stage_from_file
+    from capray.play.animation.select_compared_policies import build_session_from_file
     from capray.play.player_page import render_player_page
 
     after = AFTER_LESSON | ({"play.html": "Now break it your own way"} if touch else {})
-    shown = build_stage_from_file(None, [], [], {}).show()
+    shown = build_session_from_file(None, [], [], {}).show()
     replace_file(
         out / "lesson.html", render_player_page(shown, after, "" if touch else "capray play")
     )
@@ -181,7 +181,7 @@ def write_lesson(out: Path, touch: bool = False) -> None:
 def write_sweep_report(out: Path, results: Path | None) -> HeadlineFigure:
     """Write a sweep's report and headline image into the site, and return the headline figure."""
     from capray.play.site.gallery import HeadlineFigure
-    from capray.rendering.results_directory import draw
+    from capray.rendering.results_directory import write_report
     from capray.report.figures.static.canvas import PAGE
     from capray.report.figures.static.headline_dots import draw_headline_dots
     from capray.report.pages.sweep_page import summarize_default_partition
@@ -189,7 +189,7 @@ def write_sweep_report(out: Path, results: Path | None) -> HeadlineFigure:
     from capray.sweep.results import Results
 
     with _sweep(results) as directory:
-        page = draw(directory)
+        page = write_report(directory)
         replace_file(out / "report.html", page.read_bytes())
         stored = Results(directory)
         cut = summarize_default_partition(stored.ordered(), stored.manifest())

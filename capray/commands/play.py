@@ -16,7 +16,7 @@ from capray.atomic_write import replace_file
 from capray.errors import require_writable
 
 if TYPE_CHECKING:
-    from capray.play.films.side_by_side_state import Stage
+    from capray.play.animation.player_session import PlayerSession
 
 
 def play(
@@ -61,7 +61,7 @@ def play(
     """Explore a simulated cluster in your browser by writing, reading and partitioning it."""
     from capray.commands.support.policy_file import resolve_policy_file
     from capray.commands.support.trial_options import policy_named_by
-    from capray.play.films.select_compared_policies import build_stage_from_file
+    from capray.play.animation.select_compared_policies import build_session_from_file
     from capray.play.player_page import render_player_page
     from capray.play.site.incidents import incidents, story_file
 
@@ -73,11 +73,11 @@ def play(
         story, policy = None, [first, *policy]
     named = story.stem if story is not None and story.stem in incidents() else ""
     story = story_file(story)
-    stage = build_stage_from_file(story, policy, set_, setup, variant)
+    stage = build_session_from_file(story, policy, set_, setup, variant)
     if why:
-        from capray.commands.why import find_decisive_moments
+        from capray.commands.why import find_failure_causes
 
-        stage.turns = find_decisive_moments(stage)
+        stage.turns = find_failure_causes(stage)
     shown = stage.show()  # report an invalid story before the server starts
     if page is None:
         _serve(stage, port, browser)
@@ -86,7 +86,7 @@ def play(
         print(page)
 
 
-def _serve(stage: Stage, port: int, browser: bool) -> None:
+def _serve(stage: PlayerSession, port: int, browser: bool) -> None:
     """Serve the interactive page until the user presses Ctrl-C."""
     import webbrowser
     from threading import Thread

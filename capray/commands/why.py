@@ -21,7 +21,7 @@ from capray.vocabulary import FAILURES, stored_name
 
 if TYPE_CHECKING:
     from capray.commands.support.trial_options import NamedTrial
-    from capray.play.films.side_by_side_state import DecisiveMoment, Stage
+    from capray.play.animation.player_session import FailureCause, PlayerSession
     from capray.record.record import Record
     from capray.scenario.scenario import Scenario
     from capray.why import Why
@@ -146,15 +146,15 @@ def _draw(scenario: Scenario, record: Record, cause: Why, file: Path) -> None:
     )
 
 
-def find_decisive_moments(stage: Stage) -> list[DecisiveMoment]:
-    """Return the moment that caused the failure for each database that `capray play` shows.
+def find_failure_causes(stage: PlayerSession) -> list[FailureCause]:
+    """Return the fault or random event that caused the failure of each database in the player.
 
-    A database is skipped if its trial has no failure or if no single moment was decisive.
+    A database is skipped if its trial has no failure, or if no single event caused the failure.
     """
-    from capray.play.films.side_by_side_state import DecisiveMoment, parse_scenes, with_steps
+    from capray.play.animation.player_session import FailureCause, parse_scenes, with_steps
     from capray.why import why as why_of
 
-    moments = []
+    causes = []
     for store in stage.stores:
         story = with_steps(store.story, parse_scenes(stage.lines)[1])
         cause = why_of(story.scenario(), story.seed, tick=_show_progress, names=story.node_names())
@@ -162,15 +162,15 @@ def find_decisive_moments(stage: Stage) -> list[DecisiveMoment]:
             # The play pages use plainer words than the terminal.
             event = f": {cause.events[0].said}" if cause.events else ""
             says = f"{store.title}: This is where it went wrong{event}."
-            moments.append(DecisiveMoment(at=cause.turn[1].at, says=says))
+            causes.append(FailureCause(at=cause.turn[1].at, says=says))
     show_progress_line("")
-    return moments
+    return causes
 
 
 def _show_progress(at: int, runs: int) -> None:
     """Update the progress line in a terminal, or else print a new line to standard error."""
-    from capray.why.describe_findings import format_moment
+    from capray.why.describe_findings import format_event_time
 
-    line = f"Reran the trial {runs} times. The last rerun branched off at {format_moment(at)}."
+    line = f"Reran the trial {runs} times. The last rerun branched off at {format_event_time(at)}."
     if not show_progress_line(line):
         print(line, file=sys.stderr)

@@ -516,7 +516,7 @@ def test_what_ray_prints_from_its_threads_is_no_answer_and_its_idle_warnings_are
     import re
     import threading
 
-    from capray.engines.engine import NOISE
+    from capray.engines.engine import HIDDEN_RAY_WARNINGS
 
     with contextlib.redirect_stdout(MainThreadStdout()):
         print("an answer")
@@ -525,12 +525,12 @@ def test_what_ray_prints_from_its_threads_is_no_answer_and_its_idle_warnings_are
         thread.join()
     assert capsys.readouterr() == ("an answer\n", "(raylet) a machine died\n")
     assert re.search(
-        NOISE,
+        HIDDEN_RAY_WARNINGS,
         "WARNING: 12 PYTHON worker processes have been started on node: 41 with address: 192.0.2.2, which is 6x the maximum expected",
     )
     assert not re.search(
-        NOISE, "Raylet is terminated. Termination is unexpected."
-    ) and not re.search(NOISE, "A worker died or was killed")
+        HIDDEN_RAY_WARNINGS, "Raylet is terminated. Termination is unexpected."
+    ) and not re.search(HIDDEN_RAY_WARNINGS, "A worker died or was killed")
 
 
 @pytest.mark.parametrize(

@@ -74,6 +74,7 @@ def scenario_of(run, monkeypatch):
         ("run etcd --fault pause=1s --for 2s", "every --fault has its own duration"),
         ("run etcd --fault skew --for 2s", "(skew=5s sets the clock's offset)"),
         ("run etcd --fault slow-disk --at 2s", "sets the length of a stall)"),
+        ("run etcd --fault isolate-region", "so add --link wan-3dc"),
         ("run etcd --duration 30s", "--partition SHAPE or --fault NAME"),
     ],
 )
@@ -119,7 +120,13 @@ def test_bare_crash_says_which_kind_it_took(scenario_of, run):
 def test_summary_explains_a_missing_failover(run):
     _, out, _ = run(f"run --policy postgres --fear crash --for 3s {SMALL}")
     assert "Failover none took place, because PostgreSQL" in out and "patroni" in out
+    assert "no acknowledged write was lost" in out
     assert "none took place" not in run(f"run etcd --fault crash-host --for 5s {SMALL}")[1]
+
+
+def test_summary_denies_data_loss_only_if_a_write_succeeded(run):
+    _, out, _ = run("run abd --nodes 2 --rate 0.01 --fault crash-two-hosts --at 0s --for 1h")
+    assert "no acknowledged write" not in out
 
 
 def test_fault_without_a_leader_is_described_in_words_and_seconds(run):

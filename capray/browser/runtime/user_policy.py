@@ -1,7 +1,7 @@
 """Load a policy from source code that a user typed, and report its errors with line numbers.
 
 The code must define a subclass of `Replica`. It runs with a guard against endless loops
-(`loop_guard.py`), and each replica gets its own copy of the module (`machine_isolation.py`).
+(`loop_guard.py`), and each replica gets its own copy of the module (`module_per_node.py`).
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from types import ModuleType
 
 from capray.browser.runtime.loop_guard import AT, EndlessLoop, LoopGuard, instrument_module
-from capray.browser.runtime.machine_isolation import ModuleCopies, mark_classes
+from capray.browser.runtime.module_per_node import ModuleCopies, mark_classes
 from capray.engines import watchdog
 from capray.errors import InputError, TrialsFailed, error_text, summarize_traceback
 from capray.policies import load

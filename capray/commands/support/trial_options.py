@@ -245,6 +245,19 @@ def _length_us(length: str, seed: int) -> int:
     return draw_duration(length, seed) if length in FIELD_DURATIONS else duration_us(length, "for")
 
 
+def _require_regions(raw: dict[str, Any], fault: str) -> None:
+    """Raise InputError if the cluster has no regions for a fault of a region."""
+    from capray.searching.generate import parse_scenario_quietly
+
+    cluster = {name: raw[name] for name in ("policy", "settings", "nodes", "link") if name in raw}
+    try:
+        has_regions = bool(parse_scenario_quietly(cluster).regions)
+    except InputError:  # The check of the whole scenario reports this.
+        return
+    if not has_regions:
+        raise invalid_value("fault", fault, "a cluster with regions, so add --link wan-3dc")
+
+
 def _with_named_faults(raw: dict[str, Any], cut: FaultOptions, seed: int) -> dict[str, Any]:
     """Return scenario data with the faults of `--fault`, timed by `--at` and `--for`.
 
@@ -253,6 +266,8 @@ def _with_named_faults(raw: dict[str, Any], cut: FaultOptions, seed: int) -> dic
     if cut.shape is not None:
         raise invalid_value("fault", " ".join(cut.fears), "no --partition at the same time")
     faults = [parse_fault_profile(text) for text in cut.fears]
+    if regional := next((fault.name for fault in faults if "region" in fault.name), None):
+        _require_regions(raw, regional)
     if cut.lasts is not None:
         us = _length_us(cut.lasts, seed)
         if us == 0:

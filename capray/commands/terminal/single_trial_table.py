@@ -48,10 +48,13 @@ def format_trial_table(
     page: str = NO_PAGE,
     scenario: Scenario | None = None,
 ) -> list[Text]:
-    """Return the lines of a trial's summary. A narrow terminal gets more lines and fewer dots.
+    """Return the lines of a trial's summary, wrapped to `width` columns.
 
+    The table draws the outcomes of requests as rows of dots, which shrink in a narrow terminal.
     `name` is the configuration's display name, `notes` are caveats about the trial's faults, and
-    `page` is the last line. Without `scenario`, the settings and the workload are left out."""
+    `page` is the closing line that names the HTML report. Without `scenario`, the settings and the
+    workload are left out.
+    """
     outcome = describe_trial_outcome(trial, name, record, bool(describe_disk_stalls(scenario)))
     above = [Text(line, TERMINAL["answer"]) for line in wrap_line(outcome, width)]
     above += [Text(), *_format_pairs(list_setup(record, scenario), width), Text()]

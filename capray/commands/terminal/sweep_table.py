@@ -15,8 +15,8 @@ from rich.text import Text
 
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
 from capray.report.prose.headline import (
+    describe_cluster_and_workload,
     describe_other_sizes,
-    describe_setup,
     format_mean_count,
     headline,
 )
@@ -63,7 +63,7 @@ def format_sweep_table(
     yield from paragraph(bold, TERMINAL["answer"])
     yield from paragraph(proof)
     yield Text()
-    yield from paragraph(describe_setup(cut).replace(" Workload:", "\nWorkload:"))
+    yield from paragraph(describe_cluster_and_workload(cut).replace(" Workload:", "\nWorkload:"))
     hidden = "\n".join(describe_hidden_results(_listed(cut)))
     if len(cut.stores) > 1:
         table = build_sweep_columns(cut, between)

@@ -170,9 +170,17 @@ def _name_sides(groups: Sequence[Sequence[int]]) -> list[str]:
 def list_key_metrics(
     trial: TrialSummary, record: Record, measurement: Measurement, scenario: Scenario | None = None
 ) -> list[Pair]:
-    """Return the lines below the table. A metric appears only if it has something to report."""
+    """Return the lines below the table. A metric appears only if it has something to report,
+    except that a trial with faults also says if it lost no write.
+    """
     pairs = list(_list_failures(measurement))
     pairs += list_verdicts(trial, record, measurement)
+    if (
+        record.faults
+        and measurement.get("lost_writes") == 0
+        and measurement.get("availability_write")
+    ):
+        pairs.append(("Data loss", "no acknowledged write was lost in this trial"))
     if unread := sum(request.unread for request in trial.requests):
         pairs.append(("Lost updates", f"{unread:,} overwritten by clients that had not read them"))
     pairs += _list_outages(trial, record, measurement)

@@ -38,7 +38,10 @@ def lines(record: Record) -> dict[str, str]:
 
 def test_writes_on_both_sides_are_reported_without_any_loss() -> None:
     said = lines(trial(policy="crdt"))
-    assert "Data loss" not in said and "split brain" not in said["Both sides"]
+    assert (
+        said["Data loss"].startswith("no acknowledged write")
+        and "split brain" not in said["Both sides"]
+    )
     assert "on the minority side and" in said["Both sides"]
 
 
