@@ -12,34 +12,48 @@ markdown_extensions: [tables, pymdownx.highlight, pymdownx.superfences]
 validation:
   omitted_files: warn
   anchors: warn
+# These retired pages only link to their successors.
+not_in_nav: |
+  /choosing.md
+  /config.md
+  /course.md
+  /extending.md
+  /failover.md
+  /latency.md
+  /measured-servers.md
+  /play.md
+  /results.md
+  /sweeps.md
+  /troubleshooting.md
 nav:
   - index.md
-  - Tutorials:
-      - getting-started.md
-      - play.md
-      - python.md
+  - getting-started.md
+  - Guides:
+      - operators.md
+      - researchers.md
       - own-policy.md
-  - How-to guides:
-      - sweeps.md
-      - results.md
-      - ray-cluster.md
-      - real-servers.md
-      - config.md
-      - failover.md
-      - choosing.md
+      - teachers.md
+  - Particular tasks:
+      - python.md
       - stories.md
-      - histories.md
       - searching.md
-      - latency.md
-      - extending.md
+      - histories.md
+      - real-servers.md
+      - ray-cluster.md
       - adding-a-database.md
-      - course.md
-      - troubleshooting.md
+  - Results:
+      - main-experiment.md
+      - validation.md
+      - postgres.md
+      - mysql.md
+      - mongodb.md
+      - redis.md
+      - kafka.md
+      - cassandra.md
+      - zookeeper.md
+      - etcd.md
   - Reference:
       - reference/cli.md
-      - reference/api.md
-      - reference/replica-api.md
-      - public-api.md
       - Policies:
           - policies.md
           - abd: reference/policies/abd.md
@@ -57,21 +71,17 @@ nav:
           - redis: reference/policies/redis.md
           - write-all: reference/policies/write-all.md
           - zookeeper: reference/policies/zookeeper.md
-      - reference/clients.md
       - scenarios.md
       - faults.md
       - measures.md
       - incidents.md
+      - reference/clients.md
+      - reference/api.md
+      - reference/replica-api.md
       - glossary.md
-  - Explanations:
-      - architecture.md
-      - main-experiment.md
-      - measured-servers.md
-      - postgres.md
-      - mysql.md
-      - mongodb.md
-      - kafka.md
-      - cassandra.md
-      - speed.md
       - related-tools.md
-  - contributing.md
+  - For contributors:
+      - contributing.md
+      - architecture.md
+      - speed.md
+      - public-api.md

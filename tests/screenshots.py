@@ -12,8 +12,6 @@ from capray.play.player_page import render_player_page
 from capray.play.site.story_page import story_page
 from capray.play.site.story_presentation import load_presentation
 from capray.report.figures.static.canvas import render_svg_versions
-from capray.report.pages.figure_html import figure_to_standalone_html
-from capray.studies.framework.study import read_study_results
 from capray.studies.kafka_unclean_election import draw_outcomes_svg
 from capray.sweep.run import run_sweep
 
@@ -52,12 +50,3 @@ if __name__ == "__main__":
         browser.open(lesson.as_uri())
         browser.js("page.next(); page.go(page._end(4))")  # ann asks whose seat it is
         browser.screenshot(DOCS / "play.png", 0, 0, 1300, 800)
-        members = read_study_results(ROOT / "results" / "ci-members").page
-        drawn.write_text(figure_to_standalone_html(members.figures["table"]), encoding="utf-8")
-        browser.size(1280, 800)
-        browser.open(drawn.as_uri())
-        browser.until("return document.querySelector('.plot .legend')")
-        high = browser.js(
-            "return document.querySelector('.caption').getBoundingClientRect().bottom"
-        )
-        browser.screenshot(DOCS / "members.png", 0, 0, 1280, high + 12)

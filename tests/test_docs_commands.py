@@ -32,18 +32,11 @@ PROGRAMS = ("capray", "python", "python3", "pip", "ray")
 WITH_COMMANDS = [page for page in PAGES if any(one.language == "sh" for one in blocks(page))]
 SAMPLES = {
     block.file: block.text
-    for page in ("scenarios.md", "sweeps.md")
+    for page in ("scenarios.md", "researchers.md")
     for block in blocks(ROOT / "docs" / page)
     if block.file
 }
-SCENARIO_PAGES = (
-    "getting-started.md",
-    "scenarios.md",
-    "sweeps.md",
-    "latency.md",
-    "faults.md",
-    "failover.md",
-)
+SCENARIO_PAGES = ("getting-started.md", "scenarios.md", "researchers.md", "faults.md")
 # Where each command's work begins.
 WORK = (
     "run.run_one",

@@ -11,6 +11,7 @@ from capray.scenario.fault_kinds import KINDS
 from capray.scenario.parse_settings import fields_of
 from capray.scenario.partition_shapes import NAMED
 from capray.scenario.scenario import Scenario
+from capray.vocabulary import METRICS
 
 DOCS = ROOT / "docs"
 # Each term, and the metric, fault, setting or option that its row must name.
@@ -22,7 +23,7 @@ COVERED_BY = {
     "Fault injection": "faults",
     "Nemesis": "faults",
     "Failover time": "failover",
-    "RTO": "gap",
+    "RTO": "write_outage",
     "RPO": "lost_write_time",
     "Data loss": "lost_writes",
     "Durability": "lost_writes",
@@ -54,6 +55,7 @@ def test_a_term_names_what_covers_it_and_links_to_a_page(term: str, name: str) -
 def test_every_name_that_the_glossary_recommends_exists() -> None:
     known = {
         *(definition.measure for definition in DEFINITIONS),
+        *METRICS.values(),
         *(*KINDS, *NAMED, *POLICIES, *Scenario.__struct_fields__),
         *(field for kind in KINDS.values() for field in kind.takes),
         *(name for policy in POLICIES for name in fields_of(load(policy).Settings)),

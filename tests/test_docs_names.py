@@ -4,7 +4,8 @@ import re
 from functools import cache
 from pathlib import Path
 
-ROOT = Path(__file__).parents[1]
+from support.doc_pages import PAGES, RETIRED, ROOT
+
 TEXTS = [
     ROOT / "README.md",
     *sorted(ROOT.glob("docs/*.md")),
@@ -16,8 +17,6 @@ PAPERS = re.compile(r"(?:DESIGN|METRICS|published|real_servers)\.md")
 FILE = re.compile(r"(?<![\w/.-])((?:capray|docs|tests|experiments)/[\w/.-]+\.\w+)")
 LINK = re.compile(r"\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)")
 MODULE = re.compile(r"(?<![\w/.-])capray((?:\.[A-Za-z_]\w*)+)")
-# The page on compatibility gives an old module path as an example.
-OLD_PATHS_SHOWN = {"public-api.md": {".look"}}
 
 
 @cache
@@ -57,7 +56,7 @@ def missing_in(path: Path) -> list[object]:
     text = path.read_text()
     missing: list[object] = PAPERS.findall(text)
     missing += [name for name in FILE.findall(text) if not (ROOT / name).exists()]
-    modules = set(MODULE.findall(text)) - OLD_PATHS_SHOWN.get(path.name, set())
+    modules = set(MODULE.findall(text))
     missing += [name for name in modules if not is_there(name[1:].split("."))]
     if path.suffix == ".md":
         missing += [link for link in LINK.findall(text) if leads_nowhere(path, *link)]
@@ -72,3 +71,24 @@ def test_what_a_text_names_is_there() -> None:
 def test_tests_name_no_paper_that_a_clone_lacks() -> None:
     for path in sorted((ROOT / "tests").rglob("*.py")):
         assert not PAPERS.findall(path.read_text()), path.name
+
+
+def test_the_index_and_the_site_list_every_current_page_and_no_retired_one() -> None:
+    current = {page.name for page in PAGES[1:]}
+    index = {name for name, _ in LINK.findall((ROOT / "docs/index.md").read_text())}
+    assert {name for name in index if "/" not in name} == current - {"index.md"}
+    hidden, _, navigation = (ROOT / "mkdocs.yml").read_text().partition("\nnav:")
+    assert set(re.findall(r"- ([\w-]+\.md)", navigation)) == current
+    assert set(re.findall(r"/([\w-]+\.md)", hidden)) == {page.name for page in RETIRED}
+
+
+def test_no_page_links_to_a_retired_page() -> None:
+    for page in (*PAGES, *RETIRED):
+        targets = {(page.parent / name).resolve() for name, _ in LINK.findall(page.read_text())}
+        assert not targets & {retired.resolve() for retired in RETIRED}, page.name
+
+
+def test_every_picture_is_shown() -> None:
+    text = "".join(page.read_text() for page in PAGES)
+    pictures = [*ROOT.glob("docs/*.svg"), *ROOT.glob("docs/*.png")]
+    assert [picture.name for picture in pictures if picture.name not in text] == []

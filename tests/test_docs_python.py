@@ -48,7 +48,7 @@ def run_page(tmp_path, monkeypatch, capsys):
             elif language == "python":
                 try:
                     exec(compile(text, name, "exec"), variables)  # noqa: S102 (a reader runs it too)
-                except capray.InputError as error:  # The page says that PDF needs the extra.
+                except capray.InputError as error:  # Some figures need the extra.
                     assert "save_figures" in text and ".[png]" in str(error)
                 printed = capsys.readouterr().out.splitlines()
                 calls = [line for line in text.splitlines() if "print(" in line]
@@ -63,17 +63,11 @@ def run_page(tmp_path, monkeypatch, capsys):
 
 def test_the_python_tutorial_runs_and_is_reproduced(run_page):
     variables, output, matching_comments = run_page("python.md")
-    assert matching_comments == 6
-    assert variables["frame"].columns[5:] == ["availability_during", "stale_share_ordered"]
-    assert len(variables["frame"]) == 12 and len(variables["points"]) == 4
+    assert matching_comments == 7
+    assert variables["frame"].columns[-2:] == ["availability_during", "lost_writes"]
+    assert len(variables["frame"]) == 12
     assert all(Path(name).exists() for name in ("mine.html", "trial.html", "curves.html"))
     assert Path("results/mine/figures/headline.csv").read_text().count("\n") > 2
-    assert "equal" in output and variables["digest"] in output
-
-
-def test_the_custom_metric_and_fault_run_and_are_reproduced(run_page):
-    variables, output, matching_comments = run_page("extending.md")
-    assert matching_comments == 3
     assert "equal" in output and variables["digest"] in output
 
 

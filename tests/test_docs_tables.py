@@ -1,8 +1,8 @@
 """Check that the generated parts of the manual are up to date, and regenerate them as a script.
 
 A generated part stands between `<!-- mark -->` and `<!-- end -->`. The mark is a command whose
-output is shown (docs_outputs.py), a table that needs many trials (docs_measured.py), or a key of
-MARKS. `python tests/test_docs_tables.py` rewrites these parts, the reference pages and the pictures.
+output is shown (docs_outputs.py), or a key of MARKS. `python tests/test_docs_tables.py` rewrites
+these parts, the reference pages and the pictures.
 """
 
 import ast
@@ -19,8 +19,8 @@ from pathlib import Path
 import msgspec
 import pytest
 from support.doc_pages import PAGES, ROOT, rows
-from support.docs_measured import MEASURED, seal
-from support.docs_outputs import incidents, mysql_modes, output
+from support.docs_databases import CONFIGURATIONS, tabulate_configurations
+from support.docs_outputs import incidents, output
 from support.docs_reference import reference_pages
 from support.layers import MAY_IMPORT, PACKAGE
 
@@ -43,60 +43,30 @@ from capray.studies import replace_member
 from capray.studies.framework.measured_vs_published import group_by
 from capray.studies.framework.study import read_study_results
 from capray.studies.partition_sweep import GRIDS, build_partition_sweep
-from capray.studies.real_server_validation import measured_servers
-from capray.studies.real_servers_data import RUNS
 from capray.sweep.grid import points
 from capray.sweep.run import build_default_row
+from capray.vocabulary import metric_column, metric_names
 
 DOCS = ROOT / "docs"
 ANEW = "run: python tests/test_docs_tables.py"
 READ_FROM = {"H": "History", "V": "Replica versions", "C": "Counters"}
 # The manual's site contains only files in docs/, so these stored figures are copied there.
 COPIED = {"partial-partitions.svg": ROOT / "results/ci-partial-partitions/plot.svg"}
-# a mark, perhaps with a seal, and what stands under it
-BETWEEN = re.compile(r"<!-- ([^\n]+?)(?:: ([0-9a-f]{8}))? -->\n(.*?)<!-- end -->", re.DOTALL)
+BETWEEN = re.compile(r"<!-- ([^\n]+?) -->\n(.*?)<!-- end -->", re.DOTALL)
 MARKED = [(page, *found) for page in PAGES[1:] for found in BETWEEN.findall(page.read_text())]
 
 
 def measures(heading: str) -> str:
     """Tabulate the definitions of one group of metrics, which the report also shows."""
-    found = [
-        (f"`{one.measure}`", one.text, READ_FROM[one.of], one.source) for one in DEFINED[heading]
-    ]
+    found = []
+    for one in DEFINED[heading]:
+        names = ", ".join(
+            f"`{name}`"
+            + ("" if metric_column(name) == name else f" (stored as `{metric_column(name)}`)")
+            for name in metric_names(one.measure)
+        )
+        found.append((names, one.text, READ_FROM[one.of], one.source))
     return rows(("Metric", "Definition", "Computed from", "Source"), found)
-
-
-def servers() -> str:
-    """Tabulate the medians of the real runs, first the availability and then the other metrics."""
-    availability = {
-        "av_dur_min_r": "Minority reads (%)",
-        "av_dur_min_w": "Minority writes (%)",
-        "av_dur_maj_r": "Majority reads (%)",
-        "av_dur_maj_w": "Majority writes (%)",
-    }
-    others = {
-        "failover_w": "Failover time (s)",
-        "rec_first_ok_r": "Recovery of reads (s)",
-        "rec_first_ok_w": "Recovery of writes (s)",
-        "stale": "Stale reads",
-        "stale_max_s": "Largest staleness (s)",
-        "lost_acked": "Lost writes",
-    }
-    first, second = [], []
-    for (system, variant, runs), real in zip(RUNS, measured_servers().values(), strict=True):
-        names = (f"`{system}`", f"`{variant}`")
-        first.append(
-            (*names, str(runs), *(f"{100 * real[key].median:.3g}" for key in availability))
-        )
-        second.append(
-            (*names, *(f"{real[key].median:.3g}" if key in real else "" for key in others))
-        )
-    return "\n".join(
-        (
-            rows(("Configuration", "Partition", "Runs", *availability.values()), first),
-            rows(("Configuration", "Partition", *others.values()), second),
-        )
-    )
 
 
 def scales() -> str:
@@ -113,25 +83,6 @@ def scales() -> str:
             seconds = ", ".join(str(duration) for (*_, duration), _ in items)
             found.append((f"`{scale}`", str(nodes), seconds, str(count), str(seeds)))
     return rows(("`--scale`", "Nodes", "Partition durations (s)", "Configurations", "Seeds"), found)
-
-
-def cost_by_policy() -> str:
-    """Tabulate the stored counts of tests/counts.txt, with the fewest function calls first."""
-    lines = (ROOT / "tests" / "counts.txt").read_text().splitlines()
-    _, *counts = (line.split() for line in lines if not line.startswith("#"))
-    found = [
-        (f"`{policy}`", *(f"{int(count):,}" for count in numbers))
-        for policy, *numbers in sorted(counts, key=lambda line: int(line[-1]))
-    ]
-    heading = (
-        "Policy",
-        "Messages",
-        "Queued events",
-        "Messages on the slow path",
-        "Connection attempts",
-        "Function calls",
-    )
-    return rows(heading, found)
 
 
 def folders() -> str:
@@ -266,16 +217,17 @@ def pictures() -> dict[str, str]:
 
 
 MARKS = {
-    "MySQL's modes": partial(mysql_modes, DOCS / "mysql.md"),
+    **{
+        f"configurations of {name}": partial(tabulate_configurations, name, DOCS / f"{name}.md")
+        for name in CONFIGURATIONS
+    },
     **{heading: partial(measures, heading) for heading in DEFINED},
-    "the table of measured servers": servers,
     "add or remove first": order_of_members,
     "incidents": incidents,
     "folders": folders,
     "public names": public_names,
     "policies": policies,
     "scales of the partition sweep": scales,
-    "cost by policy": cost_by_policy,
     "link presets": links,
     "disk presets": disks,
     "kinds of faults": kinds,
@@ -285,37 +237,29 @@ MARKS = {
 
 
 def today(mark: str, page: Path) -> str:
-    """What belongs under a mark that has no seal."""
+    """Return the text that belongs under a mark."""
     return output(mark, page) if mark.startswith("capray ") else MARKS[mark]()
 
 
-def written(page: Path, found: re.Match[str], measure: bool) -> str:
-    """A mark with what belongs under it. A table of many trials stays while its seal holds."""
-    mark, sealed, text = found.groups()
-    if mark not in MEASURED:
-        return f"<!-- {mark} -->\n{today(mark, page)}<!-- end -->"
-    if measure or sealed != seal(mark, text):
-        text = MEASURED[mark].table()
-    return f"<!-- {mark}: {seal(mark, text)} -->\n{text}<!-- end -->"
+def written(page: Path, found: re.Match[str]) -> str:
+    """Return a mark with the text that belongs under it."""
+    return f"<!-- {found[1]} -->\n{today(found[1], page)}<!-- end -->"
 
 
 # what `capray choose` prints is held by tests/choose/test_choose.py, which runs it anyway
 SKIPPED = ("capray choose",)
 if not os.environ.get("CAPRAY_FULL"):
-    SKIPPED += ("capray run --config",)  # This command takes about 8 s of CPU time.
+    SKIPPED += ("capray run --config", "configurations of")  # These take 20 s of CPU time.
 HELD = [one for one in MARKED if not one[1].startswith(SKIPPED)]
 
 
-@pytest.mark.parametrize(("page", "mark", "sealed", "text"), HELD, ids=[one[1] for one in HELD])
-def test_a_page_shows_what_capray_says(page: Path, mark: str, sealed: str, text: str) -> None:
-    if mark in MEASURED:
-        assert sealed == seal(mark, text), ANEW
-    else:
-        assert text == today(mark, page), ANEW
+@pytest.mark.parametrize(("page", "mark", "text"), HELD, ids=[one[1] for one in HELD])
+def test_a_page_shows_what_capray_says(page: Path, mark: str, text: str) -> None:
+    assert text == today(mark, page), ANEW
 
 
 def test_every_table_is_shown_and_no_output_is_written_by_hand() -> None:
-    assert {*MARKS, *MEASURED} <= {mark for _, mark, _, _ in MARKED}
+    assert MARKS.keys() <= {mark for _, mark, _ in MARKED}
     for page in PAGES[1:]:
         fences = re.findall(r"^```(.*)", BETWEEN.sub("", page.read_text()), re.MULTILINE)
         assert not {"", "text"} & set(fences[::2]), f"{page.name}: an output without a mark"
@@ -346,15 +290,14 @@ def test_every_column_has_a_definition_that_the_page_shows() -> None:
     text = (DOCS / "measures.md").read_text()
     for column in row.keys() - {"record"}:
         found = definition_of(column)
-        assert found is not None and f"| `{found.measure}` |" in text, column
+        assert found is not None and f"| `{metric_names(found.measure)[0]}`" in text, column
 
 
 def regenerate(arguments: list[str]) -> None:
     """Rewrite the pages named in `arguments`, or all pages, pictures and reference pages."""
-    chosen = [Path(name).resolve() for name in arguments if not name.startswith("-")]
+    chosen = [Path(name).resolve() for name in arguments]
     for page in chosen or PAGES[1:]:
-        anew = partial(written, page, measure="--measure" in arguments)
-        page.write_text(BETWEEN.sub(anew, page.read_text()))
+        page.write_text(BETWEEN.sub(partial(written, page), page.read_text()))
     if not chosen:
         for name, text in {**pictures(), **reference_pages()}.items():
             (DOCS / name).parent.mkdir(parents=True, exist_ok=True)

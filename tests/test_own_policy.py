@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from support.doc_pages import blocks
 
+from capray import Results
 from capray.errors import InputError
 from capray.measures.measure import measure
 from capray.policies import load
@@ -30,13 +31,11 @@ def policy(monkeypatch):
 
 GUIDE = (HERE.parent / "docs" / "own-policy.md").read_text()
 BLOCKS = blocks(HERE.parent / "docs" / "own-policy.md")
+FILES = {block.file: block.text for block in BLOCKS if block.file}
 
 
 def test_the_guide_shows_the_policy_that_is_tested():
-    assert (
-        BLOCKS[0][:2] == ("python", "own_policy.py")
-        and BLOCKS[0][2].strip() == (HERE / "own_policy.py").read_text().strip()
-    )
+    assert FILES["own_policy.py"].strip() == (HERE / "own_policy.py").read_text().strip()
     assert "docs/own-policy.md" in (HERE.parent / "README.md").read_text()
 
 
@@ -58,17 +57,22 @@ def test_every_block_of_the_guide_runs(policy, monkeypatch, capsys, tmp_path):
             command, *arguments = shlex.split(line)
             assert command == "capray"
             status, out, err = call(monkeypatch, capsys, *arguments)
-            assert status == 0, (line, err)
+            assert status == ("no-lost-writes" in line), (line, err)  # That search finds a bug.
             assert out.strip(), line
+    rows = Results("results/broadcast").rows()
+    assert {row["policy"] for row in rows} == {"etcd", "broadcast:Broadcast"}
+    for row in rows:
+        is_etcd = row["policy"] == "etcd"
+        assert row["availability_during_minority"] == 1 or is_etcd
+        assert (row["stale_share_ordered_during"] == 0) == is_etcd
+        assert row["duration"] == "2s" or (row["availability_during_minority"] < 0.1) == is_etcd
 
 
-def test_it_is_as_short_as_the_guide_says():
-    lines = [line for line in (HERE / "own_policy.py").read_text().splitlines() if line.strip()]
-    assert (
-        len(lines) <= 70
-        and f"Save these {len(lines)} lines as" in GUIDE
-        and max(map(len, lines)) <= 100
-    )
+@pytest.mark.parametrize(("file", "most"), [("broadcast.py", 25), ("own_policy.py", 70)])
+def test_it_is_as_short_as_the_guide_says(file, most):
+    lines = [line for line in FILES[file].splitlines() if line.strip()]
+    assert len(lines) <= most and max(map(len, lines)) <= 100
+    assert f"Save these {len(lines)} lines as `{file}`" in " ".join(GUIDE.split())
 
 
 def test_it_answers_over_a_fake_link(policy):

@@ -6,7 +6,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 ROOT = Path(__file__).parents[2]
-PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+_MANUAL = sorted((ROOT / "docs").glob("*.md"))
+# A retired page only links to its successors, so that old links still lead somewhere.
+RETIRED = [page for page in _MANUAL if page.read_text().startswith("# This page has moved")]
+PAGES = [ROOT / "README.md", *(page for page in _MANUAL if page not in RETIRED)]
 # The manual names a block's file with title="NAME", and the released programs use file=NAME.
 _BLOCK = re.compile(
     r'^```(\w+)(?: (?:file=|title=")([^\s"]+)"?)?\n(.*?)^```$', re.MULTILINE | re.DOTALL

@@ -1,0 +1,103 @@
+"""Generate the table of configurations with which each database's page begins."""
+
+import json
+import textwrap
+from pathlib import Path
+
+from capray.theme import format_duration, percent
+from support.doc_pages import rows
+from support.docs_outputs import run
+
+SCENARIO = "--nodes 3 --rate 5 --partition isolate-leader --for {}s"
+PROMOTED = "promote_after=15s"
+# For each page: the seconds of the partition, and each configuration's policy and settings.
+CONFIGURATIONS = {
+    "cassandra": (30, {
+        "ONE": "cassandra",
+        "QUORUM": "cassandra read_consistency=QUORUM write_consistency=QUORUM",
+        "Writes at ALL": "cassandra write_consistency=ALL",
+    }),
+    "etcd": (30, {
+        "Defaults": "etcd",
+        "Serializable reads": "etcd read_consistency=serializable",
+        "Long election timeout": "etcd election_timeout=5s",
+    }),
+    "kafka": (60, {
+        "acks=all": "kafka",
+        "acks=1": "kafka acks=1",
+    }),
+    "mongodb": (30, {
+        "w:1": "mongodb w=1",
+        "w:majority": "mongodb",
+        "Reads from any member": "mongodb read_concern=majority read_preference=nearest",
+        "Linearizable reads": "mongodb read_concern=linearizable",
+    }),
+    "mysql": (30, {
+        "Asynchronous": f"mysql replication=async {PROMOTED}",
+        "Semisynchronous": f"mysql replication=semisync {PROMOTED}",
+        "Semisynchronous, no timeout":
+            f"mysql replication=semisync {PROMOTED} rpl_semi_sync_source_timeout=1h",
+        "Group Replication": "mysql replication=group",
+        "Group Replication, expel timeout 0":
+            "mysql replication=group group_replication_member_expel_timeout=0s",
+    }),
+    "postgres": (90, {
+        "Patroni": "patroni",
+        "Patroni, synchronous": "patroni synchronous_mode=true",
+        "Patroni, short timeouts": "patroni ttl=20s loop_wait=5s retry_timeout=5s",
+        "repmgr": "postgres standby=1 promotion=automatic",
+    }),
+    "redis": (60, {
+        "Defaults": "redis",
+        "Short timeout": "redis down_after=5s",
+        "A replica is required": "redis min_replicas_to_write=1",
+    }),
+    "zookeeper": (30, {
+        "Defaults": "zookeeper",
+        "Short timeout": "zookeeper tick_time=500ms",
+    }),
+}  # fmt: skip
+HEADING = (
+    "Configuration",
+    "Options",
+    "Availability, isolated node",
+    "Availability, majority",
+    "Write outage, majority",
+    "Stale reads",
+    "Lost writes (RPO)",
+)
+
+
+def tabulate_configurations(database: str, page: Path) -> str:
+    """Run one trial of each configuration, and return the command and a table of the results."""
+    seconds, configurations = CONFIGURATIONS[database]
+    command = f"capray run {SCENARIO.format(seconds)}"
+    body, commands = [], []
+    for name, words in configurations.items():
+        options = "--policy " + " --set ".join(words.split())
+        commands.append(f"{command} {options}")
+        row = json.loads(run(f"{commands[-1]} --json", page))["measurement"]
+        body.append((name, f"`{options}`", *format_cells(row)))
+    isolated = "one" if database == "cassandra" else "the leader"
+    introduction = textwrap.fill(
+        f"Each row is one trial that isolates {isolated} of three nodes for {seconds} s. Availability "
+        "and stale reads cover the partition, and an outage includes the usual second or two between "
+        "writes. The command below runs the first row, and `--seed` gives other trials.",
+        100,
+    )
+    return f"{introduction}\n\n{rows(HEADING, body)}\n```sh\n{commands[0]}\n```\n"
+
+
+def format_cells(row: dict) -> list[str]:
+    """Format a trial's metrics. An unknown metric raises an error instead of being shown as 0."""
+    lost = f"{row['lost_writes']:,}"
+    if row["lost_writes"]:
+        lost += f" ({format_duration(row['lost_write_time_us'])})"
+    never = "never recovered" if row.get("gap_write_censored") else ""
+    return [
+        percent(row["availability_during_minority"]),
+        percent(row["availability_during_majority"]),
+        never or format_duration(row["gap_write_us"]),
+        percent(row["stale_share_ordered_during"]),
+        lost,
+    ]
