@@ -2,6 +2,7 @@
 
 First bash (and zsh, where it is) runs each page's commands with stand-ins for the programs, which
 write down how they were called. Then capray itself reads those calls, up to where work would begin.
+With CAPRAY_FULL=1, it also carries them out.
 """
 
 import os
@@ -53,6 +54,13 @@ WORK = (
     "course.run_course_command",
     "choose.run_and_print_choice",
 )
+# These pages have tests of their own, or their commands need servers, a cluster or a browser.
+RUN_ELSEWHERE = (
+    *("README.md", "adding-a-database.md", "contributing.md", "own-policy.md", "python.md"),
+    *("ray-cluster.md", "real-servers.md", "speed.md", "teachers.md", "validation.md"),
+)
+# These commands run the main experiment, need earlier results or an extra, or do not end soon.
+ONLY_PARSED = re.compile(r"^sweep($| --seeds| --until| mine)|^(play|compare|report|reproduce)|10min")
 
 each_page = pytest.mark.parametrize("page", WITH_COMMANDS, ids=lambda page: page.name)
 
@@ -125,6 +133,24 @@ def test_capray_takes_what_a_page_asks(page, folder, monkeypatch, capsys):
                 Path("mine.toml").write_text(SAMPLES["sweep.toml"])
             status, _, err = call(monkeypatch, capsys, *arguments)
             assert status == 0, (arguments, err)
+
+
+@pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="takes minutes: CAPRAY_FULL=1")
+@pytest.mark.parametrize(
+    "page", [page for page in WITH_COMMANDS if page.name not in RUN_ELSEWHERE], ids=lambda p: p.name
+)
+def test_a_pages_commands_run_to_their_end(page, folder, monkeypatch, capsys):
+    for block in blocks(page):
+        if block.file:
+            Path(block.file).write_text(block.text)
+    for _, program, *arguments in calls(page, folder, "bash"):
+        line = " ".join(arguments)
+        if program == "capray" and not ONLY_PARSED.search(line):
+            is_on_ray = arguments[0] in ("sweep", "choose") and "--engine" not in arguments
+            engine = ("--engine", "local") if is_on_ray else ()
+            status, out, err = call(monkeypatch, capsys, *arguments, *engine)
+            is_answered_no = status == 1 and (arguments[0] == "check" or "--require" in arguments)
+            assert out.strip() and (status == 0 or is_answered_no), (line, err)
 
 
 def takes_options(name: str, options: list[str]) -> None:

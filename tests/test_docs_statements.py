@@ -1,0 +1,49 @@
+"""Check the results and names that the manual states in its own words."""
+
+import re
+
+import pytest
+from support.doc_pages import PAGES, ROOT
+
+from capray import Results, vocabulary
+from capray.play.site.incidents import chapters
+from capray.policies import POLICIES
+
+MANUAL = {page.name: page.read_text() for page in PAGES[1:]}
+
+
+@pytest.fixture(scope="module")
+def trials():
+    """The stored first seed of the main experiment, by configuration, nodes and duration."""
+    rows = Results(ROOT / "results/main-experiment").rows()
+    return {(row["label"], row["nodes"], row["duration"]): row for row in rows if not row["seed"]}
+
+
+def test_partitions_shorter_than_the_timeout_cause_a_failover(trials):
+    text = " ".join(MANUAL["main-experiment.md"].split())
+    assert "lose writes in a partition of 27 s" in text and "after one of 8 s" in text
+    assert trials["redis", 5, "27s"]["lost_writes"] > 0
+    assert trials["zookeeper, leader in minority", 5, "8s"]["leader_changes"] > 0
+
+
+def test_mongodbs_larger_side_is_unavailable_from_nine_nodes_on(trials):
+    sizes = {
+        (nodes, row["availability_during_majority"] < 0.05)
+        for (_, nodes, duration), row in trials.items()
+        if row["policy"] == "mongodb" and duration == "40s"
+    }
+    assert sizes == {(3, False), (5, False), (9, True), (25, True)}
+
+
+def test_the_incidents_that_the_pages_name_exist():
+    incidents = {incident.file for chapter in chapters() for incident in chapter.incidents}
+    pattern = rf"`(?:capray run )?((?:{'|'.join(POLICIES)})(?:-\w+){{2,}})`"
+    named = {name for text in MANUAL.values() for name in re.findall(pattern, text)}
+    assert named and named <= incidents
+
+
+def test_the_pages_use_no_former_spelling():
+    tables = (vocabulary.NAMED_FAULTS, vocabulary.CLAIMS)
+    former = ["--fear", "--move", "--no-touch", "--end ", "gap_write<", "gap_write <"]
+    former += [name for table in tables for name in table if "-" in name]
+    assert [(page, name) for page, text in MANUAL.items() for name in former if name in text] == []
