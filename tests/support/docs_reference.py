@@ -21,6 +21,8 @@ from capray.clients import all_libraries, default_library, load_library
 from capray.commands.cli import app
 from capray.commands.policies import format_default, meaning, settings_table
 from capray.policies import POLICIES, load
+from capray.searching.invariant_monitor import invariants_of
+from capray.vocabulary import claim_name
 from support.doc_pages import rows
 
 NOTICE = "<!-- This page is generated from the code by `python tests/test_docs_tables.py`. -->\n\n"
@@ -140,8 +142,8 @@ def describe_parameter(parameter) -> str:
 def api_page() -> str:
     introduction = """# Python API
 
-`import capray` offers the names on this page. The [Python guide](../python.md) shows them in use,
-and [Public API and compatibility](../public-api.md) says what stays stable in later versions.
+`import capray` offers the names on this page. [Using capray from Python](../python.md) shows them in use,
+and [Compatibility](../public-api.md) says what stays stable in later versions.
 """
     names = sorted(capray.__all__, key=str.casefold)
     parts = [describe_object(f"capray.{name}", getattr(capray, name)) for name in names]
@@ -213,6 +215,21 @@ def describe_settings(owner) -> str:
     return rows(("Setting", "Default", "Accepted values", "Description"), body)
 
 
+def describe_invariants(policy) -> str:
+    """Return the section that lists a policy's invariants, each with its rule and its source."""
+    body = []
+    for name, invariant in invariants_of(policy).items():
+        general = next(owner for owner in invariant.__mro__ if "name" in vars(owner))
+        texts = [owner.__doc__.partition("\n\n")[0] for owner in (general, invariant)]
+        body.append((f"`{claim_name(name)}`", cell(" ".join(dict.fromkeys(texts)))))
+    source = f"capray/policies/{policy.__module__.split('.')[2]}/integration/invariants.py"
+    introduction = (
+        "[`capray search`](../../searching.md#invariants) checks these rules about the replicas' "
+        f"state.\n`{source}` gives their sources."
+    )
+    return f"## Invariants\n\n{introduction}\n\n{rows(('Invariant', 'Rule'), body)}"
+
+
 def policy_page(name: str) -> str:
     policy = load(name)
     library = default_library(name)
@@ -223,6 +240,7 @@ def policy_page(name: str) -> str:
 
 {escape(policy.claims)}
 
+{describe_invariants(policy)}
 ## Settings
 
 Change a setting with `--set NAME=VALUE`, or in the `[settings]` table of a scenario. Write a
