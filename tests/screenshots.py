@@ -7,7 +7,7 @@ from support.chromium import driven
 from support.doc_pages import ROOT, blocks
 
 from capray.commands.experiment import parse_request
-from capray.play.films.select_compared_policies import build_stage_from_file
+from capray.play.animation.select_compared_policies import build_session_from_file
 from capray.play.player_page import render_player_page
 from capray.play.site.story_page import story_page
 from capray.play.site.story_presentation import load_presentation
@@ -44,7 +44,7 @@ if __name__ == "__main__":
         high = browser.js("return document.querySelector('.story').getBoundingClientRect().bottom")
         browser.screenshot(DOCS / "bicycle.png", 0, 0, 1000, high + 12)
         lesson.write_text(
-            render_player_page(build_stage_from_file(None, [], [], {}).show()), encoding="utf-8"
+            render_player_page(build_session_from_file(None, [], [], {}).show()), encoding="utf-8"
         )
         browser.size(1300, 800)
         browser.open(lesson.as_uri())

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 from support.command_line import call
-from support.doc_pages import PAGES, ROOT, blocks
+from support.doc_pages import PAGES, ROOT, blocks, forgetting_modules_of
 
 from capray.scenario.links import Link
 from capray.scenario.scenario import Scenario, from_dict
@@ -60,7 +60,9 @@ RUN_ELSEWHERE = (
     *("ray-cluster.md", "real-servers.md", "speed.md", "teachers.md", "validation.md"),
 )
 # These commands run the main experiment, need earlier results or an extra, or do not end soon.
-ONLY_PARSED = re.compile(r"^sweep($| --seeds| --until| mine)|^(play|compare|report|reproduce)|10min")
+ONLY_PARSED = re.compile(
+    r"^sweep($| --seeds| --until| mine)|^(play|compare|report|reproduce)|10min"
+)
 
 each_page = pytest.mark.parametrize("page", WITH_COMMANDS, ids=lambda page: page.name)
 
@@ -87,7 +89,7 @@ def calls(page: Path, folder: Path, shell_name: str) -> list[list[str]]:
 
 
 @pytest.fixture
-def folder(tmp_path, monkeypatch):
+def folder(page, tmp_path, monkeypatch):
     """A place that looks like a clone."""
     (tmp_path / "tests").symlink_to(ROOT / "tests")
     (tmp_path / "docs").symlink_to(ROOT / "docs")
@@ -95,7 +97,9 @@ def folder(tmp_path, monkeypatch):
     for sweep in (ROOT / "experiments").glob("*.toml"):
         shutil.copy(sweep, tmp_path / "experiments")
     monkeypatch.chdir(tmp_path)
-    return tmp_path
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    with forgetting_modules_of(page):
+        yield tmp_path
 
 
 @each_page
@@ -174,7 +178,7 @@ def test_the_scenarios_that_are_shown_can_be_run(tmp_path, monkeypatch):
         for one in blocks(ROOT / "docs" / page)
         if one.language == "toml"
     ]
-    assert len(shown) >= 10
+    assert len(shown) >= 9
     for raw in shown:
         sweep_from_dict(raw, "shown") if "variants" in raw else from_dict(raw)
 

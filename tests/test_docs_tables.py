@@ -29,7 +29,7 @@ from capray.commands.experiment import questions
 from capray.commands.maintenance.lesson_animation_svg import draw_lesson
 from capray.errors import show_us
 from capray.measures.measure import DEFINED, definition_of
-from capray.play.films.select_compared_policies import build_stage_from_file
+from capray.play.animation.select_compared_policies import build_session_from_file
 from capray.policies import POLICIES, load
 from capray.report.figures.static.canvas import render_svg_versions
 from capray.scenario.fault_kinds import KINDS
@@ -212,7 +212,7 @@ def near(us: int) -> int:
 @cache
 def pictures() -> dict[str, str]:
     """The lesson's pictures, by their names in docs/."""
-    lesson = msgspec.to_builtins(build_stage_from_file(None, [], [], {}).show())
+    lesson = msgspec.to_builtins(build_session_from_file(None, [], [], {}).show())
     return render_svg_versions("lesson", lambda *look: draw_lesson(lesson, *look))
 
 

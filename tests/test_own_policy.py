@@ -6,7 +6,7 @@ import tomllib
 from pathlib import Path
 
 import pytest
-from support.doc_pages import blocks
+from support.doc_pages import blocks, forgetting_modules_of
 
 from capray import Results
 from capray.errors import InputError
@@ -39,6 +39,7 @@ def test_the_guide_shows_the_policy_that_is_tested():
     assert "docs/own-policy.md" in (HERE.parent / "README.md").read_text()
 
 
+@forgetting_modules_of(HERE.parent / "docs" / "own-policy.md")
 def test_every_block_of_the_guide_runs(policy, monkeypatch, capsys, tmp_path):
     from support.command_line import call
 

@@ -1,9 +1,13 @@
 """README and docs: their blocks of code, as a reader pastes them, and the form of their tables."""
 
 import re
-from collections.abc import Iterable, Sequence
+import sys
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
+
+from capray.policies import load
 
 ROOT = Path(__file__).parents[2]
 _MANUAL = sorted((ROOT / "docs").glob("*.md"))
@@ -27,6 +31,18 @@ class Block(NamedTuple):
 def blocks(page: Path) -> list[Block]:
     """A page's blocks, in order."""
     return [Block(*found) for found in _BLOCK.findall(page.read_text())]
+
+
+@contextmanager
+def forgetting_modules_of(page: Path) -> Iterator[None]:
+    """Afterwards, forget the page's files that were imported, so that another folder can have them."""
+    new = {Path(block.file).stem for block in blocks(page) if block.file} - sys.modules.keys()
+    try:
+        yield
+    finally:
+        for name in new:
+            sys.modules.pop(name, None)
+        load.cache_clear()
 
 
 def rows(heading: Sequence[str], body: Iterable[Sequence[str]]) -> str:

@@ -12,7 +12,7 @@ from unittest.mock import patch
 
 from capray.commands import cli
 from capray.play.site.incidents import chapters, file_of
-from support.doc_pages import blocks, rows
+from support.doc_pages import blocks, forgetting_modules_of, rows
 
 # The manual omits the long replay commands of `capray choose` and the wall-clock time of a check.
 LEFT_OUT = re.compile(
@@ -33,7 +33,7 @@ def output(command: str, page: Path) -> str:
 def run(command: str, page: Path) -> str:
     """Run a command in a directory with the files that `page` shows, and return its output."""
     printed = StringIO()
-    with TemporaryDirectory() as folder, chdir(folder):
+    with TemporaryDirectory() as folder, chdir(folder), forgetting_modules_of(page):
         for block in blocks(page):
             if block.file:
                 Path(block.file).write_text(block.text)
