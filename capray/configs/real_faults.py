@@ -26,6 +26,7 @@ from capray.configs.fault_trials import (
     outcome_of,
 )
 from capray.engines.engine import Engine, EngineConfig
+from capray.engines.trial_jobs import Job
 from capray.errors import TrialFailure, TrialsFailed
 from capray.real.comparison import (
     SIMULATED_SEEDS,
@@ -180,7 +181,9 @@ class RealFaultRun:
         names = {row.fault.name for row in self.rows}
         self.skipped = [*dict.fromkeys(r.fault.name for r in all_rows if r.fault.name not in names)]
         self.jobs = [
-            (number, self.runner.scenario(self.runner.levels.get(row.level, {}), row.fault), seed)
+            Job(
+                number, self.runner.scenario(self.runner.levels.get(row.level, {}), row.fault), seed
+            )
             for number, row in enumerate(self.rows)
         ]
         self.real_engine = RealEngine(where, None, self.jobs)

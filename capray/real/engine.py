@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import IO, Any, NamedTuple, Self
 
 from capray.engines.engine import EngineConfig
-from capray.engines.trial_jobs import Ending, Job, Site, Then, apply_postprocess
+from capray.engines.trial_jobs import Job, JobResult, Site, Then, apply_postprocess
 from capray.errors import TrialFailure, TrialsFailed, warn_input
 from capray.real import requirements
 from capray.real.plan import TrialPlan, plan_trial
@@ -222,7 +222,7 @@ class RealEngine:
 
     def run_with_sites(
         self, jobs: list[Job], then: Then | None = None, on_actors: Sequence[Job] = ()
-    ) -> Iterator[tuple[Ending, Site]]:
+    ) -> Iterator[tuple[JobResult, Site]]:
         """Run the jobs in batches, and yield their results as `Engine.run_with_sites` does."""
         for batch in split_into_batches(jobs, len(os.sched_getaffinity(0)), self.where.fleets):
             plans = [self._plan(job) for job in batch]
@@ -232,13 +232,13 @@ class RealEngine:
                     name = f"{scenario.digest()}-{seed}"
                     outcome = outcome.keep_logs(self.directory and self.directory / "logs" / name)
                 if isinstance(outcome, TrialFailure):
-                    yield (key, outcome, 0), REAL
+                    yield JobResult(key, outcome), REAL
                     continue
                 if (real := outcome.record.real) and real.unread_replicas:
                     warn_input(f"{real.server}, seed {seed}: {describe_unread_replicas(real)}")
                 if self.directory is not None:
                     store_record(self.directory, outcome.record)
-                yield (key, apply_postprocess(scenario, outcome.record, then), 0), REAL
+                yield JobResult(key, apply_postprocess(scenario, outcome.record, then)), REAL
 
     def _plan(self, job: Job) -> TrialPlan:
         _, scenario, seed = job

@@ -202,7 +202,9 @@ class Node:
         self.servers.kill()
         for attempt in self.attempts:  # A pending poll must not consume records that nobody sees.
             attempt.cancel()
-        self.client.abort_pending(self.now_us(), "host down" if is_host_lost else "connection reset")
+        self.client.abort_pending(
+            self.now_us(), "host down" if is_host_lost else "connection reset"
+        )
         if is_host_lost:
             self._spawn(self.database.close())
             self.database = self._new_database()

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from capray.engines.engine import Engine
+from capray.engines.trial_jobs import Job
 from capray.errors import TrialFailure, TrialsFailed
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.measures.measure import measure
@@ -84,7 +85,7 @@ def judge_schedules(directory: Path, engine: Engine) -> list[ScheduleVerdict]:
         for number, both in enumerate(zip(scenarios, records))
         for seed in seeds_with_real_leader(*both)
     ]
-    jobs = [(key, scenarios[number], seed) for key, (number, seed) in enumerate(trials)]
+    jobs = [Job(key, scenarios[number], seed) for key, (number, seed) in enumerate(trials)]
     simulated: list[list[Row]] = [[] for _ in rows]
     for key, metrics, _ in engine.run(jobs, _measure_trial):
         number, seed = trials[key]
