@@ -10,6 +10,60 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     "capray.checkers.weak.set_visibility_solver": {
         "CommutingHistory": {"unanswered": "missing_adds"}
     },
+    "capray.engines.actors.channels": {
+        "RayCallChannel": {
+            "answer": "receive_answer",
+            "ask": "send_turn",
+            "at_once": "most_busy",
+            "hosts": "node_actors",
+        }
+    },
+    "capray.engines.actors.fleets": {
+        "Fleet": {
+            "ask": "submit",
+            "fresh": "unsent",
+            "given": "unfinished",
+            "load": "estimated_load",
+            "take": "assign",
+        },
+        "FleetRun": {
+            "alone": "suspect_tasks",
+            "ask": "submit",
+            "deaths": "job_deaths",
+            "failures": "fleet_deaths",
+            "share": "in_flight_per_fleet",
+            "take": "collect",
+        },
+    },
+    "capray.engines.actors.network_actor": {
+        "NetworkActor": {
+            "carrier": "channel",
+            "flight": "batch",
+            "host_processes": "node_actor_process_ids",
+            "hosts": "node_actors",
+            "prepare": "ensure_node_actors",
+        }
+    },
+    "capray.engines.actors.node_actor": {
+        "NodeActor": {"attend": "serve_socket", "serve": "serve_call"}
+    },
+    "capray.engines.engine": {"Engine": {"known": "compared_policies"}},
+    "capray.engines.mixed_cross_check": {
+        "CrossCheckRun": {"ask": "submit", "how": "run_arguments", "take": "collect"}
+    },
+    "capray.engines.ray_cluster": {
+        "MachineMonitor": {"call": "report_deaths", "due": "next_check"}
+    },
+    "capray.engines.tasks": {
+        "Run": {"ask": "submit", "take": "collect"},
+        "TaskRun": {
+            "ask": "submit",
+            "limit": "most_tasks",
+            "most": "most_per_task",
+            "size": "next_task_size",
+            "take": "collect",
+        },
+    },
     "capray.play.animation.player_session": {
         "PlayerSession": {"cameras": "recorders"},
         "Store": {"answers": "extra_operations"},
@@ -33,6 +87,18 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "drawn": "cached_blocks",
             "kept": "cache_size",
             "times": "sample_times",
+        }
+    },
+    "capray.simulation.host_turn_scheduler": {
+        "TrialBatch": {
+            "absorb": "apply_answer",
+            "busy": "busy_actors",
+            "by_node": "orders_by_node",
+            "closes": "ended_nodes",
+            "left": "node_records",
+            "nodes_per_host": "nodes_per_actor",
+            "opens": "new_nodes",
+            "windows": "orders",
         }
     },
     "capray.simulation.net.active_fault": {
@@ -243,6 +309,23 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         }
     },
     "capray.simulation.trial": {"Trial": {"soonest": "next_event_time", "take": "pop_event"}},
+    "capray.simulation.windowed": {
+        "NodeHost": {"leave": "partial_record", "round": "run_windows"},
+        "WindowedTrial": {
+            "absorb": "apply_reports",
+            "ahead": "extends_windows",
+            "awaited": "missing_reports",
+            "deeds": "calls",
+            "hear": "add_report",
+            "limit": "window_end",
+            "order": "plan_next_window",
+            "over": "is_over",
+            "overrun": "must_restart",
+            "plan": "next_orders",
+            "rounds": "window_count",
+            "wakes": "next_event_times",
+        },
+    },
     "capray.why.reseeded_trial_forks": {"ForkRunner": {"leave": "run_forks"}},
     "capray.why.root_cause_search": {"RootCauseSearch": {"branches": "forks"}},
 }

@@ -211,8 +211,10 @@ def test_a_mistake_in_it_names_file_and_line_and_ends_that_trial_alone(own):
     there = WindowedTrial(jobs[0][1], 1, 0)
     host = NodeHost()
     host.open([(0, node, jobs[0][1], 1) for node in range(3)])
-    while orders := there.plan():
-        there.absorb([report[1:] for report in decode_reports(host.round(encode(orders)))])
+    while orders := there.next_orders():
+        there.apply_reports(
+            [report[1:] for report in decode_reports(host.run_windows(encode(orders)))]
+        )
     for text in (failed, there.failure):
         assert "tempests.py" in text and "line 22" in text and "'ActiveFault' object has no" in text
 
