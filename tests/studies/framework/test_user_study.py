@@ -1,4 +1,4 @@
-"""A study in a file of one's own: the one of docs/extending.md, run as it stands there."""
+"""A study in a file of one's own: the one of docs/python.md, run as it stands there."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from support.doc_pages import ROOT, blocks
 
-PAGE = ROOT / "docs" / "extending.md"
+PAGE = ROOT / "docs" / "python.md"
 Typed = Callable[..., tuple[int, str]]
 (STUDY,) = [one.text for one in blocks(PAGE) if one.file == "mine.py"]
 
