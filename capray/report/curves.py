@@ -158,10 +158,10 @@ class Curves(NamedTuple):
 
 
 def default_metrics(rows: Sequence[Row]) -> list[Metric]:
-    """Return availability, stale reads and lost writes.
+    """Return the metrics that are plotted by default: availability, stale reads and lost writes.
 
-    Lost writes are plotted in seconds of writes, because their count grows with the number of
-    clients. Results that lack this column fall back to the count.
+    Lost writes are measured by the length of the period in which they were made, because their
+    count grows with the number of clients. If no row has that length, the count is used.
     """
     has_time = any(row.get(LOST_WRITE_TIME.column) is not None for row in rows)
     return [AVAILABILITY, STALE_READS, LOST_WRITE_TIME if has_time else LOST_WRITES]

@@ -339,7 +339,7 @@ def test_a_page_may_say_steps_and_nothing_else() -> None:
         status, text = ask(server, "POST", "/films", {"steps": STEPS, "policy": "etcd"})
         assert status == 400 and "policy" in text
         for steps, says in (
-            (["1s fly to A"], "step: '1s fly to A' is not accepted; it takes one of"),
+            (["1s fly to A"], "step: '1s fly to A' is not accepted; it takes an action"),
             (["1s read x at Z"], "node: 'Z' is not accepted"),
             (["2s read x at A", "1s read x at A"], "step: '1s read x at A'"),
             (["1s heal"], "step: "),

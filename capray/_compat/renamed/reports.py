@@ -191,6 +191,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "tell": "narrate_comparison",
     },
     "capray.report.prose.headline": {
+        "describe_setup": "describe_cluster_and_workload",  # transitional
         "in_words": "spell_out_duration",
         "what_broke": "describe_conditions",
     },
