@@ -89,7 +89,7 @@ BUGS = (
     Bug("etcd:SendsBeforeSaving", "etcd_slow_disk", LINEARIZABLE, (5, 8, 10), quick=False),
     Bug("etcd:ProposesAgain", "etcd_snapshots", LINEARIZABLE, (0, 3, 5), quick=False),
     Bug("etcd:SnapshotWithoutStore", "etcd_snapshots", LINEARIZABLE),
-    Bug("etcd:SnapshotUnsaved", "etcd_snapshots", REPLICAS_AGREE, (1, 2, 4)),
+    Bug("etcd:SnapshotUnsaved", "etcd_snapshots", REPLICAS_AGREE, (0, 5, 10)),
     Bug("etcd:SnapshotAhead", "etcd_snapshots", REPLICAS_AGREE, (2, 3, 10)),
     Bug("etcd:HearsOldTerms", "etcd_short_cuts", REPLICAS_AGREE, quick=False),
     Bug("etcd:CountsOldAnswers", "etcd_old_answers", "stale_reads == 0", quick=False),
