@@ -10,11 +10,13 @@ from pathlib import Path
 
 from capray.real.agreement import NEVER
 from capray.real.comparison import ComparedMetric, format_comparison
+from capray.report.pages.sweep_page import summarize_default_partition
 from capray.studies.differential.judge import METRICS
 from capray.studies.framework.measured_vs_published import UNKNOWN_CAUSE, Answer, group_by
 from capray.studies.framework.real_comparison import count_agreement
+from capray.sweep.results import Results
 from support.doc_pages import ROOT, rows
-from support.stored_real_trials import compare_readme_rows
+from support.stored_real_trials import SIMULATED, compare_readme_rows
 
 VERDICTS = ROOT / "results/differential/verdicts.jsonl"
 README_COLUMNS = {
@@ -88,10 +90,10 @@ def _format_cell(metric: ComparedMetric | None) -> str:
 
 def tabulate_readme_rows() -> str:
     """Compare the real trial of each row of the README's table with its simulated trials."""
-    compared = compare_readme_rows()
+    compared, results = compare_readme_rows(), Results(SIMULATED)
     body = [
-        (label, *(_format_cell(row.metrics.get(column)) for column in README_COLUMNS))
-        for label, row in compared.items()
+        (row.name, *(_format_cell(compared[row.label].metrics.get(key)) for key in README_COLUMNS))
+        for row in summarize_default_partition(results.ordered(), results.manifest()).stores
     ]
     agreeing = sum(
         all(metric.is_outside is False for metric in row.metrics.values())
