@@ -21,7 +21,7 @@ repl-timeout, because a replica then reconnects to the old primary first and cou
 (one of two such real runs lost 301 writes). T is simulated too. With the measured settings
 (down-after 5 s, quorum 3, no delay), T must be within 20% of the measured 6.69 s.
 
-`measured` is the median of real runs, if there are any. They come from docs/measured-servers.md (10
+`measured` is the median of real runs, if there are any. They come from real_servers.toml (10
 s) and from runs of Redis 7.0.15 in network namespaces, in which each client sent 10 writes and 10
 reads per second as a Poisson process. The real losses include the seconds after the heal: 603 to
 687 writes were lost in a partition of 30 s with clients beside their nodes. The simulation uses
@@ -61,7 +61,7 @@ SECOND = 1_000_000
 # connections retries after 1 s, 2 s, 4 s and so on.
 HEARD_WITHIN_S = 4
 REPL_TIMEOUT_S = 60  # The default in redis.conf of version 7.0.
-# The median of the 3 runs of redis leader_cut in docs/measured-servers.md.
+# The median of the 3 runs of redis leader_cut in real_servers.toml.
 MEASURED_FAILOVER_S = 6.694
 # The acknowledged writes that each real run lost, by client placement, min-replicas and partition
 # duration in seconds. The runs partitioned 2 of 5 nodes, with down-after 5 s, quorum 3 and 10

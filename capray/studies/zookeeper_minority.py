@@ -8,7 +8,7 @@ in ZooKeeper 3.8). A minority therefore serves local reads for that time, and a 
 for up to two more ticks. A majority that lost its leader accepts no writes for the same time plus
 an election.
 
-The workload is that of the real runs in docs/measured-servers.md. There are 5 servers with one
+The workload is that of the real runs in real_servers.toml. There are 5 servers with one
 client each, and a client sends 20 operations per second (Poisson, half reads, 5 keys). Two nodes
 are partitioned from the other three. With `follower_cut` the leader is in the majority, and with
 `leader_cut` it is in the minority. A partition lasts 3 ticks and 10 s longer than the limit, and
@@ -24,7 +24,7 @@ All metrics are in seconds:
 - returns is the time from the heal until every node has served a read.
 
 In the JSON output, `published` is the median of 3 real runs with a partition of 10 s. For longer
-partitions it comes from docs/measured-servers.md (10.0 s, or 10.5 s with a partitioned leader), and
+partitions it comes from real_servers.toml (10.0 s, or 10.5 s with a partitioned leader), and
 it is null for other settings. `within` allows a difference of 20% or 0.5 s. `limit` is syncLimit x
 tickTime.
 
@@ -79,7 +79,7 @@ BASE: dict[str, Any] = {
     "quiet_us": SECOND,
 }
 # The real values in seconds, by variant, by whether the partition lasted 10 s, and by metric. They
-# are medians of 3 runs with tickTime 2 s and syncLimit 5 (docs/measured-servers.md).
+# are medians of 3 runs with tickTime 2 s and syncLimit 5 (real_servers.toml).
 PUBLISHED: dict[tuple[str, bool], dict[str, float]] = {
     ("follower_cut", True): {"serves": 9.972, "stale": 9.901, "returns": 0.504},
     ("leader_cut", True): {"serves": 9.976, "stale": 0.0, "leaderless": 10.698, "returns": 0.716},

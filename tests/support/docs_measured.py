@@ -1,8 +1,8 @@
-"""Generate the manual's tables that need thousands of trials, mostly comparisons with real servers.
+"""Generate the tables of docs/validation.md that need thousands of simulated trials.
 
 The tests do not rerun these trials. Instead, the comment that marks such a table carries a seal,
-which is a hash of the table's text, of the real measurements and of the first trial of each of its
-experiments. `python tests/test_docs_tables.py` rewrites a table whose seal no longer matches, and
+which is a hash of the table's text, of the real measurements and of the first trial of each
+experiment. `python tests/test_docs_tables.py` rewrites a table whose seal no longer matches, and
 with `--measure` it rewrites every table.
 
 The trials are cached in `results/docs-NAME`, so a change to a title, a cause or a precision
@@ -27,7 +27,7 @@ from capray.real.comparison import SIMULATED_SEEDS
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.studies import real_servers_data
-from capray.studies.framework.measured_vs_published import Answer, group_by
+from capray.studies.framework.measured_vs_published import Answer
 from capray.studies.framework.real_comparison import compare_measurement, select_judged
 from capray.studies.framework.real_measurements import (
     Measurement,
@@ -37,37 +37,25 @@ from capray.studies.framework.real_measurements import (
 from capray.studies.framework.study import Study, read_study_results
 from capray.studies.kafka_cuts import real_data as kafka
 from capray.studies.mongodb import real_data as mongodb
-from capray.studies.mongodb.study import tabulate_concerns
 from capray.studies.mysql import real_data as mysql
 from capray.studies.postgres_failover import real_data as patroni
 from capray.studies.transactions import real_data as transactions
 from capray.sweep.grid import Sweep, points, scenario_of
-from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
-from support.doc_pages import ROOT, rows
-from support.postgres_replay import reads_after_commits
+from support.doc_pages import ROOT
 from support.validation_tables import tabulate_counts, tabulate_differences
 
 OTHER = parse_measurements((ROOT / "tests/data/other_measurements.toml").read_text())
 # Each experiment's arguments for `capray experiment`, and the real values that it is compared with.
-EXPERIMENTS: dict[str, tuple[str, MeasurementFile | None]] = {
+EXPERIMENTS: dict[str, tuple[str, MeasurementFile]] = {
     "five": ("real_servers", real_servers_data.MEASUREMENTS),
     "patroni": ("postgres_failover --real alone", patroni.MEASUREMENTS),
     "transactions": ("transactions", transactions.MEASUREMENTS),
     "kafka": ("kafka_cuts", kafka.MEASUREMENTS),
     "mongodb": ("mongodb", mongodb.MEASUREMENTS),
     "mysql": ("mysql --only innodb replicas group", mysql.MEASUREMENTS),
-    "failover": ("postgres_failover --cut 120s --real not", None),
 }
-VALIDATED = (*(name for name, (_, real) in EXPERIMENTS.items() if real), "other")
-# Each case has the level, what a commit waits for, and the real percentage of stale reads.
-COMMITS = (
-    ("off", "Nothing, so a crash loses up to 0.6 s of writes", None),
-    ("local", "The primary's disk", 64),
-    ("remote_write", "The standby's memory", 43),
-    ("on", "The standby's disk", 6),
-    ("remote_apply", "The standby's replay of the commit", 0),
-)
+VALIDATED = (*EXPERIMENTS, "other")
 
 
 def parse_experiment(name: str) -> tuple[Study, Sweep]:
@@ -128,50 +116,9 @@ def compare_all_measurements() -> list[Answer]:
     return select_judged(answer for name in VALIDATED for answer in collect_answers(name))
 
 
-def format_span(*numbers: float) -> str:
-    """Format the range of `numbers` with one decimal, or as one number if both ends are equal."""
-    ends = (f"{round(one, 1):g}" for one in (min(numbers), max(numbers)))
-    return "–".join(dict.fromkeys(ends))
-
-
-def tabulate_failover() -> str:
-    """Tabulate the write outage and the lost writes of each PostgreSQL configuration."""
-    heads = {"gap_majority": "Write outage (s)", "lost": "Acknowledged writes lost"}
-    shown = (answer for answer in collect_answers("failover") if answer.measure in heads)
-    body = [
-        (system, *(format_span(answer["least"], answer["most"]) for answer in own))
-        for system, own in sorted(group_by(shown, lambda answer: answer["system"]).items())
-    ]
-    return rows(("Configuration", *heads.values()), body)
-
-
-def tabulate_mongodb_settings() -> str:
-    """Tabulate the effect of a partition on each combination of write and read concern."""
-    return rows(*tabulate_concerns(Results(run_experiment("mongodb")).rows()))
-
-
-def tabulate_commits() -> str:
-    """Tabulate the stale reads and the commit latency of each level of `synchronous_commit`."""
-    body = []
-    for level, waits, real in COMMITS:
-        stale, took = reads_after_commits(level, 1200)
-        shown = ("", "") if level == "off" else (str(real), f"{100 * stale:.0f}")
-        body.append((f"`{level}`", waits, *shown, format_span(took / 1000)))
-    heading = (
-        "`synchronous_commit`",
-        "What a commit waits for",
-        "Stale reads, real (%)",
-        "Stale reads, simulated (%)",
-        "Median commit latency, simulated (ms)",
-    )
-    return rows(heading, body)
-
-
 @cache
 def describe_inputs(name: str) -> str:
     """Return an experiment's real values and the metrics of its first trial, as text to hash."""
-    if name == "commits":
-        return f"{COMMITS}{reads_after_commits('on', 20)}"
     if name == "other":
         return f"{OTHER}{measure_other(OTHER.measurements[0], 0)}"
     study, sweep = parse_experiment(name)
@@ -182,42 +129,38 @@ def describe_inputs(name: str) -> str:
 
 
 class Measured(NamedTuple):
-    """The names of the experiments behind a table, and the function that makes the table."""
+    """A sealed table, as the function that formats the verdicts on all real values."""
 
-    experiments: tuple[str, ...]
-    table: Callable[[], str]
+    tabulate: Callable[[list[Answer]], str]
+
+    def table(self) -> str:
+        """Run the experiments whose trials are not cached, and return the table."""
+        return self.tabulate(compare_all_measurements())
 
 
 MEASURED = {
-    "what a failover costs": Measured(("failover",), tabulate_failover),
-    "MongoDB's settings": Measured(("mongodb",), tabulate_mongodb_settings),
-    "what a commit waits for": Measured(("commits",), tabulate_commits),
-    "counts of real values": Measured(
-        VALIDATED, lambda: tabulate_counts(compare_all_measurements())
-    ),
-    "differences from real values": Measured(
-        VALIDATED, lambda: tabulate_differences(compare_all_measurements())
-    ),
+    "counts of real values": Measured(tabulate_counts),
+    "differences from real values": Measured(tabulate_differences),
 }
 
 
 def seal(mark: str, table: str) -> str:
-    """Hash a table's text together with the real values and the first trials of its experiments."""
-    inputs = "".join(map(describe_inputs, MEASURED[mark].experiments))
-    return sha256(f"{table}{inputs}".encode()).hexdigest()[:8]
+    """Hash a table together with the real values and the first trial of each experiment."""
+    inputs = "".join(map(describe_inputs, VALIDATED))
+    return sha256(f"{mark}{table}{inputs}".encode()).hexdigest()[:8]
 
 
 def fill_cache() -> None:
     """Simulate the experiments that the command line names, and store their trials."""
-    known = (*VALIDATED, "failover")
+    known = ", ".join(VALIDATED)
     parser = argparse.ArgumentParser(description=fill_cache.__doc__)
-    parser.add_argument("names", nargs="*", help=f"Any of {', '.join(known)}. The default is all.")
+    parser.add_argument("names", nargs="*", help=f"Any of {known}. The default is all.")
     parser.add_argument("--engine", default="local", help="`tasks` uses all CPU cores.")
     parser.add_argument("--fresh", action="store_true", help="Reuse no stored trial.")
     given = parser.parse_args()
-    if unknown := set(given.names) - set(known):
-        parser.error(f"unknown experiment {min(unknown)!r}; choose from {', '.join(known)}")
-    for name in given.names or known:
+    if unknown := set(given.names) - set(VALIDATED):
+        parser.error(f"unknown experiment {min(unknown)!r}; choose from {known}")
+    for name in given.names or VALIDATED:
         if name == "other":
             for real in OTHER.measurements:
                 run_other(real, given.fresh)

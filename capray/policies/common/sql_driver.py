@@ -19,7 +19,7 @@ The driver chooses a connection for each query, enforces timeouts, and reports o
   cannot affect.
 
 A partition therefore leaves at most one query of unknown outcome for each open connection, and
-nothing more is sent afterwards. The clients of the measured run (docs/measured-servers.md) had 1
+nothing more is sent afterwards. The clients of the measured run (real_servers.toml) had 1
 such write and 288 failed writes. That write took effect after the partition healed, because the
 kernel keeps retransmitting on a closed connection (tcp.py).
 

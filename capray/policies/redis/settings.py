@@ -68,7 +68,7 @@ class RedisSettings(Settings, frozen=True):
         `appendfsync`. The default is `no`, which leaves only RDB snapshots, as in redis.conf of
         Redis 7.0.
     query_timeout: How long a client on a node waits for the response to a command that it has sent.
-        The default is 1 s, as in the runs on real servers in docs/measured-servers.md.
+        The default is 1 s, as in the runs on real servers in real_servers.toml.
     connect_timeout: How long a client on a node waits for a connection before its command fails.
         The default is 900 ms, chosen for capray to be shorter than the clients' deadline of 1 s.
     reset_sentinels: Whether the operator sends `SENTINEL RESET` to all Sentinels after removing a

@@ -1,5 +1,5 @@
 """What ring and cut allow, counted on fingers: 5 nodes, replication factor 3, one key in each ring
-range (as in docs/measured-servers.md)."""
+range (as in real_servers.toml)."""
 
 from __future__ import annotations
 

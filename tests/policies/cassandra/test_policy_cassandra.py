@@ -1,5 +1,5 @@
 """The `cassandra` policy, a sentence of its sources a test: the recorded runs of 5.0.4
-(docs/measured-servers.md), the manual, the code.
+(real_servers.toml), the manual, the code.
 
 Five nodes, one key in each ring range (`key_number`): k0 on nodes 0 1 2, k1 on 1 2 3, k2 on 2 3 4,
 k3 on 3 4 0, k4 on 4 0 1.

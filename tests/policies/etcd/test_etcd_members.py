@@ -1,5 +1,5 @@
 """etcd's members come and go: what a real etcd 3.4.23 did under the same steps
-(docs/measured-servers.md), and the sentences of its source one by one."""
+(three runs each), and the sentences of its source one by one."""
 
 from __future__ import annotations
 

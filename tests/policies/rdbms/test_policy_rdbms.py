@@ -121,7 +121,7 @@ def test_concurrent_commits_share_a_flush_and_one_row_is_written_by_one_at_a_tim
 
 
 def test_in_a_cut_the_servers_side_has_everything_and_the_other_nothing() -> None:
-    """docs/measured-servers.md, PostgreSQL: only the server's own side goes on."""
+    """real_servers.toml, PostgreSQL: only the server's own side goes on."""
     link = database(nodes=5)
     link.cut([[0, 1], [2, 3, 4]])
     near = [link.request(1, "write", "x", "a"), link.request(0, "read", "x")]
@@ -140,7 +140,7 @@ def test_in_a_cut_the_servers_side_has_everything_and_the_other_nothing() -> Non
 
 
 def test_a_cut_leaves_as_many_unknown_writes_as_the_pool_had_connections() -> None:
-    """docs/measured-servers.md, PostgreSQL: 1 `info` and 288 `fail` among the writes of 3 cut-off
+    """real_servers.toml, PostgreSQL: 1 `info` and 288 `fail` among the writes of 3 cut-off
     clients."""
     link = database(nodes=2)
     busy = [link.request(1, "write", key, key) for key in "abc"]
@@ -251,7 +251,7 @@ def test_one_that_restarts_in_a_cut_has_sent_nothing() -> None:
 def test_what_was_sent_before_a_connection_was_given_up_lands_after_the_cut(
     connection: int,
 ) -> None:
-    """docs/measured-servers.md: "A write that its client gave up can still land": its system goes on
+    """A write that its client gave up can still take effect, because its system goes on
     sending what a closed socket held, whichever of a pool it was."""
     link = database(nodes=2)
     for one in [link.request(1, "write", key, "old") for key in "xy"]:
