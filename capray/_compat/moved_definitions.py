@@ -157,5 +157,5 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
         "capray._compat.measured_tables.real_servers",
     ),
     "capray.sweep": ("capray.sweep.grid", "capray.sweep.run"),
-    "capray.sweep.results": ("capray.sweep.export_tables",),
+    "capray.sweep.results": ("capray.sweep.export_tables", "capray.sweep.storage.manifest"),
 }

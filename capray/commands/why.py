@@ -104,7 +104,7 @@ def explain(
         told_from=trial.told_from,
     )
     if out is not None:
-        Results(out).refuse_other(manifest_of(request, out))
+        Results(out).require_same_sweep(manifest_of(request, out))
     names = trial.story.node_names() if trial.story else ()
     cause = why_of(trial.scenario, trial.seed, end, _show_progress, names)
     if cause is not None and (figure or out):

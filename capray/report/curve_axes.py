@@ -12,7 +12,7 @@ from typing import NamedTuple, TypeVar
 from capray.plain_data import Row
 from capray.report.figures.interactive.measure_vs_setting import swept_settings
 from capray.report.plot_series import pick_size_and_duration
-from capray.sweep.user_measures import GRID
+from capray.sweep.user_measures import AXIS_PREFIX
 
 # A setting, a cluster size or a duration gets a log scale if its values span this factor.
 LOG_FROM, SIZE_LOG_FROM, DURATION_LOG_FROM = 20, 8, 200
@@ -64,7 +64,7 @@ class CurveAxis(NamedTuple):
 
 def line_label(row: Row) -> str:
     """Return the label of the row's configuration, without the values of swept settings."""
-    return str(row.get(f"{GRID}label") or row["label"])
+    return str(row.get(f"{AXIS_PREFIX}label") or row["label"])
 
 
 def find_curve_axes(rows: Sequence[Row], featured: tuple[int, str]) -> list[CurveAxis]:
@@ -89,7 +89,7 @@ def _hold_settings(rows: Sequence[Row], settings: Sequence[str]) -> tuple[list[R
     """
     kept, fixed = list(rows), []
     for name in settings:
-        column = GRID + name
+        column = AXIS_PREFIX + name
         unswept = {line_label(row) for row in kept if row.get(column) is None}
         swept = [row for row in kept if line_label(row) not in unswept]
         kept = [row for row in kept if row.get(column) is None]
@@ -102,14 +102,14 @@ def _hold_settings(rows: Sequence[Row], settings: Sequence[str]) -> tuple[list[R
 
 def _setting_order(row: Row, name: str) -> tuple[bool, float, str]:
     number = _setting_number(row, name)
-    return number is None, number or 0.0, str(row[GRID + name])
+    return number is None, number or 0.0, str(row[AXIS_PREFIX + name])
 
 
 def _setting_number(row: Row, name: str) -> float | None:
     """Return a setting as a number (a time in seconds), or None if the setting is not numeric."""
-    if (time_us := row.get(f"{GRID}{name.removesuffix('_us')}_us")) is not None:
+    if (time_us := row.get(f"{AXIS_PREFIX}{name.removesuffix('_us')}_us")) is not None:
         return float(time_us) / 1e6
-    value = row[GRID + name]
+    value = row[AXIS_PREFIX + name]
     return float(value) if isinstance(value, int | float) and not isinstance(value, bool) else None
 
 
@@ -143,7 +143,7 @@ def _size_axis(rows: Sequence[Row], duration: str, fixed: Sequence[str]) -> Curv
 def _setting_axis(
     rows: Sequence[Row], name: str, settings: Sequence[str], featured: tuple[int, str]
 ) -> CurveAxis:
-    column = GRID + name
+    column = AXIS_PREFIX + name
     rows = [row for row in rows if row.get(column) is not None]
     places = {(row[NODES], row[DURATION], row["duration_us"]) for row in rows}
     if featured not in {place[:2] for place in places}:
@@ -157,7 +157,7 @@ def _setting_axis(
         ticks = [Tick(texts.index(str(row[column])) + 1, str(row[column])) for row in rows]
         return CurveAxis(name, name, held, False, _group(rows, ticks), is_numeric=False)
     ticks = [Tick(number, f"{number:g}") for number in numbers if number is not None]
-    is_time = f"{GRID}{name.removesuffix('_us')}_us" in rows[0]
+    is_time = f"{AXIS_PREFIX}{name.removesuffix('_us')}_us" in rows[0]
     title = f"{name.removesuffix('_us')} (s)" if is_time else name
     return CurveAxis(name, title, held, _needs_log(ticks), _group(rows, ticks))
 

@@ -23,8 +23,8 @@ from capray.measures.applications import bank
 from capray.measures.measure import find_column, measure, unknown_metric
 from capray.record.record import FaultWindow, Record
 
-FEWEST = 3  # the minimum initial seeds, because an interval from fewer is unreliable
-AT_MOST = 20  # the default limit, as a multiple of the initial number of seeds
+MIN_INITIAL_SEEDS = 3  # the minimum initial seeds, because an interval from fewer is unreliable
+DEFAULT_SEED_FACTOR = 20  # the default limit, as a multiple of the initial number of seeds
 
 
 @lru_cache(maxsize=1)
@@ -77,9 +77,11 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
             raise invalid_value(
                 "until-interval", f"{self.measure}={self.width:g}", "a width above 0"
             )
-        if seeds < FEWEST:
+        if seeds < MIN_INITIAL_SEEDS:
             why = "because a confidence interval from fewer seeds is unreliable"
-            raise invalid_value("seeds", seeds, f"at least {FEWEST} with --until-interval, {why}")
+            raise invalid_value(
+                "seeds", seeds, f"at least {MIN_INITIAL_SEEDS} with --until-interval, {why}"
+            )
         if not seeds <= self.max_seeds <= 1_000_000:
             accepts = f"a whole number from {seeds} (the value of --seeds) to 1000000"
             raise invalid_value("max-seeds", self.max_seeds, accepts)
@@ -87,7 +89,7 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
         if not (any_measure or find_column(self.measure, known)):
             raise unknown_metric("until-interval", self.measure, self.measure, known)
 
-    def narrow(self, values: list[Any]) -> bool:
+    def has_enough_seeds(self, values: list[Any]) -> bool:
         """Return whether a point with these metric values needs no more seeds.
 
         This is so if the interval is narrow enough, the seed limit is reached, or no trial has a
@@ -103,7 +105,7 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
         known = summary.low is not None and summary.high is not None
         return known and (summary.high or 0) - (summary.low or 0) <= self.width
 
-    def more(self, seeds: int) -> int:
+    def seeds_to_add(self, seeds: int) -> int:
         """Return the number of seeds to add to a point that already has `seeds` seeds."""
         left = self.max_seeds - seeds
         return min(left, max(1, seeds // 2)) if self.width else left
@@ -125,5 +127,5 @@ def parse_until(text: str, seeds: int, max_seeds: int | None = None) -> SeedStop
     if not equals or not measure or not 0 < number < float("inf"):
         accepts = "MEASURE=WIDTH, such as availability=0.02 or failover_write_us=500ms"
         raise invalid_value("until-interval", text, accepts)
-    limit = AT_MOST * seeds if max_seeds is None else max_seeds
+    limit = DEFAULT_SEED_FACTOR * seeds if max_seeds is None else max_seeds
     return SeedStoppingRule(measure=measure, width=number, max_seeds=limit)

@@ -25,13 +25,13 @@ from capray.scenario.links import Link, link_preset
 from capray.scenario.scenario import Scenario
 from capray.scenario.toml_format import convert_units
 from capray.scenario.workload import Workload
-from capray.sweep.user_measures import GRID
+from capray.sweep.user_measures import AXIS_PREFIX
 
-Values = Mapping[str, Any]  # the value of each axis, by the name that the user gave
-PARTS: dict[str, Any] = {"scenario": Scenario, "workload": Workload, "link": Link}
+AxisValues = Mapping[str, Any]  # the value of each axis, by the name that the user gave
+SCENARIO_PARTS: dict[str, Any] = {"scenario": Scenario, "workload": Workload, "link": Link}
 SETTINGS = "settings"
 # The fields that cannot be an axis, each with a hint on where a sweep sets that field.
-ELSEWHERE = {
+NON_AXIS_FIELDS = {
     "policy": "the policy is set in [[variants]]",
     SETTINGS: "each setting is given by its own name",
     "nodes": "cluster sizes are set by `nodes` in [[grids]]",
@@ -52,78 +52,81 @@ class AxisTarget(NamedTuple):
 def resolve_axis(name: str, policy: str) -> AxisTarget | None:
     """Find the field that the axis `name` varies for a policy, or return None if there is none."""
     part, dot, field = name.rpartition(".")
-    structs = {**PARTS, SETTINGS: _settings(policy)}
-    for where, struct in structs.items():
-        if where == part or not dot:
+    structs = {**SCENARIO_PARTS, SETTINGS: _settings_class(policy)}
+    for part_name, struct in structs.items():
+        if part_name == part or not dot:
             fields = struct.__struct_fields__
             if f"{field}_us" in fields:
-                return AxisTarget(where, field, True)
-            if field in fields and (where != "scenario" or field not in ELSEWHERE):
-                return AxisTarget(where, field, field.endswith("_us"))
+                return AxisTarget(part_name, field, True)
+            if field in fields and (part_name != "scenario" or field not in NON_AXIS_FIELDS):
+                return AxisTarget(part_name, field, field.endswith("_us"))
     return None
 
 
-def _settings(policy: str) -> Any:
+def _settings_class(policy: str) -> Any:
     """Return the `Settings` class of a policy."""
     return Scenario(policy=policy).policy_class.Settings
 
 
 def validate_axis(name: str, values: Any, policies: list[str]) -> None:
     """Raise InputError if an axis applies to none of the policies, is empty or repeats a value."""
-    if name in ELSEWHERE:
-        raise invalid_value("over", name, f"another field, because {ELSEWHERE[name]}")
+    if name in NON_AXIS_FIELDS:
+        raise invalid_value("over", name, f"another field, because {NON_AXIS_FIELDS[name]}")
     if not values:
         raise invalid_value(f"over.{name}", values, "at least one value")
-    if places := [place for policy in policies if (place := resolve_axis(name, policy))]:
-        times = places[0].is_time
-        read = [duration_us(value, name) if times else value for value in values]
+    if targets := [target for policy in policies if (target := resolve_axis(name, policy))]:
+        is_time = targets[0].is_time
+        parsed = [duration_us(value, name) if is_time else value for value in values]
         for i, value in enumerate(values):
-            if read[i] in read[:i]:
+            if parsed[i] in parsed[:i]:
                 raise invalid_value(f"over.{name}", value, "each value only once")
         return
-    structs = [*PARTS.values(), *(_settings(policy) for policy in policies)]
+    structs = [*SCENARIO_PARTS.values(), *(_settings_class(policy) for policy in policies)]
     known = {field.removesuffix("_us") for struct in structs for field in struct.__struct_fields__}
-    near = get_close_matches(name, sorted(known - {*ELSEWHERE}), 4, 0.5) or ["rate", "read_share"]
+    near = get_close_matches(name, sorted(known - {*NON_AXIS_FIELDS}), 4, 0.5) or [
+        "rate",
+        "read_share",
+    ]
     raise invalid_value(
         "over", name, f"a field of the scenario or a setting, such as {', '.join(near)}"
     )
 
 
-def combinations(over: Mapping[str, tuple[Any, ...]], policy: str) -> Iterator[Values]:
+def axis_combinations(over: Mapping[str, tuple[Any, ...]], policy: str) -> Iterator[AxisValues]:
     """Yield every combination of values of the axes that apply to `policy`."""
-    taken = [name for name in over if resolve_axis(name, policy)]
-    for values in product(*[over[name] for name in taken]):
-        yield dict(zip(taken, values, strict=True))
+    applicable = [name for name in over if resolve_axis(name, policy)]
+    for values in product(*[over[name] for name in applicable]):
+        yield dict(zip(applicable, values, strict=True))
 
 
-def apply_axis_values(raw: dict[str, Any], values: Values) -> None:
+def apply_axis_values(raw: dict[str, Any], values: AxisValues) -> None:
     """Write the value of each axis into the scenario dictionary `raw`, in place."""
     for name, value in values.items():
-        place = resolve_axis(name, raw["policy"])
-        assert place is not None, name
-        if place.part == SETTINGS:
-            raw[SETTINGS] = {**raw[SETTINGS], place.field: value}
+        target = resolve_axis(name, raw["policy"])
+        assert target is not None, name
+        if target.part == SETTINGS:
+            raw[SETTINGS] = {**raw[SETTINGS], target.field: value}
             continue
-        plain = convert_units({place.field: value})
-        if place.part == "scenario":
+        plain = convert_units({target.field: value})
+        if target.part == "scenario":
             raw.update(plain)
         else:
-            table = raw.get(place.part, {})
+            table = raw.get(target.part, {})
             if isinstance(table, str):  # expand a link preset to override one field
                 table = msgspec.to_builtins(link_preset(table))
-            raw[place.part] = {**table, **plain}
+            raw[target.part] = {**table, **plain}
 
 
-def format_label_suffix(values: Values) -> str:
+def format_label_suffix(values: AxisValues) -> str:
     """Format axis values as a suffix for a configuration's label, such as `, rate 10`."""
-    return "".join(f", {name} {_text(value)}" for name, value in values.items())
+    return "".join(f", {name} {_format_value(value)}" for name, value in values.items())
 
 
-def _text(value: Any) -> str:
+def _format_value(value: Any) -> str:
     return str(value) if isinstance(value, str | int | float) else json.dumps(value)
 
 
-def axis_columns(label: str, policy: str, values: Values) -> dict[str, Any]:
+def axis_columns(label: str, policy: str, values: AxisValues) -> dict[str, Any]:
     """Return the result columns that hold a trial's values on the additional axes.
 
     `grid_label` is the configuration's label without the axis values. Each axis has a column such
@@ -131,11 +134,11 @@ def axis_columns(label: str, policy: str, values: Values) -> dict[str, Any]:
     """
     if not values:
         return {}
-    row: dict[str, Any] = {f"{GRID}label": label}
+    row: dict[str, Any] = {f"{AXIS_PREFIX}label": label}
     for name, value in values.items():
-        place, column = resolve_axis(name, policy), GRID + name.replace(".", "_")
-        row[column] = value if isinstance(value, int | float) else _text(value)
-        if place is not None and place.is_time:
+        target, column = resolve_axis(name, policy), AXIS_PREFIX + name.replace(".", "_")
+        row[column] = value if isinstance(value, int | float) else _format_value(value)
+        if target is not None and target.is_time:
             row[f"{column.removesuffix('_us')}_us"] = duration_us(value, name)
     return row
 
@@ -148,14 +151,14 @@ def parse_over(texts: list[str]) -> dict[str, tuple[Any, ...]]:
     for text in texts:
         name, equals, values = text.partition("=")
         name = name.strip().replace("-", "_")
-        parsed = tuple(_value(item.strip()) for item in values.split(","))
+        parsed = tuple(_parse_value(item.strip()) for item in values.split(","))
         if not equals or not name or "" in parsed or name in over:
             raise invalid_value("grid", text, "NAME=VALUE,VALUE,..., with each name only once")
         over[name] = parsed
     return over
 
 
-def _value(text: str) -> Any:
+def _parse_value(text: str) -> Any:
     """Parse `text` as a number or boolean if possible, and otherwise return the text."""
     try:
         parsed = json.loads(text)

@@ -13,20 +13,20 @@ from typing import Any
 from capray.errors import show_us
 
 # The fields of a configuration that affect only how results are displayed.
-TOLD = ("name", "note", "about")
+DISPLAY_FIELDS = ("name", "note", "about")
 # The fields that only select which trials run, and do not change any trial.
-SELECTING = ("name", "seed", "seeds", "first_seed", "until", "measures", "variants", "grids")
+SELECTION_FIELDS = ("name", "seed", "seeds", "first_seed", "until", "measures", "variants", "grids")
 LONGEST_VALUE = 40  # characters
 
 
-def deciding(spec: dict[str, Any]) -> dict[str, Any]:
+def without_display_fields(spec: dict[str, Any]) -> dict[str, Any]:
     """Return a sweep specification without its display-only fields.
 
     Each `over` becomes a list, so that comparisons notice the order of its axes, which is part of
     the trials' keys.
     """
     variants = [
-        {name: value for name, value in variant.items() if name not in TOLD}
+        {name: value for name, value in variant.items() if name not in DISPLAY_FIELDS}
         for variant in spec.get("variants", ())
     ]
     grids = [
@@ -53,13 +53,15 @@ def describe_spec_differences(
     if first["kind"] != second["kind"]:
         return [f"kind ({first['kind']} and {second['kind']})"]
     specs = first["spec"], second["spec"]
-    shared = [{name: spec[name] for name in spec if name not in SELECTING} for spec in specs]
+    shared = [{name: spec[name] for name in spec if name not in SELECTION_FIELDS} for spec in specs]
     found = list(_differences(shared[0], shared[1], ""))
     if first["kind"] != "sweep":
         return found
     bases = [_distinct([grid.get("base", {}) for grid in spec.get("grids", ())]) for spec in specs]
     found += _differences(bases[0], bases[1], "grids.base")
-    ours, theirs = ({it.pop("label"): it for it in deciding(spec)["variants"]} for spec in specs)
+    ours, theirs = (
+        {it.pop("label"): it for it in without_display_fields(spec)["variants"]} for spec in specs
+    )
     if len(ours) == len(theirs) == 1:
         return [*found, *_differences(ours[min(ours)], theirs[min(theirs)], "")]
     for label, variant in ours.items():
@@ -84,10 +86,10 @@ def _differences(a: Any, b: Any, path: str) -> Iterator[str]:
         for name in {**a, **b}:
             yield from _differences(a.get(name), b.get(name), f"{path}.{name}".lstrip("."))
     elif a != b and not all(side in (None, "", []) for side in (a, b)):
-        yield f"{path.removesuffix('_us')} ({_show(a, path)} and {_show(b, path)})"
+        yield f"{path.removesuffix('_us')} ({_format_value(a, path)} and {_format_value(b, path)})"
 
 
-def _show(value: Any, path: str) -> str:
+def _format_value(value: Any, path: str) -> str:
     if path.endswith("_us") and isinstance(value, int):
         return show_us(value)
     text = (

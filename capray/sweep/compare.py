@@ -45,7 +45,7 @@ from capray.sweep.stats import (
     is_censored,
     summarize,
 )
-from capray.sweep.user_measures import GRID, PLACES, is_user_measure
+from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS, is_user_measure
 
 if TYPE_CHECKING:
     import polars
@@ -74,7 +74,7 @@ LOWER_IS_BETTER = (
     *("aborted", "deadlocks", "unknown_outcomes", "waited_for_locks", "anomalies"),
 )
 NULL_IS_BEST = ("staleness_max", "versions_behind_max")  # these are null if no read was stale
-NEAR = 0.05
+DURATION_TOLERANCE = 0.05
 SIDES = ("first", "second")
 Line = dict[str, Any]
 Place = tuple[str, int, str]  # label, nodes, duration
@@ -110,10 +110,10 @@ def parse_thresholds(texts: Sequence[str]) -> Thresholds:
 
     Raises InputError for an invalid value.
     """
-    every, by_metric = 0.0, {}
+    default, by_metric = 0.0, {}
     for text in texts:
         name, equals, value = text.rpartition("=")
-        number = _number(value, name)
+        number = _parse_threshold(value, name)
         if number < 0 or (equals and not name):
             accepts = (
                 "NUMBER or MEASURE=NUMBER, 0 or more; durations with a unit: convergence_us=500ms"
@@ -122,11 +122,11 @@ def parse_thresholds(texts: Sequence[str]) -> Thresholds:
         if equals:
             by_metric[name] = number
         else:
-            every = number
-    return Thresholds(every, by_metric)
+            default = number
+    return Thresholds(default, by_metric)
 
 
-def _number(text: str, measure: str) -> float:
+def _parse_threshold(text: str, measure: str) -> float:
     is_duration = measure.endswith("_us") or find_column(measure, known_measures()).endswith("_us")
     try:
         if is_duration and text.strip().endswith(tuple(UNITS_US)):
@@ -137,24 +137,24 @@ def _number(text: str, measure: str) -> float:
     return number if number < float("inf") else -1.0
 
 
-def points_of(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, PointValues]:
+def group_by_point(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, PointValues]:
     """Group result rows by point, in the order of their keys, and collect the values of
     `measures`.
     """
-    lengths: dict[Place, list[float]] = {}
+    durations_us: dict[Place, list[float]] = {}
     values: dict[Place, dict[str, dict[int, Any]]] = {}
     censored: dict[Place, dict[str, dict[int, bool]]] = {}
     for row in sorted(rows, key=lambda row: str(row["key"])):
         place = (str(row["label"]), int(row["nodes"]), str(row["duration"]))
-        lengths.setdefault(place, []).append(row.get("duration_us") or 0)
-        known, never = values.setdefault(place, {}), censored.setdefault(place, {})
+        durations_us.setdefault(place, []).append(row.get("duration_us") or 0)
+        known, censored_flags = values.setdefault(place, {}), censored.setdefault(place, {})
         for measure in measures:
-            never.setdefault(measure, {})[row["seed"]] = is_censored(row, measure)
+            censored_flags.setdefault(measure, {})[row["seed"]] = is_censored(row, measure)
             if (value := _compared_value(row, measure)) is not None:
                 known.setdefault(measure, {})[row["seed"]] = value
     return {
         place: PointValues(sum(us) / len(us), values[place], censored[place])
-        for place, us in lengths.items()
+        for place, us in durations_us.items()
     }
 
 
@@ -176,34 +176,35 @@ def match_points(
 
     Raises InputError if `pairs` names a label that its table does not have.
     """
-    ours, theirs = ({label for label, _, _ in places} for places in (a, b))
+    first_names, second_names = ({label for label, _, _ in places} for places in (a, b))
     for first_label, other in pairs.items():
-        if first_label not in ours or other not in theirs:
-            accepts = f"a label of the first results ({_some(ours)}) and one of the second ({_some(theirs)})"
+        if first_label not in first_names or other not in second_names:
+            accepts = f"a label of the first results ({_format_labels(first_names)}) and one of the second ({_format_labels(second_names)})"
             raise invalid_value("pair", f"{first_label}={other}", accepts)
-    if not pairs and not ours & theirs and len(ours) == len(theirs) == 1:
-        pairs = {min(ours): min(theirs)}
+    if not pairs and not first_names & second_names and len(first_names) == len(second_names) == 1:
+        pairs = {min(first_names): min(second_names)}
     for place in a:
-        label = pairs.get(place[0], place[0])
-        same = {other[2]: other for other in b if other[:2] == (label, place[1])}
-        if place[2] in same:
-            yield place, same[place[2]]
+        first_label, nodes, duration = place
+        label = pairs.get(first_label, first_label)
+        by_duration = {d: (name, n, d) for name, n, d in b if (name, n) == (label, nodes)}
+        if duration in by_duration:
+            yield place, by_duration[duration]
             continue
-        if same:
+        if by_duration:
             us = a[place].duration_us
-            near = min(same.values(), key=lambda other: abs(b[other].duration_us - us))
-            apart = abs(b[near].duration_us - us)
-            if us > 0 and apart <= NEAR * min(b[near].duration_us, us):
-                yield place, near
+            nearest = min(by_duration.values(), key=lambda other: abs(b[other].duration_us - us))
+            distance_us = abs(b[nearest].duration_us - us)
+            if us > 0 and distance_us <= DURATION_TOLERANCE * min(b[nearest].duration_us, us):
+                yield place, nearest
 
 
 def find_unmatched_points(
     a: Iterable[Row], b: Iterable[Row], pairs: Mapping[str, str]
 ) -> list[Place]:
     """Return the points of the first table that have no match in the second table."""
-    first, second = points_of(a, ()), points_of(b, ())
-    both = {here for here, _ in match_points(first, second, pairs)}
-    return [place for place in first if place not in both]
+    first, second = group_by_point(a, ()), group_by_point(b, ())
+    common = {first_key for first_key, _ in match_points(first, second, pairs)}
+    return [place for place in first if place not in common]
 
 
 def find_missing_measures(
@@ -214,7 +215,7 @@ def find_missing_measures(
     This happens, for example, if no request succeeded and so no latency is known. The metrics in NULL_IS_BEST are left
     out, because they have no value if no read was stale.
     """
-    first, second = points_of(a, measures), points_of(b, measures)
+    first, second = group_by_point(a, measures), group_by_point(b, measures)
     return [
         (first_place, measure)
         for first_place, second_place in match_points(first, second, pairs)
@@ -225,7 +226,7 @@ def find_missing_measures(
     ]
 
 
-def _some(labels: Iterable[str]) -> str:
+def _format_labels(labels: Iterable[str]) -> str:
     known = sorted(labels)
     return ", ".join(repr(label) for label in known[:12]) + (", ..." if len(known) > 12 else "")
 
@@ -254,21 +255,21 @@ def compare_rows(
     paired. Raises InputError if the tables have no point in common.
     """
     limits = threshold if isinstance(threshold, Thresholds) else Thresholds(threshold)
-    first, second = points_of(a, measures), points_of(b, measures)
-    both = list(match_points(first, second, pairs or {}))
-    if not both:
-        labels = [_some({label for label, _, _ in points}) for points in (first, second)]
+    first, second = group_by_point(a, measures), group_by_point(b, measures)
+    common = list(match_points(first, second, pairs or {}))
+    if not common:
+        labels = [_format_labels({label for label, _, _ in points}) for points in (first, second)]
         raise InputError(
             f"compare: no point (label, nodes, partition duration) is in both results: the first has {labels[0]}, the second {labels[1]}; "
             "use --pair FIRST=SECOND to match different labels"
         )
     out = []
-    for (here, there), measure in product(both, measures):
+    for (first_key, second_key), measure in product(common, measures):
         line = _compare_point(
-            first[here], second[there], measure, limits.of(measure), same_requests
+            first[first_key], second[second_key], measure, limits.of(measure), same_requests
         )
         if line is not None:
-            out.append({**_place(here, there), "measure": measure, **line})
+            out.append({**_point_columns(first_key, second_key), "measure": measure, **line})
     return out
 
 
@@ -277,22 +278,26 @@ def _compare_point(
 ) -> Line | None:
     """Compare one metric at one point, or return None if there is nothing to compare."""
     old, new = (point.values.get(measure, {}) for point in (first, second))
-    never = first.censored[measure], second.censored[measure]
-    if not (old or new) or not all(known or any(n.values()) for known, n in zip((old, new), never)):
+    censored_flags = first.censored[measure], second.censored[measure]
+    if not (old or new) or not all(
+        known or any(n.values()) for known, n in zip((old, new), censored_flags)
+    ):
         return None
     change = _difference(old, new, same_requests)
     line = {"first": _mean(old, new, change.paired), "second": _mean(new, old, change.paired)}
-    line |= _line_of(measure, change, limit)
-    for side, known, flags in zip(SIDES, (old, new), never):
+    line |= _difference_columns(measure, change, limit)
+    for side, known, flags in zip(SIDES, (old, new), censored_flags):
         total, censored = len(flags), sum(flags.values())
         line |= {f"{side}_total": total, f"{side}_censored": censored}
         line[f"{side}_omitted"] = total - censored - len(known)
-    if more := _excess(line, "censored"):
+    if more := _excess_fraction(line, "censored"):
         # A censored trial is worse than any trial with a value, whatever the means say.
         agrees = line["told_apart"] and line["worse"] is (more > 0)
-        rate = _line_of("", _difference(*never, same_requests), 0)
+        rate = _difference_columns("", _difference(*censored_flags, same_requests), 0)
         line |= {"told_apart": agrees or rate["told_apart"] or None, "worse": more > 0}
-    if _excess(line, "omitted") > 0 and not (line["told_apart"] and line["worse"] is not False):
+    if _excess_fraction(line, "omitted") > 0 and not (
+        line["told_apart"] and line["worse"] is not False
+    ):
         line |= {"told_apart": None, "worse": line["worse"] or None}
     return line
 
@@ -304,7 +309,7 @@ def _difference(old: Mapping[int, Any], new: Mapping[int, Any], same_requests: b
     return change._replace(paired=True) if len(old) == 1 and old.keys() == new.keys() else change
 
 
-def _excess(line: Mapping[str, Any], kind: str) -> float:
+def _excess_fraction(line: Mapping[str, Any], kind: str) -> float:
     """Return how much larger the fraction of `censored` or `omitted` trials is in the second table
     than in the first.
     """
@@ -315,7 +320,7 @@ def _excess(line: Mapping[str, Any], kind: str) -> float:
 def is_undecided(line: Mapping[str, Any]) -> bool:
     """Return whether trials without a value keep a compared metric from counting as unchanged."""
     return line["told_apart"] is None and (
-        bool(_excess(line, "censored")) or _excess(line, "omitted") > 0
+        bool(_excess_fraction(line, "censored")) or _excess_fraction(line, "omitted") > 0
     )
 
 
@@ -326,10 +331,12 @@ def describe_left_out(line: Mapping[str, Any], names: Sequence[str] = SIDES) -> 
     """
     notes = []
     for side, name in zip(SIDES, names):
-        total, never, omitted = (
+        total, censored_flags, omitted = (
             line.get(f"{side}_{n}", 0) for n in ("total", "censored", "omitted")
         )
-        counts = MetricSummary(None, None, None, total - never - omitted, never, omitted)
+        counts = MetricSummary(
+            None, None, None, total - censored_flags - omitted, censored_flags, omitted
+        )
         if note := counts.note(line["measure"]):
             notes.append(f"{name}: {note}")
     return "; ".join(notes)
@@ -340,11 +347,12 @@ def _mean(values: Mapping[int, Any], others: Mapping[int, Any], paired: bool) ->
     return summarize([value for seed, value in values.items() if not paired or seed in others]).mean
 
 
-def _place(first: Place, second: Place) -> Line:
+def _point_columns(first: Place, second: Place) -> Line:
+    (label, nodes, duration), (second_label, _, _) = first, second
     return {
-        "label": first[0] if first[0] == second[0] else f"{first[0]} -> {second[0]}",
-        "nodes": first[1],
-        "duration": first[2],
+        "label": label if label == second_label else f"{label} -> {second_label}",
+        "nodes": nodes,
+        "duration": duration,
     }
 
 
@@ -354,7 +362,7 @@ def default_measures(a: Sequence[Row], b: Sequence[Row]) -> list[str]:
     These are the `DEFAULT_MEASURES` and custom metrics that both tables have. If the tables share
     no default metric, as with some studies, all their common numeric metrics are compared.
     """
-    ours, theirs = (
+    first_names, second_names = (
         {
             name
             for row in rows
@@ -363,25 +371,25 @@ def default_measures(a: Sequence[Row], b: Sequence[Row]) -> list[str]:
         }
         for rows in (a, b)
     )
-    numbers = sorted((ours & theirs) - PLACES)
-    both = [name for name in numbers if not name.startswith(("wall_", GRID))]
-    usual = [name for name in DEFAULT_MEASURES if name in both]
-    return [*usual, *filter(is_user_measure, both)] if usual else both
+    numbers = sorted((first_names & second_names) - NON_METRIC_COLUMNS)
+    common = [name for name in numbers if not name.startswith(("wall_", AXIS_PREFIX))]
+    usual = [name for name in DEFAULT_MEASURES if name in common]
+    return [*usual, *filter(is_user_measure, common)] if usual else common
 
 
-def _line_of(measure: str, change: Difference, limit: float) -> Line:
-    apart: bool | None = None
+def _difference_columns(measure: str, change: Difference, limit: float) -> Line:
+    is_significant: bool | None = None
     if change.low is not None and change.high is not None:
-        apart = change.low > limit or change.high < -limit
+        is_significant = change.low > limit or change.high < -limit
     elif change.paired and change.mean is not None:
-        apart = abs(change.mean) > limit
+        is_significant = abs(change.mean) > limit
     return {
         "difference": change.mean,
         "low": change.low,
         "high": change.high,
         "trials": change.trials,
         "paired": change.paired,
-        "told_apart": apart,
+        "told_apart": is_significant,
         "worse": is_regression(measure, change.mean or 0),
     }
 
@@ -494,9 +502,9 @@ def compare_results(
     if not table:
         accepts = "a metric that both results have values for, at one point or more"
         raise invalid_value("measure", " ".join(wanted[:6]), accepts)
-    lacking = [("trials", place) for place in find_unmatched_points(a, b, pairs)]
-    lacking += [(what, place) for place, what in find_missing_measures(a, b, wanted, pairs)]
-    caveats = _list_caveats(table, lacking, bool(manifests[1].get("digest")))
+    missing = [("trials", place) for place in find_unmatched_points(a, b, pairs)]
+    missing += [(what, place) for place, what in find_missing_measures(a, b, wanted, pairs)]
+    caveats = _list_caveats(table, missing, bool(manifests[1].get("digest")))
     specs = describe_spec_differences(manifests[0], manifests[1], pairs)
     return Comparison(table, specs, caveats, is_paired, _list_never_in_both(a, b, wanted, pairs))
 
@@ -516,21 +524,24 @@ def resolve_metrics(
 def _list_never_in_both(
     a: Sequence[Row], b: Sequence[Row], measures: Sequence[str], pairs: Mapping[str, str]
 ) -> list[str]:
-    first, second = points_of(a, measures), points_of(b, measures)
-    both = [(first[here], second[there]) for here, there in match_points(first, second, pairs)]
+    first, second = group_by_point(a, measures), group_by_point(b, measures)
+    common = [
+        (first[first_key], second[second_key])
+        for first_key, second_key in match_points(first, second, pairs)
+    ]
     counts = {
-        measure: sum(all(all(it.censored[measure].values()) for it in pair) for pair in both)
+        measure: sum(all(all(it.censored[measure].values()) for it in pair) for pair in common)
         for measure in measures
     }
     return [
-        f"at {count} of {len(both)} points, all trials of both results "
+        f"at {count} of {len(common)} points, all trials of both results "
         f"{describe_censoring(measure)}, so {measure} is not compared there"
         for measure, count in counts.items()
         if count
     ]
 
 
-def _list_caveats(table: list[Line], lacking: list[tuple[str, Place]], complete: bool) -> list[str]:
+def _list_caveats(table: list[Line], missing: list[tuple[str, Place]], complete: bool) -> list[str]:
     """List the reasons why the comparison cannot rule out a regression.
 
     `lacking` pairs each thing that the second result is missing (trials or a metric) with its
@@ -541,15 +552,19 @@ def _list_caveats(table: list[Line], lacking: list[tuple[str, Place]], complete:
         reasons.append(
             "the second result is incomplete, because trials failed or it was interrupted"
         )
-    if lacking:
-        what, (label, nodes, duration) = lacking[0]
-        more = f" and {len(lacking) - 1} more" if len(lacking) > 1 else ""
+    if missing:
+        what, (label, nodes, duration) = missing[0]
+        more = f" and {len(missing) - 1} more" if len(missing) > 1 else ""
         reasons.append(
             f"the second result has no {what} for {label}, {nodes} nodes, {duration}{more}, "
             "although the first result has"
         )
     unknown = [line for line in table if line["told_apart"] is None]
-    if fewer := [it for it in unknown if max(_excess(it, "censored"), _excess(it, "omitted")) > 0]:
+    if fewer := [
+        it
+        for it in unknown
+        if max(_excess_fraction(it, "censored"), _excess_fraction(it, "omitted")) > 0
+    ]:
         line = fewer[0]
         more = f", and likewise for {len(fewer) - 1} more" if len(fewer) > 1 else ""
         reasons.append(

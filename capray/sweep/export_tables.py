@@ -15,15 +15,15 @@ from typing import Any
 
 from capray.atomic_write import temporary_folder
 from capray.replica import majority
-from capray.sweep.user_measures import GRID
+from capray.sweep.user_measures import AXIS_PREFIX
 from capray.text_files import FORMULA_START, escape_formula
 
 BATCH = 500  # the number of rows held in memory at a time
 TABLES = ("table.csv", "table.parquet")
 # The first columns of a table are a trial's coordinates, followed by the most common metrics.
-PLACE = ("label", "nodes", "duration", "duration_us", "seed")
-DESCRIBING = ("policy", "shape")
-USUAL = (
+COORDINATE_COLUMNS = ("label", "nodes", "duration", "duration_us", "seed")
+CONFIGURATION_COLUMNS = ("policy", "shape")
+COMMON_METRICS = (
     "availability_during",
     "availability_during_minority",
     "availability_during_majority",
@@ -37,7 +37,7 @@ USUAL = (
 )
 DISPLAY_NAME = "display_name"  # the name of a trial's configuration in figures and reports
 Row = dict[str, Any]
-NameOf = Callable[[Row], str | None]
+DisplayNameOf = Callable[[Row], str | None]
 
 
 def fill_display_name(name: str, nodes: int) -> str:
@@ -45,7 +45,7 @@ def fill_display_name(name: str, nodes: int) -> str:
     return name.replace("{nodes}", str(nodes)).replace("{majority}", str(majority(nodes)))
 
 
-def display_name_in(manifest: Mapping[str, Any]) -> NameOf:
+def display_name_in(manifest: Mapping[str, Any]) -> DisplayNameOf:
     """Return a function that gives the display name of a result row of this manifest.
 
     The name is the row's label if the manifest has no name for that configuration.
@@ -55,10 +55,12 @@ def display_name_in(manifest: Mapping[str, Any]) -> NameOf:
 
     def name_of(row: Row) -> str | None:
         label = row.get("label")
-        line = row.get(f"{GRID}label") or label  # The label without the values of further axes.
-        if not (name := names.get(line)):
+        base_label = (
+            row.get(f"{AXIS_PREFIX}label") or label
+        )  # The label without the values of further axes.
+        if not (name := names.get(base_label)):
             return label
-        return fill_display_name(name, row["nodes"]) + str(label).removeprefix(str(line))
+        return fill_display_name(name, row["nodes"]) + str(label).removeprefix(str(base_label))
 
     return name_of
 
@@ -77,8 +79,10 @@ def natural_order(rows: Iterable[Row]) -> list[int]:
             row.get("nodes") or 0,
             str(row.get("duration")),
         )
-        axes = [v for k, v in row.items() if k.startswith(GRID) and isinstance(v, int | float)]
-        point = (str(row.get(f"{GRID}label") or label), nodes, tuple(axes), label)
+        axes = [
+            v for k, v in row.items() if k.startswith(AXIS_PREFIX) and isinstance(v, int | float)
+        ]
+        point = (str(row.get(f"{AXIS_PREFIX}label") or label), nodes, tuple(axes), label)
         us = row.get("duration_us") or 0
         shortest[point, duration] = min(us, shortest.get((point, duration), us))
         keys.append((point, duration, row.get("seed") or 0))
@@ -106,7 +110,7 @@ def write_tables(
         raise OSError(errno.EIO, str(error).splitlines()[0]) from None
 
 
-def _write_both_tables(rows: Sequence[Row], folder: Path, name_of: NameOf) -> None:
+def _write_both_tables(rows: Sequence[Row], folder: Path, name_of: DisplayNameOf) -> None:
     import polars
 
     schema = schema_of(rows, has_names=True)
@@ -126,7 +130,7 @@ def _write_both_tables(rows: Sequence[Row], folder: Path, name_of: NameOf) -> No
     table.sink_parquet(folder / "table.parquet")
 
 
-def table_row(row: Row, columns: Iterable[str], name_of: NameOf) -> Row:
+def table_row(row: Row, columns: Iterable[str], name_of: DisplayNameOf) -> Row:
     """Return the cells of a result row in the given columns."""
     return {name: name_of(row) if name == DISPLAY_NAME else row.get(name) for name in columns}
 
@@ -139,16 +143,26 @@ def schema_of(rows: Sequence[Row], has_names: bool = False) -> dict[str, Any]:
     """
     import polars
 
-    kinds: dict[str, set[type]] = {}
+    types_by_column: dict[str, set[type]] = {}
     for row in rows:
         for name, value in row.items():
             if not isinstance(value, (dict, list)):
-                kinds.setdefault(name, set()).add(type(value))
-    if has_names and "label" in kinds:
-        kinds[DISPLAY_NAME] = {str}
-    axes = [name for name in kinds if name.startswith(GRID)]
-    first = [name for name in (*PLACE, *axes, DISPLAY_NAME, *DESCRIBING, *USUAL) if name in kinds]
-    kinds = {name: kinds[name] for name in (*first, *kinds)}
+                types_by_column.setdefault(name, set()).add(type(value))
+    if has_names and "label" in types_by_column:
+        types_by_column[DISPLAY_NAME] = {str}
+    axes = [name for name in types_by_column if name.startswith(AXIS_PREFIX)]
+    first = [
+        name
+        for name in (
+            *COORDINATE_COLUMNS,
+            *axes,
+            DISPLAY_NAME,
+            *CONFIGURATION_COLUMNS,
+            *COMMON_METRICS,
+        )
+        if name in types_by_column
+    ]
+    types_by_column = {name: types_by_column[name] for name in (*first, *types_by_column)}
     types: tuple[tuple[set[type], Any], ...] = (
         (set(), polars.Null),
         ({bool}, polars.Boolean),
@@ -157,7 +171,8 @@ def schema_of(rows: Sequence[Row], has_names: bool = False) -> dict[str, Any]:
     )
     return {
         name: next(
-            (kind for held, kind in types if value_types - {type(None)} <= held), polars.String
+            (kind for allowed, kind in types if value_types - {type(None)} <= allowed),
+            polars.String,
         )
-        for name, value_types in kinds.items()
+        for name, value_types in types_by_column.items()
     }

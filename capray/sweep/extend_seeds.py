@@ -34,9 +34,14 @@ def with_more_seeds(there: dict[str, Any], wanted: Spec) -> dict[str, Any]:
     A sweep with `--until-interval` is returned unchanged, because its later rounds depend on the
     initial number of seeds.
     """
-    seeds, now = there.get("seeds"), wanted.get("seeds")
-    if isinstance(seeds, int) and isinstance(now, int) and seeds < now and not there.get("until"):
-        return {**there, "seeds": now}
+    seeds, wanted_seeds = there.get("seeds"), wanted.get("seeds")
+    if (
+        isinstance(seeds, int)
+        and isinstance(wanted_seeds, int)
+        and seeds < wanted_seeds
+        and not there.get("until")
+    ):
+        return {**there, "seeds": wanted_seeds}
     return there
 
 
@@ -62,17 +67,19 @@ def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) ->
     """
     if directory.exists() or manifest["spec"].get("until") or is_real(manifest):
         return None
-    begun: dict[int, Path] = {}
+    siblings: dict[int, Path] = {}
     for file in directory.parent.glob("*/manifest.json"):
         with suppress(OSError, ValueError, KeyError, TypeError, AttributeError):
             stored = json.loads(file.read_text(encoding="utf-8"))
             until = stored["spec"].pop("until", None) or {}
-            most = until.get("max_seeds", stored["spec"]["seeds"] + 1)
-            if most <= manifest["spec"]["seeds"] and _same(stored, manifest):
-                begun[stored["spec"]["seeds"]] = file.parent
-    if not begun:
+            max_seeds = until.get("max_seeds", stored["spec"]["seeds"] + 1)
+            if max_seeds <= manifest["spec"]["seeds"] and _is_same_apart_from_seeds(
+                stored, manifest
+            ):
+                siblings[stored["spec"]["seeds"]] = file.parent
+    if not siblings:
         return None
-    source = begun[max(begun)]
+    source = siblings[max(siblings)]
     stored = json.loads((source / "manifest.json").read_text(encoding="utf-8"))
     stored.update(name=manifest["name"], digest="", trials=0)
     stored["spec"]["name"] = manifest["spec"]["name"]
@@ -86,24 +93,28 @@ def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) ->
     return source
 
 
-def _same(stored: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
+def _is_same_apart_from_seeds(stored: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
     """Return whether two manifests have the same code and specification, apart from name and seeds.
 
     The manifest `stored` has digests of the custom source files, whereas `wanted` has their text.
     """
     sources = {name: code_digest(text) for name, text in wanted.get("sources", {}).items()}
-    now = json.loads(json.dumps({**wanted, "sources": sources}))
-    return not is_real(stored) and _question({"sources": {}, **stored}) == _question(now)
+    requested = json.loads(json.dumps({**wanted, "sources": sources}))
+    return not is_real(stored) and _identifying_fields(
+        {"sources": {}, **stored}
+    ) == _identifying_fields(requested)
 
 
-def _question(manifest: Mapping[str, Any]) -> dict[str, Any]:
+def _identifying_fields(manifest: Mapping[str, Any]) -> dict[str, Any]:
     spec = {
         name: value for name, value in manifest["spec"].items() if name not in ("name", "seeds")
     }
-    made = {name: manifest.get(name) for name in ("kind", "format", "version", "capray", "sources")}
+    provenance = {
+        name: manifest.get(name) for name in ("kind", "format", "version", "capray", "sources")
+    }
     # The order of the axes matters, because it is part of each trial's key.
-    return {**made, "spec": json.dumps(spec, sort_keys=True), "over": _over(spec)}
+    return {**provenance, "spec": json.dumps(spec, sort_keys=True), "over": _axis_names(spec)}
 
 
-def _over(spec: Spec) -> list[list[str]]:
+def _axis_names(spec: Spec) -> list[list[str]]:
     return [list(grid.get("over") or ()) for grid in spec["grids"]]

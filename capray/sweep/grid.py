@@ -30,7 +30,7 @@ from capray.sweep.adaptive_seeds import SeedStoppingRule, parse_until
 from capray.sweep.axes import (
     apply_axis_values,
     axis_columns,
-    combinations,
+    axis_combinations,
     format_label_suffix,
     validate_axis,
 )
@@ -41,7 +41,7 @@ from capray.sweep.user_measures import load_user_measure
 from capray.version import VERSION
 
 # The scenario fields that are ignored in `base`, each with a hint on where a sweep sets that field.
-OWN = {
+IGNORED_BASE_FIELDS = {
     "policy": "the policy is set in [[variants]]",
     "settings": "settings are set in [[variants]]",
     "nodes": "cluster sizes are set by `nodes` in [[grids]]",
@@ -195,9 +195,11 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             raise invalid_value("sweep", self.name, "at least one variant and one grid")
         parts: tuple[Sweep | Variant | Grid, ...] = (self, *self.variants, *self.grids)
         for base in (part.base for part in parts):
-            for name in (ignored for ignored in OWN if ignored in base):
+            for name in (ignored for ignored in IGNORED_BASE_FIELDS if ignored in base):
                 field = name.removesuffix("_us")
-                warn_input(f"base.{field} is ignored in a sweep, because {OWN[name]}")
+                warn_input(
+                    f"base.{field} is ignored in a sweep, because {IGNORED_BASE_FIELDS[name]}"
+                )
         labels = [variant.label for variant in self.variants]
         if len(set(labels)) != len(labels):
             raise invalid_value("label", labels, "a different label for each variant")
@@ -261,20 +263,22 @@ def points(sweep: Sweep) -> list[Point]:
     out: dict[tuple[str, int, str], Point] = {}
     for grid in sweep.grids:
         for nodes, duration in product(grid.nodes, grid.durations):
-            for variant, values, line in _lines(sweep, grid):
-                point = Point(variant, nodes, duration, grid.base, values, line, grid.max_seeds)
+            for variant, values, base_label in _expand_variants(sweep, grid):
+                point = Point(
+                    variant, nodes, duration, grid.base, values, base_label, grid.max_seeds
+                )
                 out.setdefault((variant.label, nodes, duration), point)
     return list(out.values())
 
 
-def _lines(sweep: Sweep, grid: Grid) -> Iterator[tuple[Variant, dict[str, Any], str]]:
+def _expand_variants(sweep: Sweep, grid: Grid) -> Iterator[tuple[Variant, dict[str, Any], str]]:
     """Yield each configuration of a grid once per combination of the grid's additional axes,
     together with the axis values and the original label.
     """
     for original in sweep.variants:
         if grid.labels and original.label not in grid.labels:
             continue
-        for values in combinations(grid.over, original.policy) if grid.over else ({},):
+        for values in axis_combinations(grid.over, original.policy) if grid.over else ({},):
             suffix = format_label_suffix(values)
             name = original.name and original.name + suffix
             variant = msgspec.structs.replace(original, label=original.label + suffix, name=name)
@@ -326,15 +330,15 @@ def coordinates(sweep: Sweep, point: Point, scenario: Scenario, seed: int) -> Ro
 
     `shape` and `duration_us` describe the configuration's own partition, not the faults in `base`.
     """
-    length = 0 if point.variant.shape == "none" else partition_duration_us(point, seed)
+    partition_us = 0 if point.variant.shape == "none" else partition_duration_us(point, seed)
     return {
         "key": key_of(point, seed),
         "label": point.variant.label,
         "policy": point.variant.policy,
-        "shape": point.variant.shape if length else "none",
+        "shape": point.variant.shape if partition_us else "none",
         "nodes": point.nodes,
         "duration": point.duration,
-        "duration_us": length,
+        "duration_us": partition_us,
         "seed": seed,
         "scenario": scenario.digest(),
         **axis_columns(point.line, point.variant.policy, point.over),
@@ -353,9 +357,9 @@ def apply_until_interval(sweep: Sweep, until_interval: str | None, max_seeds: in
                 "max-seeds", max_seeds, "a number only together with --until-interval"
             )
         return sweep
-    first = sweep.until.max_seeds if sweep.until else sweep.seeds
-    until = parse_until(until_interval, first, max_seeds)
-    wanted = msgspec.structs.replace(sweep, seeds=first, until=until)
+    initial_seeds = sweep.until.max_seeds if sweep.until else sweep.seeds
+    until = parse_until(until_interval, initial_seeds, max_seeds)
+    wanted = msgspec.structs.replace(sweep, seeds=initial_seeds, until=until)
     wanted.validate()
     return wanted
 
@@ -419,7 +423,7 @@ def sweep_from_dict(raw: dict[str, Any], name: str) -> Sweep:
     Raises InputError if the data is invalid.
     """
     raw = {"name": name, **raw}
-    plain = _sweep_units(raw)
+    plain = _convert_sweep_units(raw)
     try:
         sweep = msgspec.convert(plain, Sweep)
     except msgspec.ValidationError as error:
@@ -453,14 +457,14 @@ def variant_display_names(manifest: dict[str, Any], nodes: int) -> dict[str, str
     return {variant.label: variant.name_at(nodes) for variant in variants}
 
 
-def _listed(value: Any) -> list[Any]:
+def _as_list(value: Any) -> list[Any]:
     """Return `value` if it is a list, and otherwise an empty list. msgspec reports the error
     later.
     """
     return value if isinstance(value, list) else []
 
 
-def _sweep_units(raw: dict[str, Any]) -> dict[str, Any]:
+def _convert_sweep_units(raw: dict[str, Any]) -> dict[str, Any]:
     out = dict(raw)
     if "base" in out:
         out["base"] = convert_units(out["base"])
@@ -469,7 +473,7 @@ def _sweep_units(raw: dict[str, Any]) -> dict[str, Any]:
         if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
             raise invalid_value(part, items, f"tables [[{part}]]")
         out[part] = [{**item, "base": convert_units(item.get("base", {}))} for item in items]
-    for duration in (entry for grid in out["grids"] for entry in _listed(grid.get("durations"))):
+    for duration in (entry for grid in out["grids"] for entry in _as_list(grid.get("durations"))):
         if not isinstance(duration, str):
             raise invalid_value(
                 "durations", duration, 'a duration with its unit, as text: "200ms", "10s"'

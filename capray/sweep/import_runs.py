@@ -53,7 +53,7 @@ from capray.text_files import file_extension, read_text
 
 FOLDER = "histories"
 EPOCH_US = 1_000_000_000_000_000  # later times (from 2001) are treated as Unix timestamps
-FIELDS = ("history", "label", "nodes", "duration", "faults")
+RUN_FIELDS = ("history", "label", "nodes", "duration", "faults")
 
 
 class RecordedRun(msgspec.Struct, kw_only=True, forbid_unknown_fields=True):
@@ -81,7 +81,7 @@ def import_runs(
     `fresh` replaces existing results. Returns the digest and the number of runs. Invalid input
     raises InputError before anything is written.
     """
-    described = [item for source in sources for item in _described(source)]
+    described = [item for source in sources for item in _read_run_descriptions(source)]
     if not described:
         raise invalid_value(
             "runs", " ".join(map(str, sources)), "a description with at least one run"
@@ -96,16 +96,16 @@ def import_runs(
         )
         name = f"{len(runs):04d}-{file.name}"
         run = msgspec.structs.replace(run, seed=seed, history=name)
-        rows.append(_row(run, record_of(run, file)))
+        rows.append(_build_row(run, record_of(run, file)))
         runs.append(run)
         files[name] = file
-    spec = {"runs": [_plain(run) for run in runs]}
+    spec = {"runs": [_run_to_dict(run) for run in runs]}
     manifest = new_manifest("recorded", out.name, "recorded", command, spec)
     results = Results(out)
     by_key = {row["key"]: row for row in rows}
     with results.writing(manifest, lambda stored: by_key[stored["key"]], fresh) as stored_rows:
         for old, new in zip(stored_rows, rows):
-            results.refuse_changed(old, new)
+            results.require_same_row(old, new)
         (out / FOLDER).mkdir(exist_ok=True)
         for name, file in files.items():
             replace_file(out / FOLDER / name, Path(file).read_bytes())
@@ -114,7 +114,7 @@ def import_runs(
         return results.finish(manifest, rows), len(rows)
 
 
-def _plain(run: RecordedRun) -> dict[str, Any]:
+def _run_to_dict(run: RecordedRun) -> dict[str, Any]:
     """Convert a run to plain data for the manifest, omitting an `origin` of 0."""
     plain: dict[str, Any] = msgspec.to_builtins(run)
     return plain if run.origin else {name: plain[name] for name in plain if name != "origin"}
@@ -131,7 +131,8 @@ def remeasure_runs(manifest: dict[str, Any], directory: Path) -> list[Row]:
     Raises InputError if a history cannot be read.
     """
     rows = [
-        _row(run, record_of(run, directory / FOLDER / run.history)) for run in runs_of(manifest)
+        _build_row(run, record_of(run, directory / FOLDER / run.history))
+        for run in runs_of(manifest)
     ]
     return sorted(rows, key=lambda row: str(row["key"]))
 
@@ -152,11 +153,11 @@ def record_of(run: RecordedRun, file: Path) -> Record:
     """Read the history of an imported run into a `Record`. Raises InputError for an invalid
     file.
     """
-    history = as_registers(_since(read_history(file), run.origin))
-    return _record(run.label, run.nodes, history, run.faults, run.placement, run.seed)
+    history = as_registers(_shift_times(read_history(file), run.origin))
+    return _build_record(run.label, run.nodes, history, run.faults, run.placement, run.seed)
 
 
-def _record(
+def _build_record(
     label: str,
     nodes: int,
     history: list[Operation],
@@ -168,7 +169,7 @@ def _record(
     key.
     """
     keys = sorted({op.key for op in history if op.key is not None})
-    held = placement or {key: range(nodes) for key in keys}
+    replicas_by_key = placement or {key: range(nodes) for key in keys}
     return Record(
         policy=label,
         nodes=nodes,
@@ -177,13 +178,13 @@ def _record(
         history=history,
         faults=faults,
         versions=None,
-        placement={key: tuple(replicas) for key, replicas in held.items()},
+        placement={key: tuple(replicas) for key, replicas in replicas_by_key.items()},
         counters={},
         end=max((op.invoke if op.complete is None else op.complete for op in history), default=0),
     )
 
 
-def _since(history: list[Operation], origin: int) -> list[Operation]:
+def _shift_times(history: list[Operation], origin: int) -> list[Operation]:
     """Subtract `origin` from all times of the history in place, and return the history."""
     if origin:
         for op in history:
@@ -194,9 +195,9 @@ def _since(history: list[Operation], origin: int) -> list[Operation]:
     return history
 
 
-def _row(run: RecordedRun, record: Record) -> Row:
+def _build_row(run: RecordedRun, record: Record) -> Row:
     cut = next((fault for fault in run.faults if fault.kind == "partition"), None)
-    length = 0 if cut is None else (record.end if cut.until is None else cut.until) - cut.at
+    partition_us = 0 if cut is None else (record.end if cut.until is None else cut.until) - cut.at
     return {
         "key": f"{run.label}|{run.nodes}|{run.duration}|{run.seed:06d}",
         "label": run.label,
@@ -205,14 +206,14 @@ def _row(run: RecordedRun, record: Record) -> Row:
         "seed": run.seed,
         "shape": "none" if cut is None else cut.shape,
         "duration": run.duration,
-        "duration_us": length,
+        "duration_us": partition_us,
         "record": record.digest(),
         **measure(record, initial_of(record.history)),
     }
 
 
 # ---- reading the descriptions of runs ------------------------------------------------------------
-def _described(source: Path) -> Iterator[tuple[Path, RecordedRun]]:
+def _read_run_descriptions(source: Path) -> Iterator[tuple[Path, RecordedRun]]:
     if source.is_dir() or source.name == "index.json":
         folder = source if source.is_dir() else source.parent
         for name, entry in real_server_index(folder).items():
@@ -220,7 +221,7 @@ def _described(source: Path) -> Iterator[tuple[Path, RecordedRun]]:
             run = RecordedRun(
                 label=f"{entry['system']} {entry['variant']}",
                 nodes=record.nodes,
-                duration=show_us(_us(entry["D"])),
+                duration=show_us(_seconds_to_us(entry["D"])),
                 faults=record.faults,
                 placement=record.placement if entry.get("replicas") else {},
             )
@@ -231,21 +232,21 @@ def _described(source: Path) -> Iterator[tuple[Path, RecordedRun]]:
         raise invalid_value("runs", str(source), accepts)
     raw = read_toml(source)
     tables = raw.get("runs")
-    listed = isinstance(tables, list) and all(isinstance(entry, dict) for entry in tables)
-    if set(raw) != {"runs"} or not listed:
+    is_table_list = isinstance(tables, list) and all(isinstance(entry, dict) for entry in tables)
+    if set(raw) != {"runs"} or not is_table_list:
         raise invalid_value(str(source), sorted(raw), "tables [[runs]] and nothing else")
     for number, table in enumerate(tables or (), 1):
         try:
-            file_and_run = _from_table(table, source)
+            file_and_run = _parse_run_table(table, source)
         except InputError as error:
             raise InputError(f"{source}: run {number}: {error}") from None
         yield file_and_run
 
 
-def _from_table(table: dict[str, Any], source: Path) -> tuple[Path, RecordedRun]:
+def _parse_run_table(table: dict[str, Any], source: Path) -> tuple[Path, RecordedRun]:
     for name in table:
-        if name not in FIELDS:
-            raise invalid_value("field", name, "one of " + ", ".join(FIELDS))
+        if name not in RUN_FIELDS:
+            raise invalid_value("field", name, "one of " + ", ".join(RUN_FIELDS))
     file, label = table.get("history"), table.get("label")
     if not isinstance(file, str) or not isinstance(label, str) or not label:
         raise InputError("history and label: each run needs the name of a history file and a label")
@@ -255,37 +256,37 @@ def _from_table(table: dict[str, Any], source: Path) -> tuple[Path, RecordedRun]
     path = source.parent / file
     history_file = read_file(path)
     history = history_file.operations
-    _refuse_wide(path, history_file)
-    nodes = table.get("nodes", max(count_nodes(history, ()), _named(described)))
+    _require_64_bit_integers(path, history_file)
+    nodes = table.get("nodes", max(count_nodes(history, ()), _count_named_nodes(described)))
     if nodes == 0 and "nodes" not in table:
         raise InputError(
             "nodes: this field is required, because no operation or fault names a node"
         )
     if not isinstance(nodes, int) or isinstance(nodes, bool) or nodes < 1:
         raise invalid_value("nodes", nodes, "a whole number of 1 or more")
-    faults = [_window(_by_the_clock(raw, history), nodes) for raw in described]
+    faults = [_parse_fault_window(_convert_clock_time(raw, history), nodes) for raw in described]
     named = [op.node for op in history if op.node is not None and not 0 <= op.node < nodes]
     if named:
         raise invalid_value(
             "nodes", nodes, f"a larger cluster, because the history names node {named[0]}"
         )
-    _meet(history, faults)
-    origin = _origin(history)
+    _require_fault_overlap(history, faults)
+    origin = _time_origin(history)
     for fault in faults:
         fault.at -= origin
         fault.until = None if fault.until is None else fault.until - origin
     cut = next((fault for fault in faults if fault.kind == "partition"), None)
-    length = 0 if cut is None or cut.until is None else cut.until - cut.at
-    duration = table.get("duration", show_us(length) if length else "0s")
-    meant = duration_us(duration, "duration")
+    partition_us = 0 if cut is None or cut.until is None else cut.until - cut.at
+    duration = table.get("duration", show_us(partition_us) if partition_us else "0s")
+    planned_us = duration_us(duration, "duration")
     if isinstance(duration, int):
         warn_unitless_duration("duration", duration)
-        duration = show_us(meant)
+        duration = show_us(planned_us)
     run = RecordedRun(label=label, nodes=nodes, duration=duration, faults=faults, origin=origin)
     return path, run
 
 
-def _refuse_wide(path: Path, file: HistoryFile) -> None:
+def _require_64_bit_integers(path: Path, file: HistoryFile) -> None:
     """Raise InputError if a history has an integer of more than 64 bits, which MessagePack cannot
     encode.
     """
@@ -302,7 +303,7 @@ def _refuse_wide(path: Path, file: HistoryFile) -> None:
                     raise InputError(f"{path}:{file.line(i)}: {problem}") from None
 
 
-def _origin(history: Sequence[Operation]) -> int:
+def _time_origin(history: Sequence[Operation]) -> int:
     """Return the whole second in which a history with Unix timestamps starts, in microseconds, or 0
     if the history has relative times.
     """
@@ -310,7 +311,7 @@ def _origin(history: Sequence[Operation]) -> int:
     return begins - begins % 1_000_000 if begins >= EPOCH_US else 0
 
 
-def _meet(history: Sequence[Operation], faults: Sequence[FaultWindow]) -> None:
+def _require_fault_overlap(history: Sequence[Operation], faults: Sequence[FaultWindow]) -> None:
     """Raise InputError if no fault overlaps the history, which suggests that their clocks
     differ.
     """
@@ -321,19 +322,19 @@ def _meet(history: Sequence[Operation], faults: Sequence[FaultWindow]) -> None:
     if any(fault.at <= ends and (fault.until is None or fault.until >= begins) for fault in faults):
         return
     first = faults[0]
-    until = "" if first.until is None else f" to {_seconds(first.until)}"
+    until = "" if first.until is None else f" to {_format_seconds(first.until)}"
     raise InputError(
-        f"faults: no fault overlaps the history, which runs from {_seconds(begins)} to "
-        f"{_seconds(ends)}; the first fault runs from {_seconds(first.at)}{until}, so give `at` "
+        f"faults: no fault overlaps the history, which runs from {_format_seconds(begins)} to "
+        f"{_format_seconds(ends)}; the first fault runs from {_format_seconds(first.at)}{until}, so give `at` "
         "on the history's clock"
     )
 
 
-def _seconds(us: int) -> str:
+def _format_seconds(us: int) -> str:
     return f"{us / 1_000_000:.6f}".rstrip("0").rstrip(".") + " s"
 
 
-def _named(described: list[Any]) -> int:
+def _count_named_nodes(described: list[Any]) -> int:
     """Return one more than the highest node number in the fault tables, or 0 if they name no node.
 
     Malformed tables are skipped here and reported later.
@@ -346,7 +347,7 @@ def _named(described: list[Any]) -> int:
     return max(named)
 
 
-def _by_the_clock(raw: Any, history: Sequence[Operation]) -> Any:
+def _convert_clock_time(raw: Any, history: Sequence[Operation]) -> Any:
     """Convert a fault's `at` to microseconds if it is a timestamp or a time of day.
 
     A time of day is placed on the day that brings it closest to the start of the history.
@@ -367,7 +368,7 @@ def _by_the_clock(raw: Any, history: Sequence[Operation]) -> Any:
     return {"at_us": at_ns // 1000} | {name: raw[name] for name in raw if name != "at"}
 
 
-def _window(raw: Any, nodes: int) -> FaultWindow:
+def _parse_fault_window(raw: Any, nodes: int) -> FaultWindow:
     try:
         fault = msgspec.convert(convert_units(raw), Fault).numbered(nodes, ())
     except (msgspec.ValidationError, InputError) as error:
@@ -381,10 +382,12 @@ def _window(raw: Any, nodes: int) -> FaultWindow:
         accepts = "the partition's actual groups (0,1|2,3,4) or its blocked links (0-3, 1>2)"
         raise invalid_value("shape", fault.shape, accepts)
     cut = resolve(fault.shape, nodes, 0, fault.numbers)
-    return _cut(fault.at_us, until, fault.shape, cut.groups, cut.blocked)
+    return _partition_window(fault.at_us, until, fault.shape, cut.groups, cut.blocked)
 
 
-def _cut(at: int, until: int | None, shape: str, groups: Groups, blocked: Any = ()) -> FaultWindow:
+def _partition_window(
+    at: int, until: int | None, shape: str, groups: Groups, blocked: Any = ()
+) -> FaultWindow:
     window = FaultWindow(kind="partition", at=at, until=until, shape=shape)
     window.groups, window.blocked = groups, blocked
     return window
@@ -402,8 +405,10 @@ def record_from_history(
     """Build a record from a history with one complete partition into `groups`, lasting from
     `cut_us` to `heal_us`. The operations are not changed or reordered.
     """
-    window = _cut(cut_us, heal_us, "|".join(",".join(map(str, group)) for group in groups), groups)
-    return _record(name, nodes, list(history), [window], placement or {})
+    window = _partition_window(
+        cut_us, heal_us, "|".join(",".join(map(str, group)) for group in groups), groups
+    )
+    return _build_record(name, nodes, list(history), [window], placement or {})
 
 
 def real_server_index(folder: str | Path) -> dict[str, dict[str, Any]]:
@@ -434,21 +439,24 @@ def real_server_record(name: str, folder: str | Path) -> Record:
     if name not in index:
         raise invalid_value("run", name, "one of " + ", ".join(index))
     run = index[name]
-    sides = [sorted(map(_node, run[side])) for side in ("minority", "majority")]
+    sides = [sorted(map(_node_number, run[side])) for side in ("minority", "majority")]
     return record_from_history(
         run["system"],
         read_history(Path(folder) / f"{name}.jsonl.gz"),
         run["nodes"],
-        *(_us(run["t_cut"]), _us(run["t_heal"])),
+        *(_seconds_to_us(run["t_cut"]), _seconds_to_us(run["t_heal"])),
         tuple(map(tuple, sides)),
-        {key: tuple(map(_node, servers)) for key, servers in run.get("replicas", {}).items()},
+        {
+            key: tuple(map(_node_number, servers))
+            for key, servers in run.get("replicas", {}).items()
+        },
     )
 
 
-def _node(server: str) -> int:
+def _node_number(server: str) -> int:
     """Convert a Jepsen node name to a node number, so that `n1` becomes 0."""
     return int(server[1:]) - 1
 
 
-def _us(seconds: float) -> int:
+def _seconds_to_us(seconds: float) -> int:
     return round(seconds * 1_000_000)

@@ -30,7 +30,7 @@ from capray.sweep.user_sources import MAIN_FILE, sources_from, sources_of_main, 
 # These folders only display results, so a change in them cannot change a row. Every other Python
 # file of the package is part of capray's digest, which therefore covers a new folder by default.
 DISPLAY_ONLY = ("benchmarks", "browser", "choose", "commands", "play", "rendering", "report", "why")
-PLAIN = (tokenize.COMMENT, tokenize.NL, tokenize.ENCODING, tokenize.ENDMARKER)
+IGNORED_TOKENS = (tokenize.COMMENT, tokenize.NL, tokenize.ENCODING, tokenize.ENDMARKER)
 METRICS_REVISION = "metrics_revision"  # Manifests without this field have the revision 0.
 Row = Mapping[str, Any]
 
@@ -43,13 +43,13 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
     how ambiguous input was interpreted, and `metrics_revision` which corrections the metrics
     include. Empty fields are omitted.
     """
-    asked = spec if isinstance(spec, Mapping) else {}
+    fields = spec if isinstance(spec, Mapping) else {}
     classes = [Scenario(policy=name).policy_class for name in sorted(set(policies))]
     owners: list[Any] = list(classes)
-    owners += map(load_user_measure, asked.get("measures", ()))
-    owners += map(load_user_fault_kind, sorted(_own_faults(spec)))
+    owners += map(load_user_measure, fields.get("measures", ()))
+    owners += map(load_user_fault_kind, sorted(_custom_fault_kinds(spec)))
     sources = sources_of_main([owner.__qualname__ for owner in owners if owner.__module__ == MAIN])
-    study = str(asked.get("study", ""))
+    study = str(fields.get("study", ""))
     modules = [module_of(study)] if ":" in study else []
     for module in (*modules, *(sys.modules[owner.__module__] for owner in owners)):
         sources.update(sources_from(module))
@@ -72,14 +72,16 @@ def capray_digest() -> str:
     return state.hexdigest()
 
 
-def _own_faults(spec: Any) -> set[str]:
+def _custom_fault_kinds(spec: Any) -> set[str]:
     """Return the custom fault kinds (`module:Class`) that occur anywhere in a specification."""
     if isinstance(spec, (list, tuple)):
-        return {kind for item in spec for kind in _own_faults(item)}
+        return {kind for item in spec for kind in _custom_fault_kinds(item)}
     if not isinstance(spec, Mapping):
         return set()
     named = [fault.get("kind") for fault in spec.get("faults", ()) if isinstance(fault, Mapping)]
-    return {kind for kind in named if kind and ":" in kind} | _own_faults(list(spec.values()))
+    return {kind for kind in named if kind and ":" in kind} | _custom_fault_kinds(
+        list(spec.values())
+    )
 
 
 def sources_of(policy: str) -> dict[str, str]:
@@ -100,7 +102,9 @@ def code_digest(text: str) -> str:
     else:
         layout = {tokenize.NEWLINE: "\n", tokenize.INDENT: "\n\t", tokenize.DEDENT: "\n\b"}
         normalized = "".join(
-            layout.get(token.type, token.string) for token in tokens if token.type not in PLAIN
+            layout.get(token.type, token.string)
+            for token in tokens
+            if token.type not in IGNORED_TOKENS
         )
     return hashlib.blake2b(normalized.encode(), digest_size=8).hexdigest()
 
@@ -111,8 +115,8 @@ def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[st
     Earlier versions did not store the code that a script defined. For their manifests, only the
     stored files are compared.
     """
-    unkept = MAIN_FILE in now and MAIN_FILE not in there
-    names = there.keys() if unkept else {*there, *now}
+    lacks_main_file = MAIN_FILE in now and MAIN_FILE not in there
+    names = there.keys() if lacks_main_file else {*there, *now}
     return sorted(name for name in names if there.get(name) != now.get(name))
 
 
@@ -136,14 +140,14 @@ def cheapest_trial_per_configuration(rows: Iterable[Row]) -> list[Row]:
     chosen: dict[tuple[str, str], Row] = {}
     for row in rows:
         configuration = str(row.get("policy")), str(row.get("label"))
-        if configuration not in chosen or _cost(row) < _cost(chosen[configuration]):
+        if configuration not in chosen or _rerun_cost(row) < _rerun_cost(chosen[configuration]):
             chosen[configuration] = row
     return [chosen[configuration] for configuration in sorted(chosen)]
 
 
-def _cost(row: Row) -> tuple[int, bool, int, str]:
-    length = row.get("duration_us") or 0
-    return row.get("nodes") or 0, length == 0, length, str(row["key"])
+def _rerun_cost(row: Row) -> tuple[int, bool, int, str]:
+    partition_us = row.get("duration_us") or 0
+    return row.get("nodes") or 0, partition_us == 0, partition_us, str(row["key"])
 
 
 def first_change(there: Row, now: Row) -> str:

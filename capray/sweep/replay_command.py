@@ -38,7 +38,7 @@ def scenario_toml(manifest: Mapping[str, Any], row: Row) -> str | None:
     """
     if manifest.get("kind") != "sweep" or not isinstance(manifest.get("spec"), dict):
         return None
-    sweep, point = _planned(manifest, row)
+    sweep, point = _find_point(manifest, row)
     return (
         None
         if point is None
@@ -46,16 +46,16 @@ def scenario_toml(manifest: Mapping[str, Any], row: Row) -> str | None:
     )
 
 
-def _planned(manifest: Mapping[str, Any], row: Row) -> tuple[Sweep, Point | None]:
+def _find_point(manifest: Mapping[str, Any], row: Row) -> tuple[Sweep, Point | None]:
     """Return a manifest's sweep and the point of `row`, which is None if the sweep lacks it."""
-    asked = {name: manifest[name] for name in ("spec", "version") if name in manifest}
-    sweep, by_place = _planned_once(msgspec.json.encode(asked))
-    return sweep, by_place.get((row.get("label"), row.get("nodes"), row.get("duration")))
+    spec_fields = {name: manifest[name] for name in ("spec", "version") if name in manifest}
+    sweep, by_coordinates = _index_points(msgspec.json.encode(spec_fields))
+    return sweep, by_coordinates.get((row.get("label"), row.get("nodes"), row.get("duration")))
 
 
 @lru_cache(maxsize=4)
-def _planned_once(asked: bytes) -> tuple[Sweep, dict[Any, Point]]:
-    sweep = sweep_of(msgspec.json.decode(asked))
+def _index_points(spec_fields: bytes) -> tuple[Sweep, dict[Any, Point]]:
+    sweep = sweep_of(msgspec.json.decode(spec_fields))
     return sweep, {
         (point.variant.label, point.nodes, point.duration): point for point in points(sweep)
     }
@@ -101,7 +101,7 @@ def scenario_of_row(manifest: dict[str, Any], row: Row) -> Scenario:
             ) from None
     if manifest["kind"] != "sweep":
         raise invalid_value("kind", manifest["kind"], "a directory of `capray run` or of a sweep")
-    sweep, point = _planned(manifest, row)
+    sweep, point = _find_point(manifest, row)
     if point is None:
         raise invalid_value("key", row["key"], "a trial of this sweep")
     return scenario_of(sweep, point, row["seed"])

@@ -189,7 +189,9 @@ def run_sweep(
         opened = _open_engine(sweep, where, stage, results, progress)
         engine_scope.enter_context(opened)
         remeasure = partial(_measure_again, sweep, results) if is_real(manifest) else None
-        with results.opened(manifest, remeasure or partial(rerun_row, sweep), fresh) as index:
+        with results.open_for_writing(
+            manifest, remeasure or partial(rerun_row, sweep), fresh
+        ) as index:
             _remove_busy_trials(results, manifest, index)
             running = _RunningSweep(results, manifest, sweep, index, progress)
             running.run_stages(stage, opened)
@@ -198,7 +200,9 @@ def run_sweep(
                 listed = f"{results.failures_path} has a command that replays each failure"
                 raise TrialsFailed(f"{summary} ({listed}); the other {len(index)} trials are kept")
             engine_scope.close()
-            digest = "" if running.has_run_trials else results.digest_as_it_is(manifest, len(index))
+            digest = (
+                "" if running.has_run_trials else results.digest_if_complete(manifest, len(index))
+            )
             if not digest:
                 manifest |= running.site_totals()
                 results.write_manifest(manifest)  # The report, which `ended` starts, reads it.
@@ -320,7 +324,7 @@ class _RunningSweep:
             left = [point for point in growing if not self.has_enough_seeds(point, seeds)]
             if not left or not until or self.failed:
                 break
-            stage = Stage(self.sweep, left, stage.first + stage.seeds, until.more(seeds))
+            stage = Stage(self.sweep, left, stage.first + stage.seeds, until.seeds_to_add(seeds))
 
     def run_stage(self, stage: Stage, engine: Engine | RealEngine) -> None:
         """Run the trials of `stage` that the directory lacks, and append their rows."""
@@ -332,8 +336,8 @@ class _RunningSweep:
         self.has_run_trials = True
         self.log.add_unlogged(self.index, self.earlier_engine)
         if not self.failed:
-            self.results.forget_failures()
-            self.results.renew_manifest(self.manifest)
+            self.results.clear_failures()
+            self.results.update_manifest(self.manifest)
         awaiting_actors = {job.key for job in on_actors}
         for result, site in engine.run_with_sites(jobs, make_row_builder(self.sweep), on_actors):
             began = time.perf_counter()
@@ -390,7 +394,7 @@ class _RunningSweep:
         """Record a failed trial for each point that shares it, with the command that replays it."""
         for place in places:
             replay = replay_command(self.manifest, place)
-            self.results.fail({**place, "error": str(failure), "replay": replay})
+            self.results.append_failure({**place, "error": str(failure), "replay": replay})
         self.failed += len(places)
         self.first_error = self.first_error or failure.reason
 
@@ -409,4 +413,4 @@ class _RunningSweep:
         assert self.sweep.until is not None
         first = self.sweep.first_seed
         keys = [key_of(point, seed) for seed in range(first, first + seeds)]
-        return self.sweep.until.narrow([self.stopping_values.get(key) for key in keys])
+        return self.sweep.until.has_enough_seeds([self.stopping_values.get(key) for key in keys])

@@ -161,10 +161,10 @@ def binomial_ranks(trials: int, share: float, tail: float) -> tuple[int, int]:
     mean, deviation = trials * share, math.sqrt(trials * share * (1 - share))
     first = max(0, int(mean - 12 * deviation) - 12)
     last = min(trials, int(mean + 12 * deviation) + 12)
-    log, log_not, whole = math.log(share), math.log1p(-share), math.lgamma(trials + 1)
-    chances = [
+    log, log_not, log_factorial = math.log(share), math.log1p(-share), math.lgamma(trials + 1)
+    probabilities = [
         math.exp(
-            whole
+            log_factorial
             - math.lgamma(count + 1)
             - math.lgamma(trials - count + 1)
             + count * log
@@ -172,8 +172,8 @@ def binomial_ranks(trials: int, share: float, tail: float) -> tuple[int, int]:
         )
         for count in range(first, last + 1)
     ]
-    at_most = np.cumsum(chances)
-    above = np.cumsum(chances[::-1])[::-1] - chances
+    at_most = np.cumsum(probabilities)
+    above = np.cumsum(probabilities[::-1])[::-1] - probabilities
     return first + int(np.argmax(above <= tail)), first + int(np.argmax(at_most >= tail))
 
 
@@ -218,11 +218,11 @@ def _bca(values: Floats) -> tuple[float, float]:
     Every metric uses the same resamples, so the intervals of one set of trials are consistent.
     """
     n, mean = len(values), float(values.mean())
-    drawn = _resamples(n)
+    resamples = _resamples(n)
     means = np.sort(
         np.concatenate(
             [
-                values[drawn[start : start + AT_ONCE]].mean(axis=1)
+                values[resamples[start : start + AT_ONCE]].mean(axis=1)
                 for start in range(0, RESAMPLES, AT_ONCE)
             ]
         )
@@ -231,12 +231,12 @@ def _bca(values: Floats) -> tuple[float, float]:
     bias = NORMAL.inv_cdf(min(max(below, 1 / RESAMPLES), 1 - 1 / RESAMPLES))
     # The mean minus a leave-one-out mean is (x - mean) / (n - 1), so the jackknife acceleration can
     # be computed directly from the deviations.
-    away = values - mean
-    squares = float((away**2).sum())
-    skew = float((away**3).sum()) / (6 * squares**1.5)
+    deviations = values - mean
+    squares = float((deviations**2).sum())
+    acceleration = float((deviations**3).sum()) / (6 * squares**1.5)
     ends = []
     for z in (-Z, Z):
-        share = NORMAL.cdf(bias + (bias + z) / (1 - skew * (bias + z)))
+        share = NORMAL.cdf(bias + (bias + z) / (1 - acceleration * (bias + z)))
         ends.append(float(means[min(max(int(share * (RESAMPLES + 1)) - 1, 0), RESAMPLES - 1)]))
     return min(ends[0], mean), max(ends[1], mean)
 

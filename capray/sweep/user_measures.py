@@ -25,14 +25,16 @@ from capray.scenario.scenario import Scenario
 
 Row = dict[str, Any]
 Function = Callable[[Record], Mapping[str, Any]]
-GRID = "grid_"  # the prefix of the columns that hold the values of additional axes
+AXIS_PREFIX = "grid_"  # the prefix of the columns that hold the values of additional axes
 # The other columns of a row that are not metrics.
-PLACES = frozenset(
+NON_METRIC_COLUMNS = frozenset(
     ("key", "label", "name", "policy", "shape", "nodes", "duration", "duration_us", "seed")
     + ("scenario", "record", "replay", "error")
 )
-FORM = "module:function, where the function takes a record and returns a dict of numbers"
-_given: dict[str, Function] = {}  # functions passed as objects, which may not be importable
+ACCEPTED_FORM = "module:function, where the function takes a record and returns a dict of numbers"
+_registered_functions: dict[
+    str, Function
+] = {}  # functions passed as objects, which may not be importable
 
 
 class MeasureFailed(InputError):
@@ -67,27 +69,30 @@ def evaluate_user_measures(own: Iterable[tuple[str, Function]], record: Record, 
     """
     columns: Row = {}
     for name, function in own:
-        columns |= _numbers(name, function, record, {**row, **columns})
+        columns |= _run_measure(name, function, record, {**row, **columns})
     return columns
 
 
-def _numbers(name: str, function: Function, record: Record, row: Row) -> Row:
+def _run_measure(name: str, function: Function, record: Record, row: Row) -> Row:
     """Run one custom metric and validate its result. Raises MeasureFailed on any problem."""
     try:
         result = function(record)
     except Exception as error:
         problem = f"{type(error).__name__}: {error}"
-        raise MeasureFailed(f"measure {name!r}, {_where(function, error)}: {problem}") from error
+        raise MeasureFailed(
+            f"measure {name!r}, {_error_location(function, error)}: {problem}"
+        ) from error
     if not isinstance(result, Mapping) or not all(isinstance(column, str) for column in result):
         raise MeasureFailed(f"measure {name!r} returned {result!r} instead of a dict of numbers")
     if taken := sorted(result.keys() & row.keys()):
         raise MeasureFailed(f"measure {name!r} returned {taken[0]!r}, which is already a column")
     return {
-        column: _number(f"measure {name!r}, {column}", value) for column, value in result.items()
+        column: _as_finite_number(f"measure {name!r}, {column}", value)
+        for column, value in result.items()
     }
 
 
-def _number(what: str, value: Any) -> int | float | None:
+def _as_finite_number(what: str, value: Any) -> int | float | None:
     """Convert a metric's value to a plain number, or NaN to None. Raises MeasureFailed if the value
     is infinite or not numeric.
     """
@@ -97,7 +102,7 @@ def _number(what: str, value: Any) -> int | float | None:
     return None if plain is None or math.isnan(plain) else plain
 
 
-def _where(function: Function, error: Exception) -> str:
+def _error_location(function: Function, error: Exception) -> str:
     """Return the file and line of an exception, preferring the last frame in the function's
     file.
     """
@@ -114,30 +119,30 @@ def is_user_measure(column: str) -> bool:
     bookkeeping columns, as is the case for a custom metric.
     """
     return (
-        column not in (*PLACES, *REAL_COLUMNS)
-        and not column.startswith(("wall_", GRID))
+        column not in (*NON_METRIC_COLUMNS, *REAL_COLUMNS)
+        and not column.startswith(("wall_", AXIS_PREFIX))
         and not definition_of(column)
     )
 
 
 def register_user_measures(functions: Iterable[Function | str]) -> tuple[str, ...]:
     """Return the names under which a sweep can load these functions. A string is already a name."""
-    return tuple(name_functions("measure", functions, _given))
+    return tuple(name_functions("measure", functions, _registered_functions))
 
 
 def load_user_measure(name: str) -> Function:
     """Load a custom metric named `module:function`. Raises InputError if it does not exist."""
-    if name in _given:
-        return _given[name]
+    if name in _registered_functions:
+        return _registered_functions[name]
     module, colon, function = name.partition(":")
     if not colon or not module:
-        raise invalid_value("measure", name, FORM)
+        raise invalid_value("measure", name, ACCEPTED_FORM)
     target: Any = import_user_module("measure", name, module)
     for part in function.split("."):
         target = getattr(target, part, None)
     if not callable(target):
         raise invalid_value(
-            "measure", name, f"{FORM} (there is no function {function!r} in {module})"
+            "measure", name, f"{ACCEPTED_FORM} (there is no function {function!r} in {module})"
         )
     return target  # type: ignore[no-any-return]
 

@@ -108,10 +108,10 @@ def test_a_sweep_without_it_has_the_manifest_that_it_always_had(tmp_path):
 
 def test_nowhere_measured_needs_no_more_seeds_and_shares_use_wilsons_interval():
     until = SeedStoppingRule(measure="linearizable", width=0.5, max_seeds=100)
-    assert until.narrow([None] * 5) and until.narrow(["valid"] * 5) is True
+    assert until.has_enough_seeds([None] * 5) and until.has_enough_seeds(["valid"] * 5) is True
     assert (
-        until.narrow(["valid", "invalid"] * 3) is False
-        and until.narrow(["valid", "invalid"] * 50) is True
+        until.has_enough_seeds(["valid", "invalid"] * 3) is False
+        and until.has_enough_seeds(["valid", "invalid"] * 50) is True
     )
 
 

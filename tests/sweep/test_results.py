@@ -178,7 +178,7 @@ def test_a_full_disk_is_one_line_and_no_half_row_and_the_same_call_goes_on_after
             pytest.raises(
                 InputError, match="No space left on device.*same command to resume"
             ) as error,
-            results.opened(manifest()),
+            results.open_for_writing(manifest()),
         ):
             for number in range(9):
                 results.append({"key": f"trial {number}", "x": "y" * 20})
@@ -186,7 +186,7 @@ def test_a_full_disk_is_one_line_and_no_half_row_and_the_same_call_goes_on_after
     assert results.trials_path.read_bytes().endswith(b"\n") and [
         row["key"] for row in results.rows()
     ] == ["trial 0", "trial 1"]
-    with results.opened(manifest()) as index:
+    with results.open_for_writing(manifest()) as index:
         assert sorted(index) == ["trial 0", "trial 1"]
         results.append({"key": "trial 2"})
     assert len(results.rows()) == 3
@@ -195,7 +195,7 @@ def test_a_full_disk_is_one_line_and_no_half_row_and_the_same_call_goes_on_after
 @pytest.mark.parametrize("where", ["manifest", "table"])
 def test_a_disk_that_fills_up_at_the_end_leaves_old_files_or_none(tmp_path, monkeypatch, where):
     results = Results(tmp_path / "a")
-    with results.opened(manifest()):
+    with results.open_for_writing(manifest()):
         results.append({"key": "a", "x": 1})
         results.finish(manifest())
     before = {path.name: path.read_bytes() for path in results.path.iterdir() if path.is_file()}
@@ -209,7 +209,10 @@ def test_a_disk_that_fills_up_at_the_end_leaves_old_files_or_none(tmp_path, monk
         monkeypatch.setattr(os, "fsync", full)
     else:
         monkeypatch.setattr(polars.LazyFrame, "sink_parquet", full)
-    with pytest.raises(InputError, match="No space left on device"), results.opened(manifest()):
+    with (
+        pytest.raises(InputError, match="No space left on device"),
+        results.open_for_writing(manifest()),
+    ):
         results.finish(manifest(command="another"))
     monkeypatch.undo()
     assert {
@@ -218,13 +221,16 @@ def test_a_disk_that_fills_up_at_the_end_leaves_old_files_or_none(tmp_path, monk
 
 
 def test_another_fault_than_a_full_disk_is_not_called_one(tmp_path):
-    with pytest.raises(ConnectionRefusedError), Results(tmp_path / "a").opened(manifest()):
+    with (
+        pytest.raises(ConnectionRefusedError),
+        Results(tmp_path / "a").open_for_writing(manifest()),
+    ):
         raise ConnectionRefusedError(errno.ECONNREFUSED, "nobody there")
 
 
 def test_rows_are_read_when_asked_for_in_the_order_of_their_keys(tmp_path):
     results = Results(tmp_path / "a")
-    with results.opened(manifest()):
+    with results.open_for_writing(manifest()):
         for number in (2, 0, 1):
             results.append({"key": f"k{number}", "x": number})
     rows = results.ordered()
@@ -271,7 +277,7 @@ def test_a_row_takes_little_memory_once_it_is_written(tmp_path):
 
     row = {f"column_{i}": None for i in range(300)}
     results = Results(tmp_path / "a")
-    with results.opened(manifest()) as index:
+    with results.open_for_writing(manifest()) as index:
         for number in range(50):
             index[f"trial {number}"] = results.append({**row, "key": f"trial {number}"})
         tracemalloc.start()
@@ -320,7 +326,7 @@ def test_a_data_frame_begins_with_where_a_trial_stands_and_what_is_looked_at_fir
     assert set(whole.columns[6:]) == {"conflicts", "key"}
     assert whole["seed"].to_list() == [0, 1] and whole["stale_share"].to_list() == [None, 0.25]
     assert results.frame("conflicts").columns == ["label", "nodes", "duration", "seed", "conflicts"]
-    with pytest.raises(InputError, match="measure: 'stale' is not accepted; .*stale_share"):
+    with pytest.raises(InputError, match="measure: 'stale' is not accepted; .*mean .*stale"):
         results.frame("stale")
 
 

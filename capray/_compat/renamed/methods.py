@@ -326,6 +326,20 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "wakes": "next_event_times",
         },
     },
+    "capray.sweep.adaptive_seeds": {
+        "SeedStoppingRule": {"more": "seeds_to_add", "narrow": "has_enough_seeds"}
+    },
+    "capray.sweep.results": {
+        "Results": {
+            "digest_as_it_is": "digest_if_complete",
+            "fail": "append_failure",
+            "forget_failures": "clear_failures",
+            "opened": "open_for_writing",
+            "refuse_changed": "require_same_row",
+            "refuse_other": "require_same_sweep",
+            "renew_manifest": "update_manifest",
+        }
+    },
     "capray.why.reseeded_trial_forks": {"ForkRunner": {"leave": "run_forks"}},
     "capray.why.root_cause_search": {"RootCauseSearch": {"branches": "forks"}},
 }

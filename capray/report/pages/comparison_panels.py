@@ -29,7 +29,7 @@ from capray.report.pages.curves_html import line_sample_svg
 from capray.report.pages.html import collapsible_section
 from capray.report.prose.curves_caption import AXIS_NAMES, describe_curves
 from capray.report.summary_by_database import default_size_and_duration
-from capray.sweep.user_measures import GRID
+from capray.sweep.user_measures import AXIS_PREFIX
 
 WIDTH, HEIGHT = 240, 202  # pixels of a panel
 AREA = PlotArea(left=56, top=38, width=174, height=112)
@@ -95,10 +95,10 @@ def _matching_rows(
         place = row["label"], row["nodes"], row["duration"]
         partners = in_second.get((pairs.get(place[0], place[0]), *place[1:]), [])
         if partners:
-            kept[0].append({**row, f"{GRID}label": f"1:{line_label(row)}"})
+            kept[0].append({**row, f"{AXIS_PREFIX}label": f"1:{line_label(row)}"})
         if place not in seen:
-            settings = {name: value for name, value in row.items() if name.startswith(GRID)}
-            settings[f"{GRID}label"] = f"2:{line_label(row)}"
+            settings = {name: value for name, value in row.items() if name.startswith(AXIS_PREFIX)}
+            settings[f"{AXIS_PREFIX}label"] = f"2:{line_label(row)}"
             kept[1].extend({**partner, **settings} for partner in partners)
         seen.add(place)
     return kept

@@ -22,7 +22,7 @@ from capray.studies.framework.measured_vs_published import (
 )
 from capray.studies.framework.page import Page, split_off_title, write_study
 from capray.studies.framework.study import study_named
-from capray.sweep.comparable_spec import deciding
+from capray.sweep.comparable_spec import without_display_fields
 from capray.sweep.grid import Grid, Sweep, Variant, backward_compatible_spec, sweep_of
 from capray.sweep.run import manifest_of
 from capray.sweep.study_registry import STUDIES
@@ -145,4 +145,6 @@ def test_coordinates_stand_in_a_manifest_only_where_there_are_any() -> None:
     spec = manifest_of(placed, "local", "")["spec"]
     assert spec["variants"][0]["about"] == {"store": "abd"} and sweep_of({"spec": spec}) == placed
     assert backward_compatible_spec(placed) == backward_compatible_spec(plain)
-    assert deciding(spec) == deciding(manifest_of(plain, "local", "")["spec"])
+    assert without_display_fields(spec) == without_display_fields(
+        manifest_of(plain, "local", "")["spec"]
+    )

@@ -15,7 +15,7 @@ from typing import Any
 from capray.plain_data import Row
 from capray.report.figures.interactive.measure_vs_axis import Axis, Plain, plot_measures_vs_axis
 from capray.report.pages.labels_and_captions import select_measure_columns
-from capray.sweep.user_measures import GRID
+from capray.sweep.user_measures import AXIS_PREFIX
 
 
 def plot_measures_vs_settings(rows: Sequence[Row]) -> dict[str, Plain]:
@@ -29,7 +29,7 @@ def plot_measures_vs_settings(rows: Sequence[Row]) -> dict[str, Plain]:
     for name in names:
         others = [other for other in names if other != name]
         line_rows = [
-            _assign_to_line(row, others) for row in rows if row.get(GRID + name) is not None
+            _assign_to_line(row, others) for row in rows if row.get(AXIS_PREFIX + name) is not None
         ]
         sort_keys = {_value(row, name): _sort_key(row, name) for row in line_rows}
         values = sorted(sort_keys, key=sort_keys.__getitem__)
@@ -44,10 +44,10 @@ def plot_measures_vs_settings(rows: Sequence[Row]) -> dict[str, Plain]:
 
 def swept_settings(rows: Sequence[Row]) -> list[str]:
     """Return the names of the settings that a sweep varies, taken from its `grid_` columns."""
-    columns = dict.fromkeys(name for row in rows for name in row if name.startswith(GRID))
-    columns.pop(f"{GRID}label", None)
+    columns = dict.fromkeys(name for row in rows for name in row if name.startswith(AXIS_PREFIX))
+    columns.pop(f"{AXIS_PREFIX}label", None)
     times = {name for name in columns if name.endswith("_us") and name[:-3] in columns}
-    return [name.removeprefix(GRID) for name in columns if name not in times]
+    return [name.removeprefix(AXIS_PREFIX) for name in columns if name not in times]
 
 
 def _assign_to_line(row: Row, others: Sequence[str]) -> Row:
@@ -57,17 +57,19 @@ def _assign_to_line(row: Row, others: Sequence[str]) -> Row:
     trials.
     """
     settings = [
-        f"{name.replace('_', ' ')} {row[GRID + name]}" for name in others if GRID + name in row
+        f"{name.replace('_', ' ')} {row[AXIS_PREFIX + name]}"
+        for name in others
+        if AXIS_PREFIX + name in row
     ]
-    line = ", ".join([str(row.get(f"{GRID}label") or row["label"]), *settings])
+    line = ", ".join([str(row.get(f"{AXIS_PREFIX}label") or row["label"]), *settings])
     return {**row, "label": line, "name": line, "variant": row["label"]}
 
 
 def _value(row: Row, name: str) -> str:
-    return str(row[GRID + name])
+    return str(row[AXIS_PREFIX + name])
 
 
 def _sort_key(row: Row, name: str) -> tuple[float, Any]:
     """Return the sort key of a setting's value: durations and numbers first, then text."""
-    value = row.get(f"{GRID}{name}_us", row[GRID + name])
+    value = row.get(f"{AXIS_PREFIX}{name}_us", row[AXIS_PREFIX + name])
     return (float(value), "") if isinstance(value, int | float) else (float("inf"), str(value))

@@ -1,0 +1,130 @@
+"""The rows of a results directory as a sequence, and the digest that identifies them."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from copy import copy
+from pathlib import Path
+from typing import TYPE_CHECKING, overload
+
+from capray.errors import invalid_value
+from capray.measures.measure import current_name, downgrade_row, find_column, unknown_metric
+from capray.plain_data import Row
+from capray.sweep.export_tables import (
+    COORDINATE_COLUMNS,
+    display_name_in,
+    natural_order,
+    schema_of,
+    table_row,
+)
+from capray.sweep.storage.manifest import read_manifest
+from capray.sweep.storage.trial_lines import read_rows_at
+from capray.sweep.user_measures import AXIS_PREFIX
+from capray.vocabulary import metric_column
+
+if TYPE_CHECKING:
+    import polars
+
+
+class LazyRows(Sequence[Row]):
+    """The rows of a results directory in key order, read from the file on each access."""
+
+    def __init__(self, path: Path, index: dict[str, int]) -> None:
+        """Create a view of the file `path`. `index` maps each key to the byte offset of its
+        line.
+        """
+        self.path = path
+        self.offsets = [index[key] for key in sorted(index)]
+
+    def __len__(self) -> int:
+        return len(self.offsets)
+
+    def __iter__(self) -> Iterator[Row]:
+        return read_rows_at(self.path, self.offsets)
+
+    @overload
+    def __getitem__(self, at: int) -> Row: ...
+    @overload
+    def __getitem__(self, at: slice) -> list[Row]: ...
+    def __getitem__(self, at: int | slice) -> Row | list[Row]:
+        if isinstance(at, slice):
+            return list(read_rows_at(self.path, self.offsets[at]))
+        return next(read_rows_at(self.path, [self.offsets[at]]))
+
+    def __repr__(self) -> str:
+        return f"<{len(self):,} result rows of {str(self.path.parent)!r}>"
+
+    def in_table_order(self) -> LazyRows:
+        """Return the same rows sorted by configuration, cluster size, duration and seed."""
+        rows = copy(self)
+        rows.offsets = [self.offsets[at] for at in natural_order(self)]
+        return rows
+
+    def frame(self, *measures: str) -> polars.DataFrame:
+        """Return the rows as a Polars data frame, as described in `Results.frame`."""
+        import polars
+
+        has_manifest = self.path.with_name("manifest.json").exists()
+        name_of = display_name_in(read_manifest(self.path.parent) if has_manifest else {})
+        rows = self.in_table_order()
+        schema = schema_of(rows, has_names=True)
+        if measures:
+            coordinates = [
+                *COORDINATE_COLUMNS,
+                *(name for name in schema if name.startswith(AXIS_PREFIX)),
+            ]
+            columns = {name: name for name in coordinates if name in schema}
+            for name in measures:  # A column has the name that the caller used for its metric.
+                column = resolve_column(name, schema)
+                is_whole = column in (current_name(name), metric_column(name))
+                columns[name if is_whole else column] = column
+            schema = {name: schema[column] for name, column in columns.items()}
+        cells = [table_row(row, schema, name_of) for row in rows]
+        return polars.DataFrame(cells, schema=schema, strict=False)
+
+
+def resolve_column(name: str, columns: Collection[str]) -> str:
+    """Return the column that a user's name for a metric denotes, or raise InputError.
+
+    `find_column` says which names are accepted.
+
+    >>> resolve_column("convergence", ["seed", "convergence_us"])
+    'convergence_us'
+    """
+    if column := find_column(name, columns):
+        return column
+    raise unknown_metric("measure", name, name, columns)
+
+
+def require_coordinates(rows: LazyRows, directory: Path) -> LazyRows:
+    """Return `rows` after checking that each has `label`, `nodes`, `duration` and `seed`.
+
+    Raises InputError otherwise.
+    """
+    for row in rows:
+        if missing := [name for name in ("label", "nodes", "duration", "seed") if name not in row]:
+            problem = f"the trial {row['key']!r} has no column {missing[0]}"
+            raise invalid_value(
+                "directory", str(directory), f"results written by capray, but {problem}"
+            )
+    return rows
+
+
+def sort_rows_by_key(rows: Iterable[Row]) -> list[Row]:
+    """Return result rows sorted by their `key` column."""
+    return sorted(rows, key=lambda row: str(row["key"]))
+
+
+def digest(rows: Sequence[Row]) -> str:
+    """Return the hexadecimal BLAKE2b-128 digest of result rows in key order.
+
+    Floats are hashed in their shortest decimal form. The `wall_` columns and metrics that were
+    added after the first version are excluded.
+    """
+    state = hashlib.blake2b(digest_size=16)
+    for row in rows if isinstance(rows, LazyRows) else sort_rows_by_key(rows):
+        hashed = {k: v for k, v in downgrade_row((), row).items() if not k.startswith("wall_")}
+        state.update(json.dumps(hashed, sort_keys=True).encode() + b"\n")
+    return state.hexdigest()

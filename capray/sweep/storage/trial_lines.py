@@ -1,0 +1,132 @@
+"""Read and append the lines of trials.jsonl, which has one JSON object for each trial.
+
+A killed sweep can leave an incomplete last line. Readers skip that line, and `repair_last_line`
+removes it before a sweep appends again.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from capray.errors import InputError, invalid_value
+from capray.measures.measure import upgrade_column_names
+from capray.plain_data import Row
+
+
+class _KeyOnlyRow(msgspec.Struct):
+    """A row decoded only as far as its key, which is faster than decoding all columns."""
+
+    key: str
+
+
+_decode_key = msgspec.json.Decoder(_KeyOnlyRow).decode
+_decode_row = msgspec.json.Decoder().decode
+
+
+def parse_json_line(line: bytes) -> Any:
+    """Parse one JSON line with the fast msgspec decoder, falling back to the `json` module."""
+    try:
+        return _decode_row(line)
+    except msgspec.DecodeError:  # the line may contain NaN, which msgspec rejects
+        return json.loads(line)
+
+
+def is_complete_row(line: bytes) -> bool:
+    """Return whether a line is a complete row. An editor may have removed the final newline."""
+    try:
+        return isinstance(parse_json_line(line), dict)
+    except ValueError:
+        return False
+
+
+def read_rows_at(path: Path, offsets: list[int]) -> Iterator[Row]:
+    if not offsets:
+        return
+    # To save memory, rows with the same columns share the strings of their column names.
+    names: dict[tuple[str, ...], tuple[str, ...]] = {}
+    with path.open("rb") as file:
+        for offset in offsets:
+            file.seek(offset)
+            row = parse_json_line(file.readline())
+            columns = tuple(row)
+            yield upgrade_column_names(dict(zip(names.setdefault(columns, columns), row.values())))
+
+
+def index_rows(path: Path) -> dict[str, int]:
+    """Map each key in the file `path` to the byte offset of its row. Raises InputError."""
+    if not path.exists():
+        return {}
+    offsets: dict[str, int] = {}
+    offset = 0
+    try:
+        with path.open("rb") as file:
+            for number, line in enumerate(file, 1):
+                if line.endswith(b"\n") or is_complete_row(line):
+                    offsets[_parse_key(path, line, number)] = offset
+                offset += len(line)
+    except OSError as error:
+        accepts = f"a readable JSON Lines file ({summarize_error(error)})"
+        raise invalid_value("file", str(path), accepts) from None
+    return offsets
+
+
+def _parse_key(path: Path, line: bytes, number: int) -> str:
+    with suppress(msgspec.DecodeError, UnicodeDecodeError):
+        return _decode_key(line.decode()).key
+    try:
+        row = json.loads(line)
+        if not isinstance(row, dict) or "key" not in row:
+            raise ValueError("no key")
+    except ValueError as error:
+        raise InputError(
+            f"{path} line {number}: this is not a valid result row "
+            f"({summarize_error(error)}); remove the line or the directory"
+        ) from None
+    return str(row["key"])
+
+
+def append_row(file: int, row: Row) -> int:
+    """Append a row as one JSON line and return its offset. A partial write is rolled back."""
+    offset = os.lseek(file, 0, os.SEEK_END)
+    line = (json.dumps(row, sort_keys=True) + "\n").encode()
+    try:
+        written = 0
+        while written < len(line):
+            written += os.write(file, line[written:])
+    except BaseException:
+        os.ftruncate(file, offset)
+        raise
+    return offset
+
+
+def repair_last_line(path: Path) -> None:
+    """Repair the end of trials.jsonl by removing an incomplete row or adding a missing
+    newline.
+    """
+    if path.exists():
+        with path.open("r+b") as file:
+            size = file.seek(0, os.SEEK_END)
+            keep = size
+            while keep and _read_byte(file, keep - 1) != b"\n":
+                keep -= 1
+            file.seek(keep)
+            if is_complete_row(file.read()):
+                file.write(b"\n")
+            elif keep < size:
+                file.truncate(keep)
+
+
+def _read_byte(file: Any, at: int) -> bytes:
+    file.seek(at)
+    return bytes(file.read(1))
+
+
+def summarize_error(error: Exception) -> str:
+    return str(error).splitlines()[0][:160] if str(error) else type(error).__name__
