@@ -15,7 +15,7 @@ from functools import cache
 from pathlib import Path
 from textwrap import fill
 
-from support.doc_pages import ROOT, blocks, rows
+from support.doc_pages import PAGES, ROOT, blocks, rows
 from support.stored_real_trials import COLUMNS, REAL, compare_readme_rows
 
 from capray.commands.terminal.sweep_table import SweepColumn, build_sweep_columns
@@ -186,7 +186,9 @@ def linked(page: Path) -> set[Path]:
 
 def test_every_page_is_within_two_clicks() -> None:
     near = linked(README)
-    assert not set(ROOT.resolve().glob("docs/*.md")) - near.union(*map(linked, near))
+    assert not {page.resolve() for page in PAGES[1:] if page.parent.name == "docs"} - near.union(
+        *map(linked, near)
+    )
 
 
 if __name__ == "__main__":
