@@ -18,6 +18,7 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     "capray.checkers.weak.set_consistency_levels": ("capray._compat.legacy_checker_functions",),
     "capray.choose.setting_advice_and_safety": ("capray._compat.database_tables.profiles",),
     "capray.choose.transaction_comparison_metrics": ("capray._compat.database_tables.profiles",),
+    "capray.choose.trials": ("capray._compat.legacy_engine_arguments",),
     "capray.clients": ("capray._compat.database_tables.clients",),
     "capray.commands.check": ("capray._compat.legacy_cli_functions",),
     "capray.commands.cli": (
