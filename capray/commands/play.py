@@ -18,15 +18,17 @@ from capray.errors import require_writable
 if TYPE_CHECKING:
     from capray.play.animation.player_session import PlayerSession
 
+StoryFile = Annotated[
+    Path | None,
+    typer.Argument(
+        help="A scripted scenario (story) in TOML, or the name of an incident or a policy. The "
+        "default is a two-minute lesson."
+    ),
+]
+
 
 def play(
-    story: Annotated[
-        Path | None,
-        typer.Argument(
-            help="A scripted scenario (story) in TOML, or the name of an incident. The default "
-            "is a two-minute lesson."
-        ),
-    ] = None,
+    story: StoryFile = None,
     policy: Annotated[
         list[str],
         typer.Option(help="A policy to show. Repeat the option to compare policies side by side."),
