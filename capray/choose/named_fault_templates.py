@@ -18,11 +18,11 @@ from typing import Any, NamedTuple
 import msgspec
 
 from capray.errors import UNITS_US, duration_us, invalid_value, show_us, unknown_name, warn_input
+from capray.plain_data import Raw
 from capray.scenario.links import disk_preset
 from capray.theme import format_duration
 from capray.vocabulary import NAMED_FAULTS
 
-Raw = dict[str, Any]  # A scenario as plain data.
 FIRST_US, REST_US = 10_000_000, 20_000_000  # The time before the first fault, and after each fault.
 MINUTE, SECOND = UNITS_US["min"], UNITS_US["s"]
 STALLS = 0.002  # The fraction of fsyncs that stall, which is one in 20 s at 25 writes per second.

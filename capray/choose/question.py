@@ -24,6 +24,7 @@ from capray.choose.named_fault_templates import (
 from capray.choose.transaction_comparison_metrics import default_transaction_settings
 from capray.choose.yearly_cost import validate_frequencies
 from capray.errors import InputError, InputWarning, invalid_value, warn_input
+from capray.plain_data import Raw
 from capray.policies import load
 from capray.scenario.parse_settings import fields_of, unknown_setting
 from capray.scenario.remote_clients import ClientGroup, library_of
@@ -32,7 +33,6 @@ from capray.scenario.transaction_clients import PREFIX, apply_setting_overrides
 from capray.scenario.unused_settings import describe_hidden_settings, reason_unused
 from capray.theme import policy_name
 
-Raw = dict[str, Any]  # A scenario as plain data.
 # Maps settings to the values to try. Settings that vary together are separated by spaces.
 Moves = Mapping[str, tuple[str, ...]]
 # The default number of requests per trial, which is enough to compare percentages.

@@ -19,6 +19,7 @@ from capray.atomic_write import replace_file
 from capray.commands.support import options
 from capray.commands.support.policy_file import resolve_policy_file
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
+from capray.display_table import DisplayTable, TableCell, TableRow
 from capray.errors import invalid_value
 
 if TYPE_CHECKING:
@@ -384,28 +385,22 @@ def _table(answer: Recommendation) -> list[Text]:
     from capray.theme import TERMINAL
 
     faint, every = TERMINAL["faint"], answer.every
-    cells = [
-        [*head, *(line.cells[at] for line in answer.lines)] for at, head in enumerate(answer.heads)
-    ]
-    if every:
-        cells = [
-            [*own, *(line.ranges[at] for line in answer.lines)] for at, own in enumerate(cells)
-        ]
-    widths = [max(map(len, column)) + 3 - (every or columns() < WIDTH) for column in cells]
     longest = max(answer.named.split(" / "), key=len)
     wide = max(len(longest) + 2, *(len(line.name) for line in answer.lines))
     named = wrap_line(answer.named, wide)
-
-    def row(name: str, cells: Sequence[str], style: str = "") -> Text:
-        padded = "".join(f"{cell:>{width}}" for cell, width in zip(cells, widths))
-        return Text(f"{name:{wide}}{padded}".rstrip(), style)
-
-    out = [row(text, (), faint) for text in named[:-2]]
-    for at, text in enumerate(["", *named][-2:]):
-        out.append(row(text, [head[at] for head in answer.heads], faint))
+    head = [(text,) for text in named[:-2]] + [
+        (text, *(words[at] for words in answer.heads)) for at, text in enumerate(["", *named][-2:])
+    ]
+    body: list[TableRow] = []
     for line in answer.lines:
-        out.append(row(line.name, line.cells))
-        out += [row("  95% CI", line.ranges, faint)] if every else []
+        body.append((line.name, *line.cells))
+        body += [[TableCell(text, faint) for text in ("  95% CI", *line.ranges)]] if every else []
+    gaps = (0, *[2 if every or columns() < WIDTH else 3] * len(answer.heads))
+    rows = iter(DisplayTable(body, head, "<>", gaps, min_widths=(wide,)).styled_lines(faint))
+    out = [next(rows) for _ in head]
+    for line in answer.lines:
+        out.append(next(rows))
+        out += [next(rows)] if every else []
         out += _text(f"  {_describe_cost(line)}", faint) if line.than or line.gives_up else []
         out += _text(f"  {line.left_out}") if line.left_out else []
         out.append(Text(f"  {line.command}", faint))

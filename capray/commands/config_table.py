@@ -13,6 +13,7 @@ from capray.commands.terminal.wrap_and_progress import columns, show_progress_li
 from capray.configs import describe
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable, build_fault_table
+from capray.display_table import DisplayTable
 from capray.engines.engine import REAL, Engine
 from capray.errors import TrialsFailed, invalid_value
 
@@ -79,8 +80,7 @@ def _run_faults(
 def _real_table(real: RealFaultTable) -> list[str]:
     """Return the lines that show each real value beside the range of the simulated trials."""
     headings, rows = real.tabulate()
-    widths = [max(map(len, column)) for column in zip(headings, *rows)]
-    table = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in (headings, *rows)]
+    table = DisplayTable(rows, [headings]).text_lines()
     return [*_wrap(real.headline), "", *table, "", *_wrap(" ".join(real.caveats))]
 
 
@@ -123,19 +123,14 @@ def _table(table: FaultTable) -> list[str]:
         rows += [("",) * 4] if at else []
         rows += [("", *first), (level and f"Consistency level {level}", *second)]
         rows += [(label, *describe.cells(own[at], table.config)) for label, own in by_fault.items()]
-    widths = [max(map(len, column)) for column in zip(*rows)]
-    return [
-        "  ".join([label.ljust(widths[0]), *map(str.rjust, cells, widths[1:])]).rstrip()
-        for label, *cells in rows
-    ]
+    return DisplayTable(rows, align="<>").text_lines()
 
 
 def _inputs(config: ClusterConfig, show_all: bool) -> list[str]:
     """Return the lines that say which keys were used, which were not, and what was assumed."""
     used = describe.used_settings(config)
-    width = max((len(pair) for pair, _ in used), default=0)
     lines = ["Settings used:" if used else "The files change no setting, so the defaults apply."]
-    aligned = [f"  {pair.ljust(width)}  ({source})" for pair, source in used]
+    aligned = DisplayTable([(pair, f"({source})") for pair, source in used], gaps=(2,)).text_lines()
     if any(len(line) > columns() for line in aligned):
         aligned = [line for pair, source in used for line in _wrap(f"  {pair} ({source})")]
     lines += aligned

@@ -244,9 +244,9 @@ def _has_usual_rows(sweep: Sweep) -> bool:
 
 
 def _draw(directory: Path) -> Path:
-    from capray.rendering.results_directory import draw
+    from capray.rendering.results_directory import write_report
 
-    return draw(directory)
+    return write_report(directory)
 
 
 def point_table(rows: Iterable[Row]) -> Iterator[dict[str, Any]]:

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from capray.engines.engine import Engine, EngineConfig
 from capray.errors import InputError, TrialFailure, duration_us, invalid_value
+from capray.plain_data import Raw
 from capray.policies import load
 from capray.replica.replica import Replica
 from capray.replica.user_modules import name_functions
@@ -30,7 +31,6 @@ from capray.searching.counterexample import (
 from capray.searching.default_claims import Promises
 from capray.searching.evaluate import RUNS, ClaimChecker, Outcome
 from capray.searching.generate import (
-    Raw,
     Schedule,
     build_search_space,
     harmless_settings,

@@ -22,6 +22,7 @@ import msgspec
 from msgspec.structs import replace
 
 from capray.errors import InputError, InputWarning, unknown_name
+from capray.plain_data import Raw
 from capray.policies import load as load_policy
 from capray.policies.profiles import profile_of_settings
 from capray.replica.random_streams import Stream
@@ -36,8 +37,6 @@ from capray.searching.workloads import (
     pick_random,
 )
 from capray.vocabulary import SEARCH_FAULTS, stored_name
-
-Raw = dict[str, Any]
 
 MS, SECOND = 1_000, 1_000_000
 LENGTHS_S = (6, 12, 24, 48)  # The possible durations of the workload.

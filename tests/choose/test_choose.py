@@ -20,7 +20,7 @@ from capray.choose.trials import CandidateTrials
 from capray.commands.choose import print_answer, question_of
 from capray.engines.engine import Engine, EngineConfig
 
-PAGE = ROOT / "docs" / "choosing.md"
+PAGE = ROOT / "docs" / "operators.md"
 CLUSTER = {"nodes": 3, "rate": 8.0}
 OWN = {"fear": ["pause=3s"], "require": [], "move": ["down_after=500ms,2s,5s"]}
 
@@ -123,7 +123,7 @@ def test_what_cannot_be_asked_is_one_line(words, said, monkeypatch, capsys):
     assert status == 2 and said in err and not out and err.count("\n") == 1
 
 
-PAUSED = "capray choose redis --nodes 3 --rate 8 --fear pause=3s --move down_after=500ms,2s,5s"
+PAUSED = "capray choose redis --nodes 3 --rate 8 --fault pause=3s --vary down_after=500ms,2s,5s"
 
 
 def test_the_page_shows_what_is_answered(answer, capsys):

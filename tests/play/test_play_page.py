@@ -10,7 +10,10 @@ from threading import Thread
 import pytest
 from support.chromium import CHROMIUM, Browser, driven
 
-from capray.play.films.select_compared_policies import build_stage_from_dict, build_stage_from_file
+from capray.play.animation.select_compared_policies import (
+    build_session_from_dict,
+    build_session_from_file,
+)
 from capray.play.player_page import render_player_page
 from capray.play.server import Server
 
@@ -29,7 +32,7 @@ def browser() -> Iterator[Browser]:
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[Server]:
-    with Server(build_stage_from_file(None, [], [], {})) as one:
+    with Server(build_session_from_file(None, [], [], {})) as one:
         thread = Thread(target=one.serve_forever, kwargs={"poll_interval": 0.02})
         thread.start()
         yield one
@@ -171,7 +174,7 @@ def test_the_figures_are_true_of_the_picture_at_every_moment(
 ) -> None:
     """Who was answered, and whether the copies are alike, counted from what is drawn."""
     file = tmp_path / "story.html"
-    file.write_text(render_player_page(build_stage_from_file(None, policies, [], {}).show()))
+    file.write_text(render_player_page(build_session_from_file(None, policies, [], {}).show()))
     browser.open(file.as_uri())
     wrong = browser.js(
         """
@@ -205,7 +208,7 @@ def test_large_films_stand_packed_in_their_page(
     browser: Browser, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("capray.play.player_page.LARGEST_PLAIN", 0)
-    shown, file = build_stage_from_file(None, [], [], {}).show(), tmp_path / "lesson.html"
+    shown, file = build_session_from_file(None, [], [], {}).show(), tmp_path / "lesson.html"
     file.write_text(render_player_page(shown))
     browser.open(file.as_uri())
     browser.until("return globalThis.page")
@@ -244,7 +247,7 @@ def test_what_a_machine_is_called_is_explained_and_the_leader_has_a_star(
     browser: Browser, tmp_path: Path
 ) -> None:
     file = tmp_path / "zookeeper.html"
-    file.write_text(render_player_page(build_stage_from_file(None, ["zookeeper"], [], {}).show()))
+    file.write_text(render_player_page(build_session_from_file(None, ["zookeeper"], [], {}).show()))
     browser.open(file.as_uri())
     stars = "return [...document.querySelectorAll('.star')].map((one) => one.getAttribute('visibility'))"
     assert browser.js(stars) == ["hidden", "hidden", "visible"]
@@ -367,7 +370,7 @@ def test_on_a_phone_nothing_is_wider_than_the_screen(browser: Browser, server: S
 
 def test_a_saved_page_plays_without_a_server(browser: Browser, tmp_path: Path) -> None:
     file = tmp_path / "lesson.html"
-    file.write_text(render_player_page(build_stage_from_file(None, [], [], {}).show()))
+    file.write_text(render_player_page(build_session_from_file(None, [], [], {}).show()))
     browser.open(file.as_uri())
     button(browser, "Begin")
     browser.until("return page.running && page.at > 1000000")
@@ -385,7 +388,7 @@ def test_who_took_two_values_kept_no_one_truth(browser: Browser, tmp_path: Path)
     file = tmp_path / "cassandra.html"
     file.write_text(
         render_player_page(
-            build_stage_from_file(None, ["cassandra"], ["read_consistency=QUORUM"], {}).show()
+            build_session_from_file(None, ["cassandra"], ["read_consistency=QUORUM"], {}).show()
         )
     )
     browser.open(file.as_uri())
@@ -398,7 +401,7 @@ def test_who_took_two_values_kept_no_one_truth(browser: Browser, tmp_path: Path)
 def test_a_write_without_an_answer_may_have_happened(browser: Browser, tmp_path: Path) -> None:
     """The page says so where it did, and what it replaced."""
     file = tmp_path / "rdbms.html"
-    file.write_text(render_player_page(build_stage_from_file(None, ["rdbms"], [], {}).show()))
+    file.write_text(render_player_page(build_session_from_file(None, ["rdbms"], [], {}).show()))
     browser.open(file.as_uri())
     browser.js("page.go(64000000)")
     assert browser.js(
@@ -410,7 +413,7 @@ def test_a_write_without_an_answer_may_have_happened(browser: Browser, tmp_path:
 
 
 def test_the_banner_of_a_free_cluster_leads_to_a_lost_write(browser: Browser) -> None:
-    stage = build_stage_from_file(None, ["redis"], ["down_after=2s"], {"nodes": 4})
+    stage = build_session_from_file(None, ["redis"], ["down_after=2s"], {"nodes": 4})
     with Server(stage) as server:
         thread = Thread(target=server.serve_forever, kwargs={"poll_interval": 0.02})
         thread.start()
@@ -455,7 +458,7 @@ def test_the_sides_of_a_partition_do_not_touch_and_nodes_are_named_by_their_text
     browser: Browser, tmp_path: Path, nodes: int, cut: str
 ) -> None:
     steps = f"1s cut {cut}\n2s read x at A"
-    stage = build_stage_from_dict({"policy": "abd", "nodes": nodes, "steps": steps})
+    stage = build_session_from_dict({"policy": "abd", "nodes": nodes, "steps": steps})
     (tmp_path / "page.html").write_text(render_player_page(stage.show()), encoding="utf-8")
     browser.open((tmp_path / "page.html").as_uri())
     browser.until("return Boolean(globalThis.page?.shown)")

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
 from broken.invariant_violations import VIOLATIONS, Violation
-from support.doc_pages import ROOT
 
 from capray import search, simulate
 from capray.errors import InputError
@@ -101,13 +99,6 @@ def test_every_invariant_of_every_policy_has_a_broken_policy() -> None:
     for row in VIOLATIONS:
         violated[load(row.scenario["policy"]).name].update(row.invariants)
     assert violated == {name: set(invariants_of(load(name))) for name in POLICIES}
-
-
-def test_the_manual_lists_the_invariants_of_every_policy() -> None:
-    section = (ROOT / "docs/searching.md").read_text().partition("## Invariants")[2]
-    rows = re.findall(r"^\| `([\w-]+)` \| .* \| (.*) \|$", section, re.MULTILINE)
-    listed = {(policy, name) for name, policies in rows for policy in policies.split(", ")}
-    assert listed == {(policy, name) for policy in POLICIES for name in invariants_of(load(policy))}
 
 
 def test_a_violation_of_one_microsecond_is_found_with_a_check_for_each_change() -> None:

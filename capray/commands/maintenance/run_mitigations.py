@@ -26,7 +26,7 @@ from capray.errors import InputError, duration_us, invalid_value
 from capray.measures.inputs.phases import is_ok
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord, judge
-from capray.play.films.verdict import NOBODY_ASKED
+from capray.play.animation.verdict import NOBODY_ASKED
 from capray.play.site.incidents import file_of, incidents
 from capray.play.site.mitigations import (
     SEEDS,

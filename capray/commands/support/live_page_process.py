@@ -32,9 +32,9 @@ from capray.errors import duration_us
 from capray.measures.measure import upgrade_column_names
 from capray.rendering.results_directory import (
     distance_from_featured,
-    draw,
     keep_lesson,
     replay_featured_trials,
+    write_report,
 )
 from capray.report.pages.html import Status
 from capray.report.pages.sweep_page import DRAWN_FROM, write_early_report
@@ -188,7 +188,7 @@ def render_until_done(directory: Path, show: bool) -> None:
                 show = False
     if lines.complete:
         with suppress(EOFError):  # the sweep was killed or could not write its tables
-            draw(directory, drawer.records, lines.wait)
+            write_report(directory, drawer.records, lines.wait)
             if show:
                 show_page(drawer.page)
             return

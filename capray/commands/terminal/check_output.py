@@ -21,6 +21,7 @@ from capray.checkers.linearizability.evidence import format_evidence
 from capray.checkers.transactions.anomalies import SESSION_SNAPSHOT, SNAPSHOT
 from capray.checkers.transactions.micro_ops import steps_of
 from capray.checkers.verdict import Evidence
+from capray.display_table import DisplayTable, TableCell, TableRow
 from capray.record.record import Operation
 from capray.report.prose.log_violation import describe_log_problem
 from capray.report.prose.proof import describe_evidence, describe_note
@@ -81,9 +82,9 @@ def _lines(checked: Any, violation: NarratedRequest | None, proof: str, ascii: b
     notes = map(describe_note, checked.note.splitlines())
     lines += [Text(note) for note in notes if violation is None or not note.startswith("key ")]
     if checked.strongest is not None and checked.levels is not None and not checked.vacuous:
-        wide = max(22, *map(len, checked.levels))
         lines.append(Text(f"Strongest level that holds: {_strongest(checked)}"))
-        lines += [Text(f"    {level:<{wide}} {status}") for level, status in checked.levels.items()]
+        levels = DisplayTable(list(checked.levels.items()), gaps=(4, 1), min_widths=(22,))
+        lines += levels.styled_lines()
         if checked.levels.get("sequential", "valid") != "valid" and "causal" not in checked.levels:
             lines.append(Text(_ONLY_REGISTERS))
     if violation is not None:
@@ -146,17 +147,17 @@ def _answer(checked: Any, violation: NarratedRequest | None) -> list[str]:
 
 def _table(violation: NarratedRequest, ascii: bool) -> list[Text]:
     """Format one line per request of a violation, and mark the offending request."""
-    clocks = max(len(request.when) for request in violation.requests)
-    wide = max(len(request.asked) for request in violation.requests)
     mark = ">" if ascii else GUILTY
-    lines = []
-    for number, request in enumerate(violation.requests):
-        line = Text(
-            f"{mark if number == violation.guilty else ' '} "
-            f"{request.when:>{clocks}}  {request.asked:{wide}}   "
+    rows: list[TableRow] = [
+        (
+            mark if number == violation.guilty else " ",
+            request.when,
+            request.asked,
+            TableCell(request.answer, TERMINAL["stale"] if request.wrong else ""),
         )
-        lines.append(line.append(request.answer, TERMINAL["stale"] if request.wrong else None))
-    return lines
+        for number, request in enumerate(violation.requests)
+    ]
+    return DisplayTable(rows, align="<><", gaps=(0, 1, 2, 3), min_widths=(1,)).styled_lines()
 
 
 def _size(checked: Any) -> str:

@@ -18,6 +18,7 @@ from capray.commands.terminal.trial_text import (
     list_setup,
 )
 from capray.commands.terminal.wrap_and_progress import wrap_line
+from capray.display_table import DisplayTable, TableCell
 from capray.record.record import Record
 from capray.rendering.fault_caveats import describe_disk_stalls
 from capray.report.prose.trial import TrialSummary
@@ -122,25 +123,21 @@ def _slower(rows: Sequence[OutcomeRow], before: OutcomeRow) -> bool:
 
 def _format_table(rows: Sequence[OutcomeRow], ascii: bool, count: int) -> list[Text]:
     """Format each row's availability, `count` dots per request kind, and anomalies or latencies."""
-    wide = max(len(row.label) for row in rows)
-    head = Text(f"{'':{wide}}  Availability", TERMINAL["faint"])
-    lines = [Text(f"{row.label:{wide}}{percent(row.share):>14}") for row in rows]
-    for kind in KINDS:
-        if count and any(row.by_kind[kind][0] for row in rows):
-            head.append(f"  {kind.capitalize() + 's':{count}}")
-            for line, row in zip(lines, rows):
-                line.append("  ").append_text(_dots(row, kind, ascii, count))
-                line.pad_right(len(head) - len(line))
-    top = Text(" " * len(head), TERMINAL["faint"])
-    for title, cells in _last_columns(rows).items():
-        above, below = title.split()
-        wide = max(map(len, (above, below, *cells))) + 2
-        top.append(above.rjust(wide))
-        head.append(below.rjust(wide))
-        for line, cell in zip(lines, cells):
-            wrong = title in WRONG and cell not in ("0", "0%", "–")
-            line.append(cell.rjust(wide), TERMINAL["stale"] if wrong else None)
-    return [top, head, *lines]
+    kinds = [kind for kind in KINDS if count and any(row.by_kind[kind][0] for row in rows)]
+    last = _last_columns(rows)
+    body: list[list[str | TableCell]] = [[row.label, percent(row.share)] for row in rows]
+    for cells, row in zip(body, rows):
+        dots = (_dots(row, kind, ascii, count) for kind in kinds)
+        cells += [TableCell(text.plain, styled=text) for text in dots]
+    for title, column in last.items():
+        for cells, cell in zip(body, column):
+            is_anomaly = title in WRONG and cell not in ("0", "0%", "–")
+            cells.append(TableCell(cell, TERMINAL["stale"] if is_anomaly else ""))
+    titles = [("", ""), ("", "Availability"), *(("", f"{kind.capitalize()}s") for kind in kinds)]
+    head = list(zip(*titles, *map(str.split, last)))
+    align = "<>" + "<" * len(kinds) + ">"
+    table = DisplayTable(body, head, align, min_widths=(0, 0, *[count] * len(kinds)))
+    return table.styled_lines(TERMINAL["faint"])
 
 
 WRONG = {

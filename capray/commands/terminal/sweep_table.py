@@ -14,6 +14,7 @@ from rich.console import Console
 from rich.text import Text
 
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
+from capray.display_table import DisplayTable, TableCell
 from capray.report.prose.headline import (
     describe_cluster_and_workload,
     describe_other_sizes,
@@ -204,15 +205,17 @@ def _format_rows(cut: PartitionSummary, table: Sequence[SweepColumn], width: int
             if len(name) > named:
                 yield from map(Text, wrap_line(name, width))
                 name = ""
-            line = Text(name.ljust(named))
-            for column, column_width in zip(table, widths):
+            cells = [TableCell(name)]
+            for column in table:
                 cell = column.cells[store.label]
                 stands_out = column.is_anomaly and cell not in ("0", "0%", "0 s", UNKNOWN, NO_LOSS)
-                line.append(cell.rjust(column_width), TERMINAL["stale"] if stands_out else None)
-            yield line
-            ranges = (each.ranges.get(store.label, "").rjust(w) for each, w in zip(table, widths))
-            if spread := "".join(ranges).rstrip():
-                yield Text(" " * named + spread, TERMINAL["faint"])
+                cells.append(TableCell(cell, TERMINAL["stale"] if stands_out else ""))
+            ranges = [TableCell(it.ranges.get(store.label, ""), TERMINAL["faint"]) for it in table]
+            rows = [cells, [TableCell(), *ranges]] if any(it.text for it in ranges) else [cells]
+            # The widths include the gaps, because they must also fit the headings.
+            yield from DisplayTable(
+                rows, align="<>", gaps=[0] * len(cells), min_widths=(named, *widths)
+            ).styled_lines()
         if len(stores) > MOST:
             yield Text(f"  and {len(stores) - MOST:,} more", TERMINAL["faint"])
 

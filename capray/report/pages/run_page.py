@@ -12,23 +12,21 @@ from html import escape
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from capray.display_table import DisplayTable, TableCell, TableRow
 from capray.measures.measure import censoring_of
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.figures.interactive.style import show_value
 from capray.report.pages.html import LESSON, collapsible_section, write_page
 from capray.report.pages.labels_and_captions import definition_of
 from capray.report.pages.sections import run_section
 from capray.report.pages.trial_section import trial_section
-from capray.report.plot_series import Row
 from capray.report.prose.trial import summarize_trial
 from capray.report.prose.trial_faults import UNASKED, FaultDetails
 from capray.report.prose.trial_headline import describe_trial_outcome, list_recovery, list_verdicts
 from capray.theme import make_units_nonbreaking
 
 KICKER = "{title}. <a href={lesson}>New to the CAP theorem? Play the lesson</a>"
-MEASURED = """
-<div class=scroll><table><thead><tr><th>metric</th><th class=n>value</th><th>definition</th></tr>
-</thead><tbody>{lines}</tbody></table></div>"""
 
 
 class StorySection(NamedTuple):
@@ -86,7 +84,8 @@ def write_run(
 
 def _measures(row: Row) -> str:
     """Return an HTML table of a trial's metrics. Columns that share a definition show it once."""
-    lines, previous_metric = [], ""
+    lines: list[TableRow] = []
+    previous_metric = ""
     for column in sorted(row):
         definition, value = definition_of(column), row[column]
         if (censoring := censoring_of(column)) and row.get(censoring.flag):
@@ -97,9 +96,6 @@ def _measures(row: Row) -> str:
         if isinstance(value, (int, float)) and not isinstance(value, bool):
             shown = show_value(value, "us" if column.endswith("_us") else definition.how)
         meaning = definition.text if definition.measure != previous_metric else ""
-        lines.append(
-            f"<tr><td><code>{escape(column)}</code></td><td class=n>{escape(shown)}</td>"
-            f"<td>{escape(meaning)}</td></tr>"
-        )
+        lines.append((TableCell(html=f"<code>{escape(column)}</code>"), shown, meaning))
         previous_metric = definition.measure
-    return MEASURED.format(lines="".join(lines))
+    return DisplayTable(lines, [("metric", "value", "definition")], align="<><").html()

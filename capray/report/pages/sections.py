@@ -11,11 +11,13 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from capray.display_table import DisplayTable, TableCell, TableRow
+from capray.plain_data import Row
 from capray.report.figures.interactive.sweep_figures import length_axis
 from capray.report.pages.figure_html import adapt_for_phone, figure_as_html
 from capray.report.pages.html import collapsible_section, embed_plot
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, definition_of
-from capray.report.plot_series import Row, normalize_rows
+from capray.report.plot_series import normalize_rows
 from capray.report.prose.curves_caption import describe_real_servers
 from capray.vocabulary import metric_names
 
@@ -48,8 +50,7 @@ and <code>unanswered_share</code> counts only the timeouts.</p>
 <p>Each point is a mean over seeds with its 95% confidence interval. The interval is Student's t, or
 a BCa bootstrap from 20 trials on, or Wilson's interval for a fraction of trials. Intervals are
 computed over seeds only, because the requests of one trial are not independent.</p>
-<div class=scroll><table><thead><tr><th>metric</th><th>computed from</th><th>definition</th>
-<th>source</th></tr></thead><tbody>{lines}</tbody></table></div>"""
+{table}"""
 KINDS = {
     "H": "the history and the faults",
     "V": "the versions that replicas applied",
@@ -141,12 +142,14 @@ def _name_metric(stored: str) -> str:
 
 def definitions_section() -> str:
     """Return the folded HTML section that defines every metric."""
-    lines = "".join(
-        f"<tr id='def-{definition.measure}'><td>{_name_metric(definition.measure)}</td>"
-        f"<td>{KINDS[definition.of]}</td>"
-        f"<td>{html.escape(definition.text)}</td><td>{html.escape(definition.source)}</td></tr>"
-        for definition in DEFINITIONS
-    )
+    rows: list[TableRow] = [
+        (TableCell(html=f"<code>{it.measure}</code>"), KINDS[it.of], it.text, it.source)
+        for it in DEFINITIONS
+    ]
+    table = DisplayTable(rows, [("metric", "computed from", "definition", "source")])
+    anchors = [{"id": f"def-{definition.measure}"} for definition in DEFINITIONS]
     return collapsible_section(
-        "definitions", "Definitions of the metrics", MEANINGS.format(lines=lines)
+        "definitions",
+        "Definitions of the metrics",
+        MEANINGS.format(table=table.html(row_attributes=anchors)),
     )
