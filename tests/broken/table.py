@@ -173,7 +173,7 @@ BUGS = (
         "redis:PromotesTheStalest",
         "redis_stale_replica",
         "lost_writes <= 12",
-        (0, 1, 3),
+        (12,),
         quick=False,
     ),
     Bug("redis:QuorumNotAsked", "redis_ring", NOTHING_LOST),
