@@ -36,9 +36,9 @@ from capray.measures.story_expectations import (
     judge,
     judge_answer,
 )
-from capray.play.films import anomalies as judging
-from capray.play.films.remote_clients import without_lock_notifications
-from capray.play.films.verdict import verdict_of
+from capray.play.animation import anomalies as judging
+from capray.play.animation.remote_clients import without_lock_notifications
+from capray.play.animation.verdict import verdict_of
 from capray.record.record import FaultWindow, Operation, Record, Version
 from capray.report.prose.story_formatting import (
     NarratedStory,

@@ -1,6 +1,6 @@
 """The result of each request and the verdict of a story, in standard terms for the terminal.
 
-The play pages describe the same facts in plain words (`capray.play.films.verdict`), and the story
+The play pages describe the same facts in plain words (`capray.play.animation.verdict`), and the story
 language has its own words for `expect`, such as "refused" and "no answer". The terminal is more
 precise: it distinguishes a rejected request, a timeout and an error with an unknown outcome.
 """
@@ -16,10 +16,10 @@ from capray.measures.inputs.phases import is_ok
 from capray.measures.inputs.transaction_ledger import BUSY
 from capray.measures.inputs.trial_data import LOCKS
 from capray.measures.story_expectations import UNSENT
-from capray.play.films.anomalies import TrialAnomalies
-from capray.play.films.remote_clients import without_lock_notifications
-from capray.play.films.verdict import HARMLESS_ANOMALY, NO, NOBODY_ASKED, OPEN, Verdict
-from capray.play.films.write_outcomes import is_complete_partition
+from capray.play.animation.anomalies import TrialAnomalies
+from capray.play.animation.remote_clients import without_lock_notifications
+from capray.play.animation.verdict import HARMLESS_ANOMALY, NO, NOBODY_ASKED, OPEN, Verdict
+from capray.play.animation.write_outcomes import is_complete_partition
 from capray.record.record import Operation, Record
 from capray.report.prose.trial_violation import describe_trial_violation, name_nodes
 from capray.theme import format_duration, join_names
