@@ -154,7 +154,7 @@ def _as_cell(cell: str | TableCell) -> TableCell:
 def _format_attributes(attributes: Mapping[str, str]) -> str:
     """Format the HTML attributes that are not empty. Only a plain word goes without quotes."""
     return "".join(
-        f" {name}={value}" if re.fullmatch("[a-z]+", value) else f' {name}="{escape(value)}"'
+        f" {name}={value}" if re.fullmatch("[a-z]+", value) else f" {name}='{escape(value)}'"
         for name, value in attributes.items()
         if value
     )

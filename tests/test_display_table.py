@@ -26,9 +26,9 @@ def test_styled_lines_have_the_plain_text_and_style_only_their_cells():
 
 
 def test_html_escapes_text_and_attributes_but_keeps_markup():
-    cells = ["<b>", TableCell(html="<i>1</i>", attributes={"title": '"><'})]
+    cells = ["<b>", TableCell(html="<i>1</i>", attributes={"title": "\"><'"})]
     assert DisplayTable([cells], [("a&b", "n")], "<>").html("wide", [{"id": "top"}], False) == (
         "<table class=wide><thead><tr><th>a&amp;b</th><th class=n>n</th></tr></thead><tbody>"
-        '<tr id=top><td>&lt;b&gt;</td><td class=n title="&quot;&gt;&lt;"><i>1</i></td></tr>'
+        "<tr id=top><td>&lt;b&gt;</td><td class=n title='&quot;&gt;&lt;&#x27;'><i>1</i></td></tr>"
         "</tbody></table>"
     )

@@ -13,7 +13,7 @@ Algorithm", ATC 2014. It runs capray's `etcd` policy in the paper's configuratio
   for each other, because each peer has its own thread.
 
 The time to persist a vote is exponential, because disk latency varies (the fdatasync in
-docs/measured-servers.md has a median of 2 ms and a p99 of 20 ms). Its mean is chosen so that the
+real_servers.toml has a median of 2 ms and a p99 of 20 ms). Its mean is chosen so that the
 broadcast time is 15 ms. Section 5.6 of the paper defines that time as "the average time it takes a
 server to send RPCs in parallel to every server in the cluster and receive their responses". That is
 the slowest of four responses, although a candidate waits only for the second of three.
