@@ -53,7 +53,7 @@ nav:
       - zookeeper.md
       - etcd.md
   - Reference:
-      - reference/cli.md
+      - Command line: reference/cli.md
       - Policies:
           - policies.md
           - abd: reference/policies/abd.md
@@ -75,9 +75,9 @@ nav:
       - faults.md
       - measures.md
       - incidents.md
-      - reference/clients.md
-      - reference/api.md
-      - reference/replica-api.md
+      - Client libraries: reference/clients.md
+      - Python API: reference/api.md
+      - API for policies: reference/replica-api.md
       - glossary.md
       - related-tools.md
   - For contributors:

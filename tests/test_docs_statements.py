@@ -35,6 +35,11 @@ def test_mongodbs_larger_side_is_unavailable_from_nine_nodes_on(trials):
     assert sizes == {(3, False), (5, False), (9, True), (25, True)}
 
 
+def test_patronis_majority_is_hardly_available_on_25_nodes(trials):
+    small, large = (trials["patroni, primary in minority", nodes, "40s"] for nodes in (3, 25))
+    assert large["availability_during_majority"] < 0.1 < small["availability_during_majority"]
+
+
 def test_the_incidents_that_the_pages_name_exist():
     incidents = {incident.file for chapter in chapters() for incident in chapter.incidents}
     pattern = rf"`(?:capray run )?((?:{'|'.join(POLICIES)})(?:-\w+){{2,}})`"

@@ -59,7 +59,6 @@ CONFIGURATIONS = {
 }  # fmt: skip
 HEADING = (
     "Configuration",
-    "Options",
     "Availability, isolated node",
     "Availability, majority",
     "Write outage, majority",
@@ -69,23 +68,23 @@ HEADING = (
 
 
 def tabulate_configurations(database: str, page: Path) -> str:
-    """Run one trial of each configuration, and return the command and a table of the results."""
+    """Run one trial of each configuration, and return a table of the results and the commands."""
     seconds, configurations = CONFIGURATIONS[database]
-    command = f"capray run {SCENARIO.format(seconds)}"
-    body, commands = [], []
+    body, commands = [], ""
     for name, words in configurations.items():
         options = "--policy " + " --set ".join(words.split())
-        commands.append(f"{command} {options}")
-        row = json.loads(run(f"{commands[-1]} --json", page))["measurement"]
-        body.append((name, f"`{options}`", *format_cells(row)))
+        command = f"capray run {options} {SCENARIO.format(seconds)}"
+        commands += f"{command}\n"
+        row = json.loads(run(f"{command} --json", page))["measurement"]
+        body.append((name, *format_cells(row)))
     isolated = "one" if database == "cassandra" else "the leader"
     introduction = textwrap.fill(
         f"Each row is one trial that isolates {isolated} of three nodes for {seconds} s. Availability "
         "and stale reads cover the partition, and an outage includes the usual second or two between "
-        "writes. The command below runs the first row, and `--seed` gives other trials.",
+        "writes. The commands below run the rows in order, and `--seed` gives other trials.",
         100,
     )
-    return f"{introduction}\n\n{rows(HEADING, body)}\n```sh\n{commands[0]}\n```\n"
+    return f"{introduction}\n\n{rows(HEADING, body)}\n```sh\n{commands}```\n"
 
 
 def format_cells(row: dict) -> list[str]:
