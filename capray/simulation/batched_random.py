@@ -27,9 +27,8 @@ Block = tuple[list[int], int]  # Latencies in reverse order, and the stream's st
 # as fifty single samples, and a long block costs little more than a short one.
 SHORT_BLOCK: Final = 32
 LONG_BLOCK: Final = 128
-MAX_CACHE_SIZE: Final = (
-    12_000  # The cache size in short blocks of about 4 KB, enough for 100 nodes.
-)
+# The cache size in short blocks of about 4 KB, enough for 100 nodes.
+MAX_CACHE_SIZE: Final = 12_000
 
 _1, _LOW_21_BITS = np.uint64(1), 0x1FFFFF
 
@@ -170,9 +169,8 @@ def sample_request_batches(
         keys = (low * client.keys >> 32).tolist()
         writes = high.view(np.int64) * 1_000_000 >> 32 >= client.read_ppm
         write_numbers = client.writes + np.cumsum(writes) - 1
-        values = (
-            (1 + client.node + client.nodes * write_numbers) * writes
-        ).tolist()  # 0 marks a read.
+        # 0 marks a read.
+        values = ((1 + client.node + client.nodes * write_numbers) * writes).tolist()
         client.writes = int(write_numbers[-1]) + 1
         yield zip(
             ["write" if value else "read" for value in values],

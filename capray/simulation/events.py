@@ -96,7 +96,7 @@ REQUEST: Final = 3
 # process has crashed since the event was scheduled.
 REPLICA_TIMER: Final = 0  # generation, the timer's name
 DISK_DONE: Final = 1  # generation, how many records the disk has, the effects that waited
-SERVED: Final = 2  # generation, the delivery or WAITING_REQUEST request that waited for its service
+SERVED: Final = 2  # generation, the delivery or WAITING_REQUEST that waited for its service
 DEADLINE: Final = 3
 # The sixth item of a REQUEST event.
 ARRIVAL: Final = 0  # The workload's next request is due.

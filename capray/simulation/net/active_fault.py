@@ -139,9 +139,8 @@ class ActiveFault:
             for node in servers:
                 network.notify_node(self.now, node, "unplug", self.index)
                 self.node_effects.append((node, "unplug"))
-        if (
-            self.index in network.blocked_links
-        ):  # Combine with the links that this fault already blocks.
+        # Combine with the links that this fault already blocks.
+        if self.index in network.blocked_links:
             cut = partition_from_links(self.nodes, (*window.blocked, *cut.blocked))
         self.has_blocked_links = True
         window.groups, window.blocked = cut.groups, cut.blocked

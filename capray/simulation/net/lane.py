@@ -72,12 +72,10 @@ class Lane:
         # On a default lane, this caches the other lanes between the same nodes by message `kind`.
         self.sibling_lanes: dict[int, Lane] = {}
         self.loss_stream = luck  # The random stream for packet loss and duplication.
-        self.singles_left = (
-            SINGLES_BEFORE_BLOCKS if name else 1
-        )  # Random numbers left before blocks are used.
-        self.block_length = (
-            0  # The initial length of `presampled`, or 0 if `presampled` is not a block.
-        )
+        # Random numbers left before blocks are used.
+        self.singles_left = SINGLES_BEFORE_BLOCKS if name else 1
+        # The initial length of `presampled`, or 0 if `presampled` is not a block.
+        self.block_length = 0
         self.block_start_state: i64 = state  # The stream's state before `presampled` was sampled.
         # Whether messages can take the fast path. `Transport._handshake_wait_us` sets this flag,
         # and `Transport.invalidate_fast_paths` and `Sockets.begin_state_change` reset it.

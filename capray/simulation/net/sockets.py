@@ -128,9 +128,8 @@ class Sockets(SocketTimeouts):
             self.drop_held(t, outgoing)
         if reaches_peer or not connection.up[1 - side]:  # Otherwise the peer keeps retransmitting.
             self.drop_held(t, incoming)
-        connection.connecting_since[
-            side
-        ] = -1  # `drop_held` may have restarted the connection attempt.
+        # `drop_held` may have restarted the connection attempt.
+        connection.connecting_since[side] = -1
         if connection.up[1 - side]:
             if reaches_peer:
                 self._close_and_notify(connection, 1 - side, t + outgoing.sample_tcp_latency())
@@ -158,9 +157,8 @@ class Sockets(SocketTimeouts):
         """
         network, t, side = self.network, message.sent, 1 if lane.src > lane.dst else 0
         ended = not (connection.up[0] and connection.up[1])
-        sender_crashed = (
-            network.processes_down >> lane.src & 1
-        )  # The sender crashes just as its pause ends.
+        # The sender crashes just as its pause ends.
+        sender_crashed = network.processes_down >> lane.src & 1
         if (
             t < connection.notified_at[side]
             or sender_crashed
@@ -475,9 +473,8 @@ class Sockets(SocketTimeouts):
             refused_at = self._queue_notice(
                 connection, incoming, arrival + incoming.sample_tcp_latency(), REFUSED, close_count
             )
-            connection.notified_at[side] = (
-                refused_at  # Messages sent before the refusal arrives are lost.
-            )
+            # Messages sent before the refusal arrives are lost.
+            connection.notified_at[side] = refused_at
             return
         self.drop_held(t, outgoing)
         self.drop_held(t, incoming)

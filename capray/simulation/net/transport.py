@@ -120,13 +120,11 @@ class Transport(Wire):
         self.active_faults: dict[int, ActiveFault] = {}  # The active faults by index.
         # The directed links that each fault blocks.
         self.blocked_links: dict[int, frozenset[tuple[int, int]]] = {}
-        self.blocking_faults: dict[
-            tuple[int, int], int
-        ] = {}  # The newest fault that blocks each link.
+        # The newest fault that blocks each link.
+        self.blocking_faults: dict[tuple[int, int], int] = {}
         self.degradations: dict[tuple[int, int], list[LinkDegradation]] = {}
-        self.degradation_counts: dict[
-            tuple[int, int], int
-        ] = {}  # The number of degradations so far.
+        # The number of degradations so far.
+        self.degradation_counts: dict[tuple[int, int], int] = {}
         self.messages = 0
         self.bytes = 0
         self.blocked_messages = 0
@@ -273,9 +271,8 @@ class Transport(Wire):
         lanes, is_plain_tcp = self.default_lanes[src], self.tcp and kind < OUTSIDE_CLIENT
         for dst in dsts:
             lane = lanes[dst]
-            if (
-                is_plain_tcp and lane is not None and lane.is_fast
-            ):  # The fast path of `send`, inlined.
+            # The fast path of `send`, inlined.
+            if is_plain_tcp and lane is not None and lane.is_fast:
                 self.messages += 1
                 self.bytes += size
                 presampled = lane.presampled

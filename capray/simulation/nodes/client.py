@@ -54,9 +54,8 @@ class Client:
         # Levels have their own stream, so that mixing levels does not change the requests.
         self.level_stream = Stream(seed, "level", node) if self.levels else self.stream
         self.deletes = deletes
-        self.uses_logs = (
-            False  # Whether the client appends and polls instead of writing and reading.
-        )
+        # Whether the client appends and polls instead of writing and reading.
+        self.uses_logs = False
         # For each key, the set elements that the last read returned, from which `remove` picks.
         self.last_read_elements: dict[str, list[Any]] = {}
         self.zipf = (

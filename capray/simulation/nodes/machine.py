@@ -271,10 +271,11 @@ class Disk:
             self.synced = len(self.journal)
             return t
         if self.next_sync_end and t >= self.current_sync_end:
+            # The queued sync has become the current one.
             self.current_sync_end, self.next_sync_end = (
                 self.next_sync_end,
                 0,
-            )  # The queued sync has become the current one.
+            )
         if t >= self.current_sync_end:
             self.current_sync_end = t + cost
             return self.current_sync_end

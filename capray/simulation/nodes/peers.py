@@ -51,9 +51,8 @@ class Peers:
         self.ends = [NO_ENDS] * hosts  # Indexed by peer and name, and created on first use.
         # The next two fields summarise `ends`, so that delivering a message is fast.
         self.closed = closed  # The peers whose default connection is not open.
-        self.open_names = [
-            NO_OPEN_NAMES
-        ] * hosts  # For each peer, the codes of the open named connections.
+        # For each peer, the codes of the open named connections.
+        self.open_names = [NO_OPEN_NAMES] * hosts
         # The connections that closed during a pause. Messages sent on them are lost until the
         # process has handled the notice.
         self.closed_in_pause: set[ConnectionId] = set()

@@ -267,9 +267,8 @@ class Process(Machine):
     def _when_synced(self, t: int, method: Callable[..., None], arguments: tuple[Any, ...]) -> None:
         """Call `method` after the pending sync and after connection notices held during a pause."""
         if (last := self.disk.last_sync_end(t)) or self.peers.closed_in_pause:
-            self._await_disk(
-                last or t, 0, [(SYNCED, method, arguments)]
-            )  # This starts no new sync.
+            # This starts no new sync.
+            self._await_disk(last or t, 0, [(SYNCED, method, arguments)])
         else:
             self._call_synced(method, arguments)  # Its effects are appended to the current list.
 
