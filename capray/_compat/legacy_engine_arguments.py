@@ -1,15 +1,20 @@
-"""Let released programs pass engine options as separate arguments instead of an `EngineConfig`."""
+"""Let released programs pass engine options as separate arguments instead of an `EngineConfig`.
+
+The module also keeps the arguments with which `capray.choose.trials` offered the process pool.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from functools import wraps
 from inspect import Parameter, Signature, signature
 from typing import Any, TypeVar
 
 import msgspec
 
+from capray.engines import process_pool
 from capray.engines.engine import EngineConfig
+from capray.engines.trial_jobs import JobResult, JobTuple, Then
 
 T = TypeVar("T")
 
@@ -40,3 +45,10 @@ def parts_too(*places: str) -> Callable[[Callable[..., T]], Callable[..., T]]:
         return called
 
     return decorated
+
+
+def spread(jobs: Sequence[JobTuple], reduce: Then | None = None) -> Iterator[JobResult]:
+    """Run jobs on all CPU cores. By default, `reduce` computes the metrics of `capray choose`."""
+    from capray.choose.trials import measure_candidate_trial
+
+    return process_pool.run_in_process_pool(jobs, reduce or measure_candidate_trial)

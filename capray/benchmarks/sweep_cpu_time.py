@@ -36,6 +36,7 @@ from capray.sweep.run import Stage, build_default_row, run_sweep
 ENGINES: Final = ("local", "tasks", "actors", "mixed")
 NODES: Final = (3, 5, 9, 25, 100)
 TRIALS: Final = (100, 1_000)
+READ_CPU_EVERY_S: Final = 0.5
 RATE: Final = 25.0  # Operations per second for the whole cluster, as in the sweep on 5 nodes.
 
 
@@ -150,18 +151,18 @@ class TimedRun(NamedTuple):
 
 def _time_engine(engine: str, jobs: list[Job]) -> TimedRun:
     """Run `jobs` on an engine as a sweep does, and measure the time."""
-    rows, predicted, after = {}, 0, {}
+    rows, predicted = {}, 0
     with Engine(EngineConfig(engine=engine)) as opened:
         on_actors = opened.choose_actor_jobs(jobs, jobs[0].seed)
-        awaiting = {job.key for job in on_actors}
         before, began = _read_cpu_seconds(), time.perf_counter()
+        after, next_reading = dict(before), began
         for result, site in opened.run_with_sites(jobs, build_default_row, on_actors):
             rows[result.key] = result.outcome
             predicted += site.predicted
-            if result.key in awaiting and not site.awaits_actors:
-                awaiting.remove(result.key)
-                if not awaiting:  # `mixed` stops its actors right after their last result.
-                    after = _read_cpu_seconds()
+            # Processes end during the run, because Ray stops idle workers and `mixed` its actors.
+            if time.perf_counter() >= next_reading:
+                after |= _read_cpu_seconds()
+                next_reading = time.perf_counter() + READ_CPU_EVERY_S
         wall_s, after = time.perf_counter() - began, after | _read_cpu_seconds()
     # Exited children do not count, because the previous run's actors may exit during this run.
     cpu_s = sum(own - before.get(process, (0.0,))[0] for process, (own, _) in after.items())

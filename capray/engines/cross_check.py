@@ -13,12 +13,13 @@ from capray.engines.trial_jobs import JobResult, Site, actor_key, reconcile_outc
 from capray.errors import TrialFailure
 from capray.simulation.arrival_recorder import PredictedWindow, Prediction, prediction_bytes
 
-# Trials beyond this many bytes of predictions run in lookahead windows, to bound the driver's memory.
+# Trials beyond this many bytes of predictions run in lookahead windows, to bound the driver's
+# memory.
 MOST_STORED_BYTES = 400_000_000
 
 
 class PredictionStore:
-    """The predictions that the driver holds between the two runs of each trial, by the job's key."""
+    """The predictions that the driver holds between the two runs of each trial."""
 
     def __init__(self, wanted: Iterable[int] = ()) -> None:
         """`wanted` has the keys of the jobs whose first run should record a prediction."""

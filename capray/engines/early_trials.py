@@ -2,8 +2,8 @@
 
 Starting Ray takes several seconds and half of a small machine, which would delay the first figure.
 So one child per CPU runs trials at once. Ray starts when every point has its first result, or after
-`LATEST_RAY_START_S`. The children are killed as soon as Ray is up, and the caller reruns any trial that they
-left unfinished. The children are forked only on Linux.
+`LATEST_RAY_START_S`. The children are killed as soon as Ray is up, and the caller reruns any trial
+that they left unfinished. The children are forked only on Linux.
 
 A child takes a whole family of trials at a time, and simulates their common beginning only once
 (`shared_prefix.py`).
@@ -50,9 +50,10 @@ def run_while_ray_starts(
     """Run `jobs` in child processes, and yield each result that is ready before Ray.
 
     The jobs start in order, except that a job starts with the first job of its family. `start`
-    starts Ray. It is called when the jobs of the first seed have finished or after `LATEST_RAY_START_S`, unless
-    no job is left. No job runs here if there are no more jobs than CPUs, or without `then`, because
-    whole records are too large to send to the parent. `predictions` receives those that it wants.
+    starts Ray. It is called when the jobs of the first seed have finished or after
+    `LATEST_RAY_START_S`, unless no job is left. No job runs here if there are no more jobs than
+    CPUs, or without `then`, because whole records are too large to send to the parent.
+    `predictions` receives those that it wants.
     """
     cpus = len(os.sched_getaffinity(0)) if sys.platform == "linux" else 0
     if then is None or len(jobs) <= cpus:

@@ -189,7 +189,7 @@ class Cluster:
             raise invalid_value(
                 "value", value, "anything but None, which means that a key has no value"
             )
-        return self._ask(node, "write", key, value)
+        return self._run_request(node, "write", key, value)
 
     def read(self, node: int, key: str) -> Operation:
         """Read a key, and advance virtual time until the read is answered or times out.
@@ -202,7 +202,7 @@ class Cluster:
             The finished operation, whose `result` is the value, or None if the key has no value.
             The operation's `type` is `fail` after a timeout.
         """
-        return self._ask(node, "read", key, None)
+        return self._run_request(node, "read", key, None)
 
     def delete(self, node: int, key: str, element: Any = None) -> Operation:
         """Delete a key, or remove an element from a set such as the or-set of the `crdt` policy.
@@ -231,10 +231,10 @@ class Cluster:
                 element,
                 "an element of the set" if f == "remove" else "None, because the key is not a set",
             )
-        return self._ask(node, f, key, element)
+        return self._run_request(node, f, key, element)
 
-    def _ask(self, node: int, f: str, key: str, value: Any) -> Operation:
-        self._check(node)
+    def _run_request(self, node: int, f: str, key: str, value: Any) -> Operation:
+        self._validate_node(node)
         if not isinstance(key, str):
             raise invalid_value("key", key, "a string")
         self.now, operation = self.engine.ask(self.now, node, f, key, value, STEP_US)
@@ -266,7 +266,7 @@ class Cluster:
             A number that identifies the fault. Pass the number to `Cluster.end` to end the fault.
         """
         scenario, changes = self.scenario, self.scenario.policy_class.member_changes
-        fault = _lasting(fault).numbered(scenario.nodes, scenario.regions)
+        fault = _without_schedule(fault).numbered(scenario.nodes, scenario.regions)
         for problem in [
             *fault.problems(scenario.nodes, scenario.regions),
             *unsupported_change_problems([fault], scenario.policy, changes),
@@ -330,7 +330,9 @@ class Cluster:
         Returns:
             This cluster, so that calls can be chained.
         """
-        return self._strike(node, "crash-host" if host else "crash-process", "up", *CRASHES)
+        return self._begin_node_fault(
+            node, "crash-host" if host else "crash-process", "up", *CRASHES
+        )
 
     def restart(self, node: int) -> Cluster:
         """Restart a crashed node from the data on its disk.
@@ -341,7 +343,7 @@ class Cluster:
         Returns:
             This cluster, so that calls can be chained.
         """
-        return self._end_of(node, "a crashed node", *CRASHES)
+        return self._end_node_fault(node, "a crashed node", *CRASHES)
 
     def pause(self, node: int) -> Cluster:
         """Pause a node's process, as SIGSTOP or a long garbage collection would. No data is lost.
@@ -352,7 +354,7 @@ class Cluster:
         Returns:
             This cluster, so that calls can be chained.
         """
-        return self._strike(node, "pause", "not paused", "pause")
+        return self._begin_node_fault(node, "pause", "not paused", "pause")
 
     def resume(self, node: int) -> Cluster:
         """Resume a paused node.
@@ -363,19 +365,19 @@ class Cluster:
         Returns:
             This cluster, so that calls can be chained.
         """
-        return self._end_of(node, "a paused node", "pause")
+        return self._end_node_fault(node, "a paused node", "pause")
 
-    def _strike(self, node: int, kind: str, state: str, *kinds: str) -> Cluster:
+    def _begin_node_fault(self, node: int, kind: str, state: str, *kinds: str) -> Cluster:
         """Start a fault of `kind` on `node`. Raises InputError if one of `kinds` is active
         there.
         """
-        if self._under_way(node, *kinds) is not None:
+        if self._find_node_fault(node, *kinds) is not None:
             raise invalid_value("node", node, f"a node that is {state}")
-        self._check(node)
+        self._validate_node(node)
         self.begin(Fault(kind=kind, nodes=(node,)))
         return self
 
-    def _under_way(self, node: int, *kinds: str) -> int | None:
+    def _find_node_fault(self, node: int, *kinds: str) -> int | None:
         return next(
             (
                 number
@@ -385,14 +387,14 @@ class Cluster:
             None,
         )
 
-    def _end_of(self, node: int, accepts: str, *kinds: str) -> Cluster:
-        number = self._under_way(node, *kinds)
+    def _end_node_fault(self, node: int, accepts: str, *kinds: str) -> Cluster:
+        number = self._find_node_fault(node, *kinds)
         if number is None:
             raise invalid_value("node", node, accepts)
         self.end(number)
         return self
 
-    def _check(self, node: int) -> None:
+    def _validate_node(self, node: int) -> None:
         if not isinstance(node, int) or not 0 <= node < self.scenario.nodes:
             raise invalid_value("node", node, f"a whole number from 0 to {self.scenario.nodes - 1}")
 
@@ -443,7 +445,9 @@ class Cluster:
         leaders = [str(node) for node, role in self.roles.items() if role == "leader"]
         if leaders:
             parts.append(f"leader: {', '.join(leaders)}")
-        parts += [_describe(fault, self.since[number]) for number, fault in self.active.items()]
+        parts += [
+            _describe_fault(fault, self.since[number]) for number, fault in self.active.items()
+        ]
         outcomes = [operation.type for operation in self.history]
         parts.append(
             ", ".join(
@@ -456,13 +460,13 @@ class Cluster:
         return f"<Cluster {'; '.join(parts)}>"
 
 
-def _lasting(fault: Fault) -> Fault:
+def _without_schedule(fault: Fault) -> Fault:
     """Return `fault` without its start time, duration and trigger."""
     now = {"on_role": "", "on": "", "nth": 1, "on_node": None}
     return msgspec.structs.replace(fault, at_us=0, for_us=0, **now)
 
 
-def _describe(fault: Fault, since: int) -> str:
+def _describe_fault(fault: Fault, since: int) -> str:
     what = {
         "partition": f"partition {fault.shape}",
         "crash-process": "down",

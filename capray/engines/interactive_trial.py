@@ -46,11 +46,11 @@ class InteractiveTrial:
 
     def begin_fault(self, at: int, fault: Fault) -> int:
         """Start `fault` at virtual time `at`, and return the index that `end_fault` takes."""
-        return self._network().begin(at, fault)
+        return self._network().begin_fault(at, fault)
 
     def struck(self, index: int) -> tuple[int, ...]:
         """Return the nodes that the fault with this index has affected."""
-        return self._network().windows[index].nodes
+        return self._network().fault_windows[index].nodes
 
     def end_fault(self, at: int, index: int) -> None:
         """End the fault with this index at virtual time `at`."""

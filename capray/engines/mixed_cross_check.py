@@ -13,6 +13,7 @@ tasks, because the user waits for the first figure and the actors need the first
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Any, Protocol
 
 from capray.engines.actors.fleets import FleetRun
@@ -58,9 +59,8 @@ class CrossCheckRun:
         """Send trials to the actors once `awaited` is empty, and return the pending Ray calls."""
         if self.run is None and self.jobs and not self.awaited:
             predictions = {actor_key(key): one for key, one in self.predictions.pop_all().items()}
-            self.run = FleetRun(
-                self.actors.fleets, self.jobs, *self.run_arguments, predictions=predictions
-            )
+            start = partial(FleetRun, predictions=predictions)
+            self.run = start(self.actors.fleets, self.jobs, *self.run_arguments)
         return self.run.submit() if self.run else []
 
     def collect(self, call: Any) -> Iterator[JobResult]:
@@ -109,7 +109,7 @@ def run_mixed(
     known: set[str] | None = None,
     both: Sequence[JobTuple] | None = None,
 ) -> Iterator[JobResult]:
-    """Run every job in a task and a sample on the caller's own `fleets` too, and yield each job once.
+    """Run every job in a task and a sample on the given `fleets` too, and yield each job once.
 
     Args:
         known: The policies that earlier calls have compared. This call adds its own policies.

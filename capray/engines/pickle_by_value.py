@@ -35,13 +35,11 @@ FIELD: Final = {  # Maps each argument of `msgspec.field` to its attribute in a 
     "default": "default",
     "default_factory": "default_factory",
 }
-_packed: dict[Any, bytes] = {}
+_pickles_by_definition: dict[Any, bytes] = {}
 
 
 def is_user_module(module: ModuleType | None) -> bool:
-    """Return whether `module` is the user's own code: a notebook, a script or an uninstalled
-    file.
-    """
+    """Return whether `module` is the user's code: a notebook, script or uninstalled file."""
     if module is None or module.__name__ == "__main__":
         return True
     file = getattr(module, "__file__", None)
@@ -56,17 +54,19 @@ def pack(one: Any) -> bytes:
 
     Raises InputError if the class or function refers to something that cannot be pickled.
     """
-    if one not in _packed:
+    if one not in _pickles_by_definition:
         own = is_user_module(sys.modules.get(one.__module__))
-        _packed[one] = _by_value(one) if own else b""
-    return _packed[one]
+        _pickles_by_definition[one] = _pickle_by_value(one) if own else b""
+    return _pickles_by_definition[one]
 
 
 @lru_cache(maxsize=64)
 def unpack(data: bytes) -> Any:
     """Restore the class or function that `pack` turned into `data`."""
     definition = pickle.loads(data)
-    _packed[definition] = data  # If this process forwards the object, it reuses the same bytes.
+    _pickles_by_definition[definition] = (
+        data  # If this process forwards the object, it reuses the same bytes.
+    )
     return definition
 
 
@@ -84,24 +84,20 @@ class PortableFunction:
 
 
 def make_portable(function: Any) -> Any:
-    """Wrap `function` in a `PortableFunction` if it is the user's own, and otherwise return it as
-    is.
-    """
+    """Wrap `function` in a `PortableFunction` if it is the user's own, or return it as is."""
     is_users = function is not None and is_user_module(sys.modules.get(function.__module__))
     return PortableFunction(function) if is_users else function
 
 
-def _sent(scenario: Scenario) -> tuple[Any, ...]:
-    """Reduce a scenario for pickle to its fields, its packed policy and its packed custom
-    faults.
-    """
+def _reduce_scenario(scenario: Scenario) -> tuple[Any, ...]:
+    """Reduce a scenario for pickle to its fields, packed policy and packed custom faults."""
     kinds = {fault.kind for fault in scenario.faults} - KINDS.keys()
     faults = {kind: pack(load_user_fault_kind(kind)) for kind in kinds}
     fields, is_validated = msgspec.structs.asdict(scenario), VALIDATED in vars(scenario)
-    return _received, (fields, pack(scenario.policy_class), faults, is_validated)
+    return _restore_scenario, (fields, pack(scenario.policy_class), faults, is_validated)
 
 
-def _received(
+def _restore_scenario(
     fields: dict[str, Any], policy: bytes, faults: dict[str, bytes], is_validated: bool = False
 ) -> Scenario:
     scenario = Scenario(**fields)
@@ -115,21 +111,23 @@ def _received(
     return scenario
 
 
-copyreg.pickle(Scenario, _sent)
+copyreg.pickle(Scenario, _reduce_scenario)
 
 
-def _by_value(definition: Any) -> bytes:
+def _pickle_by_value(definition: Any) -> bytes:
     from ray import cloudpickle
 
     user_modules = {
         module.__name__: module for module in list(sys.modules.values()) if is_user_module(module)
     }
     user_modules.pop("__main__", None)  # cloudpickle always pickles `__main__` by value.
+    # The registration is global, so it must not outlast this call and change the user's own
+    # pickles.
     for module in user_modules.values():
         cloudpickle.register_pickle_by_value(module)
     try:
         written = BytesIO()
-        _pickler()(written).dump(definition)
+        _struct_pickler_class()(written).dump(definition)
     except (pickle.PicklingError, TypeError, AttributeError) as error:
         name = f"{definition.__module__}:{definition.__qualname__}"
         raise InputError(
@@ -142,14 +140,14 @@ def _by_value(definition: Any) -> bytes:
 
 
 @cache
-def _pickler() -> Any:
+def _struct_pickler_class() -> Any:
     """Return a subclass of Ray's pickler that preserves the fields of msgspec struct classes."""
     from ray import cloudpickle
 
     class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
         def reducer_override(self, obj: Any) -> Any:
             if isinstance(obj, STRUCT) and is_user_module(sys.modules.get(obj.__module__)):
-                return _parts(obj)
+                return _reduce_struct_class(obj)
             if isinstance(obj, msgspec.Meta):
                 constraints = {name: getattr(obj, name) for name in dir(obj) if name[0] != "_"}
                 return partial(msgspec.Meta, **constraints), ()
@@ -158,7 +156,7 @@ def _pickler() -> Any:
     return Pickler
 
 
-def _parts(struct: Any) -> tuple[Any, ...]:
+def _reduce_struct_class(struct: Any) -> tuple[Any, ...]:
     """Reduce a msgspec struct class for pickle.
 
     The fields are restored first and the other attributes afterwards, because those attributes may
@@ -190,10 +188,10 @@ def _parts(struct: Any) -> tuple[Any, ...]:
     }
     first = {name: rest.pop(name) for name in ("__post_init__",) if name in rest}
     made = (struct.__name__, fields, struct.__bases__, struct.__module__, first, options)
-    return _make, made, rest, None, None, _add
+    return _restore_struct_class, made, rest, None, None, _set_class_attributes
 
 
-def _make(
+def _restore_struct_class(
     name: str,
     fields: Any,
     bases: tuple[type, ...],
@@ -209,6 +207,6 @@ def _make(
     )
 
 
-def _add(struct: type, rest: dict[str, Any]) -> None:
+def _set_class_attributes(struct: type, rest: dict[str, Any]) -> None:
     for name, value in rest.items():
         setattr(struct, name, value)

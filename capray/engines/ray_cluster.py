@@ -110,7 +110,7 @@ class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
 
 
 class RayStartTimeout(InputError):
-    """Ray did not start on this machine within its time limit, in any of `START_ATTEMPTS` attempts."""
+    """Ray did not start on this machine in time, in any of `START_ATTEMPTS` attempts."""
 
 
 def _start_with_retries(start: Callable[[], Any]) -> Any:

@@ -5,9 +5,9 @@ before a shorter partition would heal, `os.fork` copies the process, and the cop
 shorter trial (`simulation/shorten_partition.py`) and sends back its record. A fork copies any state
 that a policy may hold, whereas `copy.deepcopy` would share closures and fail on generators.
 
-Only the worker processes of `early_trials.py` call `run_family`, which requires Linux, because Ray's
-workers and the user's own process cannot safely fork. The actors get less from a family, because
-each trial's nodes must still run the common prefix (`simulation/host_turn_scheduler.py`).
+Only the worker processes of `early_trials.py` call `run_family`, which requires Linux, because
+Ray's workers and the user's own process cannot safely fork. The actors get less from a family,
+because each trial's nodes must still run the common prefix (`simulation/host_turn_scheduler.py`).
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from capray.engines.trial_jobs import (
 from capray.engines.watchdog import watch_for_stall
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.simulation.arrival_recorder import ArrivalRecorder, Prediction
+from capray.simulation.arrival_recorder import ArrivalRecorder, PredictedWindow, Prediction
 from capray.simulation.shorten_partition import heal_time_us, prefix_key, shorten_partition
 from capray.simulation.trial import Trial
 
@@ -60,7 +60,7 @@ def group_families(jobs: Iterable[JobTuple], largest: int) -> list[list[Job]]:
 def run_family(
     family: list[Job], then: Then, predicts: bool = False
 ) -> Iterator[tuple[JobResult, Prediction]]:
-    """Run the jobs of one family, and yield each result, with its trial's arrivals if `predicts`."""
+    """Run the jobs of one family, and yield each result, with a prediction if `predicts`."""
     unfinished = {job.key: job for job in family}
     # A function with the method `whole` runs its trials itself (see `attempt_trial`).
     if len(family) > 1 and not hasattr(then, "whole"):
@@ -121,4 +121,8 @@ def _finish_in_fork(
         writer.close()
         encoded = reader.read()
     os.waitpid(process, 0)
-    return msgspec.msgpack.decode(encoded, type=tuple[Record, Prediction])
+    # The compiled `PredictedWindow` has no annotations that msgspec could use.
+    record, windows = msgspec.msgpack.decode(
+        encoded, type=tuple[Record, list[tuple[int, tuple[bytes, ...]]]]
+    )
+    return record, [PredictedWindow(*window) for window in windows]

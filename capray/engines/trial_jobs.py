@@ -85,7 +85,6 @@ class Site(NamedTuple):
 
 
 LOCAL: Final = Site("local")
-Ending = JobResult
 
 
 def as_jobs(jobs: Iterable[JobTuple]) -> list[Job]:
@@ -200,11 +199,11 @@ def estimate_trial_cost(scenario: Scenario) -> float:
 def pick_cross_checked_jobs(jobs: Iterable[JobTuple], known: Collection[str] = ()) -> list[Job]:
     """Choose a random sample of `jobs` that the engine `mixed` runs on node actors too.
 
-    The candidates are the trials of the last seed with at most `MOST_SAMPLED_NODES` hosts, or with the
-    smallest cluster if all clusters are larger. Each policy that has a candidate and is not in
+    The candidates are the trials of the last seed with at most `MOST_SAMPLED_NODES` hosts, or with
+    the smallest cluster if all clusters are larger. Each policy that has a candidate and is not in
     `known` gets one trial, with a randomly chosen configuration. That trial is the cheapest
-    candidate with a fault, or the cheapest candidate if none has a fault. `_pick_extra_samples` adds more
-    trials.
+    candidate with a fault, or the cheapest candidate if none has a fault. `_pick_extra_samples`
+    adds more trials.
     """
     all_jobs = as_jobs(jobs)
     last = max((job.seed for job in all_jobs), default=0)
@@ -229,8 +228,8 @@ def _pick_extra_samples(chosen: list[Job], jobs: list[Job]) -> list[Job]:
     """Choose further random trials that are no larger and no longer than the `chosen` trials.
 
     These trials need no additional actors or turns. A trial is added only if the whole sample then
-    stays within the fraction `SAMPLE_COST_FRACTION` of the run's cost. The first seed is excluded, because the
-    user is waiting for it.
+    stays within the fraction `SAMPLE_COST_FRACTION` of the run's cost. The first seed is excluded,
+    because the user is waiting for it.
     """
     if not chosen:
         return []

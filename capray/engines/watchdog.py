@@ -45,7 +45,7 @@ class Watchdog:
     def __init__(
         self, limit_s: float | None = None, progress: Callable[[], object] = _no_progress
     ) -> None:
-        """Start the watchdog's thread. Its timer restarts whenever `progress` returns a new value."""
+        """Start the watchdog's thread. Its timer restarts when `progress` returns a new value."""
         self.limit_s = LIMIT_S if limit_s is None else limit_s
         self.progress = progress
         self.thread: int | None = None

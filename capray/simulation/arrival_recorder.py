@@ -25,7 +25,7 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 
 
 class PredictedWindow(NamedTuple):
-    """The encoded arrivals of each node, from the end of the previous window until before `end_us`."""
+    """Each node's encoded arrivals, from the end of the previous window until before `end_us`."""
 
     end_us: int
     arrivals: tuple[bytes, ...]
@@ -40,7 +40,7 @@ def encode_fault(entry: Entry) -> Entry:
 
 
 def encode_arrivals(events: list[Entry], nodes: int) -> tuple[bytes, ...]:
-    """Encode events from the network's queue as one list for each node, without the network's own."""
+    """Encode the network's queued events as one list for each node, and omit its own events."""
     # The network's own events have the node -1, so they go into the extra list.
     by_node: list[list[Entry]] = [[] for _ in range(nodes + 1)]
     for event in events:
@@ -56,7 +56,7 @@ def prediction_bytes(prediction: Prediction) -> int:
 
 
 class ArrivalRecorder:
-    """Advances one local trial and collects its `prediction`, which stays empty unless `enabled`."""
+    """Advances one local trial and, if `enabled`, collects its `prediction`."""
 
     def __init__(self, enabled: bool = True) -> None:
         self.enabled = enabled

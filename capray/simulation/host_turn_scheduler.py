@@ -2,8 +2,9 @@
 
 A trial waits only for its own nodes, and its next window is planned as soon as they have reported.
 In one turn, a node actor receives all the work that has accumulated for it since its last turn.
-Batching matters because a turn costs as much as several lookahead windows, since the actor's process
-starts with cold CPU caches. This module produces and consumes bytes, and does not import Ray.
+Batching matters because a turn costs as much as several lookahead windows, since the actor's
+process starts with cold CPU caches. This module produces and consumes bytes, and does not import
+Ray.
 
 Trials that differ only in their partition's duration form a family. Only the longest of them, the
 leader, starts at once. Each of the others follows when the leader has reached the time at which the
@@ -62,7 +63,7 @@ class TrialBatch:
     """The trials that one network actor is running, with the pending work for each node actor."""
 
     def __init__(self, hosts: int, nodes_per_host: int) -> None:
-        """Create an empty batch for `hosts` node actors, each of which runs `nodes_per_host` nodes."""
+        """Create an empty batch for `hosts` node actors, each with `nodes_per_host` nodes."""
         self.nodes_per_actor = nodes_per_host
         self.trials: dict[int, WindowedTrial] = {}
         # The pending work of each node actor.

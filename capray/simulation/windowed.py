@@ -16,15 +16,16 @@ A window ends before the network's next own event, such as a fault or a TCP time
 the only active one continues into further windows until it sends something.
 
 If the trial uses TCP and the smallest latency is far below the median, the window is extended by
-looking at the latencies that the links will sample next (`Transport.earliest_arrival`). If a message then
-arrives inside a window that has already run, the trial restarts with fixed windows and gives the
-same result.
+looking at the latencies that the links will sample next (`Transport.earliest_arrival`). If a
+message then arrives inside a window that has already run, the trial restarts with fixed windows and
+gives the same result.
 
 If another run has predicted the arrivals at every node, a window can be of any length. The nodes
-receive the predicted arrivals, and the network then processes their calls as usual. If the resulting
-arrivals equal the prediction, every node has seen exactly the messages of a normal run, because the
-first wrong arrival would have been computed from correct calls. Otherwise the trial restarts with
-fixed windows. A prediction can therefore change the cost of a trial, but not its result.
+receive the predicted arrivals, and the network then processes their calls as usual. If the
+resulting arrivals equal the prediction, every node has seen exactly the messages of a normal run,
+because the first wrong arrival would have been computed from correct calls. Otherwise the trial
+restarts with fixed windows. A prediction can therefore change the cost of a trial, but not its
+result.
 
 This module does not import Ray. `capray.engines.actors.channels` moves the bytes. The method is
 conservative synchronisation (Chandy and Misra 1979; Nicol, "Parallel discrete-event simulation of
@@ -147,7 +148,7 @@ class NodeHost:
             self.hosted[slot, node] = HostedNode(scenario, node, seed)
 
     def open_deferring_errors(self, trials: list[tuple[int, int, Scenario, int]]) -> None:
-        """Create the nodes like `open`, but report a constructor's error in the node's first window."""
+        """Create nodes like `open`, but report a constructor's error in the first window."""
         for opening in trials:
             try:
                 self.open([opening])
@@ -311,7 +312,7 @@ class WindowedTrial:
         return True
 
     def _plan_lookahead_window(self, now: int, by_node: list[list[Order]]) -> None:
-        """Plan the window that begins at `now`, which is the time of the first event of any node."""
+        """Plan the window that begins at `now`, the time of the first event of any node."""
         queue, next_times, slot = self.queue, self.next_event_times, self.slot
         # The network's next own event, such as a partition, may stop messages that are in flight,
         # so no node may receive anything from that time on yet.
@@ -368,7 +369,7 @@ class WindowedTrial:
         self.window_end = end
 
     def _check_predicted_window(self) -> None:
-        """Run the network through the current window, and compare its arrivals with the predicted."""
+        """Run the network through the current window, and check the predicted arrivals."""
         arrivals: list[Entry] = []
         self.arrivals = arrivals
         self.flush_network_calls()

@@ -147,8 +147,8 @@ def describe_where_trials_ran(manifest: Mapping[str, Any]) -> str:
         )
     if predicted := manifest.get("predicted"):
         sentence += (
-            f". In {_count_with_noun(predicted, 'trial')}, the node actors ran ahead on the messages that the "
-            "first run predicted, and the network actor verified every message"
+            f". In {_count_with_noun(predicted, 'trial')}, the node actors ran ahead on the "
+            "messages that the first run predicted, and the network actor verified every message"
         )
     return f"{sentence}.{_describe_cluster_sizes(manifest.get('nodes_per_actor'))}"
 

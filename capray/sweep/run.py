@@ -196,7 +196,8 @@ def run_sweep(
             running = _RunningSweep(results, manifest, sweep, index, progress)
             running.run_stages(stage, opened)
             if running.failed:
-                summary = f"{running.failed} of {running.total} trials failed, the first with {running.first_error!r}"
+                summary = f"{running.failed} of {running.total} trials failed"
+                summary += f", the first with {running.first_error!r}"
                 listed = f"{results.failures_path} has a command that replays each failure"
                 raise TrialsFailed(f"{summary} ({listed}); the other {len(index)} trials are kept")
             engine_scope.close()
@@ -369,7 +370,7 @@ class _RunningSweep:
         return [job for job in unconfirmed if job.key in selected], on_actors
 
     def store_outcome(self, stage: Stage, number: int, outcome: Outcome, site: Site) -> Row:
-        """Store an outcome of the job `number`, and return its row, which is empty for a failure."""
+        """Store an outcome of the job `number`, and return its row, or {} for a failure."""
         _, scenario, seed = stage.jobs[number]
         places = [coordinates(self.sweep, point, scenario, seed) for point in stage.places[number]]
         keys = [place["key"] for place in places]

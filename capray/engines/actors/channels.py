@@ -83,7 +83,7 @@ class RayCallChannel:
         self.calls[host] = self.node_actors[host].serve_call.remote(orders)
 
     def receive_answer(self, host: int) -> bytes:
-        """Wait for the answer of the node actor `host`. Raises NodeActorDied if the actor has died."""
+        """Wait for the answer of the node actor `host`. Raises NodeActorDied if it has died."""
         with _translate_actor_death():
             return bytes(ray.get(self.calls.pop(host), timeout=TURN_TIMEOUT_S))
 
@@ -139,7 +139,8 @@ def connect_framed_socket(path: str) -> FramedSocket:
 class UnixSockets(RayCallChannel):
     """A channel with one Unix socket to each node actor, all of which must be on this machine.
 
-    Each node actor stays in one long Ray call, `serve_socket`, and takes no other call until `close`.
+    Each node actor stays in one long Ray call, `serve_socket`, and takes no other call until
+    `close`.
     """
 
     def __init__(self, hosts: list[Any]) -> None:
@@ -185,14 +186,14 @@ class UnixSockets(RayCallChannel):
         return NodeActorDied()
 
     def send_turn(self, host: int, orders: bytes) -> None:
-        """Send `orders` to the idle node actor `host`. Raises NodeActorDied if the actor has died."""
+        """Send `orders` to the idle node actor `host`. Raises NodeActorDied if it has died."""
         try:
             self.sockets[host].send(orders)
         except OSError as error:
             raise self._wait_for_cause_of_death() from error
 
     def receive_answer(self, host: int) -> bytes:
-        """Wait for the answer of the node actor `host`. Raises NodeActorDied if the actor has died."""
+        """Wait for the answer of the node actor `host`. Raises NodeActorDied if it has died."""
         try:
             return self.sockets[host].receive()
         except (OSError, EOFError) as error:

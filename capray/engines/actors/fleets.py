@@ -53,8 +53,8 @@ FEWEST_JOBS_PER_FLEET = (
     8  # With fewer trials than this, starting another fleet costs more than it saves.
 )
 ACTOR_BYTES = 80_000_000  # A node actor's process was measured at 60 to 80 MB of private memory.
-# A fleet holds at most this many trials with a prediction. Each of their turns has so much work that
-# a few trials keep the fleet busy, and more trials would only take more memory.
+# A fleet holds at most this many trials with a prediction. Each of their turns has so much work
+# that a few trials keep the fleet busy, and more trials would only take more memory.
 MOST_PREDICTED = 8
 FEWEST_ACTORS = 10  # A fleet may always have this many node actors, whatever memory Ray reports.
 
@@ -117,7 +117,7 @@ class Fleet:
             self.predictions[named.key] = prediction
 
     def submit(self, in_flight: int) -> None:
-        """Send the newly assigned jobs, and keep `PENDING_CALLS` calls pending while the fleet has work."""
+        """Send the newly assigned jobs, and keep `PENDING_CALLS` calls pending until all end."""
         while self.unfinished and len(self.calls) < PENDING_CALLS:
             known = self.predictions
             predictions = {job.key: known[job.key] for job in self.unsent if job.key in known}

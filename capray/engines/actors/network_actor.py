@@ -7,9 +7,10 @@ While some node actors run their turns, the network actor processes another node
 
 The network actor starts and owns the node actors, which serve any number of trials of any cluster
 size. If a node actor dies, the network actor replaces it and reruns the trials in flight from their
-beginning, with identical results. A trial that was in flight during `SUSPECT_AFTER_DEATHS` deaths goes back to
-the driver instead. If the network actor dies, the driver starts a new fleet (`fleets.py`). If a
-handler of a policy raises an exception, only that trial fails, and the other trials continue.
+beginning, with identical results. A trial that was in flight during `SUSPECT_AFTER_DEATHS` deaths
+goes back to the driver instead. If the network actor dies, the driver starts a new fleet
+(`fleets.py`). If a handler of a policy raises an exception, only that trial fails, and the other
+trials continue.
 """
 
 from __future__ import annotations
@@ -175,7 +176,8 @@ class NetworkActor(InteractiveTrial):
         """Queue `jobs`, run trials until at least one finishes, and return the finished trials.
 
         At most `in_flight` trials run at once. Unfinished trials continue in the next call. The
-        result is empty only if no trial is left. `predictions` has the predicted arrivals of some jobs.
+        result is empty only if no trial is left. `predictions` has the predicted arrivals of some
+        jobs.
         """
         self.waiting.extend(as_jobs(jobs))
         self.predictions |= predictions or {}
@@ -231,8 +233,8 @@ class NetworkActor(InteractiveTrial):
     def _replace_dead_actors(self) -> list[TrialResult]:
         """Replace the dead node actors, and queue the trials in flight to start again.
 
-        Returns the trials that were in flight during `SUSPECT_AFTER_DEATHS` deaths. These trials go back to the
-        driver, because one of them may be what kills the actors.
+        Returns the trials that were in flight during `SUSPECT_AFTER_DEATHS` deaths. These trials go
+        back to the driver, because one of them may be what kills the actors.
         """
         self.deaths.update(self.batch.trials.keys())
         suspects = [key for key in self.batch.trials if self.deaths[key] >= SUSPECT_AFTER_DEATHS]
@@ -306,8 +308,8 @@ class NetworkActor(InteractiveTrial):
 
     def heal(self, at: int) -> None:
         """End every network partition at virtual time `at`."""
-        for index, window in enumerate(self._network().windows):
-            if window.kind == "partition":
+        for index, interval in enumerate(self._network().fault_windows):
+            if interval.kind == "partition":
                 self.end_fault(at, index)
 
     def record(self, end: int) -> Record:

@@ -22,7 +22,7 @@ from capray.simulation.windowed import NodeHost
 
 
 class NodeActor(NodeHost):
-    """One node of the simulated cluster in every trial in flight. `ray.remote` makes it an actor."""
+    """One simulated node in every trial in flight. `ray.remote` makes it an actor."""
 
     def __init__(self, title: str = "node") -> None:
         """`title` is the actor's name in Ray's dashboard and logs."""
