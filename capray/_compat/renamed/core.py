@@ -66,7 +66,6 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.engines.interactive_trial": {"Hand": "InteractiveTrial"},
     "capray.engines.mixed_cross_check": {
         "Comparison": "CrossCheckRun",
-        "agreed": "reconcile_outcomes",
     },
     "capray.engines.pickle_by_value": {
         "Carried": "PortableFunction",
@@ -99,6 +98,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "MOST_RIDERS": "MOST_EXTRA_SAMPLES",
         "PARTS": "PROGRESS_STEPS",
         "Tell": "ProgressCallback",
+        "agreed": "reconcile_outcomes",
         "apply_then": "apply_postprocess",
         "attempt": "attempt_trial",
         "compared": "pick_cross_checked_jobs",
