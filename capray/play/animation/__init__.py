@@ -1,4 +1,4 @@
-"""Turn a scripted scenario into an animation, which is the data that the player animates.
+"""Run a scripted scenario, and record what the player needs to animate it.
 
 Start with `recorder.py`, which records the state of every node and the messages in flight.
 """

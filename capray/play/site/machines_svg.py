@@ -144,7 +144,7 @@ def draw_machines(
     colour: Colours = css_colour_variable,
     answered: Sequence[int] = (),
 ) -> tuple[str, float, float]:
-    """Draw an animation's nodes, accounts or lock holders at time `at`, and return (SVG elements,
+    """Draw a database's nodes, accounts or lock holders at time `at`, and return (SVG elements,
     width, height). The enclosing element must set `text-anchor="middle"`.
     """
     picture = MachinesDrawing(Instant(animation, at), value_colours, colour)
@@ -165,7 +165,7 @@ def machines_svg(
     value_colours: ValueColours,
     answered: Sequence[int] = (),
 ) -> str:
-    """Return an inline `<svg>` element that shows an animation's nodes, accounts or lock holders at
+    """Return an inline `<svg>` element that shows a database's nodes, accounts or lock holders at
     time `at`.
     """
     inside, wide, high = draw_machines(animation, key, at, value_colours, answered=answered)

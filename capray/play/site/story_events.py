@@ -304,7 +304,7 @@ class SpontaneousEvent(NamedTuple):
 def _events_between_steps(
     animations: Sequence[Animation], events: Sequence[StoryEvent]
 ) -> Iterator[StoryEvent]:
-    """Yield additional rows for a story's table, for events that happen between the scripted steps.
+    """Yield the events that happen between a story's scripted steps, as rows of its HTML table.
 
     The events are the first `MOST_BETWEEN` leader changes, late lock grants or ends of a client's
     pause in the first database. Each row shows the leaders or the lock holders of every database
