@@ -11,13 +11,13 @@ first fault.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 from capray.measures.conditions import NEVER, value_in_condition
+from capray.plain_data import Row
 from capray.theme import format_duration, percent
 
-Row = Mapping[str, Any]
 SAME = 0.03  # Fractions of requests that differ by at most this much count as equal.
 # At or below NONE a side counts as unavailable, and at or above ALL as available.
 NONE, ALL = 0.02, 0.95

@@ -19,12 +19,8 @@ from itertools import pairwise
 from math import comb, fsum
 from typing import NamedTuple
 
-from capray.choose.comparison_metrics import (
-    Criterion,
-    Row,
-    correct_answer_share,
-    wrong_answer_share,
-)
+from capray.choose.comparison_metrics import Criterion, correct_answer_share, wrong_answer_share
+from capray.plain_data import Row
 from capray.sweep.stats import paired_difference
 
 # The total number of trials per candidate after each round. A sign test needs at least five.

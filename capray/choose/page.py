@@ -14,12 +14,13 @@ from capray.choose.comparison_metrics import (
     OLD,
     OLD_WHILE_CUT,
     OTHERS,
-    Row,
     is_single_partition,
 )
 from capray.choose.recommended_settings import ConfigSnippet, Recommendation, SettingRow
 from capray.choose.trials import CandidateTrials
+from capray.display_table import DisplayTable, TableCell
 from capray.errors import show_us
+from capray.plain_data import Row
 from capray.play.site.story_page import static_page
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.settings_side_by_side import (
@@ -37,17 +38,17 @@ STYLE = """
 .phone{display:none}@media(max-width:760px){.desk{display:none}.phone{display:block}}
 table{border-collapse:collapse;font-size:14px}td,th{padding:6px 14px 6px 0;text-align:left;vertical-align:top;border-bottom:1px solid var(--rule)}
 th{color:var(--faint);font-weight:400}td small{display:block;color:var(--faint)}.scroll{overflow-x:auto}
-@media(max-width:760px){table,tbody{display:block}tr:first-child,td:empty{display:none}
+@media(max-width:760px){table,tbody{display:block}thead,td:empty{display:none}
 tr{display:flex;flex-wrap:wrap;border-bottom:1px solid var(--rule);padding:4px 0}td{border:0}
 td:first-child{width:100%;font-weight:700}td::before{content:attr(data-is);display:block;color:var(--faint);font-size:12px;font-weight:400}
-tr+tr+tr td:first-child::before{content:none}}
+tr+tr td:first-child::before{content:none}}
 .no{border-top:2px solid var(--ink);padding-top:12px;margin-top:10px}summary{font-weight:700;cursor:pointer;margin:18px 0 8px}
 pre{white-space:pre-wrap;overflow-wrap:anywhere}
 """
 BODY = """
 <p class="faint">{about}</p><h1>{said}</h1><p>{remark}</p>{to_copy}
 {figure}<p>{shared}</p>{no}<p>{jitter}</p>
-<details open><summary>All {count} configurations</summary><div class="scroll"><table><tr><th>{head}</tr>{rows}</table></div>
+<details open><summary>All {count} configurations</summary>{table}
 <p class="faint">The large numbers are from seed {seed}, the most typical trial. The small numbers are
 the 95% confidence interval of the mean over all trials.</p></details>
 <details><summary>Commands that reproduce these numbers</summary>{commands}</details>"""
@@ -76,8 +77,7 @@ def choice_page(answer: Recommendation, whole: Recommendation, trials: Candidate
         figure=render_responsive(lambda wide: draw_settings_grid(grid, wide, PAGE)),
         no=tradeoff if answer.wish else "",
         count=len(rows),
-        head="<th>".join(map(escape, heads)),
-        rows="".join(f"<tr>{''.join(map(_cell, heads, row))}</tr>" for row in rows),
+        table=DisplayTable([list(map(_cell, heads, row)) for row in rows], [heads]).html(),
         seed=answer.seed,
         commands="".join(
             f"<p><b>{escape(line.name)}</b></p><pre>{escape(line.command)}</pre>"
@@ -99,9 +99,9 @@ def _render_snippet(snippet: ConfigSnippet) -> str:
     return f'<p class="faint">{escape(snippet.title)}</p><pre>{escape(chr(10).join(lines))}</pre>'
 
 
-def _cell(head: str, cell: str) -> str:
+def _cell(head: str, cell: str) -> TableCell:
     """Render a table cell that carries its column heading, which narrow screens show as a label."""
-    return f'<td data-is="{escape(head)}">{cell}'
+    return TableCell(html=cell, attributes={"data-is": head})
 
 
 def _with_small_line(large: str, small: str) -> str:

@@ -10,10 +10,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import combinations
 
-from capray.choose.comparison_metrics import ALL, CUT_OFF, OTHERS, TRUTH, Criterion, Row
+from capray.choose.comparison_metrics import ALL, CUT_OFF, OTHERS, TRUTH, Criterion
 from capray.choose.constraints import Constraint, find_conflicting_constraints
 from capray.choose.elimination_race import Standing, ranking_key
 from capray.choose.trials import CandidateTrials
+from capray.plain_data import Row
 from capray.sweep.stats import paired_difference, summarize_metric
 
 

@@ -11,7 +11,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from capray.choose.comparison_metrics import ANSWERED, LOST, NO_WRITE, WRITE, Criterion, Row
+from capray.choose.comparison_metrics import ANSWERED, LOST, NO_WRITE, WRITE, Criterion
+from capray.plain_data import Row
 from capray.policies import load
 from capray.policies.profiles import NO_PROFILE, profile_of_settings
 from capray.theme import format_duration, percent

@@ -17,6 +17,7 @@ import typer
 
 from capray.commands.support import options
 from capray.commands.terminal.wrap_and_progress import columns, show_progress_line, wrap_line
+from capray.display_table import DisplayTable
 from capray.errors import InputError, TrialsFailed, invalid_value, warn_input
 
 if TYPE_CHECKING:
@@ -249,11 +250,11 @@ def _grade_answer(answer: StudentAnswer, seed: int, schedules: int) -> GradeRow:
 
 def _format_row(row: GradeRow, width: int) -> str:
     """Format a grade for the terminal, with the reason for a failure on the following lines."""
-    cells = [_label(row.submission, row.student).ljust(width), "passed" if row.passed else "failed"]
+    cells = [_label(row.submission, row.student), "passed" if row.passed else "failed"]
     if row.exercise:
         cells += [row.exercise, f"{row.checks_passed} of {_count(row.checks, 'check')}"]
     reason = wrap_line(f"  {_printable(row.reason)}", columns()) if row.reason else []
-    return "\n".join(["  ".join(cells), *reason])
+    return "\n".join([*DisplayTable([cells], min_widths=(width,)).text_lines(), *reason])
 
 
 def _label(source: str, student: str) -> str:

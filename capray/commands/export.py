@@ -12,6 +12,7 @@ from pathlib import Path
 
 from capray import atomic_write
 from capray.errors import InputError, duration_us, invalid_value
+from capray.plain_data import Row
 from capray.real.stored_records import is_real, load_record
 from capray.record.history_files import write_history
 from capray.record.record import Record
@@ -19,7 +20,7 @@ from capray.record.shiviz import format_shiviz_log
 from capray.scenario.scenario import Scenario
 from capray.sweep.import_runs import FOLDER, record_of, runs_of
 from capray.sweep.replay_command import replay, scenario_of_row
-from capray.sweep.results import Results, Row
+from capray.sweep.results import Results
 
 MOST_KEYS = 5
 

@@ -24,11 +24,12 @@ from capray.engines.engine import EngineConfig
 from capray.errors import InputError, invalid_value
 from capray.measures.corrections import describe_corrections
 from capray.measures.measure import downgrade_row
+from capray.plain_data import Row
 from capray.real.stored_records import is_real
 from capray.sweep.grid import sweep_of
 from capray.sweep.import_runs import remeasure_runs
 from capray.sweep.provenance import METRICS_REVISION, build_provenance, changed_sources, code_digest
-from capray.sweep.results import SOURCES, LazyRows, Results, Row, digest, sort_rows_by_key
+from capray.sweep.results import SOURCES, LazyRows, Results, digest, sort_rows_by_key
 from capray.sweep.run import run_sweep
 
 Manifest = dict[str, Any]

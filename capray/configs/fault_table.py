@@ -14,7 +14,7 @@ from capray.choose.constraints import Constraint
 from capray.configs.advice import advice_of
 from capray.configs.advice.find_fix import Fix, find_fix
 from capray.configs.cluster import ClusterConfig
-from capray.configs.fault_trials import FaultRow, FaultRunner, Progress, Raw, worst_row
+from capray.configs.fault_trials import FaultRow, FaultRunner, Progress, worst_row
 from capray.configs.requirements import (
     ACCEPT_OPTION,
     MANUAL_PROMOTION,
@@ -22,6 +22,7 @@ from capray.configs.requirements import (
 )
 from capray.configs.usual_faults import LEADER_ALONE, usual_faults
 from capray.engines.engine import Engine
+from capray.plain_data import Raw
 from capray.scenario.scenario import Scenario
 
 REQUESTS_PER_SECOND = 15  # This is the total of all clients, so that large clusters stay fast.

@@ -10,6 +10,7 @@ from capray.configs import describe
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable
 from capray.configs.fault_trials import FaultRow
+from capray.display_table import DisplayTable, TableCell, TableRow
 from capray.play.site.story_page import static_page
 from capray.theme import make_units_nonbreaking
 
@@ -71,11 +72,10 @@ def render_page(
 
 def _real_section(real: RealFaultTable) -> str:
     headings, rows = real.tabulate()
-    head = "".join(f"<th>{escape(heading)}" for heading in headings)
-    body = "".join("<tr>" + "".join(f"<td>{_text(cell)}" for cell in row) for row in rows)
+    table = DisplayTable([list(map(make_units_nonbreaking, row)) for row in rows], [headings])
     return (
         f"<h2>On real servers</h2><p>{_text(real.headline)}</p>"
-        f'<div class="scroll"><table><thead><tr>{head}</thead><tbody>{body}</tbody></table></div>'
+        f"{table.html()}"
         f'<p class="faint">{_text(" ".join(real.caveats))}</p>'
     )
 
@@ -91,25 +91,28 @@ def _list(heading_html: str, items: Sequence[str]) -> str:
 
 def _table(rows: Sequence[FaultRow], worst: FaultRow | None, config: ClusterConfig) -> str:
     levels, by_fault = describe.grid(rows)
-    groups = "".join(f'<th colspan="3">Consistency level {escape(level)}' for level in levels)
-    headings = "".join(f"<th>{' '.join(words)}" for _ in levels for words in describe.HEADINGS)
-    head = f"<tr><td>{groups}</tr>" if levels != [""] else ""
-    body = "".join(
-        f'<tr><th scope="row">{_text(label)}'
-        + "".join(_cells(row, row is worst, config) for row in own)
+    groups = [
+        TableCell(f"Consistency level {level}", attributes={"colspan": "3"}) for level in levels
+    ]
+    head: list[TableRow] = [[TableCell(tag="td"), *groups]] if levels != [""] else []
+    head.append(["Fault", *(" ".join(words) for _ in levels for words in describe.HEADINGS)])
+    body = [
+        [
+            TableCell(html=_text(label), attributes={"scope": "row"}, tag="th"),
+            *(cell for row in own for cell in _cells(row, row is worst, config)),
+        ]
         for label, own in by_fault.items()
-    )
-    head += f"<tr><th>Fault{headings}"
-    return f'<div class="scroll"><table><thead>{head}</thead><tbody>{body}</tbody></table></div>'
+    ]
+    return DisplayTable(body, head).html()
 
 
-def _cells(row: FaultRow, is_worst: bool, config: ClusterConfig) -> str:
+def _cells(row: FaultRow, is_worst: bool, config: ClusterConfig) -> list[TableCell]:
     """Return the HTML cells of a row. A value above zero gets a bar whose length shows the
     value.
     """
     lost_us, outage_us, stale_share = row.outcome
     length_us = max(row.fault.fault["for_us"], 90_000_000)
-    html = ""
+    cells = []
     for text, share in zip(
         describe.cells(row, config), (outage_us / length_us, lost_us / length_us, stale_share)
     ):
@@ -117,5 +120,5 @@ def _cells(row: FaultRow, is_worst: bool, config: ClusterConfig) -> str:
             f'<i class="bar" style="width:{min(share, 1) * BAR_WIDTH:.0f}px"></i>' if share else ""
         )
         style = "harmless" if text == "none" else "worst" if is_worst and share else ""
-        html += f'<td class="{style}">{_text(text)}{bar}'
-    return html
+        cells.append(TableCell(html=_text(text) + bar, attributes={"class": style}))
+    return cells

@@ -12,9 +12,10 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from capray.plain_data import Raw
 from capray.policies import load as load_policy
 from capray.scenario.workload import Workload
-from capray.searching.generate import DRIVERS, EVENT, MS, SECOND, Raw, Schedule, harmless_settings
+from capray.searching.generate import DRIVERS, EVENT, MS, SECOND, Schedule, harmless_settings
 from capray.searching.short_timeouts import default_short_timeouts
 
 KEYS = "xyz"

@@ -15,13 +15,14 @@ from typing import Any
 import msgspec
 
 from capray.measures.inputs.trial_data import LOCKS
+from capray.plain_data import Raw
 from capray.record.record import Operation
 from capray.report.prose.trial_violation import name_nodes
 from capray.scenario.partition_shapes import SHAPES
 from capray.scenario.stories.steps import ANY, FAULTS, Step, read_step, show_time
 from capray.scenario.stories.story import AFTER_US, ASKED, LETTERS, NOTHING, Story
 from capray.scenario.workload import LEADER, Workload
-from capray.searching.generate import Raw, Schedule
+from capray.searching.generate import Schedule
 
 DO = {kind: do for do, kind in FAULTS.items() if do != "unplug"}
 # The step verbs that differ from the operation names in a history.

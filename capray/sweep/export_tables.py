@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from capray.atomic_write import temporary_folder
+from capray.plain_data import Row
 from capray.replica import majority
 from capray.sweep.user_measures import AXIS_PREFIX
 from capray.text_files import FORMULA_START, escape_formula
@@ -36,7 +37,6 @@ COMMON_METRICS = (
     "convergence_us",
 )
 DISPLAY_NAME = "display_name"  # the name of a trial's configuration in figures and reports
-Row = dict[str, Any]
 DisplayNameOf = Callable[[Row], str | None]
 
 

@@ -22,6 +22,7 @@ from capray.errors import (
     warn_input,
     warn_unitless_duration,
 )
+from capray.plain_data import Row
 from capray.scenario.faults import FIELD_DURATIONS, draw_duration
 from capray.scenario.links import inline_sample_files
 from capray.scenario.scenario import Scenario, from_dict
@@ -35,7 +36,6 @@ from capray.sweep.axes import (
     validate_axis,
 )
 from capray.sweep.export_tables import fill_display_name
-from capray.sweep.results import Row
 from capray.sweep.study_registry import load_study
 from capray.sweep.user_measures import load_user_measure
 from capray.version import VERSION

@@ -42,13 +42,14 @@ from capray.measures.inputs.phases import Groups
 from capray.measures.inputs.register_view import as_registers, initial_of
 from capray.measures.measure import count_nodes, measure
 from capray.measures.service.availability_bound import Placement
+from capray.plain_data import Row
 from capray.record.history_files import HistoryFile, read_file, read_history
 from capray.record.importers.timestamps import DAY_NS, is_time_of_day, parse_times_ns
 from capray.record.record import FaultWindow, Operation, Record
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import SHAPES, resolve
 from capray.scenario.toml_format import convert_units, read_toml
-from capray.sweep.results import Results, Row, new_manifest
+from capray.sweep.results import Results, new_manifest
 from capray.text_files import file_extension, read_text
 
 FOLDER = "histories"

@@ -20,6 +20,7 @@ from typing import Any
 from capray.errors import NOTED
 from capray.measures.corrections import REVISION
 from capray.measures.measure import downgrade_row
+from capray.plain_data import Row
 from capray.replica.user_modules import MAIN
 from capray.scenario.faults import load_user_fault_kind
 from capray.scenario.scenario import Scenario
@@ -32,7 +33,6 @@ from capray.sweep.user_sources import MAIN_FILE, sources_from, sources_of_main, 
 DISPLAY_ONLY = ("benchmarks", "browser", "choose", "commands", "play", "rendering", "report", "why")
 IGNORED_TOKENS = (tokenize.COMMENT, tokenize.NL, tokenize.ENCODING, tokenize.ENDMARKER)
 METRICS_REVISION = "metrics_revision"  # Manifests without this field have the revision 0.
-Row = Mapping[str, Any]
 
 
 def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any]:

@@ -16,6 +16,7 @@ import msgspec
 import tomli_w
 
 from capray.errors import InputError, invalid_value
+from capray.plain_data import Row
 from capray.real.stored_records import is_real
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
@@ -28,8 +29,6 @@ from capray.sweep.grid import (
     scenario_of,
     sweep_of,
 )
-
-Row = Mapping[str, Any]
 
 
 def scenario_toml(manifest: Mapping[str, Any], row: Row) -> str | None:

@@ -18,12 +18,12 @@ import numpy as np
 from capray.engines.pickle_by_value import make_portable
 from capray.errors import InputError, invalid_value
 from capray.measures.measure import definition_of
+from capray.plain_data import Row
 from capray.real.stored_records import REAL_COLUMNS
 from capray.record.record import Record
 from capray.replica.user_modules import import_user_module, name_functions
 from capray.scenario.scenario import Scenario
 
-Row = dict[str, Any]
 Function = Callable[[Record], Mapping[str, Any]]
 AXIS_PREFIX = "grid_"  # the prefix of the columns that hold the values of additional axes
 # The other columns of a row that are not metrics.

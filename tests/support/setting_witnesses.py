@@ -8,14 +8,13 @@ history differs, which for most settings happens within the first simulated seco
 from __future__ import annotations
 
 import warnings
-from typing import Any
 
 from capray.errors import InputWarning
+from capray.plain_data import Raw
 from capray.record.record import Operation
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import Trial, node_record
 
-Raw = dict[str, Any]
 SEED = 1
 STEP_US = 250_000  # how often the two histories are compared
 DEFAULTS: Raw = {"nodes": 3, "duration": "10s", "quiet": "0s"}

@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 from capray.commands.support.trial_options import NamedTrial
-from capray.commands.why import explain, find_decisive_moments
+from capray.commands.why import explain, find_failure_causes
 from capray.errors import InputError, TrialsFailed
 from capray.play.animation.select_compared_policies import build_session_from_file
 from capray.replica import Replica
@@ -213,7 +213,7 @@ def test_a_stage_marks_the_turn_of_its_own_steps_alone(tmp_path: Path) -> None:
     (tmp_path / "story.toml").write_text(STORY)
     stage = build_session_from_file(tmp_path / "story.toml", [], [], {})
     assert stage.show().turns == []
-    stage.turns = find_decisive_moments(stage)
+    stage.turns = find_failure_causes(stage)
     [turn] = stage.show().turns
     assert turn.at == S and turn.says.endswith("was isolated for 3 s (A).")
     assert stage.show(["1s cut A|B for 1s"]).turns == []

@@ -9,6 +9,7 @@ from rich.console import Console
 from rich.text import Text
 
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
+from capray.display_table import DisplayTable, TableCell
 from capray.report.prose.comparison import DASH, MINUS, NarratedComparison
 from capray.report.summary_by_database import DatabaseSummary, OutcomeShares
 from capray.theme import TERMINAL, allocate_dots, can_encode, percent, terminal_symbol
@@ -57,22 +58,21 @@ def _stores(
     """Format a table with each configuration's availability, stale reads and lost writes, and a row
     of ten dots for each kind of request in `kinds`.
     """
-    wide = max(len(store.name) for store in stores) + 2
-    is_lost = any(store.lost for store in stores)
-    head = f"{'':{wide}}availability  {''.join(kind.ljust(DOTS + 2) for kind in kinds)}stale reads"
-    lines = [Text(head + ("  lost writes" if is_lost else ""), TERMINAL["faint"])]
+    has_losses = any(store.lost for store in stores)
+    head = ["", "availability", *kinds, "stale reads", *(["lost writes"] if has_losses else [])]
+    rows = []
     for store in stores:
-        line = Text(f"{store.name:{wide}}{percent(store.answered):>12}  ")
-        for kind in kinds:
-            line.append_text(
-                _ten([(side.machines, getattr(side, kind)) for side in store.sides], ascii)
-            )
-            line.append("  ")
-        line.append(f"{percent(store.stale):>11}", TERMINAL["stale"] if store.stale else None)
-        if is_lost:
-            line.append(f"{percent(store.lost):>13}", TERMINAL["stale"] if store.lost else None)
-        lines.append(line)
-    return lines
+        dots = (
+            _ten([(side.machines, getattr(side, kind)) for side in store.sides], ascii)
+            for kind in kinds
+        )
+        anomalies = [store.stale, store.lost] if has_losses else [store.stale]
+        cells: list[str | TableCell] = [store.name, percent(store.answered)]
+        cells += [TableCell(text.plain, styled=text) for text in dots]
+        cells += [TableCell(percent(it), TERMINAL["stale"] if it else "") for it in anomalies]
+        rows.append(cells)
+    table = DisplayTable(rows, [head], align="<>" + "<" * len(kinds) + ">")
+    return table.styled_lines(TERMINAL["faint"])
 
 
 def _ten(sides: list[tuple[int, OutcomeShares]], ascii: bool) -> Text:
@@ -99,19 +99,20 @@ def _changes(comparison: NarratedComparison, width: int) -> list[Text]:
     first_name, second_name = (
         name if len(name) <= 18 else name[:17] + "." for name in comparison.names
     )
-    wide = max(len(change.name) for change in comparison.changes)
-    first = max(len(first_name), *(len(change.first) for change in comparison.changes)) + 2
-    second = max(len(second_name), *(len(change.second) for change in comparison.changes)) + 2
-    size = max(len("change"), *(len(change.change) for change in comparison.changes)) + 2
-    ranges = max(len(change.between) for change in comparison.changes)
-    is_beside = wide + first + second + size + 2 + max(ranges, len(SURE)) <= width
-    head = f"{'':{wide}}{first_name:>{first}}{second_name:>{second}}{'change':>{size}}"
-    lines = [Text(head + (f"  {SURE}" if ranges and is_beside else ""), TERMINAL["faint"])]
-    for change in comparison.changes:
-        line = Text(f"{change.name:{wide}}{change.first:>{first}}{change.second:>{second}}")
-        lines.append(line.append(f"{change.change:>{size}}"))
+    changes, faint = comparison.changes, TERMINAL["faint"]
+    table = DisplayTable(
+        [(change.name, change.first, change.second, change.change) for change in changes],
+        head=[("", first_name, second_name, "change")],
+        align="<>",
+    )
+    head, *rows = table.styled_lines(faint)
+    table_width, interval_width = len(head), max(len(change.between) for change in changes)
+    is_beside = table_width + 2 + max(interval_width, len(SURE)) <= width
+    lines = [head.append(f"  {SURE}" if interval_width and is_beside else "")]
+    for change, line in zip(changes, rows):
+        lines.append(line)
         if change.between and is_beside:
-            line.append(f"  {change.between}", TERMINAL["faint"])
+            line.append(f"  {change.between}", faint)
         elif change.between:
-            lines.append(Text(f"{SURE} {change.between}".rjust(len(head)), TERMINAL["faint"]))
+            lines.append(Text(f"{SURE} {change.between}".rjust(table_width), faint))
     return lines

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
@@ -18,9 +18,11 @@ from capray.commands.maintenance.run_mitigations import describe_watched_outcome
 from capray.commands.support.narrate_story import narrate_story, simulate_in_process
 from capray.commands.terminal.story_outcome_text import REJECTED, TIMED_OUT
 from capray.commands.terminal.wrap_and_progress import columns
+from capray.display_table import DisplayTable
 from capray.errors import TrialsFailed, duration_us
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord
+from capray.plain_data import Raw
 from capray.play.site.incidents import file_of, incidents
 from capray.play.site.mitigations import (
     SEEDS,
@@ -44,7 +46,6 @@ UNANSWERED = {"refused": "is rejected", "no answer": "gets no successful respons
 # The standard terms for the plain words in the stored results of mitigations.
 OUTCOME_TERMS = {"refused": REJECTED, "and lost": "later lost", "out of date": "stale"}
 MOST_NAMED = 3  # The most newly failing requests that are named.
-Raw = dict[str, Any]
 
 
 class Incident(NamedTuple):
@@ -284,21 +285,22 @@ def _format_table(
 ) -> Iterator[str]:
     """Yield a row for each name. In a narrow terminal, names or cells get lines of their own."""
     rows = list(zip(*cells_by_head.values()))
-    heads = [_two_lines(head) for head in cells_by_head]
-    widths = [max(map(len, (*head, *column))) for head, column in zip(heads, zip(*rows))]
+    heads = list(zip(*map(_two_lines, cells_by_head)))
+    widths = DisplayTable(rows, heads).column_widths()
     room = width - 2 - sum(widths) - 2 * len(widths)
     if room < 0:
         yield from _indented(
             {name: [*map(": ".join, zip(cells_by_head, row))] for name, row in zip(names, rows)}
         )
         return
-    first = max(map(len, names)) if max(map(len, names)) <= room else 0
-    for cells in zip(*heads):
-        yield _row("", first, cells, widths)
-    for name, row in zip(names, rows):
-        if not first:
+    names_fit = max(map(len, names)) <= room
+    body = [(name if names_fit else "", *row) for name, row in zip(names, rows)]
+    lines = DisplayTable(body, [("", *head) for head in heads], gaps=(2,)).text_lines()
+    yield from lines[: len(heads)]
+    for name, line in zip(names, lines[len(heads) :]):
+        if not names_fit:
             yield f"  {name}"
-        yield _row(name if first else "", first, row, widths)
+        yield line
 
 
 def _indented(lines: Mapping[str, Sequence[str]]) -> Iterator[str]:
@@ -312,7 +314,3 @@ def _two_lines(head: str) -> tuple[str, str]:
     blanks = [i for i, letter in enumerate(head) if letter == " "]
     middle = min(blanks, key=lambda i: abs(i - len(head) // 2), default=0)
     return head[:middle], head[middle:].strip()
-
-
-def _row(name: str, first: int, cells: Sequence[str], widths: Sequence[int]) -> str:
-    return "  ".join(["", name.ljust(first), *map(str.ljust, cells, widths)]).rstrip()

@@ -41,7 +41,8 @@ from capray.measures.applications import bank_anomalies
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.transaction_ledger import BUSY, transaction_attempts
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.availability import Row, share
+from capray.measures.service.availability import share
+from capray.plain_data import Row
 from capray.record.record import Operation, Record
 
 DEFINITIONS = definitions_from_docstring(

@@ -26,7 +26,7 @@ from typing import NamedTuple
 
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import LOCKS, TrialData
-from capray.measures.service.availability import Row
+from capray.plain_data import Row
 from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(

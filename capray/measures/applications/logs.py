@@ -36,7 +36,7 @@ from capray.measures.consistency.lost_writes import lost_by_side
 from capray.measures.consistency.stale_by_write_order import stale_by_version_columns
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.availability import Row
+from capray.plain_data import Row
 from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(

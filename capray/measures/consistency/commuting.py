@@ -31,7 +31,7 @@ from capray.measures.consistency.staleness import StaleRead
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.replica_version_intervals import KeyVersions, restarts_of
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.availability import Row
+from capray.plain_data import Row
 from capray.record.record import Operation, Record
 
 BUDGET = 20_000

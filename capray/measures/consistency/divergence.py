@@ -43,7 +43,7 @@ from capray.measures.inputs.history_columns import Flags, Times
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.replica_version_intervals import Held, KeyVersions
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.availability import Row
+from capray.plain_data import Row
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,

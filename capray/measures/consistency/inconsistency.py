@@ -58,7 +58,8 @@ from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import tally_reads_by_phase_and_side, with_columns
 from capray.measures.inputs.phases import FaultTimeline, metric_column_name
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.availability import Row, share
+from capray.measures.service.availability import share
+from capray.plain_data import Row
 from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(

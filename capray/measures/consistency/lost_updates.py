@@ -29,7 +29,7 @@ from capray.checkers.value_equality import canonical
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.availability import Row
+from capray.plain_data import Row
 from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(

@@ -49,7 +49,7 @@ from capray.measures.inputs.history_columns import Flags, Times
 from capray.measures.inputs.phases import FaultTimeline, metric_column_name
 from capray.measures.inputs.replica_version_intervals import WRITES, KeyVersions, written_value
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.availability import Row
+from capray.plain_data import Row
 from capray.record.record import Record
 
 DEFINITIONS = definitions_from_docstring(

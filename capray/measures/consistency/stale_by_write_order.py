@@ -52,7 +52,8 @@ from capray.measures.inputs.history_columns import (
 from capray.measures.inputs.phases import PHASES, metric_column_name
 from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.availability import Row, share
+from capray.measures.service.availability import share
+from capray.plain_data import Row
 from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(

@@ -44,7 +44,7 @@ recovery_last: The time from the end of the last fault to the scheduled start of
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 import numpy as np
@@ -54,9 +54,9 @@ from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, HistoryColumns, Times, with_columns
 from capray.measures.inputs.phases import KINDS, FaultTimeline, metric_column_name
 from capray.measures.inputs.trial_data import TrialData
+from capray.plain_data import Row
 from capray.record.record import Operation
 
-Row = dict[str, Any]
 DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition(

@@ -31,7 +31,8 @@ from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.phases import FaultTimeline, is_ok, kind_of, metric_column_name
 from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.availability import Row, quantile, share
+from capray.measures.service.availability import quantile, share
+from capray.plain_data import Row
 from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(

@@ -17,7 +17,8 @@ from __future__ import annotations
 
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.availability import Row, share
+from capray.measures.service.availability import share
+from capray.plain_data import Row
 from capray.record.record import Record
 
 DEFINITIONS = definitions_from_docstring(

@@ -10,7 +10,7 @@ from __future__ import annotations
 from capray.checkers.verdict import NEVER_US
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.availability import Row
+from capray.plain_data import Row
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,

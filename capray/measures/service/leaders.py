@@ -31,7 +31,7 @@ from capray.measures.inputs.phases import (
     span_of,
 )
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.availability import Row
+from capray.plain_data import Row
 from capray.record.record import Record
 
 DEFINITIONS = definitions_from_docstring(

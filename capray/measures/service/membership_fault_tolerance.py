@@ -31,7 +31,7 @@ from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.phases import FAILED_KINDS, Span, fault_spans_by_node
 from capray.measures.inputs.replica_version_intervals import written_value
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.availability import Row
+from capray.plain_data import Row
 from capray.record.record import Record
 
 DEFINITIONS = definitions_from_docstring(

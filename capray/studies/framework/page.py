@@ -15,11 +15,11 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from capray.plain_data import Row
 from capray.report.pages.figure_html import figure_as_html, split_off_title
 from capray.report.pages.html import collapsible_section, write_page
 from capray.report.pages.trial_table import trials_table
 from capray.report.plot_series import deadline_of
-from capray.sweep.results import Row
 
 __all__ = ["Page", "Part", "split_off_title", "write_study"]
 

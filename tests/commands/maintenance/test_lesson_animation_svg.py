@@ -14,12 +14,12 @@ from capray.commands.maintenance.lesson_animation_svg import (
     build_lesson_frames,
     draw_lesson,
 )
-from capray.play.films.select_compared_policies import build_stage_from_file
+from capray.play.animation.select_compared_policies import build_session_from_file
 
 
 @pytest.fixture(scope="module")
 def shown() -> dict[str, Any]:
-    found: dict[str, Any] = msgspec.to_builtins(build_stage_from_file(None, [], [], {}).show())
+    found: dict[str, Any] = msgspec.to_builtins(build_session_from_file(None, [], [], {}).show())
     return found
 
 

@@ -15,7 +15,7 @@ import pytest
 from capray.commands.compare import compare_directories
 from capray.commands.support.live_page import LivePage
 from capray.commands.support.live_page_process import LivePageRenderer, status_words
-from capray.rendering.results_directory import draw
+from capray.rendering.results_directory import write_report
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import run_sweep
 
@@ -49,7 +49,7 @@ def whole(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The sweep when it is over, with its page."""
     directory = tmp_path_factory.mktemp("live") / "whole"
     run_sweep(TINY, directory, "local", command="capray sweep tiny.toml")
-    draw(directory)
+    write_report(directory)
     return directory
 
 
@@ -106,7 +106,7 @@ def test_the_whole_page_is_the_one_that_report_writes_and_no_longer_renews_itsel
     drawer = LivePageRenderer(Path(shutil.copytree(whole, tmp_path / "again")))
     drawer.look()
     drawer.draw({"done": 8, "total": 8, "failed": 0}, running=True)
-    last = draw(drawer.page.parent, drawer.records).read_text()
+    last = write_report(drawer.page.parent, drawer.records).read_text()
     assert last == (whole / "report.html").read_text()
     assert "<html lang=en >" in last and not status_of(drawer.page)
 

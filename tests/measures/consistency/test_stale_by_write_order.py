@@ -10,7 +10,7 @@ from support.record_builders import S, applied, everywhere, read, record, write
 
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord, judge
-from capray.play.films.anomalies import find_trial_anomalies
+from capray.play.animation.anomalies import find_trial_anomalies
 from capray.record.record import Operation, Version
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
