@@ -140,6 +140,7 @@ def test_capray_takes_what_a_page_asks(page, folder, monkeypatch, capsys):
 
 
 @pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="takes minutes: CAPRAY_FULL=1")
+@pytest.mark.timeout(1800)  # The operators' guide has five comparisons of settings.
 @pytest.mark.parametrize(
     "page", [page for page in WITH_COMMANDS if page.name not in RUN_ELSEWHERE], ids=lambda p: p.name
 )
