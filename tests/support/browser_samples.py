@@ -5,9 +5,11 @@ from __future__ import annotations
 from capray.browser.course.exercise import OURS
 
 SAMPLE = (OURS / "sample.py").read_text(encoding="utf-8")
-ASKED = "self.waiting.add(request.id)"  # a line that every request passes
+ASKED = "self.waiting.add(request.id)"  # Every request executes this line.
+# The sample policy with its bug fixed: a read that could be stale fails instead.
 MENDED = SAMPLE.replace('"ok", self.peek(request.key))', '"fail")')
 
 
 def line_of(text):
+    """Return the number of the line of the sample policy on which `text` first appears."""
     return SAMPLE[: SAMPLE.index(text)].count("\n") + 1

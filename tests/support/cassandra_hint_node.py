@@ -12,7 +12,7 @@ S = 1_000_000
 
 
 class Node:
-    """A replica as far as its hints service sees it: effects are kept, time is set by hand."""
+    """A mock replica that `Hints` uses. It records effects, and the test sets its clock."""
 
     def __init__(self, **settings: Any) -> None:
         self.now = 0
@@ -32,17 +32,17 @@ class Node:
     def elapsed(self) -> int:
         return self.now
 
-    def later(self, delay_us: int, method: Any, *about: Any) -> None:
-        self.timers[method.__name__, *about] = self.now + delay_us
+    def later(self, delay_us: int, method: Any, *arguments: Any) -> None:
+        self.timers[method.__name__, *arguments] = self.now + delay_us
 
-    def never(self, method: Any, *about: Any) -> None:
-        self.timers.pop((method.__name__, *about), None)
+    def never(self, method: Any, *arguments: Any) -> None:
+        self.timers.pop((method.__name__, *arguments), None)
 
     def persist(self, record: Any, sync: bool = True) -> None:
         self.journal.append(record)
 
     def until(self, at: int) -> None:
-        """Fire what is due, in order."""
+        """Advance the clock to `at`, and fire the timers that expire on the way in order."""
         while self.timers and min(self.timers.values()) <= at:
             name = min(self.timers, key=lambda n: (self.timers[n], n))
             self.now = self.timers.pop(name)
@@ -50,11 +50,13 @@ class Node:
         self.now = at
 
     def acknowledge(self, count: int | None = None) -> None:
+        """Acknowledge the first `count` hints that were sent to node 1, or all of them."""
         messages = self.sent[:count]
         del self.sent[:count]
         for message in messages:
             self.hints.acknowledged(1, message.page, message.index)
 
     def write(self, count: int = 1) -> None:
+        """Store `count` hints for node 1, each for a different key."""
         for i in range(count):
             self.hints.write(1, f"k{i}", (self.now + i, "v", 0))

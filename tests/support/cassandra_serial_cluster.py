@@ -12,9 +12,13 @@ S = 1_000_000
 SERIAL = {"read_consistency": "SERIAL", "write_consistency": "SERIAL"}
 
 
-def cluster(policy: type[Cassandra] = Cassandra, seed: int = 0, **given: Any) -> FakeLink:
+def cluster(policy: type[Cassandra] = Cassandra, seed: int = 0, **settings: Any) -> FakeLink:
+    """Return a cluster of five nodes that has run for 2 s."""
     link = FakeLink(
-        policy, 5, CassandraSettings(**{"partitioner": "key_number", **SERIAL, **given}), seed=seed
+        policy,
+        5,
+        CassandraSettings(**{"partitioner": "key_number", **SERIAL, **settings}),
+        seed=seed,
     )
     link.run_for(2 * S)
     return link

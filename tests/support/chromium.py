@@ -1,8 +1,7 @@
-"""A headless Chromium driven over the DevTools protocol as far as the tests need it: the standard
-library and the browser alone.
+"""Drive a headless Chromium over the DevTools protocol, using only the standard library.
 
-With `--remote-debugging-pipe` Chromium reads commands on file descriptor 3 and writes answers and
-events on 4, each a JSON text ended by a NUL.
+With `--remote-debugging-pipe`, Chromium reads commands from file descriptor 3 and writes responses
+and events to file descriptor 4. Each message is a JSON text that ends with a NUL byte.
 """
 
 from __future__ import annotations
@@ -30,37 +29,38 @@ CHROMIUM = next(
 )
 FLAGS = [
     "--headless",
-    # a browser's sandbox needs another user than root
+    # Chromium's sandbox does not start as root.
     *(["--no-sandbox"] if os.geteuid() == 0 else []),
     "--disable-gpu",
     "--disable-background-networking",
     "--disable-component-update",
     "--disable-sync",
-    "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup",  # two hidden pages of the address bar
+    # The address bar would otherwise load two hidden pages.
+    "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup",
     "--no-first-run",
     "--disable-dev-shm-usage",
     "--window-size=1300,1000",
 ]
-PATIENCE_S = 60.0
+PATIENCE_S = 60.0  # The timeout for each message from the browser.
 
 
 class Browser:
-    """One page of one browser."""
+    """A connection to one page of a running Chromium."""
 
-    def __init__(self, commands: int, answers: int) -> None:
-        self.commands, self.answers = commands, answers
-        self.rest, self.number, self.session = b"", 0, ""
-        self.seen: list[dict[str, Any]] = []  # events, oldest first
+    def __init__(self, commands: int, responses: int) -> None:
+        self.commands, self.responses = commands, responses
+        self.buffer, self.last_id, self.session = b"", 0, ""
+        self.seen: list[dict[str, Any]] = []  # The events received, oldest first.
         target = self.cdp("Target.createTarget", url="about:blank")["targetId"]
         self.session = self.cdp("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]
         for domain in ("Page", "Runtime", "Log"):
             self.cdp(domain + ".enable")
 
     def cdp(self, command: str, **params: Any) -> Any:
-        """Send a command; its result.  AssertionError where the browser refuses it."""
-        self.number += 1
+        """Send a DevTools command and return its result. Raise AssertionError if it is rejected."""
+        self.last_id += 1
         message = {
-            "id": self.number,
+            "id": self.last_id,
             "method": command,
             "params": params,
             **({"sessionId": self.session} if self.session else {}),
@@ -69,57 +69,61 @@ class Browser:
         while data:
             data = data[os.write(self.commands, data) :]
         while True:
-            found = self._next()
-            if found.get("id") == self.number:
-                assert "error" not in found, found
-                return found["result"]
-            self.seen.append(found)
+            response = self._read_message()
+            if response.get("id") == self.last_id:
+                assert "error" not in response, response
+                return response["result"]
+            self.seen.append(response)
 
-    def _next(self) -> dict[str, Any]:
-        while b"\0" not in self.rest:
-            assert select([self.answers], [], [], PATIENCE_S)[0], "the browser does not answer"
-            data = os.read(self.answers, 1 << 20)
+    def _read_message(self) -> dict[str, Any]:
+        while b"\0" not in self.buffer:
+            assert select([self.responses], [], [], PATIENCE_S)[0], "the browser does not answer"
+            data = os.read(self.responses, 1 << 20)
             assert data, "the browser has ended"
-            self.rest += data
-        text, _, self.rest = self.rest.partition(b"\0")
-        found: dict[str, Any] = json.loads(text)
-        return found
+            self.buffer += data
+        text, _, self.buffer = self.buffer.partition(b"\0")
+        message: dict[str, Any] = json.loads(text)
+        return message
 
     def open(self, url: str) -> None:
-        """Go to a page; returns once it has loaded.  What former pages said is forgotten."""
+        """Navigate to `url` and wait until it has loaded. Discard the events of earlier pages."""
         self.seen.clear()
         self.cdp("Page.navigate", url=url)
         while not any(event.get("method") == "Page.loadEventFired" for event in self.seen):
-            self.seen.append(self._next())
+            self.seen.append(self._read_message())
 
     def js(self, script: str) -> Any:
-        """What a function body returns."""
-        found = self.cdp(
+        """Run `script` in the page as the body of a JavaScript function, and return its result."""
+        response = self.cdp(
             "Runtime.evaluate",
             expression=f"(() => {{ {script} }})()",
             returnByValue=True,
             awaitPromise=True,
         )
-        assert "exceptionDetails" not in found, found["exceptionDetails"]
-        return found["result"].get("value")
+        assert "exceptionDetails" not in response, response["exceptionDetails"]
+        return response["result"].get("value")
 
     def until(self, script: str) -> Any:
-        """What the script returns as soon as that is true; an AssertionError where it is not within
-        a minute."""
-        end, found = time.monotonic() + 60, None
-        while not found and time.monotonic() < end:
+        """Run `script` repeatedly until its result is truthy, and return that result.
+
+        Raise AssertionError if that takes more than a minute.
+        """
+        deadline, result = time.monotonic() + 60, None
+        while not result and time.monotonic() < deadline:
             try:
-                found = self.js(script)
-            except AssertionError as error:  # asked while the page was left for another
+                result = self.js(script)
+            except AssertionError as error:  # The script fails if it runs during a navigation.
                 if "navigated" not in str(error):
                     raise
-            time.sleep(0 if found else 0.05)
-        assert found, script
-        return found
+            time.sleep(0 if result else 0.05)
+        assert result, script
+        return result
 
     def point(self, x: float, y: float, click: bool = False) -> None:
-        """Move the mouse there, and click. The pauses are a person's: plotly.js looks where the
-        mouse is at most every 50 ms."""
+        """Move the mouse to (x, y), and click if `click` is true.
+
+        The pauses imitate a person, because plotly.js checks the position at most every 50 ms.
+        """
         self._mouse("mouseMoved", round(x) - 3, round(y))
         time.sleep(0.03)
         self._mouse("mouseMoved", round(x), round(y))
@@ -129,9 +133,9 @@ class Browser:
             time.sleep(0.1)
             self._mouse("mouseReleased", round(x), round(y), button="left", clickCount=1)
 
-    def drag(self, *places: tuple[float, float]) -> None:
-        """Press the mouse at the first place, move over the others, and let go at the last."""
-        (x, y), *others = places
+    def drag(self, *points: tuple[float, float]) -> None:
+        """Press the mouse at the first point, move it through the others, and release it."""
+        (x, y), *others = points
         self._mouse("mouseMoved", round(x), round(y))
         self._mouse("mousePressed", round(x), round(y), button="left", clickCount=1)
         for x, y in others:
@@ -139,7 +143,7 @@ class Browser:
         self._mouse("mouseReleased", round(x), round(y), button="left", clickCount=1)
 
     def press(self, *keys: str) -> None:
-        """Press keys, one after the other: a character, or a key's name."""
+        """Press the keys in order. Each key is a character or a name such as `Enter`."""
         codes = {"Enter": 13, "Escape": 27, "ArrowLeft": 37, "ArrowRight": 39, "Tab": 9}
         for key in keys:
             text = {"Enter": "\r"}.get(key, key if len(key) == 1 else "")
@@ -154,7 +158,7 @@ class Browser:
             self.cdp("Input.dispatchKeyEvent", type="keyUp", key=key, windowsVirtualKeyCode=code)
 
     def size(self, width: int, height: int) -> None:
-        """A window of another size; under 500 pixels a phone's."""
+        """Resize the window. A width below 500 pixels emulates a phone."""
         self.cdp(
             "Emulation.setDeviceMetricsOverride",
             width=width,
@@ -167,7 +171,7 @@ class Browser:
         self.cdp("Input.dispatchMouseEvent", type=kind, x=x, y=y, **more)
 
     def middle(self, script: str) -> tuple[float, float]:
-        """Where the middle of an element (an expression) is in the window, after scrolling to it."""
+        """Scroll to the element that a JavaScript expression selects, and return its centre."""
         x, y = self.js(
             f"const e = {script}; e.scrollIntoView({{block: 'center'}}); const r = e.getBoundingClientRect();"
             "return [r.x + r.width / 2, r.y + r.height / 2]"
@@ -175,7 +179,7 @@ class Browser:
         return x, y
 
     def errors(self) -> list[str]:
-        """What the page's console got as errors, uncaught exceptions among them."""
+        """Return the page's uncaught exceptions and the errors in the browser's log."""
         thrown = [
             event["params"]["exceptionDetails"]["text"]
             for event in self.seen
@@ -189,7 +193,7 @@ class Browser:
         return thrown + [entry["text"] for entry in logged if entry["level"] == "error"]
 
     def screenshot(self, path: str | Path, x: float, y: float, width: float, height: float) -> None:
-        """A part of the page (in its own pixels, however far down) as a PNG."""
+        """Save a rectangle of the page as a PNG. The rectangle may lie outside the window."""
         clip = {"x": x, "y": y, "width": width, "height": height, "scale": 1}
         Path(path).write_bytes(
             base64.b64decode(
@@ -200,12 +204,12 @@ class Browser:
 
 @contextmanager
 def driven(*flags: str) -> Iterator[Browser]:
-    """A browser for as long as the context lasts."""
+    """Start a headless Chromium with extra `flags`, and terminate it when the context exits."""
     assert CHROMIUM is not None
-    (theirs, commands), (answers, their_answers) = os.pipe(), os.pipe()
+    (child_commands, commands), (responses, child_responses) = os.pipe(), os.pipe()
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as profile:
-        shell = f'exec "$0" "$@" 3<&{theirs} 4>&{their_answers}'
-        call = [
+        shell = f'exec "$0" "$@" 3<&{child_commands} 4>&{child_responses}'
+        arguments = [
             "bash",
             "-c",
             shell,
@@ -217,16 +221,16 @@ def driven(*flags: str) -> Iterator[Browser]:
             "about:blank",
         ]
         with subprocess.Popen(
-            call,
+            arguments,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
-            pass_fds=(theirs, their_answers),
+            pass_fds=(child_commands, child_responses),
         ) as process:
-            os.close(theirs)
-            os.close(their_answers)
+            os.close(child_commands)
+            os.close(child_responses)
             try:
-                yield Browser(commands, answers)
+                yield Browser(commands, responses)
             finally:
                 process.terminate()
                 os.close(commands)
-                os.close(answers)
+                os.close(responses)

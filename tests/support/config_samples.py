@@ -1,4 +1,4 @@
-"""Small configurations in the forms of operators, charts, containers and running servers."""
+"""Sample configurations from Kubernetes operators, Helm charts, Compose and running servers."""
 
 
 def resource(api: str, kind: str, spec: str, name: str = "shop") -> str:
@@ -11,41 +11,49 @@ def strimzi(kind: str, spec: str, name: str = "shop") -> str:
 
 
 def bitnami(chart: str, values: str) -> dict[str, str]:
+    """Return the `values.yaml` of a Bitnami chart, as a mapping from file name to text."""
     return {"values.yaml": f"image: {{repository: bitnami/{chart}}}\n{values}\n"}
 
 
 def services(**bodies: str) -> str:
+    """Return a Compose file with one service for each keyword argument."""
     return "services:\n" + "".join(f"  {name}: {body}\n" for name, body in bodies.items())
 
 
-def _one(api: str, kind: str, spec: str) -> dict[str, str]:
+def _resource_file(api: str, kind: str, spec: str) -> dict[str, str]:
     return {"cluster.yaml": resource(api, kind, spec)}
 
 
 OPSTREE = "redis.redis.opstreelabs.in/v1beta2"
 SAMPLES: dict[str, dict[str, str]] = {
-    "cloudnativepg": _one("postgresql.cnpg.io/v1", "Cluster", "{instances: 3, failoverDelay: 10}"),
-    "cloudnativepg synchronous": _one(
+    "cloudnativepg": _resource_file(
+        "postgresql.cnpg.io/v1", "Cluster", "{instances: 3, failoverDelay: 10}"
+    ),
+    "cloudnativepg synchronous": _resource_file(
         "postgresql.cnpg.io/v1",
         "Cluster",
         "{instances: 3, postgresql: {synchronous: {method: any, number: 1}}}",
     ),
-    "zalando": _one("acid.zalan.do/v1", "postgresql", "{numberOfInstances: 2, patroni: {ttl: 35}}"),
-    "crunchy": _one(
+    "zalando": _resource_file(
+        "acid.zalan.do/v1", "postgresql", "{numberOfInstances: 2, patroni: {ttl: 35}}"
+    ),
+    "crunchy": _resource_file(
         "postgres-operator.crunchydata.com/v1beta1",
         "PostgresCluster",
         "{instances: [{replicas: 2}, {}], patroni: {leaderLeaseDurationSeconds: 45, "
         "dynamicConfiguration: {ttl: 99, retry_timeout: 7}}}",
     ),
-    "percona postgres": _one(
+    "percona postgres": _resource_file(
         "pgv2.percona.com/v2", "PerconaPGCluster", "{instances: [{replicas: 2}]}"
     ),
-    "innodb cluster": _one(
+    "innodb cluster": _resource_file(
         "mysql.oracle.com/v2",
         "InnoDBCluster",
         '{instances: 5, version: 8.0.36, mycnf: "[mysqld]\\nmax_connections=2K\\n"}',
     ),
-    "percona mysql": _one("ps.percona.com/v1", "PerconaServerMySQL", "{mysql: {size: 3}}"),
+    "percona mysql": _resource_file(
+        "ps.percona.com/v1", "PerconaServerMySQL", "{mysql: {size: 3}}"
+    ),
     "strimzi": {
         "cluster.yaml": strimzi(
             "Kafka", "{kafka: {config: {default.replication.factor: 1}}, zookeeper: {replicas: 0}}"
@@ -58,17 +66,17 @@ SAMPLES: dict[str, dict[str, str]] = {
         + strimzi("KafkaTopic", "{replicas: 1, config: {min.insync.replicas: 1}}", "a")
         + strimzi("KafkaTopic", "{replicas: 3}", "b")
     },
-    "mongodb community": _one(
+    "mongodb community": _resource_file(
         "mongodbcommunity.mongodb.com/v1",
         "MongoDBCommunity",
         "{members: 2, arbiters: 1, version: 6.0.5}",
     ),
-    "percona mongodb": _one(
+    "percona mongodb": _resource_file(
         "psmdb.percona.com/v1",
         "PerconaServerMongoDB",
         "{replsets: [{size: 2, arbiter: {enabled: true, size: 1}}]}",
     ),
-    "spotahome": _one(
+    "spotahome": _resource_file(
         "databases.spotahome.com/v1",
         "RedisFailover",
         "{redis: {replicas: 3}, sentinel: {replicas: 5}}",
@@ -82,12 +90,12 @@ SAMPLES: dict[str, dict[str, str]] = {
             "watch",
         )
     },
-    "k8ssandra": _one(
+    "k8ssandra": _resource_file(
         "k8ssandra.io/v1alpha1",
         "K8ssandraCluster",
         "{cassandra: {datacenters: [{metadata: {name: a}, size: 3}, {metadata: {name: b}, size: 3}]}}",
     ),
-    "pravega": _one("zookeeper.pravega.io/v1beta1", "ZookeeperCluster", "{replicas: 5}"),
+    "pravega": _resource_file("zookeeper.pravega.io/v1beta1", "ZookeeperCluster", "{replicas: 5}"),
     "bitnami redis": bitnami("redis", "sentinel: {enabled: True}"),
     "bitnami redis without sentinel": bitnami("redis", "sentinel: {enabled: False}"),
     "bitnami mongodb": bitnami("mongodb", "architecture: replicaset"),
@@ -103,7 +111,7 @@ SAMPLES: dict[str, dict[str, str]] = {
         "  repmgrReconnectInterval: 7\n"
     },
     "redis-ha": {"values.yaml": "replicas: 5\nhardAntiAffinity: true\nredis: {config: {hz: 20}}\n"},
-    "flux": _one(
+    "flux": _resource_file(
         "helm.toolkit.fluxcd.io/v2",
         "HelmRelease",
         "{chart: {spec: {chart: etcd, sourceRef: {name: bitnami}}}, values: {replicaCount: 5}}",

@@ -9,22 +9,27 @@ from capray.replica.testing import FakeLink
 
 
 class Word(Message, frozen=True):
+    """A message that carries only text."""
+
     text: str
 
 
 class Caller(Replica):
-    """Does what requests say: key = the peer, value = an effect and what it takes."""
+    """A replica that calls the method which each request names, and logs its events in `heard`.
+
+    A request's key is the peer. Its value is the method's name followed by the other arguments.
+    """
 
     name = "caller"
     MESSAGES = (Word,)
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.heard: list[tuple[Any, ...]] = []
 
     def on_request(self, request: Request) -> None:
-        effect, *about = request.value
-        getattr(self, effect)(int(request.key), *about)
+        effect, *arguments = request.value
+        getattr(self, effect)(int(request.key), *arguments)
 
     def on_message(self, src: int, message: Any) -> None:
         self.heard.append((self.now, message.text))
@@ -37,4 +42,5 @@ class Caller(Replica):
 
 
 def act(link: FakeLink, node: int, peer: int, *effect: Any) -> None:
+    """Make `node` call a method for `peer`. `effect` is the method's name and other arguments."""
     link.request(node, "do", str(peer), effect)

@@ -8,7 +8,7 @@ S = 1_000_000
 
 
 def everything_at_once(nodes: int, start: int = S) -> tuple[Fault, ...]:
-    """Every kind of fault, overlapping, with one that waits for a leader."""
+    """Return overlapping faults of many kinds, some of which start when a node becomes leader."""
     last = nodes - 1
     faults = [
         Fault(kind="slow", nodes=(last,), at_us=start, for_us=3 * S, factor=20, service_us=300),

@@ -15,21 +15,22 @@ from capray.scenario.scenario import Scenario, from_dict
 
 
 def entries(*terms: int) -> tuple[Entry, ...]:
+    """Return one log entry for each of the given terms."""
     return tuple(Entry(term, 1, i, "x", f"{term}.{i}") for i, term in enumerate(terms))
 
 
-def standing(nodes: int, **given: Any) -> Etcd:
-    """Node 0, whose time has passed; what its disk says it hears at once."""
-    member = alone(nodes, **given)
+def standing(nodes: int, **settings: Any) -> Etcd:
+    """Return node 0 just after its election timeout has expired, with its disk writes completed."""
+    member = alone(nodes, **settings)
     member.raft.elapsed = member.raft.timeout
     member.on_timer((member.ready.on_ticker,))
     sent(member)
     return member
 
 
-def leading(nodes: int, **given: Any) -> Etcd:
-    """Node 0, elected by a majority, with its first entry on all disks and committed."""
-    member = standing(nodes, **given)
+def leading(nodes: int, **settings: Any) -> Etcd:
+    """Return node 0 as the elected leader, with its first entry on all disks and committed."""
+    member = standing(nodes, **settings)
     for node in range(nodes):
         member.on_message(node, VoteResponse(1, False))
     sent(member)
@@ -44,15 +45,15 @@ S = 1_000_000
 EMPTY = Entry(1, NONE, 0, "", None)
 
 
-def cluster(nodes: int = 3, policy: type[Etcd] = Etcd, seed: int = 0, **given: Any) -> FakeLink:
-    """A cluster that has a leader and has settled."""
-    link = FakeLink(policy, nodes=nodes, settings=EtcdSettings(**given), seed=seed)
+def cluster(nodes: int = 3, policy: type[Etcd] = Etcd, seed: int = 0, **settings: Any) -> FakeLink:
+    """Return a cluster that has run for 3 s, which is long enough to elect a leader."""
+    link = FakeLink(policy, nodes=nodes, settings=EtcdSettings(**settings), seed=seed)
     link.run_for(3 * S)
     return link
 
 
 def leader(link: FakeLink, among: list[int] | None = None) -> int:
-    """The node that leads the highest term."""
+    """Return the running leader with the highest term, optionally only from the nodes `among`."""
     return max(
         (
             n
@@ -64,35 +65,40 @@ def leader(link: FakeLink, among: list[int] | None = None) -> int:
 
 
 def others(link: FakeLink, *nodes: int) -> list[int]:
+    """Return all nodes except the given ones."""
     return [n for n in range(link.nodes) if n not in nodes]
 
 
-def alone(nodes: int = 3, policy: type[Etcd] = Etcd, **given: Any) -> Etcd:
-    """One member, driven by hand."""
-    member = policy(0, nodes, EtcdSettings(**given), Stream(0, "replica", 0))
+def alone(nodes: int = 3, policy: type[Etcd] = Etcd, **settings: Any) -> Etcd:
+    """Return node 0, started without a network, so that a test can call its handlers directly."""
+    member = policy(0, nodes, EtcdSettings(**settings), Stream(0, "replica", 0))
     member.on_start()
     sent(member)
     return member
 
 
 def sent(member: Etcd) -> list[tuple[int, Any]]:
-    """What it has sent to others since it was last asked; its disk is quick."""
-    said = []
+    """Remove the member's pending effects, and return its messages as (destination, message).
+
+    Disk writes complete immediately, so the result includes the messages that waited for them.
+    """
+    messages = []
     while member.effects:
         effects, member.effects = member.effects, []
         for _, to, message, *_ in (effect for effect in effects if effect[0] in (SEND, SEND_ON)):
             if isinstance(message, Persisted):
                 member.on_message(to, message)
             else:
-                said.append((to, message))
-    return said
+                messages.append((to, message))
+    return messages
 
 
 def scenario(
     policy: str = "capray.policies.etcd.replica:Etcd",
     faults: tuple[dict[str, Any], ...] = (),
-    **given: Any,
+    **overrides: Any,
 ) -> Scenario:
+    """Return a scenario of 22 s with five nodes. Keyword arguments override its fields."""
     return from_dict(
         {
             "policy": policy,
@@ -101,18 +107,20 @@ def scenario(
             "workload": {"rate": 8, "keys": 2},
             "faults": list(faults),
             "disk": "fsync-2ms",
-            **given,
+            **overrides,
         }
     )
 
 
 class CommitsOnTwo(Etcd):
-    """Two of five commit, and keep a leader in office; three elect: these quorums need not
-    intersect."""
+    """A deliberately broken etcd whose commit quorum and election quorum need not intersect.
+
+    Two of five nodes suffice to commit an entry and to keep a leader, and three elect a new one.
+    """
 
     class RAFT(Raft):
-        def __init__(self, *given: Any) -> None:
-            super().__init__(*given)
+        def __init__(self, *arguments: Any) -> None:
+            super().__init__(*arguments)
             self.quorum = 2
 
         def maybe_commit(self, index: int) -> bool:

@@ -1,4 +1,4 @@
-"""Trials in which etcd members join and leave, as they were run on real servers."""
+"""Simulate the etcd membership changes that were also run on real servers."""
 
 from __future__ import annotations
 
@@ -13,14 +13,20 @@ S = 1_000_000
 
 
 def trial(*steps: str, nodes: int = 4, seed: int = 0, rate: int = 5, **settings: Any) -> Record:
-    """Clients at every member, and an administrator's steps; C does not lead with these seeds."""
-    load = {"rate": rate, "keys": 3}
-    plain = {"duration": "30s", "quiet": "1s", "workload": load, "settings": settings}
-    story = story_from_dict({"policy": "etcd", "nodes": nodes, "steps": list(steps), **plain})
+    """Simulate an administrator's `steps` with clients at every member, and return the record.
+
+    With the seeds that the tests use, node C is not the leader.
+    """
+    workload = {"rate": rate, "keys": 3}
+    fields = {"duration": "30s", "quiet": "1s", "workload": workload, "settings": settings}
+    story = story_from_dict({"policy": "etcd", "nodes": nodes, "steps": list(steps), **fields})
     return simulate(story.scenario(), seed)
 
 
 def gaps(record: Record, least: float = 1.8) -> list[tuple[float, float]]:
-    """When nobody's write was answered for longer than an election takes: from, until."""
+    """Return the start and end, in seconds, of each write outage longer than `least` seconds.
+
+    The default is longer than an election takes.
+    """
     ends = sorted(op.complete / S for op in record.history if op.f == "write" and op.type == "ok")  # type: ignore[operator]
     return [(a, b) for a, b in pairwise(ends) if b - a > least]

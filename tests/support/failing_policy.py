@@ -1,5 +1,4 @@
-"""Policies that end badly on the third request of any node: they must not stop the other trials of
-a sweep."""
+"""Policies that fail, to check that a failed trial does not stop the other trials of a sweep."""
 
 import os
 import signal
@@ -12,11 +11,14 @@ class Failing(Abd):
 
     def on_request(self, request):
         if request.id == 3:
+            # A test of sweeps expects the error to name the next line by its number, 15.
             raise RuntimeError("the third request is too much")
         super().on_request(request)
 
 
 class Endless(Abd):
+    """A policy whose request handler never returns."""
+
     name = "endless"
 
     def on_request(self, request):
@@ -26,7 +28,7 @@ class Endless(Abd):
 
 
 class Storm(Abd):
-    """Its timer is due at once, for ever."""
+    """A policy that keeps setting a timer with no delay, so that simulated time never advances."""
 
     name = "storm"
 
@@ -43,7 +45,10 @@ class Storm(Abd):
 
 
 class Deadly(Abd):
-    """It takes its process with it, as one that runs out of memory does."""
+    """A policy that kills its own process, as the kernel does when memory runs out.
+
+    It does so only if the environment variable `CAPRAY_TEST_DEADLY` is set.
+    """
 
     name = "deadly"
 
@@ -54,7 +59,7 @@ class Deadly(Abd):
 
 
 class Unconstructable(Abd):
-    """Its constructor raises on node 1, before the trial has begun."""
+    """A policy whose constructor raises an exception on node 1, before the trial begins."""
 
     name = "unconstructable"
 

@@ -1,4 +1,4 @@
-"""A stand-in for the sandbox of `--engine real`, in which a simulated record is each real trial."""
+"""A mock of the sandbox of `--engine real`, which returns simulated records as real trials."""
 
 from types import SimpleNamespace
 
@@ -10,6 +10,7 @@ from capray.record.record import RealRun
 
 
 def as_real(scenario, seed, lag_us=3000, unread=()):
+    """Simulate a trial, and return its record marked as if it came from real servers."""
     real = RealRun(server="Mock 1.2", network="bridge", max_lag_us=lag_us, lag_limit_us=200_000)
     real = msgspec.structs.replace(real, unread_replicas=unread)
     return msgspec.structs.replace(capray.simulate(scenario, seed), counters={}, real=real)
@@ -18,7 +19,8 @@ def as_real(scenario, seed, lag_us=3000, unread=()):
 def replace_sandbox(tmp_path, monkeypatch):
     """Replace the sandbox, and return the state through which a test controls the next trials.
 
-    `lags` holds their lag, in which None interrupts a sweep, and `change` alters their scenario.
+    `lags` lists the lag of each next trial in microseconds, and None in that list interrupts the
+    sweep. `change` is a function that alters each trial's scenario.
     """
     state = SimpleNamespace(lags=[], trials=0, unread=(), failures=[], change=lambda it: it)
 

@@ -1,4 +1,4 @@
-"""An operation of a client, from the few values that a test is about."""
+"""Build a client operation from only the fields that matter to a test."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ from capray.record.record import Operation
 def operation(
     process: int, f: str, invoke: int, complete: int | None, key: str = "x", **more: Any
 ) -> Operation:
-    """One that was answered `ok`, unless `type` says otherwise; without an end it is `info`."""
+    """Return an operation. Its `type` defaults to `ok`, or to `info` if `complete` is None."""
     kind = "info" if complete is None else "ok"
-    said = {"value": None, "result": None, "type": kind, **more}
-    return Operation(process=process, f=f, key=key, invoke=invoke, complete=complete, **said)
+    fields = {"value": None, "result": None, "type": kind, **more}
+    return Operation(process=process, f=f, key=key, invoke=invoke, complete=complete, **fields)

@@ -1,4 +1,7 @@
-"""Paste recommended lines into configuration files, as a user does who follows their headings."""
+"""Paste the lines that capray recommends into configuration files, as a user would.
+
+Each block of recommended lines has a heading that says in which file, and where, it belongs.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ import yaml
 HEADING = re.compile(
     r"(?P<file>\S+?)(?: \((?P<kind>\w+)\))?(?:, under (?P<path>[^,]+))?(?P<each>, and likewise .*)?"
 )
-# The files that hold the result of the commands and of the settings that no input file has.
+# Some headings name a command or a tool instead of a file. Their lines go into these files.
 OTHER_FILES = {
     "patronictl edit-config": "show-config.yml",
     "cqlsh": "schema.cql",
@@ -42,7 +45,7 @@ def paste(folder: Path, blocks: dict[str, list[str]]) -> list[Path]:
         path = folder / match["file"]
         if path.exists() and path.suffix in (".yml", ".yaml"):
             documents = list(yaml.safe_load_all(path.read_text()))
-            # Of several topics or pools, a user changes all that need the change.
+            # If the file has several topics or node pools, a user edits each of them.
             for document in documents:
                 if match["kind"] in (None, document.get("kind")) or "items" in document:
                     _edit(document, match["path"].split(".") if match["path"] else [], text)
@@ -54,7 +57,11 @@ def paste(folder: Path, blocks: dict[str, list[str]]) -> list[Path]:
 
 
 def _edit(tree: Any, path: list[str], text: str) -> Any:
-    """Add `text` below `path` as YAML, or as more lines if a string is there or it is no YAML."""
+    """Add `text` to `tree` below `path`, and return the result.
+
+    The text is merged as YAML. It is appended as lines if the target is a string or the text is not
+    YAML, and as arguments if it consists of command-line flags.
+    """
     if path:
         tree = {} if tree is None else tree
         key = int(path[0]) if isinstance(tree, list) else path[0]
@@ -66,7 +73,7 @@ def _edit(tree: Any, path: list[str], text: str) -> Any:
     added = text if text.startswith("[") or isinstance(tree, str) else yaml.safe_load(text)
     if isinstance(added, str):
         return f"{tree or ''}\n{text}"
-    if isinstance(tree, list) and isinstance(added, dict):  # Compose's list of variables
+    if isinstance(tree, list) and isinstance(added, dict):  # Compose lists NAME=VALUE.
         added = [f"{name}={value}" for name, value in added.items()]
     return _merge(tree, added)
 

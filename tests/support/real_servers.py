@@ -9,10 +9,11 @@ from pathlib import Path
 
 from support.doc_pages import ROOT
 
-FIRST_NOTES = "dev/shm/trial0/node0/notes.log"
+FIRST_NODE_LOG = "dev/shm/trial0/node0/notes.log"
 
 
 def successes_within(record, window):
+    """Return the successful operations that began and ended within a fault's window."""
     return [
         op
         for op in record.history
@@ -22,11 +23,11 @@ def successes_within(record, window):
 
 def start_capray(directory, *arguments):
     """Start the command with `directory` as its working, home and temporary directory."""
-    places = {"HOME": str(directory), "TMPDIR": str(directory), "PYTHONPATH": str(ROOT)}
+    directories = {"HOME": str(directory), "TMPDIR": str(directory), "PYTHONPATH": str(ROOT)}
     return subprocess.Popen(
         [sys.executable, "-B", "-m", "capray", *arguments, "--engine", "real"],
         cwd=directory,
-        env={**os.environ, **places},
+        env={**os.environ, **directories},
         stdout=subprocess.PIPE,
         text=True,
     )
@@ -50,7 +51,7 @@ def assert_kill_9_leaves_nothing(tmp_path, program, *options):
 
     def has_begun(process):
         try:
-            return "time 0" in Path(f"/proc/{process.pid}/root", FIRST_NOTES).read_text()
+            return "time 0" in Path(f"/proc/{process.pid}/root", FIRST_NODE_LOG).read_text()
         except OSError:
             return False
 

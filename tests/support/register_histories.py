@@ -18,8 +18,10 @@ REGISTER = MODELS["register"]
 def distinct_history(
     seed: int, keys: int = 2, most_ops: int = 7, processes: int = 3
 ) -> list[Operation] | None:
-    """A small history of distinct-value registers, its reads returning anything that was written to
-    their key, or nothing."""
+    """Return a small random history of registers, or None if it writes a value twice to one key.
+
+    Each read returns None or an arbitrary value written to its key, so it may be inconsistent.
+    """
     ops = random_history(
         REGISTER, seed, most_ops=most_ops, processes=processes, values=1000, keys=keys
     )
@@ -43,7 +45,7 @@ def op(
     kind: str = "",
     key: str | None = None,
 ) -> Operation:
-    """One operation; each gets a process of its own unless told, and is `info` where it has no end."""
+    """Return an operation of type `kind`, which defaults to `ok`, or to `info` without an end."""
     return operation(
         process,
         f,
@@ -69,21 +71,27 @@ def cas(old: Any, new: Any, start: int, end: int | None, result: Any = True) -> 
 
 
 def outcomes(model: str, state: Any, o: Operation) -> list[Any]:
-    """The states that `o` may lead to from `state`, given its answer if that is known; plain Python
-    values."""
-    known = o.type == "ok"
-    if model in FURTHER:
-        return FURTHER[model](state, o, known)
+    """Return the states, as plain Python values, that operation `o` can produce from `state`.
+
+    The list is empty if the operation's result is impossible in that state.
+    """
+    has_result = o.type == "ok"
+    if model in OTHER_MODELS:
+        return OTHER_MODELS[model](state, o, has_result)
     if o.f in ("read", "get"):
-        told = sorted(o.result) if model == "set" and known else o.result
-        return [state] if not known or (state == told and type(state) is type(told)) else []
+        returned = sorted(o.result) if model == "set" and has_result else o.result
+        return (
+            [state]
+            if not has_result or (state == returned and type(state) is type(returned))
+            else []
+        )
     if o.f == "cas":
-        hits = state == o.value[0]
-        return [o.value[1] if hits else state] if not known or hits is o.result else []
+        matches = state == o.value[0]
+        return [o.value[1] if matches else state] if not has_result or matches is o.result else []
     if o.f == "contains":
-        return [state] if not known or (o.value in state) is o.result else []
+        return [state] if not has_result or (o.value in state) is o.result else []
     if o.f == "dequeue":
-        return [state[1:]] if not known or (state[0] if state else None) == o.result else []
+        return [state[1:]] if not has_result or (state[0] if state else None) == o.result else []
     if o.f == "append":
         return [state + ([o.value] if model == "list-append" else o.value)]
     if o.f == "add" and model == "set":
@@ -96,63 +104,67 @@ def outcomes(model: str, state: Any, o: Operation) -> list[Any]:
 
 
 def by_definition(model: str, ops: list[Operation], initial: Any) -> bool:
-    """Does some order of all completed and some pending operations, keeping real time, explain
-    every answer? Key by key."""
+    """Decide by brute force whether the history of each key is linearizable.
+
+    It is linearizable if some order of all completed operations and any of the pending ones
+    respects real time and explains every result.
+    """
     for key in {o.key for o in ops}:
-        if not _some_order(
+        if not _can_linearize(
             model, [o for o in ops if o.key == key and o.type != "fail"], initial, set()
         ):
             return False
     return True
 
 
-def _some_order(model: str, left: list[Operation], state: Any, hopeless: set[Any]) -> bool:
-    if all(o.type == "info" for o in left):
+def _can_linearize(model: str, remaining: list[Operation], state: Any, visited: set[Any]) -> bool:
+    """Return whether the `remaining` operations can be linearized, starting from `state`."""
+    if all(o.type == "info" for o in remaining):
         return True
-    here = (tuple(map(id, left)), repr(state))
-    if here in hopeless:
+    search_state = (tuple(map(id, remaining)), repr(state))
+    if search_state in visited:
         return False
-    hopeless.add(here)
-    for o in left:
-        if any(other.complete is not None and other.complete < o.invoke for other in left):
+    visited.add(search_state)
+    for o in remaining:
+        if any(other.complete is not None and other.complete < o.invoke for other in remaining):
             continue
-        rest = [other for other in left if other is not o]
-        if any(_some_order(model, rest, after, hopeless) for after in outcomes(model, state, o)):
+        rest = [other for other in remaining if other is not o]
+        if any(_can_linearize(model, rest, after, visited) for after in outcomes(model, state, o)):
             return True
     return False
 
 
-def _lock(held: bool, o: Operation, known: bool) -> list[Any]:
-    return [not held] if held == (o.f == "release") else []
+def _step_lock(is_locked: bool, o: Operation, has_result: bool) -> list[Any]:
+    return [not is_locked] if is_locked == (o.f == "release") else []
 
 
-def _bank(held: Any, o: Operation, known: bool) -> list[Any]:
-    """Balances are not known before the first read."""
+def _step_bank(balances: Any, o: Operation, has_result: bool) -> list[Any]:
+    """Apply a read or a transfer. The balances are None until the first read reveals them."""
     if o.f == "read":
-        if not known:
-            return [held]
-        told = {name: amount for name, amount in o.result.items() if amount}
-        return [told] if min(told.values()) >= 0 and held in (None, told) else []
-    if held is None:
+        if not has_result:
+            return [balances]
+        returned = {name: amount for name, amount in o.result.items() if amount}
+        return [returned] if min(returned.values()) >= 0 and balances in (None, returned) else []
+    if balances is None:
         return [None]
-    now = dict(held)
+    updated = dict(balances)
     for name, amount in ((o.value["from"], -o.value["amount"]), (o.value["to"], o.value["amount"])):
-        now[name] = now.get(name, 0) + amount
-    return [{name: amount for name, amount in now.items() if amount}]
+        updated[name] = updated.get(name, 0) + amount
+    return [{name: amount for name, amount in updated.items() if amount}]
 
 
-def _ids(given: list[Any], o: Operation, known: bool) -> list[Any]:
-    if not known:
-        return [given]
-    return [] if o.result in given else [[*given, o.result]]
+def _step_unique_ids(issued: list[Any], o: Operation, has_result: bool) -> list[Any]:
+    if not has_result:
+        return [issued]
+    return [] if o.result in issued else [[*issued, o.result]]
 
 
-def _versions(state: tuple[int, Any], o: Operation, known: bool) -> list[Any]:
+def _step_versioned_register(state: tuple[int, Any], o: Operation, has_result: bool) -> list[Any]:
     version, value = state
     if o.f == "read":
-        told, found = o.result if known else (None, None)
-        return [state] if told in (None, version) and found in (None, value) else []
-    if known and o.result[0] != version + 1:
+        read_version, read_value = o.result if has_result else (None, None)
+        return [state] if read_version in (None, version) and read_value in (None, value) else []
+    if has_result and o.result[0] != version + 1:
         return []
     if o.f == "write":
         return [(version + 1, o.value[1])]
@@ -160,11 +172,11 @@ def _versions(state: tuple[int, Any], o: Operation, known: bool) -> list[Any]:
     return [(version + 1, new)] if old == value else []
 
 
-FURTHER: dict[str, Any] = {
-    "lock": _lock,
-    "bank": _bank,
-    "unique-ids": _ids,
-    "versioned-register": _versions,
+OTHER_MODELS: dict[str, Any] = {
+    "lock": _step_lock,
+    "bank": _step_bank,
+    "unique-ids": _step_unique_ids,
+    "versioned-register": _step_versioned_register,
 }
 START: dict[str, Any] = {
     "register": None,
@@ -183,8 +195,12 @@ START: dict[str, Any] = {
 
 
 def which_info_was_spent_matters() -> list[Operation]:
-    """Two crashed calls can bring 2 about; only the crashed write can do so again, after 0 was
-    written, so the compare-and-set must come first."""
+    """Return a history that is linearizable only if its pending operations are used in one order.
+
+    Both the pending write and the pending compare-and-set can explain the first read of 2. Only the
+    write can explain the second one, which follows a write of 0, so the compare-and-set must come
+    first.
+    """
     return [
         write(2, 0, None),
         cas(1, 2, 1, None),
@@ -198,7 +214,10 @@ def which_info_was_spent_matters() -> list[Operation]:
 
 
 def hostile(count: int = 500) -> list[Operation]:
-    """Everything at once, half of it never completed, five values: nothing decides it early."""
+    """Return a history that is expensive to check, because no shortcut decides it early.
+
+    Its `count` operations are all concurrent and use only five values, and half never complete.
+    """
     stream = generate.Stream(3, "hostile")
     ops = []
     for i in range(count):
@@ -217,6 +236,5 @@ def hostile(count: int = 500) -> list[Operation]:
                 type="info" if pending else "ok",
             )
         )
-    # Two reads after all else that no order can have: whatever else happens, there is no answer to
-    # be found by luck.
+    # The last read returns a value that was never written, so no search can succeed by luck.
     return [*ops, read(77, 30_000, 30_001, process=9000)]

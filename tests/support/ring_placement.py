@@ -17,11 +17,11 @@ SPLIT = FaultWindow(kind="partition", at=S, until=9 * S, groups=CUT, blocked=blo
 def unanswered_request(
     node: int, key: str, f: str = "read", at: int = 2 * S, **more: Any
 ) -> Operation:
-    """A request that nobody answered, with a second's time."""
+    """Return a request that timed out after one second."""
     return operation(node, f, at, None, node=node, key=key, type="info", deadline=at + S, **more)
 
 
-# every node asks for every key
+# One read and one write of every key from every node.
 EACH = [
     unanswered_request(node, key, f) for node in range(5) for key in RING for f in ("read", "write")
 ]

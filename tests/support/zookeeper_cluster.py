@@ -26,8 +26,7 @@ from capray.replica.testing import FakeLink
 
 
 def said(server: ZooKeeper, kind: type[Any] | tuple[type[Any], ...]) -> list[tuple[int, Any]]:
-    """The messages of one kind, or of several, that it has sent since it was last asked, and to
-    whom."""
+    """Remove all pending effects, and return (destination, message) for messages of type `kind`."""
     return [
         (effect[1], effect[2])
         for effect in taken(server)
@@ -36,8 +35,10 @@ def said(server: ZooKeeper, kind: type[Any] | tuple[type[Any], ...]) -> list[tup
 
 
 def leading(nodes: int = 5) -> ZooKeeper:
-    """Node 0, elected, whose followers 1 and 2 have acknowledged epoch 1; nobody has acknowledged
-    NEWLEADER."""
+    """Return node 0 as the elected leader, after followers 1 and 2 have acknowledged epoch 1.
+
+    No server has acknowledged NEWLEADER yet.
+    """
     server = alone(nodes)
     server.on_start()
     server.elected(0)
@@ -49,7 +50,7 @@ def leading(nodes: int = 5) -> ZooKeeper:
 
 
 def broadcasting(nodes: int = 5) -> ZooKeeper:
-    """The same, when a quorum is in step; the tests' client has session 1."""
+    """Return node 0 as the leader of a synchronized quorum. The tests' client has session 1."""
     server = leading(nodes)
     for src in (0, 1, 2):
         server.on_message(src, Ack(make_zxid(1)))
@@ -64,19 +65,21 @@ SECOND = 1_000_000
 
 
 def ensemble(
-    nodes: int = 3, policy: type[ZooKeeper] = ZooKeeper, sync_us: int = 100, **given_settings: Any
+    nodes: int = 3, policy: type[ZooKeeper] = ZooKeeper, sync_us: int = 100, **settings: Any
 ) -> FakeLink:
-    """An ensemble that has elected its leader (the last node) and whose clients are connected; 1 s
-    old, its ticks counted from 0.2 s on."""
-    given_settings.setdefault("tick_phase_us", 0)
-    given_settings.setdefault("leader_port_us", 0)
-    link = FakeLink(policy, nodes, ZooKeeperSettings(**given_settings), sync_us=sync_us)
+    """Return an ensemble that has run for 1 s and whose clients are connected.
+
+    The last node is the leader, and the ticks are counted from 0.2 s.
+    """
+    settings.setdefault("tick_phase_us", 0)
+    settings.setdefault("leader_port_us", 0)
+    link = FakeLink(policy, nodes, ZooKeeperSettings(**settings), sync_us=sync_us)
     link.run(SECOND)
     return link
 
 
 def alone(nodes: int = 3, node: int = 0, **settings: Any) -> ZooKeeper:
-    """One server without a network: its handlers are called by hand."""
+    """Return one server without a network, so that a test can call its handlers directly."""
     return ZooKeeper(
         node,
         nodes,
@@ -86,13 +89,15 @@ def alone(nodes: int = 3, node: int = 0, **settings: Any) -> ZooKeeper:
 
 
 def taken(server: ZooKeeper) -> list[tuple[Any, ...]]:
-    """What it has recorded since it was last asked; a message to several as one to each, and one on
-    a connection with a name as any other."""
+    """Remove and return the server's pending effects, with every message as a plain `SEND`.
+
+    A message to several peers becomes one `SEND` for each, and connection names are dropped.
+    """
     effects, server.effects = server.effects, []
-    plain = [(SEND, *effect[1:3]) if effect[0] == SEND_ON else effect for effect in effects]
+    normalized = [(SEND, *effect[1:3]) if effect[0] == SEND_ON else effect for effect in effects]
     return [
         each
-        for effect in plain
+        for effect in normalized
         for each in (
             [(SEND, dst, effect[2]) for dst in effect[1]] if effect[0] == SEND_ALL else [effect]
         )
@@ -100,7 +105,7 @@ def taken(server: ZooKeeper) -> list[tuple[Any, ...]]:
 
 
 def looking(nodes: int = 3) -> ZooKeeper:
-    """Server 0, which looks for a leader, and reaches all others."""
+    """Return server 0 in the state LOOKING, connected to all other servers."""
     server = alone(nodes)
     server.on_start()
     for peer in range(1, nodes):
@@ -117,14 +122,17 @@ def vote(
     round_: int = 1,
     state: int = LOOKING,
 ) -> None:
+    """Deliver to `server` an election notification in which `src` votes for `leader`."""
     server.on_message(src, Notification(leader, zxid, epoch, round_, state))
 
 
 def history(*zxids: tuple[int, int]) -> list[Proposal]:
+    """Return one proposal for each zxid, which is given as (epoch, counter)."""
     return [Proposal(make_zxid(e, c), 0, 0, SET, "k", f"{e}.{c}", 1) for e, c in zxids]
 
 
 def database(log: list[Proposal], keep: int = 500, on_disk: bool = False) -> Database:
+    """Return a ZooKeeper database whose transaction log is `log`."""
     db = Database(keep, lambda *_: None, lambda *_: None, on_disk)
     db.log = log
     return db
