@@ -89,7 +89,7 @@ def test_what_has_ended_is_not_interrupted_afterwards():
 
 
 def test_the_next_trial_of_a_process_is_watched_by_its_own_progress_and_limit(monkeypatch):
-    monkeypatch.setattr(watchdog, "_idle", [])
+    monkeypatch.setattr(watchdog, "_idle_watchdogs", [])
     with watch_for_stall(lambda: None):
         pass
     [dog] = watchdog._idle_watchdogs

@@ -222,10 +222,10 @@ def test_an_answer_may_name_its_call_by_an_equal_reference(monkeypatch: pytest.M
         def __init__(self) -> None:
             self.calls = [("call", 1)]
 
-        def ask(self) -> list[Any]:
+        def submit(self) -> list[Any]:
             return self.calls
 
-        def take(self, call: Any) -> Iterator[JobResult]:
+        def collect(self, call: Any) -> Iterator[JobResult]:
             assert call is self.calls.pop()
             yield 0, "ended", 1
 
