@@ -75,7 +75,6 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.choose.trials": {
         "Trials": "CandidateTrials",
         "measured": "measure_candidate_trial",
-        "spread": "run_in_process_pool",
     },
     "capray.choose.yearly_cost": {
         "refuse_some": "validate_frequencies",
