@@ -285,7 +285,7 @@ def test_on_actors_a_raising_constructor_ends_its_own_trial_only(monkeypatch):
             ended[trial.slot] = trial.failure or trial.record(parts).digest()
     assert "node 1 cannot be built" in ended[0]
     assert ended[1] == simulate(good, 0).digest()
-    assert not host.hosted and not host.failed
+    assert not host.hosted and not host.open_errors
 
 
 def test_a_cluster_that_is_not_there_is_told_at_once_and_nothing_is_written(
