@@ -1,4 +1,4 @@
-"""Writes the pictures that docs/ shows, of pages and of an experiment: python tests/screenshots.py"""
+"""Regenerate the manual's screenshots and its Kafka figure with `python tests/screenshots.py`."""
 
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -18,35 +18,37 @@ from capray.sweep.run import run_sweep
 DOCS = ROOT / "docs"
 
 
-def draw_messages() -> None:
-    """What becomes of a hundred messages, as `capray experiment kafka` has it."""
+def draw_kafka_outcomes() -> None:
+    """Run `capray experiment kafka`, and draw the outcomes of 100 messages into docs/."""
     _, sweep, _ = parse_request("kafka", [])
     with TemporaryDirectory() as folder:
         _, rows = run_sweep(sweep, folder, engine="local")
         rows = list(rows)
     for name, svg in render_svg_versions(
-        "kafka", lambda *look: draw_outcomes_svg(rows, *look)
+        "kafka", lambda *style: draw_outcomes_svg(rows, *style)
     ).items():
         (DOCS / name).write_text(svg, encoding="utf-8")
 
 
 if __name__ == "__main__":
-    draw_messages()
+    draw_kafka_outcomes()
     with TemporaryDirectory() as folder, driven() as browser:
-        story, drawn, lesson = (
+        story, story_html, lesson = (
             Path(folder) / name for name in ("bicycle.toml", "bicycle.html", "lesson.html")
         )
-        text = next(one.text for one in blocks(DOCS / "stories.md") if one.file == story.name)
+        text = next(block.text for block in blocks(DOCS / "stories.md") if block.file == story.name)
         story.write_text(text, encoding="utf-8")
-        drawn.write_text(story_page(load_presentation(story)), encoding="utf-8")
+        story_html.write_text(story_page(load_presentation(story)), encoding="utf-8")
         browser.size(1000, 700)
-        browser.open(drawn.as_uri())
-        high = browser.js("return document.querySelector('.story').getBoundingClientRect().bottom")
-        browser.screenshot(DOCS / "bicycle.png", 0, 0, 1000, high + 12)
+        browser.open(story_html.as_uri())
+        height = browser.js(
+            "return document.querySelector('.story').getBoundingClientRect().bottom"
+        )
+        browser.screenshot(DOCS / "bicycle.png", 0, 0, 1000, height + 12)
         lesson.write_text(
             render_player_page(build_session_from_file(None, [], [], {}).show()), encoding="utf-8"
         )
         browser.size(1300, 800)
         browser.open(lesson.as_uri())
-        browser.js("page.next(); page.go(page._end(4))")  # ann asks whose seat it is
+        browser.js("page.next(); page.go(page._end(4))")  # Ann reads who has the seat.
         browser.screenshot(DOCS / "play.png", 0, 0, 1300, 800)

@@ -1,12 +1,17 @@
-"""The table: a mutant, a schedule, what the sound policy keeps there and the mutant does not, and
-seeds that show it.
+"""The table of mutants, which are policies with a deliberate bug that capray must detect.
 
-`keeps` is a column of the measurement that `capray run --json` prints, with what it is for the
-sound policy; or what the history shows that `capray run --history` writes: `sequential` (`capray
-check --consistency sequential`), `final_reads_alike` (in the end every node answers a key alike),
-`siblings_final` (the longest list that a last read finds), `set_wrong_final` (how many elements a
-last read misses that nobody removed, or finds though their remove was answered: a set's client
-removes what it has read, and no element is added twice).
+Each row names a mutant, a fault schedule, a property (`keeps`) and some seeds. Under that schedule,
+the correct policy satisfies the property, and the mutant violates it with each of the seeds.
+
+A property compares a metric with a value, as in `lost_writes == 0`. The metric is either a column
+of `capray run --json` or one of these, which are computed from the history:
+
+- `sequential` is the verdict of `capray check --consistency sequential`.
+- `final_reads_alike` says whether all final reads of each key return the same result.
+- `siblings_final` is the length of the longest list that a final read returns.
+- `set_wrong_final` counts the elements that a final read lacks although no client removed them, or
+  contains although they were removed or never added. The count relies on two facts: a client
+  removes only elements that it has read, and no element is added twice.
 """
 
 from __future__ import annotations
@@ -24,28 +29,30 @@ from capray.record.record import Operation, Record
 from capray.scenario.toml_format import read_toml
 
 SCHEDULES = Path(__file__).parent / "schedules"
-# where a policy's name is no module's
+# The correct policy for each module of mutants that is not named after its policy.
 SOUND = {"write_all": "write-all", "cassandra_paxos": "cassandra"}
 
 
 class Bug(NamedTuple):
-    """One row. Each of `seeds` exposes the mutant; the sound policy keeps what it keeps on every
-    seed."""
+    """A mutant and the scenario that exposes it.
 
-    mutant: str  # module:class in this package
-    schedule: str  # schedules/<schedule>.toml, written for the sound policy
+    The mutant violates `keeps` with each of `seeds`. The correct policy satisfies it with any seed.
+    """
+
+    mutant: str  # The mutant's `module:class` in this package.
+    schedule: str  # The stem of a file in schedules/, which names the correct policy.
     keeps: str
     seeds: tuple[int, ...] = (0, 1, 2)
-    quick: bool = True  # False: tried with CAPRAY_FULL=1 only
+    quick: bool = True  # If false, the row is tested only with CAPRAY_FULL=1.
 
     @property
     def policy(self) -> str:
-        """The sound policy."""
+        """Return the name of the correct policy."""
         module = self.mutant.partition(":")[0]
         return SOUND.get(module, module)
 
     def scenario(self, broken: bool) -> dict[str, Any]:
-        """The schedule as read from its file, for the mutant or the sound policy."""
+        """Read the schedule, and return its scenario for the mutant or the correct policy."""
         raw = read_toml(SCHEDULES / f"{self.schedule}.toml")
         return {**raw, "policy": f"broken.{self.mutant}"} if broken else raw
 
@@ -167,7 +174,7 @@ BUGS = (
     Bug("redis:ReadsAtItsReplica", "redis_followers_cut", "stale_reads == 0"),
     Bug("redis:NeverConverts", "redis_primary_cut", REPLICAS_AGREE),
     Bug("redis:BranchKept", "redis_primary_cut", REPLICAS_AGREE),
-    # 2 nodes' writes, 2 a second each, for max-lag + 1 s, twice that to be safe
+    # Two nodes each send 2 writes a second for max-lag + 1 s. The limit is twice that, as a margin.
     Bug("redis:LagIgnored", "redis_long_primary_cut", "lost_writes <= 24"),
     Bug(
         "redis:PromotesTheStalest",
@@ -208,17 +215,17 @@ BUGS = (
 
 
 def broken_claims(record: Record, claims: Sequence[str]) -> list[str]:
-    """Those of `claims` (rows' `keeps`) that a trial did not keep."""
+    """Return the `claims` that a trial violated. Each claim has the form of `Bug.keeps`."""
     row: dict[str, Any] = {}
     if not all(claim.split()[0] in FROM_HISTORY for claim in claims):
         row = measure(record)
     return [claim for claim in claims if not _holds(record, row, *claim.split())]
 
 
-def _holds(record: Record, row: dict[str, Any], column: str, sign: str, value: str) -> bool:
+def _holds(record: Record, row: dict[str, Any], column: str, operator: str, value: str) -> bool:
     found = FROM_HISTORY[column](record.history) if column in FROM_HISTORY else row[column]
     assert found is not None, f"{column} was not measured"
-    if sign == "<=":
+    if operator == "<=":
         return bool(found <= float(value))
     return bool(found == (value if isinstance(found, str) else json.loads(value)))
 
@@ -233,13 +240,13 @@ def _final_reads(history: Sequence[Operation]) -> dict[str | None, list[Any]]:
     return found
 
 
-def _alike(history: Sequence[Operation]) -> bool:
+def _final_reads_agree(history: Sequence[Operation]) -> bool:
     return all(
         answer == answers[0] for answers in _final_reads(history).values() for answer in answers
     )
 
 
-def _siblings(history: Sequence[Operation]) -> int:
+def _most_siblings(history: Sequence[Operation]) -> int:
     return max(
         len(answer) if isinstance(answer, list) else 1
         for answers in _final_reads(history).values()
@@ -247,30 +254,32 @@ def _siblings(history: Sequence[Operation]) -> int:
     )
 
 
-def _set_wrong(history: Sequence[Operation]) -> int:
-    asked = {
+def _count_wrong_elements(history: Sequence[Operation]) -> int:
+    attempted = {
         f: {(op.key, op.value) for op in history if op.f == f and op.type != "fail"}
         for f in ("write", "remove")
     }
     added = {(op.key, op.value) for op in history if op.f == "write" and op.type == "ok"}
     removed = {(op.key, op.value) for op in history if op.f == "remove" and op.type == "ok"}
-    last = [
-        (op.key, {(op.key, one) for one in op.result or ()})
+    final_sets = [
+        (op.key, {(op.key, element) for element in op.result or ()})
         for op in history
         if op.final and op.type == "ok"
     ]
     missed = sum(
-        len({one for one in added - asked["remove"] if one[0] == key} - found)
-        for key, found in last
+        len({element for element in added - attempted["remove"] if element[0] == key} - found)
+        for key, found in final_sets
     )
-    return missed + sum(len(found & removed) + len(found - asked["write"]) for _, found in last)
+    return missed + sum(
+        len(found & removed) + len(found - attempted["write"]) for _, found in final_sets
+    )
 
 
 FROM_HISTORY: dict[str, Callable[[Sequence[Operation]], Any]] = {
     "linearizable": linearizability_status,
-    "final_reads_alike": _alike,
-    "siblings_final": _siblings,
-    "set_wrong_final": _set_wrong,
+    "final_reads_alike": _final_reads_agree,
+    "siblings_final": _most_siblings,
+    "set_wrong_final": _count_wrong_elements,
     "sequential": lambda history: (
         CHECKERS["sequential"](history, MODELS["register"], None, DEFAULT_BUDGET).status
     ),

@@ -1,4 +1,4 @@
-"""README and docs: their blocks of code, as a reader pastes them, and the form of their tables."""
+"""Read the code blocks of the README and the manual, and format Markdown tables for them."""
 
 import re
 import sys
@@ -21,7 +21,7 @@ _BLOCK = re.compile(
 
 
 class Block(NamedTuple):
-    """A block of a page: its language, the file that it is saved as ("": none), its text."""
+    """A fenced code block. `file` is the name under which a reader saves it, or an empty string."""
 
     language: str
     file: str
@@ -29,13 +29,16 @@ class Block(NamedTuple):
 
 
 def blocks(page: Path) -> list[Block]:
-    """A page's blocks, in order."""
+    """Return the code blocks of a page, in order."""
     return [Block(*found) for found in _BLOCK.findall(page.read_text())]
 
 
 @contextmanager
 def forgetting_modules_of(page: Path) -> Iterator[None]:
-    """Afterwards, forget the page's files that were imported, so that another folder can have them."""
+    """On exit, unload the modules that were imported from the page's code blocks.
+
+    Another test can then import files with the same names from its own directory.
+    """
     new = {Path(block.file).stem for block in blocks(page) if block.file} - sys.modules.keys()
     try:
         yield
@@ -46,6 +49,6 @@ def forgetting_modules_of(page: Path) -> Iterator[None]:
 
 
 def rows(heading: Sequence[str], body: Iterable[Sequence[str]]) -> str:
-    """A table in Markdown."""
+    """Return a Markdown table with the given heading and rows."""
     first, *others = ["| " + " | ".join(line) + " |\n" for line in (heading, *body)]
     return "".join((first, "|---" * len(heading) + "|\n", *others))

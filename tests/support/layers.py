@@ -3,8 +3,8 @@
 from pathlib import Path
 
 PACKAGE = Path(__file__).parents[2] / "capray"
-# What each folder (or file beside the folders) may import. This is the whole law: it holds for
-# every import, in functions and under TYPE_CHECKING too.
+# The layers that each top-level folder or module may import. The rule applies to every import,
+# including those inside functions and under TYPE_CHECKING.
 MAY_IMPORT = {
     "version": "",
     "vocabulary": "",

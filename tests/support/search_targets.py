@@ -1,7 +1,7 @@
-"""Targets that were mistakes before anybody broke anything on purpose.
+"""Bugs that were made by accident, as targets for measuring how well `capray search` finds bugs.
 
-`released`: eight faults that reading has found in the policies of the released version c73122d,
-which this repository's history has. The ninth, hints that are sent twice, shows in no answer.
+Code review found nine bugs in the policies of release c73122d, which is in this repository's
+history. Eight are listed here. The ninth sends hints twice, which no client can observe.
 """
 
 from __future__ import annotations
@@ -17,20 +17,24 @@ RELEASED = "c73122d"
 
 
 class Other(NamedTuple):
-    """A mistake, with the policy that has it and the one that has not."""
+    """A bug that a search should find.
+
+    `policy` has the bug and `sound` is the correct policy. `keeps` names the properties that the
+    bug violates.
+    """
 
     name: str
     policy: str
     settings: dict[str, Any]
     sound: str
     keeps: tuple[str, ...]
-    kinds: tuple[str, ...] = ()  # of faults; none: all that the policy bears
+    kinds: tuple[str, ...] = ()  # The kinds of fault to inject. Empty means all that it tolerates.
 
 
 QUORUM = {"read_consistency": "QUORUM", "write_consistency": "QUORUM", "replication_factor": 3}
 STANDBYS = {"standbys": [1, 2], "promotion": "automatic"}
 REJOINS = {"standbys": [1], "promote_at": "8s", "rejoin": "rewind", "synchronous_commit": "off"}
-FAULTS = (
+RELEASED_BUGS = (
     ("a clock set back stops a thread", "postgres", STANDBYS, "answers-with-a-majority", ("clock", "crash")),
     ("records journalled twice", "postgres", REJOINS, "converges", ("cut", "crash")),
     ("reads behind a refused write", "zookeeper", {}, "answers", ()),
@@ -48,21 +52,21 @@ FAULTS = (
 )  # fmt: skip
 
 
-def _importable() -> Path:
-    """A new folder whose modules can be imported."""
+def _make_import_directory() -> Path:
+    """Create a temporary directory, add it to `sys.path` and return it."""
     folder = Path(tempfile.mkdtemp())
     sys.path.append(str(folder))
     return folder
 
 
 def released() -> list[Other]:
-    """The faults of the released version; none where the history does not have it."""
-    folder = _importable()
-    asked = ["git", "-C", str(ROOT), "archive", RELEASED, "capray/policies"]
-    packed = subprocess.run(asked, capture_output=True, check=False).stdout
-    if not packed:
+    """Extract the release's policies and return their bugs, or [] if this clone lacks it."""
+    folder = _make_import_directory()
+    command = ["git", "-C", str(ROOT), "archive", RELEASED, "capray/policies"]
+    archive = subprocess.run(command, capture_output=True, check=False).stdout
+    if not archive:
         return []
-    subprocess.run(["tar", "x", "-C", str(folder)], input=packed, check=True)
+    subprocess.run(["tar", "x", "-C", str(folder)], input=archive, check=True)
     (folder / "capray" / "policies").rename(folder / "released_policies")
     for file in (folder / "released_policies").rglob("*.py"):
         file.write_text(file.read_text().replace("capray.policies", "released_policies"))
@@ -70,5 +74,5 @@ def released() -> list[Other]:
 
     return [
         Other(f"released: {name}", POLICIES[policy], settings, policy, (claim,), kinds)
-        for name, policy, settings, claim, kinds in FAULTS
+        for name, policy, settings, claim, kinds in RELEASED_BUGS
     ]
