@@ -176,16 +176,6 @@ MOVED = {
     "capray.metrics": "capray.measures.measure",
     "capray.node": "capray.simulation.nodes.node",
     "capray.onetrial": "capray.commands.run",
-    "capray.play.films": "capray.play.animation",  # transitional
-    "capray.play.films.side_by_side_state": "capray.play.animation.player_session",  # transitional
-    "capray.play.films.film": "capray.play.animation.recorder",  # transitional
-    "capray.browser.runtime.machine_isolation": "capray.browser.runtime.module_per_node",  # transitional
-    "capray.play.site.key_moments": "capray.play.site.story_events",  # transitional
-    "capray.play.films.anomalies": "capray.play.animation.anomalies",  # transitional
-    "capray.play.films.remote_clients": "capray.play.animation.remote_clients",  # transitional
-    "capray.play.films.verdict": "capray.play.animation.verdict",  # transitional
-    "capray.play.films.write_outcomes": "capray.play.animation.write_outcomes",  # transitional
-    "capray.play.films.select_compared_policies": "capray.play.animation.select_compared_policies",  # transitional
     "capray.play.answers": "capray.play.player_requests",
     "capray.play.card": "capray.play.site.share_card",
     "capray.play.cast": "capray.play.animation.select_compared_policies",

@@ -17,10 +17,11 @@ from typing import Any
 from capray.commands.support.live_page import LivePage, show_page
 from capray.commands.terminal.wrap_and_progress import show_progress_line
 from capray.engines.engine import EngineConfig
+from capray.plain_data import Row
 from capray.sweep.extend_seeds import restore_initial_seeds, reuse_trials_of_fewer_seeds
 from capray.sweep.grid import Sweep, inline_sweep_sample_files
 from capray.sweep.ran_on import describe_where_trials_ran
-from capray.sweep.results import LazyRows, Results, Row
+from capray.sweep.results import LazyRows, Results
 from capray.sweep.run import manifest_of, run_sweep
 from capray.sweep.study_registry import load_study
 

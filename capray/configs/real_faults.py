@@ -21,13 +21,13 @@ from capray.configs.fault_trials import (
     MEASURED_BY,
     FaultRow,
     Progress,
-    Raw,
     measure_fault_trial,
     outcome_of,
 )
 from capray.engines.engine import Engine, EngineConfig
 from capray.engines.trial_jobs import Job
 from capray.errors import TrialFailure, TrialsFailed
+from capray.plain_data import Raw
 from capray.real.comparison import (
     SIMULATED_SEEDS,
     ComparedMetric,

@@ -41,6 +41,7 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.errors import duration_us, invalid_value
+from capray.plain_data import Row
 from capray.report.figures.interactive.style import LineStyle, apply_common_layout
 from capray.report.prose.headline import spell_out_duration
 from capray.scenario.partition_shapes import parse_groups
@@ -49,7 +50,6 @@ from capray.studies.framework.measured_vs_published import Answer, answer_from, 
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.results import Row
 
 CUTS = {
     "ci": ("10s", "30s"),

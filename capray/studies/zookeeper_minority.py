@@ -42,6 +42,7 @@ import plotly.graph_objects as go
 
 from capray.errors import duration_us, invalid_value, show_us
 from capray.measures.inputs.phases import is_ok, kind_of
+from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.figures.interactive.style import FAINT, INK, LineStyle, apply_common_layout
 from capray.scenario.scenario import Scenario
@@ -50,7 +51,6 @@ from capray.studies.framework.measured_vs_published import Answer, answer_from, 
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.results import Row
 from capray.sweep.run import build_default_row
 
 SECOND = 1_000_000

@@ -31,10 +31,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from capray.errors import UNITS_US, InputError, duration_us, invalid_value
 from capray.measures.conditions import value_in_condition
 from capray.measures.measure import find_column
+from capray.plain_data import Row
 from capray.real.stored_records import is_real
 from capray.sweep.adaptive_seeds import known_measures
 from capray.sweep.comparable_spec import describe_spec_differences
-from capray.sweep.results import Results, Row, require_coordinates, resolve_column
+from capray.sweep.results import Results, require_coordinates, resolve_column
 from capray.sweep.stats import (
     Difference,
     MetricSummary,

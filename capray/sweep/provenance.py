@@ -150,7 +150,7 @@ def _rerun_cost(row: Row) -> tuple[int, bool, int, str]:
     return row.get("nodes") or 0, partition_us == 0, partition_us, str(row["key"])
 
 
-def first_change(there: Row, now: Row) -> str:
+def first_change(there: Mapping[str, Any], now: Row) -> str:
     """Describe the first value that differs between a stored row and its rerun, or return "".
 
     Wall-clock times are ignored, and so are columns that only one row has, because newer versions

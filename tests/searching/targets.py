@@ -28,6 +28,7 @@ from typing import Any
 from broken.table import BUGS, Bug, broken_claims
 from support.search_targets import Other, released
 
+from capray.plain_data import Raw
 from capray.policies import load
 from capray.replica.random_streams import Stream
 from capray.searching.claims import CLAIMS
@@ -39,7 +40,6 @@ from capray.searching.generate import (
     FAULTS,
     MS,
     SECOND,
-    Raw,
     Schedule,
     SearchSpace,
     build_search_space,

@@ -8,11 +8,11 @@ import msgspec
 import pytest
 
 from capray.commands.experiment import parse_request
+from capray.plain_data import Row
 from capray.simulation.trial import simulate
 from capray.studies.postgres_failover.real_data import REAL, RealMeasurement
 from capray.studies.postgres_failover.study import MEASURED, STUDY
 from capray.sweep.grid import points, scenario_of
-from capray.sweep.results import Row
 
 # a turn of Patroni's loop, 0 to 10 s, and a start of PostgreSQL, 3 to 12 s, are chance
 CHANCE_S = 15

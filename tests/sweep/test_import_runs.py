@@ -15,7 +15,7 @@ from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
 from capray.record.history_files import write_history
 from capray.record.record import Operation
-from capray.rendering.results_directory import draw
+from capray.rendering.results_directory import write_report
 from capray.report.pages.html import extract_embedded_data
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
@@ -77,7 +77,7 @@ def test_histories_and_their_faults_become_a_directory(
         (folder / name).unlink()  # the directory stands alone
     assert reproduce_directory(out, "", None, True) == 0
     assert json.loads(capsys.readouterr().out)["digest_now"] == digest
-    page = draw(out).read_text()
+    page = write_report(out).read_text()
     assert (
         "my store, 5 nodes, 3s partition, recorded" in page
         and "timeline-0" in extract_embedded_data(page)
@@ -170,7 +170,7 @@ def test_a_trial_that_another_version_made_is_left_out_of_the_drawing(
             for line in lines
         )
     )
-    page = draw(tmp_path / "out").read_text()
+    page = write_report(tmp_path / "out").read_text()
     assert "omits a timeline: trial changed|3|1s|000000" in capsys.readouterr().err
     assert "<option value=0 selected>kept</option></select>" in page and "value=1" not in page
 
@@ -257,7 +257,7 @@ def test_only_registers_are_measured_as_registers(
 ) -> None:
     row = one_run(tmp_path, history, "nodes = 3")
     assert (row["linearizable"], row["availability"]) == (linearizable, 1.0)
-    assert "timeline-0" in extract_embedded_data(draw(tmp_path / "out").read_text())
+    assert "timeline-0" in extract_embedded_data(write_report(tmp_path / "out").read_text())
 
 
 def test_registers_may_begin_with_a_value(tmp_path: Path) -> None:

@@ -125,7 +125,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "wrapped": "wrap_line",
     },
     "capray.commands.why": {
-        "find_decisive_moments": "find_failure_causes",  # transitional
         "turns_of": "find_failure_causes",
     },
     "capray.play.animation.anomalies": {
@@ -163,7 +162,6 @@ RENAMED: dict[str, dict[str, str]] = {
     },
     "capray.play.animation.select_compared_policies": {
         "stage_of": "build_session_from_file",
-        "build_stage_from_file": "build_session_from_file",  # transitional
         "stage_of_raw": "build_session_from_dict",
     },
     "capray.play.animation.player_session": {
@@ -171,7 +169,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "Saved": "ExportedStory",
         "Shown": "PlayerData",
         "Turn": "FailureCause",
-        "DecisiveMoment": "FailureCause",  # transitional
         "scenes_of": "parse_scenes",
         "unexpecting": "without_expectation",
         "written": "format_scene_lines",

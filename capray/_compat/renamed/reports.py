@@ -191,7 +191,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "tell": "narrate_comparison",
     },
     "capray.report.prose.headline": {
-        "describe_setup": "describe_cluster_and_workload",  # transitional
         "in_words": "spell_out_duration",
         "what_broke": "describe_conditions",
     },
@@ -272,7 +271,6 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.why.describe_findings": {
         "in_sentences": "explain_bad_outcome",
         "show_at": "format_event_time",
-        "format_moment": "format_event_time",  # transitional
     },
     "capray.why.failure_probability_plot": {"WithLine": "ProbabilityDrawing"},
     "capray.why.narrate_events": {

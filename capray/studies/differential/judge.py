@@ -12,13 +12,14 @@ from capray.engines.trial_jobs import Job
 from capray.errors import TrialFailure, TrialsFailed
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.measures.measure import measure
+from capray.plain_data import Row
 from capray.real.comparison import SIMULATED_SEEDS, ComparedMetric, compare_with_simulation
 from capray.real.plan import simulate_first_leader
 from capray.real.stored_records import load_record
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.sweep.replay_command import scenario_of_row
-from capray.sweep.results import Results, Row
+from capray.sweep.results import Results
 
 METRICS = {
     "availability": "availability",

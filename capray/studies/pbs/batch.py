@@ -33,6 +33,7 @@ from typing import Any
 import msgspec
 
 from capray.errors import invalid_value
+from capray.plain_data import Row
 from capray.record.record import Operation
 from capray.replica import majority
 from capray.replica.random_streams import Stream
@@ -41,7 +42,6 @@ from capray.scenario.links import DISK_WRITE_FIT, LINKS, SSD_FIT, Link
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
 from capray.simulation.trial import Trial
-from capray.sweep.results import Row
 from capray.sweep.stats import round_significant
 
 VERSIONS = "k-staleness"  # The `fit` of setups that measure staleness in versions.

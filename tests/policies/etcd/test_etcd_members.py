@@ -11,7 +11,7 @@ from support.etcd_membership import S, gaps, trial
 from capray import Cluster
 from capray.checkers.linearizability.check import linearizable_register
 from capray.errors import InputError
-from capray.play.films.film import identical_until_us
+from capray.play.animation.recorder import identical_until_us
 from capray.policies.etcd.members import TIMED_OUT, TOO_FEW_STARTED, UNHEALTHY
 from capray.policies.etcd.replica import Etcd
 from capray.policies.etcd.settings import EtcdSettings
