@@ -92,7 +92,7 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
         "capray.record.importers.read_any_format",
         "capray._compat.legacy_reader_functions",
     ),
-    "capray.record.importers.column_roles": (
+    "capray.record.importers.column_mapping": (
         "capray.record.importers.outcome_aliases",
         "capray.record.importers.reject_unused_columns",
     ),

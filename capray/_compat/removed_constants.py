@@ -140,7 +140,7 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.policies.postgres.receiver": {"SYN_US": 900_000},
     "capray.policies.postgres.replica": _POSTGRES,
     "capray.policies.postgres.settings": _POSTGRES,
-    "capray.policies.redis.connections": {"NEVER": -(1 << 62), "ABORT_US": 900_000},
+    "capray.policies.redis.node_connections": {"NEVER": -(1 << 62), "ABORT_US": 900_000},
     "capray.policies.redis.settings": {
         "TIMES": (
             "down_after_us",

@@ -66,7 +66,7 @@ from capray.commands.support.split_history import SplitHistoryDetector
 from capray.commands.terminal.check_output import as_json, format_proof, print_answer
 from capray.errors import InputError, invalid_value
 from capray.record.history_files import HistoryFile, read_file, read_merged_history
-from capray.record.importers.column_roles import parse_columns
+from capray.record.importers.column_mapping import parse_columns
 from capray.record.importers.operation_aliases import normalize_operation_names, rename_for_model
 from capray.record.memory_guard import IN_PARTS
 from capray.record.record import Operation

@@ -25,9 +25,9 @@ from capray.studies.differential.judge import (
     judge_schedules,
 )
 from capray.studies.differential.schedules import SETTINGS, build_sweep
-from capray.sweep.replay_command import scenario_toml
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
+from capray.sweep.trial_replay import scenario_toml
 
 MOST_SCHEDULES = 1000  # Real trials of so many schedules of one database take about ten hours.
 VERDICTS, DISAGREEMENTS = "verdicts.jsonl", "disagreements"

@@ -19,8 +19,8 @@ from capray.record.record import Record
 from capray.record.shiviz import format_shiviz_log
 from capray.scenario.scenario import Scenario
 from capray.sweep.import_runs import FOLDER, record_of, runs_of
-from capray.sweep.replay_command import replay, scenario_of_row
 from capray.sweep.results import Results
+from capray.sweep.trial_replay import replay, scenario_of_row
 
 MOST_KEYS = 5
 

@@ -159,7 +159,7 @@ def rerun(
 
 def _one_again(manifest: dict[str, Any], engine: str, address: str | None) -> Row:
     from capray.commands.run import row_of, simulate_single_trial
-    from capray.sweep.replay_command import scenario_of_row
+    from capray.sweep.trial_replay import scenario_of_row
 
     scenario, seed = scenario_of_row(manifest, {}), manifest["spec"]["seed"]
     where = EngineConfig(engine=engine, address=address)

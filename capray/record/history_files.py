@@ -5,7 +5,7 @@ formats of Plume and dbcop, all plain or gzipped. Malformed input raises InputEr
 name and the line number.
 
 Files in capray's own format are decoded directly. Most other files take three steps in
-`capray.record.importers`: `read_any_format` parses the file into a table, `column_roles` maps the
+`capray.record.importers`: `read_any_format` parses the file into a table, `column_mapping` maps the
 columns to capray's fields, and `jepsen_events` or `interval_rows` builds the operations.
 """
 
@@ -25,14 +25,14 @@ from msgspec import UNSET
 
 from capray.atomic_write import replace_file
 from capray.errors import InputError, invalid_value, warn_input
-from capray.record.importers.column_roles import normalize_columns
-from capray.record.importers.columnar_buffer import ColumnTable
+from capray.record.importers.column_mapping import normalize_columns
 from capray.record.importers.field_aliases import EXTRAS
 from capray.record.importers.fill_transaction_columns import (
     NO_TIMES,
     fill_transaction_columns,
     holds_transactions,
 )
+from capray.record.importers.history_columns import ColumnTable
 from capray.record.importers.interval_rows import (
     clear_info_completion,
     convert_epoch_times_to_us,
@@ -49,7 +49,7 @@ from capray.record.importers.jepsen_events import (
 from capray.record.importers.outcome_aliases import parse_outcome
 from capray.record.importers.read_any_format import read_table
 from capray.record.importers.session_histories import read_session_history
-from capray.record.importers.sql_statements import (
+from capray.record.importers.sql_statement_logs import (
     are_statements,
     fill_statement_columns,
     has_begin_and_commit,

@@ -30,9 +30,9 @@ from capray.studies.framework.study import StudyResults, read_study_results, wri
 from capray.studies.pbs import page as pbs
 from capray.sweep.grid import variant_display_names
 from capray.sweep.import_runs import first_run_per_label
-from capray.sweep.replay_command import replay, scenario_of_row
 from capray.sweep.results import Results, require_coordinates
 from capray.sweep.run import traced_window
+from capray.sweep.trial_replay import replay, scenario_of_row
 from capray.theme import database_name
 
 WHY = "why.json"  # the findings of `capray why`, stored with a single trial

@@ -41,7 +41,7 @@ from capray.searching.guided_search import BATCH, Search
 from capray.searching.invariant_monitor import invariants_of
 from capray.searching.setting_notes import note_unused_settings
 from capray.searching.story_conversion import humanize_durations
-from capray.sweep.replay_command import format_toml
+from capray.sweep.trial_replay import format_toml
 from capray.vocabulary import claim_name, metric_column
 
 MEASURED_BY = 2 * BATCH  # A claim is rejected if none of this many trials has its metric.

@@ -57,7 +57,7 @@ from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import Scenario
 from capray.scenario.transaction_clients import weakest_isolation
-from capray.searching import application_claims
+from capray.searching import lock_and_transaction_checks
 from capray.searching.finished_trial import FinishedTrial, Undecided
 from capray.searching.invariant_monitor import Checkable, invariants_of
 from capray.simulation.trial import Trial
@@ -144,7 +144,7 @@ def _keeps_acknowledged(ended: FinishedTrial) -> str:
     """Check that no acknowledged write or transaction was lost."""
     record = ended.record
     if ended.trial.scenario.transactions:
-        return _after_success("txn", application_claims.check_lost_transactions)(ended)
+        return _after_success("txn", lock_and_transaction_checks.check_lost_transactions)(ended)
     calendar = FaultTimeline(record.faults, record.nodes)
     return _lost(TrialData(record.history, calendar, record=record), "acknowledged")
 
@@ -325,9 +325,9 @@ def _after_success(f: str, check_record: Callable[[Record], str]) -> Callable[[F
 
 def _isolated(ended: FinishedTrial) -> str:
     level = weakest_isolation(ended.trial.scenario)
-    return _after_success("txn", partial(application_claims.check_isolation_level, level=level))(
-        ended
-    )
+    return _after_success(
+        "txn", partial(lock_and_transaction_checks.check_isolation_level, level=level)
+    )(ended)
 
 
 # ---- answers -------------------------------------------------------------------------------------
@@ -438,9 +438,9 @@ CLAIMS: dict[str, Claim] = {
     "converges": _converges,
     "one-order": _one_order,
     "tells-the-record": _tells_the_record,
-    "one-holder": _after_success("acquire", application_claims.check_mutual_exclusion),
-    "fenced": _after_success("acquire", application_claims.check_fencing_tokens),
-    "keeps-the-money": _after_success("txn", application_claims.check_total_balance),
+    "one-holder": _after_success("acquire", lock_and_transaction_checks.check_mutual_exclusion),
+    "fenced": _after_success("acquire", lock_and_transaction_checks.check_fencing_tokens),
+    "keeps-the-money": _after_success("txn", lock_and_transaction_checks.check_total_balance),
     "isolated": _isolated,
     "answers": _answers,
     "clocks-end-nothing": _clocks_end_nothing,

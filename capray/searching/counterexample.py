@@ -46,7 +46,7 @@ from capray.searching.story_conversion import (
     story_of,
 )
 from capray.simulation.trial import Trial
-from capray.sweep.replay_command import format_toml
+from capray.sweep.trial_replay import format_toml
 from capray.vocabulary import claim_name
 
 ENOUGH = 8  # The diagram aims to show at least this many messages.

@@ -28,9 +28,9 @@ from capray.report.figures.static.request_strips import StripsDrawing
 from capray.report.prose.trial import summarize_trial
 from capray.studies.framework.study import Study
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.replay_command import replay
 from capray.sweep.results import Results
 from capray.sweep.stats import summarize
+from capray.sweep.trial_replay import replay
 from capray.theme import LIGHT, percent
 
 if TYPE_CHECKING:

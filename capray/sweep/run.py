@@ -42,9 +42,9 @@ from capray.sweep.grid import (
 )
 from capray.sweep.provenance import build_provenance
 from capray.sweep.ran_on import RanOnLog
-from capray.sweep.replay_command import replay_command
 from capray.sweep.results import LazyRows, Results, new_manifest
 from capray.sweep.study_registry import load_study
+from capray.sweep.trial_replay import replay_command
 from capray.sweep.user_measures import (
     Function,
     RowBuilder,

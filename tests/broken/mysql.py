@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capray.policies.mysql.group import GroupMember
+from capray.policies.mysql.group_member import GroupMember
 from capray.policies.mysql.replica import MySql
 from capray.policies.mysql.source import ReplicatingServer
 

@@ -4,8 +4,8 @@ from functools import cache
 from typing import NamedTuple
 
 from capray.real.comparison import ComparedMetric, compare_with_simulation
-from capray.sweep.replay_command import scenario_of_row
 from capray.sweep.results import Results
+from capray.sweep.trial_replay import scenario_of_row
 from support.doc_pages import ROOT
 
 SIMULATED, REAL = ROOT / "results/main-experiment", ROOT / "results/main-experiment-real"

@@ -16,8 +16,8 @@ from capray.sweep.grid import (
     sweep_from_dict,
     variant_display_names,
 )
-from capray.sweep.replay_command import scenario_toml
 from capray.sweep.run import manifest_of, run_sweep
+from capray.sweep.trial_replay import scenario_toml
 
 ETCD = Variant(label="etcd", policy="etcd", name="{nodes} servers of etcd")
 SWEEP = Sweep(

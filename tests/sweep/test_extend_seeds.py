@@ -12,9 +12,9 @@ from capray.simulation.trial import simulate
 from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.extend_seeds import restore_initial_seeds, reuse_trials_of_fewer_seeds
 from capray.sweep.grid import Grid, Sweep, Variant, points, variant_display_names
-from capray.sweep.replay_command import scenario_of_row, scenario_toml
 from capray.sweep.results import Results
 from capray.sweep.run import manifest_of, run_sweep
+from capray.sweep.trial_replay import scenario_of_row, scenario_toml
 
 OWN_CUT = {"kind": "partition", "shape": "isolate", "at_us": 600_000, "for_us": 700_000}
 SWEEP = Sweep(

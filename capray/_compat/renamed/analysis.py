@@ -311,13 +311,13 @@ RENAMED: dict[str, dict[str, str]] = {
         "measured_again": "remeasure_runs",
         "shown_runs": "first_run_per_label",
     },
-    "capray.sweep.planned_faults": {"faults_asked": "planned_fault_windows"},
+    "capray.sweep.workload_and_fault_spec": {"faults_asked": "planned_fault_windows"},
     "capray.sweep.provenance": {
         "PLAIN": "IGNORED_TOKENS",
         "made_of": "build_provenance",
         "one_of_each": "cheapest_trial_per_configuration",
     },
-    "capray.sweep.replay_command": {"toml": "format_toml"},
+    "capray.sweep.trial_replay": {"toml": "format_toml"},
     "capray.sweep.results": {
         "ANEW": "NEW_DIRECTORY_HINT",
         "Again": "RerunTrial",

@@ -142,8 +142,8 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.policies.common.ring": {"across_racks": "pick_replicas_across_racks"},
     "capray.policies.common.sql_driver": {"Asked": "PendingQuery", "Pools": "Pool"},
     "capray.policies.common.transactions.database": {"Log": "TransactionLog"},
-    "capray.policies.common.transactions.rows": {"Table": "MvccTable"},
-    "capray.policies.common.transactions.tcp_timeouts": {"Patience": "TcpTimeouts"},
+    "capray.policies.common.transactions.mvcc_table": {"Table": "MvccTable"},
+    "capray.policies.common.transactions.session_timeouts": {"Patience": "TcpTimeouts"},
     "capray.policies.common.vector_clock": {"order": "version_sort_key"},
     "capray.policies.crdt.increment_tracing": {"joined": "merge_traces"},
     "capray.policies.etcd.raft_quorum": {"committed": "committed_index"},
@@ -177,7 +177,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.policies.postgres.senders": {"look_again": "next_silence_check_us"},
     "capray.policies.postgres.server_settings": {"are_nodes": "are_distinct_nodes"},
     "capray.policies.postgres.wal": {"log_for": "wal_connection_name"},
-    "capray.policies.redis.connections": {"of": "connection_name"},
+    "capray.policies.redis.node_connections": {"of": "connection_name"},
     "capray.policies.redis.remote_requests": {"answer": "handle_remote_request"},
     "capray.policies.redis.replication_ids": {
         "in_touch": "count_good_replicas",
@@ -196,12 +196,12 @@ RENAMED: dict[str, dict[str, str]] = {
     },
     "capray.policies.zookeeper.zab_messages": {"quorum": "is_majority_mask"},
     "capray.record.history_files": {"read_together": "read_merged_history"},
-    "capray.record.importers.column_roles": {
+    "capray.record.importers.column_mapping": {
         "nested": "normalize_nested_fields",
         "refuse_missing": "require_fields",
         "renamed": "normalize_columns",
     },
-    "capray.record.importers.columnar_buffer": {"Table": "ColumnTable"},
+    "capray.record.importers.history_columns": {"Table": "ColumnTable"},
     "capray.record.importers.edn_fast": {"NotPlain": "NeedsFullParser"},
     "capray.record.importers.fill_transaction_columns": {"completed": "fill_transaction_columns"},
     "capray.record.importers.interval_rows": {

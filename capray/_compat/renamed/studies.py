@@ -81,7 +81,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "with_year": "add_yearly_cost",
     },
     "capray.searching.api": {"Broken": "ClaimViolation"},
-    "capray.searching.application_claims": {
+    "capray.searching.lock_and_transaction_checks": {
         "fenced": "check_fencing_tokens",
         "isolated": "check_isolation_level",
         "keeps_the_money": "check_total_balance",

@@ -31,7 +31,7 @@ from capray.clients.transactions.programs import (
 )
 from capray.clients.transactions.settings import ApplicationSettings
 from capray.policies.common.transactions import messages as sql
-from capray.policies.common.transactions.tcp_timeouts import CLOSED, Kernel, Socket
+from capray.policies.common.transactions.session_timeouts import CLOSED, Kernel, Socket
 from capray.replica.messages import Request
 from capray.replica.tcp import ORPHAN_US
 

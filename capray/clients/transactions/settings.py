@@ -7,13 +7,13 @@ from typing import Annotated, Literal
 from msgspec import Meta, field
 
 from capray.clients.libpq import LibpqSettings
-from capray.policies.common.transactions.settings import Isolation, Seconds
-from capray.policies.common.transactions.tcp_timeouts import (
+from capray.policies.common.transactions.session_timeouts import (
     KEEPALIVE_COUNT,
     KEEPALIVE_IDLE_US,
     KEEPALIVE_INTERVAL_US,
     TcpTimeouts,
 )
+from capray.policies.common.transactions.settings import Isolation, Seconds
 
 RICHEST = 10**12
 Money = Annotated[int, Meta(ge=0, le=RICHEST)]

@@ -28,7 +28,7 @@ from capray.report.prose.trial_headline import (
 from capray.report.prose.workload import describe_workload
 from capray.report.request_tallies import OutcomeRow
 from capray.scenario.scenario import Scenario
-from capray.sweep.planned_faults import summarize_load
+from capray.sweep.workload_and_fault_spec import summarize_load
 from capray.theme import format_count, format_duration
 
 LONG_US = 1_000_000  # A shorter outage or lag is not worth a line.

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 from capray.policies.common.transactions import messages as sql
 from capray.policies.common.transactions.database import HOLDER, Session, SessionServer
 from capray.policies.common.transactions.messages import Interrupt, Statement
-from capray.policies.common.transactions.rows import Transaction
+from capray.policies.common.transactions.mvcc_table import Transaction
 from capray.policies.mysql.locks import EXCLUSIVE, GAP, INSERT_INTENTION, SHARED, LockRequest
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, ClassVar
 
-from capray.policies.mysql.detector import EXAMINATION_US, SUSPECT_AFTER_US
+from capray.policies.mysql.failure_detector import EXAMINATION_US, SUSPECT_AFTER_US
 from capray.replica.partition_facts import always
 from capray.replica.profile import DatabaseProfile, PartitionTimeout
 from capray.replica.setting_safety import safer_if_longer, safest_last

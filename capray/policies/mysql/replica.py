@@ -60,7 +60,7 @@ from typing import Any, ClassVar
 from capray.policies.common.sql_driver import REFUSED, Driver
 from capray.policies.common.sql_messages import Cancel, Ready, Result, Select, Startup, Update
 from capray.policies.mysql import messages
-from capray.policies.mysql.group import GroupMember
+from capray.policies.mysql.group_member import GroupMember
 from capray.policies.mysql.server import Query, Server
 from capray.policies.mysql.settings import MySqlSettings
 from capray.policies.mysql.source import ReplicatingServer

@@ -1,7 +1,7 @@
 """One MySQL server: its binary log, its commit path, and single reads and writes.
 
 A commit is written to the binary log and synced (sync_binlog = 1). It then becomes visible, releases
-its row locks and is acknowledged. The subclasses in source.py and group.py add replication between
+its row locks and is acknowledged. The subclasses in source.py and group_member.py add replication between
 these steps. After a crash, recovery commits every transaction that is in the binary log, whether or
 not its client or any replica has heard of it (manual 7.4.4).
 

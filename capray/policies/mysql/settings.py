@@ -8,13 +8,13 @@ from typing import Annotated, ClassVar, Literal
 from msgspec import Meta
 
 from capray.errors import Check, describe_failed_checks
-from capray.policies.common.transactions.settings import Seconds, SessionSettings, Time
-from capray.policies.common.transactions.tcp_timeouts import (
+from capray.policies.common.transactions.session_timeouts import (
     KEEPALIVE_COUNT,
     KEEPALIVE_IDLE_US,
     KEEPALIVE_INTERVAL_US,
     TcpTimeouts,
 )
+from capray.policies.common.transactions.settings import Seconds, SessionSettings, Time
 
 Pause = Annotated[int, Meta(ge=0)]  # microseconds
 Count = Annotated[int, Meta(ge=1)]

@@ -5,7 +5,7 @@ first message that changes the view. A member repeats its proposals until they a
 member that has missed a view receives that view, and the transactions before it, from any member.
 A member that cannot hear the leader reads the decided messages from a member that can
 (read_missing_values and send_read in xcom_base.cc). The delays that a silent member causes are in
-slots.py and thread.py.
+xcom_silent_member_delay.py and thread.py.
 
 XCom keeps its state only in memory. A restarted server is therefore a new incarnation, which cannot
 join before its old incarnation has been expelled (manual 20.1.4.1). When the primary leaves, the
@@ -18,7 +18,7 @@ from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from capray.policies.mysql.detector import Detector
+from capray.policies.mysql.failure_detector import Detector
 from capray.policies.mysql.messages import (
     BARRIER,
     EXPEL,
@@ -33,14 +33,14 @@ from capray.policies.mysql.messages import (
     Xcom,
     is_expulsion,
 )
-from capray.policies.mysql.slots import Slots
+from capray.policies.mysql.xcom_silent_member_delay import Slots
 from capray.policies.omnipaxos.log import Log
 from capray.policies.omnipaxos.messages import NO_BALLOT, Entry, Forward
 from capray.policies.omnipaxos.paxos import ACCEPT, LEADER, SequencePaxos
 from capray.replica import Message, majority
 
 if TYPE_CHECKING:
-    from capray.policies.mysql.group import GroupMember
+    from capray.policies.mysql.group_member import GroupMember
 
 XCOM = "xcom"  # the name of the connections between members
 MAYBE_DEAD_US = 4_000_000  # MAX_SILENT in xcom_detector.cc

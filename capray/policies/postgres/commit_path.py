@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 
 from capray.policies.common.sql_driver import TERMINATED, Cancel, Result
 from capray.policies.common.transactions.database import Database
-from capray.policies.common.transactions.rows import Commit
+from capray.policies.common.transactions.mvcc_table import Commit
 from capray.policies.postgres.replay import REPLAY_US, sample_wakeup_delay_us
 from capray.policies.postgres.row_locks import Row, Write
 from capray.policies.postgres.wal import NO_ROW

@@ -15,7 +15,7 @@ from capray.replica import ACK, WRITE, Message, messages_in
 
 Entry = tuple[int, str, Any]  # a WAL record: the timeline it was written on, key and value
 # The key of a record that is not a single write. Its value is VACUUM, CHECKPOINT, or a dict for a
-# transaction's commit (capray/policies/common/transactions/rows.py).
+# transaction's commit (capray/policies/common/transactions/mvcc_table.py).
 NO_ROW = ""
 VACUUM, CHECKPOINT = "vacuum", "checkpoint"
 Fork = tuple[int, int]  # a timeline, and the last LSN that it shares with its parent

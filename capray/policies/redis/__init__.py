@@ -8,5 +8,5 @@ Start with replica.py, which describes the protocol and connects these parts:
 - server_process.py kills and restarts a Redis while the Sentinel on its node keeps running.
 - remote_requests.py serves the commands of remote clients.
 - membership_changes.py adds and removes nodes.
-- connections.py, messages.py and settings.py support the other modules.
+- node_connections.py, messages.py and settings.py support the other modules.
 """

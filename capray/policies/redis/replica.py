@@ -46,13 +46,6 @@ from mypy_extensions import mypyc_attr
 
 from capray.policies.common.expiring_keys import written_value
 from capray.policies.common.sql_driver import Pool, Ready, Result, Select, Startup, Update
-from capray.policies.redis.connections import (
-    COMMANDS,
-    HELLOS,
-    REPLICATION,
-    SENTINEL,
-    connection_name,
-)
 from capray.policies.redis.membership_changes import Members
 from capray.policies.redis.messages import (
     MESSAGES,
@@ -73,6 +66,13 @@ from capray.policies.redis.messages import (
     ReplAck,
     ReplicaOf,
     Subscribe,
+)
+from capray.policies.redis.node_connections import (
+    COMMANDS,
+    HELLOS,
+    REPLICATION,
+    SENTINEL,
+    connection_name,
 )
 from capray.policies.redis.remote_requests import handle_remote_request
 from capray.policies.redis.replication import ONLINE, Server

@@ -25,7 +25,6 @@ from typing import Any
 from mypy_extensions import mypyc_attr
 
 from capray.policies.common.expiring_keys import written_value
-from capray.policies.redis.connections import REPLICATION, connection_name
 from capray.policies.redis.messages import (
     NOBODY,
     REFUSED,
@@ -38,6 +37,7 @@ from capray.policies.redis.messages import (
     ReplAck,
     ReplicaOf,
 )
+from capray.policies.redis.node_connections import REPLICATION, connection_name
 from capray.policies.redis.replication_ids import (
     SECOND_US,
     Attached,

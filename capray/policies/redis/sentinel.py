@@ -32,7 +32,6 @@ from typing import Any, ClassVar
 
 from mypy_extensions import mypyc_attr
 
-from capray.policies.redis.connections import SENTINEL, connection_name
 from capray.policies.redis.failover import (
     MAX_DESYNC_US,
     NONE,
@@ -52,6 +51,7 @@ from capray.policies.redis.messages import (
     Publish,
     ReplicaOf,
 )
+from capray.policies.redis.node_connections import SENTINEL, connection_name
 from capray.policies.redis.sentinel_watched_process import (
     DONE,
     IN_PROGRESS,

@@ -14,8 +14,14 @@ from __future__ import annotations
 
 import msgspec
 
-from capray.policies.redis.connections import COMMANDS, HELLOS, MIN_RECONNECT_US, SENTINEL, Link
 from capray.policies.redis.messages import NOBODY, Ping, Subscribe
+from capray.policies.redis.node_connections import (
+    COMMANDS,
+    HELLOS,
+    MIN_RECONNECT_US,
+    SENTINEL,
+    Link,
+)
 from capray.policies.redis.settings import RedisSettings
 from capray.replica import LONG_AGO_US, Message, Replica
 

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from capray.policies.redis.connections import COMMANDS, HELLOS, REPLICATION, connection_name
+from capray.policies.redis.node_connections import COMMANDS, HELLOS, REPLICATION, connection_name
 
 if TYPE_CHECKING:
     from capray.policies.redis.replica import Redis

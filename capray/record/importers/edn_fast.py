@@ -17,8 +17,8 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from capray.record.importers.columnar_buffer import Column, ColumnTable, Numbers
 from capray.record.importers.edn import EdnError, forms
+from capray.record.importers.history_columns import Column, ColumnTable, Numbers
 
 _CHUNK = 1 << 20  # bytes parsed at once, which fit into the CPU cache
 _BETWEEN = b", :"

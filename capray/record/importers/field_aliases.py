@@ -1,6 +1,6 @@
 """List the fields of an operation, and the column names that other tools use for them.
 
-The aliases are in lower case without punctuation, which is how `column_roles.py` compares names.
+The aliases are in lower case without punctuation, which is how `column_mapping.py` compares names.
 """
 
 from __future__ import annotations

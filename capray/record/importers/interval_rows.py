@@ -12,9 +12,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from capray.errors import InputError, warn_input
-from capray.record.importers.column_roles import normalize_nested_fields, require_fields
-from capray.record.importers.columnar_buffer import ColumnTable
+from capray.record.importers.column_mapping import normalize_nested_fields, require_fields
 from capray.record.importers.edn import key_text
+from capray.record.importers.history_columns import ColumnTable
 from capray.record.importers.jepsen_events import (
     ASK_NOTHING,
     EventPairs,

@@ -26,9 +26,9 @@ import numpy.typing as npt
 from msgspec import UNSET, UnsetType
 
 from capray.errors import InputError, invalid_value, warn_input
-from capray.record.importers.columnar_buffer import ColumnTable, Numbers
 from capray.record.importers.edn import dumps, key_text
 from capray.record.importers.field_aliases import EXTRAS
+from capray.record.importers.history_columns import ColumnTable, Numbers
 from capray.record.importers.jepsen_kafka import are_kafka_micro_ops, split_sends_and_polls
 from capray.record.importers.operation_aliases import expand_spellings
 from capray.record.importers.outcome_aliases import parse_outcome

@@ -11,8 +11,8 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from capray.record.importers.columnar_buffer import ColumnTable
 from capray.record.importers.field_aliases import LOG_LEVELS
+from capray.record.importers.history_columns import ColumnTable
 from capray.record.importers.jepsen_events import ASK_NOTHING
 
 # Columns that describe the client, the server or the log entry, and are never keys.

@@ -23,9 +23,9 @@ import msgspec
 import numpy as np
 
 from capray.errors import InputError, warn_input
-from capray.record.importers.columnar_buffer import Column, ColumnTable, Row
 from capray.record.importers.edn import EdnError, forms
 from capray.record.importers.edn_fast import read_lines
+from capray.record.importers.history_columns import Column, ColumnTable, Row
 from capray.record.importers.json_documents import rows_of_array, rows_of_object
 from capray.text_files import (
     file_extension,

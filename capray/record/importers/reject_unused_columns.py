@@ -17,7 +17,6 @@ import numpy.typing as npt
 from msgspec import UNSET
 
 from capray.errors import InputError, InputWarning
-from capray.record.importers.columnar_buffer import ColumnTable
 from capray.record.importers.field_aliases import (
     ANSWERS,
     CLOCKS,
@@ -25,6 +24,7 @@ from capray.record.importers.field_aliases import (
     LOG_LEVELS,
     OUTCOME_COLUMNS,
 )
+from capray.record.importers.history_columns import ColumnTable
 from capray.record.importers.key_column import find_second_key_row
 from capray.record.importers.outcome_aliases import (
     outcome_of_error,

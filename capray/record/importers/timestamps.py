@@ -15,7 +15,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from capray.errors import InputError, invalid_value, warn_input
-from capray.record.importers.columnar_buffer import ColumnTable
+from capray.record.importers.history_columns import ColumnTable
 from capray.text_files import (
     coerce_integer,
     has_decimal_commas,

@@ -14,7 +14,7 @@ from typing import Any
 from capray.plain_data import Row
 from capray.report.pages.html import collapsible_section, embed_json
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
-from capray.sweep.replay_command import replay_command
+from capray.sweep.trial_replay import replay_command
 
 COORDINATES = ("label", "nodes", "duration", "shape", "seed")
 OMITTED = "trials_without_a_value"  # For a row of means, how many trials each mean omits.

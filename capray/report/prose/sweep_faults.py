@@ -14,7 +14,7 @@ from capray.report.prose.trial_faults import fault_wording
 from capray.sweep.grid import points, sweep_of
 from capray.sweep.import_runs import runs_of
 from capray.sweep.partition_side_sizes import side_sizes
-from capray.sweep.planned_faults import planned_fault_windows
+from capray.sweep.workload_and_fault_spec import planned_fault_windows
 from capray.theme import format_duration
 
 Place = tuple[str, int, str]  # label, cluster size, partition duration

@@ -11,7 +11,7 @@ from typing import Any
 
 from capray.report.prose.sweep_faults import Place
 from capray.sweep.grid import points, raw_scenario, sweep_of
-from capray.sweep.planned_faults import OfferedLoad, planned_load
+from capray.sweep.workload_and_fault_spec import OfferedLoad, planned_load
 from capray.theme import format_count, format_duration, percent
 
 

@@ -18,8 +18,8 @@ from capray.real.plan import simulate_first_leader
 from capray.real.stored_records import load_record
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.sweep.replay_command import scenario_of_row
 from capray.sweep.results import Results
+from capray.sweep.trial_replay import scenario_of_row
 
 METRICS = {
     "availability": "availability",

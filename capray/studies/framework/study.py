@@ -31,10 +31,10 @@ from capray.studies.framework.measured_vs_published import (
 )
 from capray.studies.framework.page import Page, Part, write_study
 from capray.sweep.grid import Sweep, sweep_of
-from capray.sweep.replay_command import replay, scenario_of_row
 from capray.sweep.results import Results
 from capray.sweep.run import build_default_row
 from capray.sweep.study_registry import load_study, report_user_errors
+from capray.sweep.trial_replay import replay, scenario_of_row
 
 
 def page_of_answers(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:

@@ -63,8 +63,8 @@ from capray.studies.ladder.verdict_table import (
     violation_rate_bound,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.replay_command import replay_command
 from capray.sweep.run import manifest_of
+from capray.sweep.trial_replay import replay_command
 from capray.theme import join_names
 
 QUIET_US = 8_000_000  # This is longer than TCP's backoff after a partition of 8 s.
@@ -483,7 +483,7 @@ def smallest_window(manifest: Mapping[str, Any], row: Row) -> str:
     Return "" if the trial's updates merge, as a counter's do, or if the checker gives no evidence.
     If the trial cannot be replayed, render the error message instead.
     """
-    from capray.sweep.replay_command import replay
+    from capray.sweep.trial_replay import replay
 
     try:
         record = replay(dict(manifest), row)

@@ -64,7 +64,7 @@ NONE: Given = {}
 NEVER, FOR_GOOD = "1h", -1
 WATCHED_S = 3120  # The real sessions were observed for this long.
 # A link has only one retransmission timeout. If the server retransmits, use the server's timeout,
-# which is one jiffy longer (capray/policies/common/transactions/tcp_timeouts.py).
+# which is one jiffy longer (capray/policies/common/transactions/session_timeouts.py).
 BY_SERVER: Plain = {**LOCAL["link"], "rto_us": 208_000}
 
 

@@ -15,7 +15,7 @@ from capray.measures.measure import measure
 from capray.policies.common.transactions import messages as sql
 from capray.policies.common.transactions.database import Database
 from capray.policies.common.transactions.locks import Locks
-from capray.policies.common.transactions.rows import Transaction
+from capray.policies.common.transactions.mvcc_table import Transaction
 from capray.policies.common.transactions.serializable import Conflicts
 from capray.policies.common.transactions.settings import TransactionSettings
 from capray.record.record import Record

@@ -9,7 +9,7 @@ import pytest
 from support.mysql_cluster import S, ask, cluster, group, seconds_until, write_seconds
 
 from capray import simulate
-from capray.policies.mysql.slots import Slots
+from capray.policies.mysql.xcom_silent_member_delay import Slots
 from capray.policies.omnipaxos.messages import Entry
 from capray.replica.testing import FakeLink
 from capray.scenario.scenario import from_dict

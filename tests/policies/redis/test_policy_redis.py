@@ -10,9 +10,9 @@ from support.redis_cluster import S, ask, became, cluster, leaders, lines
 
 from capray.checkers.linearizability.check import linearizable_register
 from capray.errors import InputError
-from capray.policies.redis.connections import REPLICATION, connection_name
 from capray.policies.redis.failover import Failover, voted_leader
 from capray.policies.redis.messages import NOBODY, Entry, Feed
+from capray.policies.redis.node_connections import REPLICATION, connection_name
 from capray.policies.redis.replica import Redis
 from capray.policies.redis.replication import Server
 from capray.policies.redis.replication_ids import shared_offset

@@ -17,9 +17,9 @@ from capray.benchmarks.history_generators import KINDS, random_history
 from capray.checkers.specs.builtin import MODELS
 from capray.commands.check import check_file
 from capray.record.history_files import write_history
-from capray.record.importers.columnar_buffer import ColumnTable
 from capray.record.importers.edn import dumps, forms
 from capray.record.importers.edn_fast import read_lines
+from capray.record.importers.history_columns import ColumnTable
 from capray.record.record import Operation
 
 

@@ -24,8 +24,8 @@ from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMA
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.grid import Grid, Sweep, Variant, coordinates, points, scenario_of
-from capray.sweep.replay_command import format_toml, replay_command
 from capray.sweep.run import manifest_of
+from capray.sweep.trial_replay import format_toml, replay_command
 
 S = 1_000_000
 SWEEP = Sweep(

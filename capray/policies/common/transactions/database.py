@@ -28,10 +28,10 @@ from typing import Any, Protocol
 from capray.policies.common.transactions import messages as sql
 from capray.policies.common.transactions.locks import Locks
 from capray.policies.common.transactions.messages import Interrupt, Open, Opened, Outcome, Statement
-from capray.policies.common.transactions.rows import Commit, MvccTable, Place, Transaction
+from capray.policies.common.transactions.mvcc_table import Commit, MvccTable, Place, Transaction
 from capray.policies.common.transactions.serializable import Conflicts
+from capray.policies.common.transactions.session_timeouts import Kernel, Socket
 from capray.policies.common.transactions.settings import SessionSettings, TransactionSettings
-from capray.policies.common.transactions.tcp_timeouts import Kernel, Socket
 from capray.replica import Message, Replica
 
 HOLDER = "who holds "  # `peek(HOLDER + row)` returns the host of the client that locks the row

@@ -17,7 +17,7 @@ from collections import deque
 from collections.abc import Iterator
 from itertools import takewhile
 
-from capray.policies.common.transactions.rows import Transaction
+from capray.policies.common.transactions.mvcc_table import Transaction
 
 # An 8 kB heap page has a header of 24 bytes. A row of two integers takes 32 bytes, and its line
 # pointer takes 4 bytes (PostgreSQL 15 manual, 73.6).

@@ -9,7 +9,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta
 
-from capray.policies.common.transactions.tcp_timeouts import (
+from capray.policies.common.transactions.session_timeouts import (
     KEEPALIVE_COUNT,
     KEEPALIVE_IDLE_US,
     KEEPALIVE_INTERVAL_US,

@@ -13,7 +13,7 @@ from capray.guarantees.database_guarantees import (
 )
 from capray.guarantees.documented import Claim, LadderConfig
 from capray.measures.inputs.final_reads import SETTLED_US
-from capray.policies.mysql.group import GroupMember
+from capray.policies.mysql.group_member import GroupMember
 from capray.simulation.trial import Trial
 
 SOURCES = {

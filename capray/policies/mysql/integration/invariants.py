@@ -7,7 +7,7 @@ from typing import Any
 
 from capray.policies.common import log_invariants as log
 from capray.policies.common import storage_invariants as storage
-from capray.policies.mysql.group import GroupMember
+from capray.policies.mysql.group_member import GroupMember
 from capray.policies.mysql.messages import Event, View
 from capray.policies.mysql.replica import MySql
 from capray.policies.mysql.server import EVENT

@@ -12,7 +12,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from capray.errors import InputError, invalid_value, warn_input
-from capray.record.importers.columnar_buffer import ColumnTable
 from capray.record.importers.field_aliases import (
     ENDS,
     EXTRAS,
@@ -28,6 +27,7 @@ from capray.record.importers.field_aliases import (
     USUAL,
 )
 from capray.record.importers.fill_transaction_columns import holds_transactions
+from capray.record.importers.history_columns import ColumnTable
 from capray.record.importers.operation_aliases import (
     OUR_WORDS,
     canonical_operation_name,

@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from capray.errors import InputError, invalid_value, warn_input
-from capray.record.importers.columnar_buffer import ColumnTable
 from capray.record.importers.fill_transaction_columns import STEP_VERBS, fill_missing_times
+from capray.record.importers.history_columns import ColumnTable
 from capray.record.importers.jepsen_events import numbered_processes
 from capray.record.importers.operation_aliases import (
     BEGIN,
