@@ -3,8 +3,8 @@
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from support.chromium import driven
-from support.doc_pages import ROOT, blocks
+from support.chromium import open_browser
+from support.doc_pages import ROOT, code_blocks
 
 from capray.commands.experiment import parse_request
 from capray.play.animation.select_compared_policies import build_session_from_file
@@ -32,11 +32,13 @@ def draw_kafka_outcomes() -> None:
 
 if __name__ == "__main__":
     draw_kafka_outcomes()
-    with TemporaryDirectory() as folder, driven() as browser:
+    with TemporaryDirectory() as folder, open_browser() as browser:
         story, story_html, lesson = (
             Path(folder) / name for name in ("bicycle.toml", "bicycle.html", "lesson.html")
         )
-        text = next(block.text for block in blocks(DOCS / "stories.md") if block.file == story.name)
+        text = next(
+            block.text for block in code_blocks(DOCS / "stories.md") if block.file == story.name
+        )
         story.write_text(text, encoding="utf-8")
         story_html.write_text(story_page(load_presentation(story)), encoding="utf-8")
         browser.size(1000, 700)

@@ -17,8 +17,8 @@ from io import StringIO
 from pathlib import Path
 
 import pytest
-from support.command_line import call
-from support.doc_pages import PAGES, ROOT, blocks, forgetting_modules_of
+from support.command_line import run_cli
+from support.doc_pages import PAGES, ROOT, code_blocks, unload_page_modules
 
 from capray.scenario.links import Link
 from capray.scenario.scenario import Scenario, from_dict
@@ -30,11 +30,11 @@ printf '%s\\0' "$PYTHONPATH" "${0##*/}" "$@" >> "$CALLS"
 printf '\\036' >> "$CALLS"
 """
 PROGRAMS = ("capray", "python", "python3", "pip", "ray")
-WITH_COMMANDS = [page for page in PAGES if any(one.language == "sh" for one in blocks(page))]
+WITH_COMMANDS = [page for page in PAGES if any(one.language == "sh" for one in code_blocks(page))]
 SAMPLES = {
     block.file: block.text
     for page in ("scenarios.md", "researchers.md")
-    for block in blocks(ROOT / "docs" / page)
+    for block in code_blocks(ROOT / "docs" / page)
     if block.file
 }
 SCENARIO_PAGES = ("getting-started.md", "scenarios.md", "researchers.md", "faults.md")
@@ -76,7 +76,7 @@ def calls(page: Path, folder: Path, shell_name: str) -> list[list[str]]:
             path.write_text(STAND_IN)
             path.chmod(0o755)
     log = folder / f"calls.{shell_name}"
-    text = "\n".join(one.text for one in blocks(page) if one.language == "sh")
+    text = "\n".join(one.text for one in code_blocks(page) if one.language == "sh")
     path = f"{folder / 'bin'}{os.pathsep}{os.environ['PATH']}"
     options = ["-f", "-e"] if shell_name == "zsh" else ["-e"]
     subprocess.run(
@@ -98,7 +98,7 @@ def folder(page, tmp_path, monkeypatch):
         shutil.copy(sweep, tmp_path / "experiments")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "path", list(sys.path))
-    with forgetting_modules_of(page):
+    with unload_page_modules(page):
         yield tmp_path
 
 
@@ -108,7 +108,7 @@ def test_a_shell_takes_a_pages_commands_as_they_stand(page, folder):
     assert found
     if shutil.which("zsh"):
         assert calls(page, folder, "zsh") == found
-    for one in blocks(page):
+    for one in code_blocks(page):
         # a zsh at which one types knows no remarks
         assert one.language != "sh" or "#" not in one.text, one.text
 
@@ -119,7 +119,7 @@ def test_capray_takes_what_a_page_asks(page, folder, monkeypatch, capsys):
         pytest.skip("needs the sample package, so test_sample_database.py runs these commands")
     for name, text in SAMPLES.items():
         Path(name).write_text(text)
-    for one in blocks(page):
+    for one in code_blocks(page):
         if one.file:
             Path(one.file).write_text(one.text)
     for work in WORK:
@@ -135,7 +135,7 @@ def test_capray_takes_what_a_page_asks(page, folder, monkeypatch, capsys):
         if program == "capray":
             if arguments[:2] == ["sweep", "mine.toml"]:
                 Path("mine.toml").write_text(SAMPLES["sweep.toml"])
-            status, _, err = call(monkeypatch, capsys, *arguments)
+            status, _, err = run_cli(monkeypatch, capsys, *arguments)
             assert status == 0, (arguments, err)
 
 
@@ -145,7 +145,7 @@ def test_capray_takes_what_a_page_asks(page, folder, monkeypatch, capsys):
     "page", [page for page in WITH_COMMANDS if page.name not in RUN_ELSEWHERE], ids=lambda p: p.name
 )
 def test_a_pages_commands_run_to_their_end(page, folder, monkeypatch, capsys):
-    for block in blocks(page):
+    for block in code_blocks(page):
         if block.file:
             Path(block.file).write_text(block.text)
     for _, program, *arguments in calls(page, folder, "bash"):
@@ -153,7 +153,7 @@ def test_a_pages_commands_run_to_their_end(page, folder, monkeypatch, capsys):
         if program == "capray" and not ONLY_PARSED.search(line):
             is_on_ray = arguments[0] in ("sweep", "choose") and "--engine" not in arguments
             engine = ("--engine", "local") if is_on_ray else ()
-            status, out, err = call(monkeypatch, capsys, *arguments, *engine)
+            status, out, err = run_cli(monkeypatch, capsys, *arguments, *engine)
             is_answered_no = status == 1 and (arguments[0] == "check" or "--require" in arguments)
             assert out.strip() and (status == 0 or is_answered_no), (line, err)
 
@@ -176,7 +176,7 @@ def test_the_scenarios_that_are_shown_can_be_run(tmp_path, monkeypatch):
     shown = [
         tomllib.loads(one.text)
         for page in SCENARIO_PAGES
-        for one in blocks(ROOT / "docs" / page)
+        for one in code_blocks(ROOT / "docs" / page)
         if one.language == "toml"
     ]
     assert len(shown) >= 9

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from support.doc_pages import ROOT, blocks
+from support.doc_pages import ROOT, code_blocks
 
 from capray.scenario import partition_shapes
 from capray.scenario.partition_shapes import SHAPES
 
-CODE = [one for one in blocks(ROOT / "docs" / "contributing.md") if one.language == "python"]
+CODE = [one for one in code_blocks(ROOT / "docs" / "contributing.md") if one.language == "python"]
 
 
 def test_the_shape_cuts_as_it_says() -> None:

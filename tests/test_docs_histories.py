@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.doc_pages import ROOT, blocks
+from support.doc_pages import ROOT, code_blocks
 from support.operations import operation
 
 from capray.checkers.check import CONSISTENCIES
@@ -20,7 +20,7 @@ PAGE = ROOT / "docs" / "histories.md"
 
 def test_the_example_csv_history_is_valid(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    for one in blocks(PAGE):
+    for one in code_blocks(PAGE):
         if one.file:
             Path(one.file).write_text(one.text)
     assert check(["tills.csv"], consistency="ladder", out=io.StringIO()) == 0
@@ -45,7 +45,7 @@ def test_the_custom_model_accepts_and_rejects_histories() -> None:
     from capray.checkers.linearizability.check import check_linearizable
 
     namespace: dict[str, Any] = {}
-    (code,) = [one.text for one in blocks(PAGE) if one.language == "python"]
+    (code,) = [one.text for one in code_blocks(PAGE) if one.language == "python"]
     exec(code, namespace)  # noqa: S102 (a reader runs it too)
     ops = [
         operation(0, f, i, i, key=None, result=result)

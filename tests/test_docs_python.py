@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
-from support.doc_pages import ROOT, blocks
+from support.doc_pages import ROOT, code_blocks
 
 import capray
 
@@ -42,7 +42,7 @@ def run_page(tmp_path, monkeypatch, capsys):
 
     def run(name: str) -> PageRun:
         variables, matching, output = {}, 0, ""
-        for language, file, text in blocks(ROOT / "docs" / name):
+        for language, file, text in code_blocks(ROOT / "docs" / name):
             if file:
                 Path(file).write_text(text)
             elif language == "python":
@@ -74,7 +74,7 @@ def test_the_python_tutorial_runs_and_is_reproduced(run_page):
 @pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="runs 18 trials: CAPRAY_FULL=1")
 def test_the_sweep_of_getting_started_shows_what_the_page_says(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    page = blocks(ROOT / "docs" / "getting-started.md")
+    page = code_blocks(ROOT / "docs" / "getting-started.md")
     (sweep,) = [block for block in page if block.file]
     Path(sweep.file).write_text(sweep.text)
     shell(next(block.text for block in page if block.text.startswith("capray sweep")))

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from support.doc_pages import PAGES, ROOT, rows
+from support.doc_pages import PAGES, ROOT, markdown_table
 from support.docs_databases import CONFIGURATIONS, tabulate_configurations
 from support.docs_measured import MEASURED, seal
 from support.docs_outputs import incidents, output
@@ -69,7 +69,7 @@ def measures(heading: str) -> str:
             for name in metric_names(one.measure)
         )
         found.append((names, one.text, READ_FROM[one.of], one.source))
-    return rows(("Metric", "Definition", "Computed from", "Source"), found)
+    return markdown_table(("Metric", "Definition", "Computed from", "Source"), found)
 
 
 def scales() -> str:
@@ -85,7 +85,9 @@ def scales() -> str:
         for (nodes, seeds, count), items in groups.items():
             seconds = ", ".join(str(duration) for (*_, duration), _ in items)
             found.append((f"`{scale}`", str(nodes), seconds, str(count), str(seeds)))
-    return rows(("`--scale`", "Nodes", "Partition durations (s)", "Configurations", "Seeds"), found)
+    return markdown_table(
+        ("`--scale`", "Nodes", "Partition durations (s)", "Configurations", "Seeds"), found
+    )
 
 
 def folders() -> str:
@@ -100,7 +102,7 @@ def folders() -> str:
         assert words and len(words) > len(name) + 10, f"{name}/__init__.py says nothing"
         first = " ".join(words.split("\n\n")[0].split())
         found.append((f"`{name}.py`" if is_file else f"`{name}/`", first))
-    return rows(("folder", "what it holds"), found)
+    return markdown_table(("folder", "what it holds"), found)
 
 
 def public_names() -> str:
@@ -112,7 +114,7 @@ def public_names() -> str:
 def policies() -> str:
     """Tabulate the guarantees of every policy, with a link to the policy's reference page."""
     found = [(f"[`{name}`](reference/policies/{name}.md)", load(name).claims) for name in POLICIES]
-    return rows(("Policy", "Guarantees that the database claims"), found)
+    return markdown_table(("Policy", "Guarantees that the database claims"), found)
 
 
 def order_of_members() -> str:
@@ -132,7 +134,7 @@ def order_of_members() -> str:
                     added["rule"],
                 )
             )
-    return rows(("Configuration", "Add first", "Remove first", "Reason"), found)
+    return markdown_table(("Configuration", "Add first", "Remove first", "Reason"), found)
 
 
 def links() -> str:
@@ -155,12 +157,12 @@ def links() -> str:
         "Added delays between regions",
         "Source of the measurements",
     )
-    return rows(heading, found)
+    return markdown_table(heading, found)
 
 
 def disks() -> str:
     """What a synced write takes on the disks that have a name."""
-    return rows(
+    return markdown_table(
         ("Preset", "Median fsync latency", "p99 fsync latency"),
         [
             (f"`{name}`", *(show_us(near(at(one, share))) for share in (0.5, 0.99)))
@@ -172,7 +174,7 @@ def disks() -> str:
 def kinds() -> str:
     """What each kind of fault does; those that change members stand in a table of their own."""
     found = [(f"`{name}`", said(kind)) for name, kind in KINDS.items() if name not in CHANGES]
-    return rows(("`kind`", "Effect"), found)
+    return markdown_table(("`kind`", "Effect"), found)
 
 
 def shapes() -> str:
@@ -189,7 +191,7 @@ def shapes() -> str:
         whole = cut.groups and set(cut.blocked) == set(complete_partition(cut.groups).blocked)
         same = groups if whole else ", ".join(links)
         found.append((f"`{name}`", said(shape.cut), same and f"`{same}`"))
-    return rows(("`shape`", "Topology", "Equivalent for 5 nodes with leader 0"), found)
+    return markdown_table(("`shape`", "Topology", "Equivalent for 5 nodes with leader 0"), found)
 
 
 def experiments() -> str:

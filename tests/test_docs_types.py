@@ -7,7 +7,7 @@ import sys
 import tomllib
 
 import pytest
-from support.doc_pages import PAGES, ROOT, blocks
+from support.doc_pages import PAGES, ROOT, code_blocks
 
 with (ROOT / "pyproject.toml").open("rb") as _settings:
     OVERRIDES = tomllib.load(_settings)["tool"]["mypy"]["overrides"]
@@ -20,7 +20,7 @@ PARTS = ("contributing.md", "adding-a-database.md")
 def test_the_pages_programs_pass_mypy_strict(tmp_path):
     for page in PAGES:
         cells = []
-        for block in () if page.name in PARTS else blocks(page):
+        for block in () if page.name in PARTS else code_blocks(page):
             if block.language == "python" and block.file:
                 folder = tmp_path / page.stem
                 folder.mkdir(exist_ok=True)

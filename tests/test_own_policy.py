@@ -6,7 +6,7 @@ import tomllib
 from pathlib import Path
 
 import pytest
-from support.doc_pages import blocks, forgetting_modules_of
+from support.doc_pages import code_blocks, unload_page_modules
 
 from capray import Results
 from capray.errors import InputError
@@ -30,7 +30,7 @@ def policy(monkeypatch):
 
 
 GUIDE = (HERE.parent / "docs" / "own-policy.md").read_text()
-BLOCKS = blocks(HERE.parent / "docs" / "own-policy.md")
+BLOCKS = code_blocks(HERE.parent / "docs" / "own-policy.md")
 FILES = {block.file: block.text for block in BLOCKS if block.file}
 
 
@@ -39,9 +39,9 @@ def test_the_guide_shows_the_policy_that_is_tested():
     assert "docs/own-policy.md" in (HERE.parent / "README.md").read_text()
 
 
-@forgetting_modules_of(HERE.parent / "docs" / "own-policy.md")
+@unload_page_modules(HERE.parent / "docs" / "own-policy.md")
 def test_every_block_of_the_guide_runs(policy, monkeypatch, capsys, tmp_path):
-    from support.command_line import call
+    from support.command_line import run_cli
 
     monkeypatch.chdir(tmp_path)
     # half of the time, and tested elsewhere: the page, and the one that is drawn meanwhile
@@ -57,7 +57,7 @@ def test_every_block_of_the_guide_runs(policy, monkeypatch, capsys, tmp_path):
         for line in text.splitlines() if language == "sh" else ():
             command, *arguments = shlex.split(line)
             assert command == "capray"
-            status, out, err = call(monkeypatch, capsys, *arguments)
+            status, out, err = run_cli(monkeypatch, capsys, *arguments)
             assert status == ("no-lost-writes" in line), (line, err)  # That search finds a bug.
             assert out.strip(), line
     rows = Results("results/broadcast").rows()
@@ -115,10 +115,10 @@ def test_its_acknowledged_writes_survive_a_crash_of_the_primarys_host(policy):
 
 
 def test_the_command_line_names_it_and_its_settings(policy, monkeypatch, capsys):
-    from support.command_line import call
+    from support.command_line import run_cli
 
     assert (
-        call(
+        run_cli(
             monkeypatch,
             capsys,
             "run",
@@ -132,9 +132,9 @@ def test_the_command_line_names_it_and_its_settings(policy, monkeypatch, capsys)
         )[0]
         == 0
     )
-    status, out, _ = call(monkeypatch, capsys, "policies", "own_policy:PrimaryCopy")
+    status, out, _ = run_cli(monkeypatch, capsys, "policies", "own_policy:PrimaryCopy")
     assert status == 0 and "give_up = 800ms" in out
-    status, _, err = call(
+    status, _, err = run_cli(
         monkeypatch, capsys, "run", "--policy", "own_policy:PrimaryCopy", "--set", "patience=1s"
     )
     assert status == 2 and "patience" in err
@@ -162,7 +162,7 @@ def test_a_module_that_cannot_be_read_is_refused_in_one_line_that_names_the_plac
 
 
 def test_a_name_that_a_package_registers_is_listed_and_shown(policy, monkeypatch, capsys, tmp_path):
-    from support.command_line import call
+    from support.command_line import run_cli
 
     package = tmp_path / "mine-1.0.dist-info"
     package.mkdir()
@@ -172,9 +172,9 @@ def test_a_name_that_a_package_registers_is_listed_and_shown(policy, monkeypatch
     )
     monkeypatch.syspath_prepend(str(tmp_path))
     load.cache_clear()
-    assert "give_up = 800ms" in call(monkeypatch, capsys, "policies", "primary-copy")[1]
-    assert "primary-copy" in call(monkeypatch, capsys, "policies")[1]
-    assert "primary-copy" in call(monkeypatch, capsys, "run", "--policy", "nobody")[2]
+    assert "give_up = 800ms" in run_cli(monkeypatch, capsys, "policies", "primary-copy")[1]
+    assert "primary-copy" in run_cli(monkeypatch, capsys, "policies")[1]
+    assert "primary-copy" in run_cli(monkeypatch, capsys, "run", "--policy", "nobody")[2]
     load.cache_clear()
 
 

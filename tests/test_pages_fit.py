@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from support.chromium import CHROMIUM, Browser, driven
+from support.chromium import CHROMIUM, Browser, open_browser
 
 from capray.play.animation.select_compared_policies import build_session_from_file
 from capray.play.player_page import render_player_page
@@ -130,7 +130,7 @@ PAGES: dict[str, Callable[[Path], str]] = {
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
-    with driven() as one:
+    with open_browser() as one:
         yield one
 
 

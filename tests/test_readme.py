@@ -15,7 +15,7 @@ from functools import cache
 from pathlib import Path
 from textwrap import fill
 
-from support.doc_pages import PAGES, ROOT, blocks, rows
+from support.doc_pages import PAGES, ROOT, code_blocks, markdown_table
 from support.stored_real_trials import COLUMNS, REAL, compare_readme_rows
 
 from capray.commands.terminal.sweep_table import SweepColumn, build_sweep_columns
@@ -76,7 +76,7 @@ def results_table() -> str:
         return f"{simulated}<br>{'**real {}**' if metric.is_outside else 'real {}'}".format(real)
 
     body = [(row.name, *(cell(each, row.label) for each in columns)) for row in summary().stores]
-    table = rows(("Configuration", *(headings[column.below] for column in columns)), body)
+    table = markdown_table(("Configuration", *(headings[column.below] for column in columns)), body)
     return table.replace("|---" * (len(columns) + 1), "|---" + "|---:" * len(columns))
 
 
@@ -103,7 +103,7 @@ def pictures() -> dict[str, str]:
 
 def with_numbers(text: str) -> str:
     """Return the README with its results table and the numbers that its `capray run` prints."""
-    lines = (line for block in blocks(README) for line in block.text.splitlines())
+    lines = (line for block in code_blocks(README) for line in block.text.splitlines())
     command = next(line for line in lines if line.startswith("capray run"))
     output = " ".join(capray(*shlex.split(command)[1:]).split())
     [(lost, acknowledged)] = re.findall(LOSS, output)

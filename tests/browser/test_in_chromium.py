@@ -16,8 +16,8 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 from support import chromium
-from support.browser_samples import ASKED, MENDED, SAMPLE, line_of
-from support.chromium import CHROMIUM, driven
+from support.browser_samples import FIXED_SAMPLE, REQUEST_HANDLER_LINE, SAMPLE, line_of
+from support.chromium import CHROMIUM, open_browser
 
 from capray.browser.course.exercise import OURS, fill_in_answer, read_exercise
 from capray.browser.course.submissions import collect_answers, read_submission
@@ -129,7 +129,7 @@ class Visitor:
 @pytest.fixture
 def visitor(monkeypatch):
     monkeypatch.setattr(chromium, "PATIENCE_S", PATIENCE_S)
-    with driven() as browser:
+    with open_browser() as browser:
         browser.size(1366, 768)
         yield Visitor(browser)
 
@@ -159,7 +159,7 @@ def test_the_sample_is_broken_and_its_link_runs_by_a_click_alone(visitor, place)
     assert "Run the code" in visitor.text("stage") and visitor.text("printed") == ""
     visitor.press("run")
     assert visitor.steps() == steps and "it runs" in visitor.text("printed")
-    visitor.press("run", MENDED)
+    visitor.press("run", FIXED_SAMPLE)
     assert visitor.text("news").startswith("It survives the steps that broke it")
     assert visitor.browser.errors() == []
 
@@ -206,9 +206,9 @@ def test_mistakes_stand_at_their_lines_and_the_page_goes_on(visitor, site):
         ("while True: pass", "This never ends: in "),
         ("sum(iter(int, 1))", "The code was stopped after"),  # a loop in C: the worker is ended
     ):
-        visitor.press("run", SAMPLE.replace(ASKED, code))
+        visitor.press("run", SAMPLE.replace(REQUEST_HANDLER_LINE, code))
         line, says = visitor.slip()
-        assert line == line_of(ASKED) and says.startswith(said)
+        assert line == line_of(REQUEST_HANDLER_LINE) and says.startswith(said)
     visitor.press("run", SAMPLE)
     assert visitor.slip()[0] == 0 and visitor.browser.js(f"return Boolean({PLAYER}.page)")
 

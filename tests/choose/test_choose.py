@@ -7,7 +7,7 @@ import os
 import shlex
 
 import pytest
-from support.command_line import call
+from support.command_line import run_cli
 from support.doc_pages import ROOT
 from support.docs_outputs import with_output
 
@@ -54,7 +54,7 @@ def test_the_plain_run_of_each_line_gives_its_numbers(answer, monkeypatch, capsy
     for line in answer.lines:
         words = shlex.split(line.command)
         assert words[:2] == ["capray", "run"]
-        status, out, _ = call(monkeypatch, capsys, *words[1:], "--json")
+        status, out, _ = run_cli(monkeypatch, capsys, *words[1:], "--json")
         found = json.loads(out)["measurement"]
         cells = [count.show(found[count.column]) for count in (LOST, NO_WRITE)]
         assert status == 0 and tuple(cells) == line.cells
@@ -105,7 +105,7 @@ def test_a_cluster_in_a_file_says_the_question_too(tmp_path, monkeypatch, capsys
     )
     assert question.typed == (str(file), "--nodes", "5", "--set", "down_after=2s")
     file.write_text('policy = "redis"\n[choose]\nfears = ["pause"]\n')
-    status, _, err = call(monkeypatch, capsys, "choose", file)
+    status, _, err = run_cli(monkeypatch, capsys, "choose", file)
     assert status == 2 and "choose: {'fears': ['pause']} is not accepted" in err
 
 
@@ -119,7 +119,7 @@ def test_a_cluster_in_a_file_says_the_question_too(tmp_path, monkeypatch, capsys
     ],
 )
 def test_what_cannot_be_asked_is_one_line(words, said, monkeypatch, capsys):
-    status, out, err = call(monkeypatch, capsys, *words)
+    status, out, err = run_cli(monkeypatch, capsys, *words)
     assert status == 2 and said in err and not out and err.count("\n") == 1
 
 
@@ -159,7 +159,7 @@ def test_the_page_shows_what_is_answered(answer, capsys):
     ids=["regions", "sizes"],
 )
 def test_it_advises_on_regions_and_on_sizes(asked, said, monkeypatch, capsys):
-    _, out, _ = call(monkeypatch, capsys, "choose", *shlex.split(asked))
+    _, out, _ = run_cli(monkeypatch, capsys, "choose", *shlex.split(asked))
     assert said in " ".join(out.split())
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from support.candidate_rows import row
+from support.candidate_rows import candidate_row
 
 from capray.choose.comparison_metrics import (
     ANSWERED,
@@ -34,24 +34,29 @@ def run_race(*settings: Any) -> tuple[list[Standing], list[tuple[int, int]]]:
 
 
 def test_a_setting_beats_another_that_is_better_on_no_count_and_worse_on_one():
-    assert beats(row(0.9), row(0.8), COUNTS)
-    assert not beats(row(0.9, old=0.2), row(0.8), COUNTS)
-    assert not beats(row(0.9), row(0.88), COUNTS)  # two points of a hundred are nothing
-    assert not beats(row(0.9), row(0.9), COUNTS)
+    assert beats(candidate_row(0.9), candidate_row(0.8), COUNTS)
+    assert not beats(candidate_row(0.9, old=0.2), candidate_row(0.8), COUNTS)
+    assert not beats(
+        candidate_row(0.9), candidate_row(0.88), COUNTS
+    )  # two points of a hundred are nothing
+    assert not beats(candidate_row(0.9), candidate_row(0.9), COUNTS)
 
 
 def test_five_runs_of_five_are_more_than_chance_and_four_of_five_are_not():
-    better, worse = dict.fromkeys(range(5), row(0.9)), dict.fromkeys(range(5), row(0.5))
+    better, worse = (
+        dict.fromkeys(range(5), candidate_row(0.9)),
+        dict.fromkeys(range(5), candidate_row(0.5)),
+    )
     assert surely_beats(better, worse, COUNTS)
-    assert not surely_beats({**better, 4: row(0.1)}, worse, COUNTS)
+    assert not surely_beats({**better, 4: candidate_row(0.1)}, worse, COUNTS)
     assert not surely_beats(better, better, COUNTS)
 
 
 def test_who_is_clearly_worse_ends_early_and_trade_offs_stay():
     looks, ran = run_race(
-        lambda seed: row(0.5 + seed / 1000),  # worse than the next on every count
-        lambda seed: row(0.9 - seed / 1000),
-        lambda seed: row(1.0, old=0.9 + seed / 1000),
+        lambda seed: candidate_row(0.5 + seed / 1000),  # worse than the next on every count
+        lambda seed: candidate_row(0.9 - seed / 1000),
+        lambda seed: candidate_row(1.0, old=0.9 + seed / 1000),
     )
     assert looks[0].left == (1, 2, 0) and not looks[0].certain
     assert looks[-1].left == (1, 2) and looks[-1].beaten_by == {0: 1} and looks[-1].certain
@@ -61,9 +66,9 @@ def test_who_is_clearly_worse_ends_early_and_trade_offs_stay():
 
 def test_settings_with_the_same_numbers_in_five_runs_are_one():
     def same(seed: int) -> Any:
-        return row(0.9 + seed / 1000, record=id(seed))
+        return candidate_row(0.9 + seed / 1000, record=id(seed))
 
-    late = [same(7), *[row(0.1)] * 4]  # as good in its first run alone
+    late = [same(7), *[candidate_row(0.1)] * 4]  # as good in its first run alone
     looks, ran = run_race(same, same, lambda seed: late[seed - 7])
     assert looks[0].left == (0, 1, 2)  # one run tells nothing
     assert looks[1].left == (0, 2) and looks[1].beaten_by == {1: 0}
@@ -72,22 +77,24 @@ def test_settings_with_the_same_numbers_in_five_runs_are_one():
 
 def test_an_uncertain_order_gets_all_runs_and_is_said_to_be_uncertain():
     looks, _ = run_race(
-        lambda seed: row(0.9 if seed % 2 else 0.5),
-        lambda seed: row(0.5 if seed % 2 else 0.9),
+        lambda seed: candidate_row(0.9 if seed % 2 else 0.5),
+        lambda seed: candidate_row(0.5 if seed % 2 else 0.9),
     )
     assert [look.runs for look in looks] == list(ROUNDS) and not looks[-1].certain
 
 
 def test_what_was_answered_wrongly_is_not_right():
-    assert correct_answer_share(row(0.9, old=0.2, lost=50)) == 0.9 - 0.1 - 0.05
+    assert correct_answer_share(candidate_row(0.9, old=0.2, lost=50)) == 0.9 - 0.1 - 0.05
     cut = {"availability_during_minority": 0.0, "availability_during": 0.6, "operations_during": 10}
-    assert correct_answer_share({**row(0.9), **cut, "stale_reads_ordered_during": 1}) == 0.5
+    assert (
+        correct_answer_share({**candidate_row(0.9), **cut, "stale_reads_ordered_during": 1}) == 0.5
+    )
     # Stale reads count only during the partition, but a write that is lost after it counts too.
-    assert wrong_answer_share({**row(0.9, old=0.2, lost=5), **cut}) == 0.5
+    assert wrong_answer_share({**candidate_row(0.9, old=0.2, lost=5), **cut}) == 0.5
 
 
 def test_a_trial_without_a_value_does_not_win_and_one_that_never_converged_loses():
-    assert not beats(row(0.9, lost_writes=None), row(0.8), COUNTS)
+    assert not beats(candidate_row(0.9, lost_writes=None), candidate_row(0.8), COUNTS)
     time = [LOST._replace(column="convergence_us")]
     never = {"convergence_us": None, "convergence_censored": True}
     assert beats({"convergence_us": 9}, never, time) and not beats(never, never, time)
@@ -95,5 +102,7 @@ def test_a_trial_without_a_value_does_not_win_and_one_that_never_converged_loses
 
 def test_waits_for_a_leader_count_only_where_there_is_one():
     led, alone = ({"gap_write_us": 9, "leader_changes": changes} for changes in (1, None))
-    assert [count.column for count in select_criteria([row(1) | led])][-2:] == [*led]
-    assert "gap_write_us" not in [count.column for count in select_criteria([row(1) | alone])]
+    assert [count.column for count in select_criteria([candidate_row(1) | led])][-2:] == [*led]
+    assert "gap_write_us" not in [
+        count.column for count in select_criteria([candidate_row(1) | alone])
+    ]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from support.candidate_rows import row
+from support.candidate_rows import candidate_row
 
 from capray.choose.elimination_race import Standing, race
 from capray.choose.jitter import describe_jitter_effect, jitter_us, with_jitter
@@ -41,7 +41,9 @@ def answered(question: TuningQuestion, runs: Runs) -> Recommendation:
 def test_the_value_that_grants_a_wish_is_named_and_what_all_lines_share():
     def runs(own: Mapping[str, str]) -> dict[str, Any]:
         quick = own["reconnect_attempts"] == "3"
-        return row(0.9 if quick else 0.7, 0.2 * quick, 9 * (own["synchronous"] == "false"))
+        return candidate_row(
+            0.9 if quick else 0.7, 0.2 * quick, 9 * (own["synchronous"] == "false")
+        )
 
     answer = answered(ask("postgres", require=("lost_writes=0",)), runs)
     assert answer.said == "To meet lost_writes=0, set synchronous=true."
@@ -50,17 +52,23 @@ def test_the_value_that_grants_a_wish_is_named_and_what_all_lines_share():
 
 
 def test_of_settings_that_did_the_same_the_safer_one_is_taken_and_that_is_said():
-    answer = answered(ask("redis", move=("appendonly=no,always,everysec",)), lambda _: row(0.9))
+    answer = answered(
+        ask("redis", move=("appendonly=no,always,everysec",)), lambda _: candidate_row(0.9)
+    )
     assert [line.name for line in answer.lines] == ["always", "everysec", "no"]
     assert answer.remark.startswith("For appendonly, the values always, everysec and no performed")
     assert answer.remark.endswith("The value always is safer under other faults.")
     assert answer.lines[0].cells == ("90%", "0")  # a table has numbers, also where all are alike
-    timed = answered(ask("redis", move=("down_after=9s,4s",)), lambda _: row(0.9))
+    timed = answered(ask("redis", move=("down_after=9s,4s",)), lambda _: candidate_row(0.9))
     assert timed.lines[0].name == "9s" and "safer" not in timed.remark
 
 
 def test_nobody_is_said_to_be_least_where_another_has_a_little_less():
-    runs = {"1": row(1.0, 0.2), "2": row(0.8, 0.02), "3": row(0.7, 0.0)}
+    runs = {
+        "1": candidate_row(1.0, 0.2),
+        "2": candidate_row(0.8, 0.02),
+        "3": candidate_row(0.7, 0.0),
+    }
     answer = answered(ask("dynamo", move=("w=1,2,3",)), lambda own: runs[own["w"]])
     assert "serves only 2% stale reads. No configuration that was tried does both." in answer.said
     assert [one.files for one in answer.to_copy] == [
@@ -74,7 +82,7 @@ def test_files_stand_beside_each_other_and_distances_alone_are_tried_with_jitter
         (tmp_path / f"{name}.toml").write_text(f'policy = "zookeeper"\n{link}\n')
     question = ask(str(tmp_path / "near.toml"), str(tmp_path / "far.toml"))
     assert [fear.name for fear in question.fears] == ["region-crash"]
-    calm = raced(question, lambda own: row(0.9 if own["cluster"] == "near" else 0.5))
+    calm = raced(question, lambda own: candidate_row(0.9 if own["cluster"] == "near" else 0.5))
     answer = build_recommendation(*calm)
     assert (
         answer.said.startswith("Use the cluster near. ") and "far.toml" in answer.lines[1].command
@@ -82,11 +90,11 @@ def test_files_stand_beside_each_other_and_distances_alone_are_tried_with_jitter
     assert jitter_us(calm[0].settings) == 7_000
     rough = with_jitter(question, 7_000)
     assert jitter_us(enumerate_candidates(rough)) == 0
-    same = raced(rough, lambda own: row(0.8 if own["cluster"] == "near" else 0.5))
+    same = raced(rough, lambda own: candidate_row(0.8 if own["cluster"] == "near" else 0.5))
     said = describe_jitter_effect(Findings(*calm), Findings(*same), 7_000)
     assert said.endswith('stays the same, but "available" changes from 90% to 80%.')
     assert 'mean = "7ms"' in said
-    other = raced(rough, lambda own: row(0.4 if own["cluster"] == "near" else 0.5))
+    other = raced(rough, lambda own: candidate_row(0.4 if own["cluster"] == "near" else 0.5))
     assert "changes. Use the cluster far. " in describe_jitter_effect(
         Findings(*calm), Findings(*other), 7_000
     )

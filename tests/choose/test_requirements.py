@@ -7,7 +7,7 @@ import math
 from typing import Any
 
 import pytest
-from support.command_line import call
+from support.command_line import run_cli
 
 from capray.choose.constraints import parse_constraint
 
@@ -62,7 +62,7 @@ def test_mean_omits_no_trial() -> None:
 
 
 def test_run_fails_if_a_required_metric_is_null(monkeypatch, capsys) -> None:
-    status, _, err = call(monkeypatch, capsys, *QUICK, "--require", "gap_write<=30s")
+    status, _, err = run_cli(monkeypatch, capsys, *QUICK, "--require", "gap_write<=30s")
     assert status == 1
     assert "gap_write<=30s cannot be confirmed, because the trial has no value" in err
 
@@ -73,7 +73,7 @@ def test_run_fails_if_writes_never_resume(monkeypatch, capsys, tmp_path) -> None
         'duration = "4s"\nfaults = [{ kind = "crash-host", nodes = [0, 1], at = "2s" }]\n'
     )
     options = ("--require", "gap_write<=30s", "--json")
-    status, out, err = call(monkeypatch, capsys, *QUICK, scenario, *options)
+    status, out, err = run_cli(monkeypatch, capsys, *QUICK, scenario, *options)
     assert json.loads(out)["measurement"]["gap_write_us"] < 30_000_000
     assert status == 1 and "the trial violates gap_write<=30s" in err
 
@@ -89,4 +89,4 @@ def margin(record: Any) -> dict[str, int]:
 )
 def test_condition_on_a_custom_metric(monkeypatch, capsys, condition: str, status: int) -> None:
     options = ("--measure", f"{__name__}:margin", "--require", condition)
-    assert call(monkeypatch, capsys, *QUICK, *options)[0] == status
+    assert run_cli(monkeypatch, capsys, *QUICK, *options)[0] == status

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from support.operations import operation
 from support.recordings import REAL_SERVERS, outside_histories
-from support.register_histories import cas, hostile, op, read, write
+from support.register_histories import cas, expensive_history, op, read, write
 
 from capray.benchmarks.checkers import bench
 from capray.benchmarks.history_generators import KINDS, random_history
@@ -154,7 +154,7 @@ def test_a_history_without_operations_is_nothing_to_check(
 
 
 def test_a_budget_that_is_spent_is_unknown_and_not_a_yes(tmp_path: Path) -> None:
-    file = save(tmp_path / "h.jsonl", hostile(40))
+    file = save(tmp_path / "h.jsonl", expensive_history(40))
     status, out, _ = run(file, budget=20)
     assert status == 1 and "unknown" in out and "undecided after" in out
 

@@ -9,7 +9,7 @@ from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 
 import pytest
-from support.command_line import call
+from support.command_line import run_cli
 
 import capray
 from capray.commands import cli
@@ -36,7 +36,7 @@ RUN = (
 
 
 def test_run_prints_one_json_object_with_the_digest_and_the_measurement(monkeypatch, capsys):
-    status, out, _ = call(monkeypatch, capsys, *RUN, "--json")
+    status, out, _ = run_cli(monkeypatch, capsys, *RUN, "--json")
     [line] = out.splitlines()
     answer = json.loads(line)
     assert status == 0
@@ -47,18 +47,18 @@ def test_run_prints_one_json_object_with_the_digest_and_the_measurement(monkeypa
         "local",
     )
     assert len(answer["digest"]) == 32 and answer["measurement"]["linearizable"] == "valid"
-    assert call(monkeypatch, capsys, *RUN, "--json")[1] == out
+    assert run_cli(monkeypatch, capsys, *RUN, "--json")[1] == out
 
 
 def test_run_answers_a_person_on_one_screen_and_all_of_it_with_all(monkeypatch, capsys):
-    status, out, _ = call(monkeypatch, capsys, *RUN)
+    status, out, _ = run_cli(monkeypatch, capsys, *RUN)
     lines = out.splitlines()
     assert status == 0 and len(lines) <= 24 and max(map(len, lines)) <= 80
     assert "during a 2 s network partition" in out.replace("\n", " ")
-    measured = json.loads(call(monkeypatch, capsys, *RUN, "--json")[1])["measurement"]
+    measured = json.loads(run_cli(monkeypatch, capsys, *RUN, "--json")[1])["measurement"]
     row = next(line for line in lines if line.startswith("During the partition"))
     assert row.split()[3] == percent(measured["availability_during"])
-    every = call(monkeypatch, capsys, *RUN, "--all")[1]
+    every = run_cli(monkeypatch, capsys, *RUN, "--all")[1]
     assert "from 1s to 3s; messages affected: " in every and "minority side" in every
     assert all(f" {name} " in every for name, value in measured.items() if value is not None)
 
@@ -83,7 +83,7 @@ def test_trials_that_fail_by_themselves_are_status_1_for_a_run_and_a_sweep(
     monkeypatch, capsys, tmp_path
 ):
     monkeypatch.syspath_prepend(str(Path(__file__).parents[1]))
-    status, _, err = call(
+    status, _, err = run_cli(
         monkeypatch, capsys, "run", "--policy", "support.failing_policy:Failing", "--nodes", "3"
     )
     assert status == 1 and "the policy failed in this trial" in err and "too much" in err
@@ -91,7 +91,7 @@ def test_trials_that_fail_by_themselves_are_status_1_for_a_run_and_a_sweep(
         'seeds = 2\n[base]\nquiet = "500ms"\n[[variants]]\nlabel = "raises"\npolicy = "support.failing_policy:Failing"\n'
         '[[grids]]\nnodes = [3]\ndurations = ["1s"]\n'
     )
-    status, out, err = call(
+    status, out, err = run_cli(
         monkeypatch,
         capsys,
         "sweep",
@@ -109,9 +109,9 @@ def test_run_reads_a_scenario_and_options_override_it(monkeypatch, capsys, tmp_p
         'policy = "abd"\nnodes = 3\nlink = "ymmr"\n[workload]\nrate = 3\ndeadline = "500ms"\n'
         '[[faults]]\nshape = "halves"\nat = "1s"\nfor = "1s"\n'
     )
-    one = json.loads(call(monkeypatch, capsys, "run", tmp_path / "s.toml", "--json")[1])
+    one = json.loads(run_cli(monkeypatch, capsys, "run", tmp_path / "s.toml", "--json")[1])
     other = json.loads(
-        call(monkeypatch, capsys, "run", tmp_path / "s.toml", "--nodes", 5, "--json")[1]
+        run_cli(monkeypatch, capsys, "run", tmp_path / "s.toml", "--nodes", 5, "--json")[1]
     )
     assert (one["nodes"], other["nodes"]) == (3, 5) and one["digest"] != other["digest"]
 
@@ -120,7 +120,7 @@ def test_run_writes_a_history_that_reads_back(monkeypatch, capsys, tmp_path):
     from capray.record.history_files import read_history
 
     answer = json.loads(
-        call(monkeypatch, capsys, *RUN, "--json", "--history", tmp_path / "h.jsonl.gz")[1]
+        run_cli(monkeypatch, capsys, *RUN, "--json", "--history", tmp_path / "h.jsonl.gz")[1]
     )
     assert len(read_history(tmp_path / "h.jsonl.gz")) >= answer["measurement"]["operations"]
 
@@ -128,15 +128,15 @@ def test_run_writes_a_history_that_reads_back(monkeypatch, capsys, tmp_path):
 def test_run_keeps_a_results_directory_that_can_be_reported_and_reproduced(
     monkeypatch, capsys, tmp_path
 ):
-    status, out, _ = call(monkeypatch, capsys, *RUN, "--out", tmp_path / "one")
+    status, out, _ = run_cli(monkeypatch, capsys, *RUN, "--out", tmp_path / "one")
     assert status == 0 and (tmp_path / "one/history.jsonl.gz").exists()
     page = (tmp_path / "one/report.html").read_text(encoding="utf-8")
     said = " ".join(out.partition("\n\n")[0].split())  # the page says what the terminal does
     assert f"<h1 id=heading>{said}</h1>" in page.replace("\u00a0", " ")
     assert f"Report: {tmp_path / 'one/report.html'}" in out.splitlines()[-1]
-    status, out, _ = call(monkeypatch, capsys, "reproduce", tmp_path / "one", "--json")
+    status, out, _ = run_cli(monkeypatch, capsys, "reproduce", tmp_path / "one", "--json")
     assert status == 0 and json.loads(out)["equal"] is True
-    assert call(monkeypatch, capsys, "report", tmp_path / "one")[0] == 0
+    assert run_cli(monkeypatch, capsys, "report", tmp_path / "one")[0] == 0
 
 
 SWEEP = """
@@ -213,7 +213,7 @@ def test_sweep_prints_a_line_a_point_and_then_the_digest_and_goes_on_by_itself(
     assert measures["convergence_us"] == {**nothing, "censored": 0, "omitted": 2}
     whole = (tiny / "out/trials.jsonl").read_bytes()
     (tiny / "out/trials.jsonl").write_bytes(whole[: len(whole) // 2])
-    again = call(
+    again = run_cli(
         monkeypatch,
         capsys,
         "sweep",
@@ -230,8 +230,8 @@ def test_sweep_prints_a_line_a_point_and_then_the_digest_and_goes_on_by_itself(
 def test_reproduce_and_compare_say_no_with_status_1(monkeypatch, capsys, tiny, tmp_path):
     shutil.copytree(tiny / "out", tmp_path / "a")
     shutil.copytree(tiny / "out", tmp_path / "b")
-    assert call(monkeypatch, capsys, "reproduce", tmp_path / "a", "--engine", "local")[0] == 0
-    assert call(monkeypatch, capsys, "compare", tmp_path / "a", tmp_path / "b")[0] == 0
+    assert run_cli(monkeypatch, capsys, "reproduce", tmp_path / "a", "--engine", "local")[0] == 0
+    assert run_cli(monkeypatch, capsys, "compare", tmp_path / "a", tmp_path / "b")[0] == 0
     lines = (tmp_path / "b/trials.jsonl").read_text().splitlines()
     changed = []
     for line in lines:
@@ -239,9 +239,9 @@ def test_reproduce_and_compare_say_no_with_status_1(monkeypatch, capsys, tiny, t
         row["availability"] = round(row["availability"] * 0.5, 6)
         changed.append(json.dumps(row))
     (tmp_path / "b/trials.jsonl").write_text("\n".join(changed) + "\n")
-    status, out, _ = call(monkeypatch, capsys, "reproduce", tmp_path / "b", "--engine", "local")
+    status, out, _ = run_cli(monkeypatch, capsys, "reproduce", tmp_path / "b", "--engine", "local")
     assert status == 1 and "availability" in out
-    status, out, _ = call(
+    status, out, _ = run_cli(
         monkeypatch,
         capsys,
         "compare",
@@ -253,7 +253,7 @@ def test_reproduce_and_compare_say_no_with_status_1(monkeypatch, capsys, tiny, t
     )
     assert status == 1 and any(json.loads(line)["told_apart"] for line in out.splitlines())
     assert (
-        call(
+        run_cli(
             monkeypatch,
             capsys,
             "compare",
@@ -269,7 +269,7 @@ def test_reproduce_and_compare_say_no_with_status_1(monkeypatch, capsys, tiny, t
 
 
 def test_policies_lists_claims_and_settings_with_their_meaning(monkeypatch, capsys):
-    status, out, _ = call(monkeypatch, capsys, "policies", "--json")
+    status, out, _ = run_cli(monkeypatch, capsys, "policies", "--json")
     found = {row["policy"]: row for row in map(json.loads, out.splitlines())}
     assert status == 0 and {"rdbms", "zookeeper", "write-all", "cassandra"} <= set(found)
     for row in found.values():
@@ -343,7 +343,7 @@ def test_policies_lists_claims_and_settings_with_their_meaning(monkeypatch, caps
 )
 def test_a_wrong_request_is_one_line_and_status_2(monkeypatch, capsys, tmp_path, arguments, named):
     monkeypatch.chdir(tmp_path)
-    status, out, err = call(monkeypatch, capsys, *arguments)
+    status, out, err = run_cli(monkeypatch, capsys, *arguments)
     assert status == 2 and out == ""
     assert len(err.strip().splitlines()) == 1 and named in err and "Traceback" not in err
     assert list(tmp_path.iterdir()) == []
@@ -359,7 +359,7 @@ def test_a_wrong_request_is_one_line_and_status_2(monkeypatch, capsys, tmp_path,
 )
 def test_a_trial_that_failed_by_itself_is_status_1(monkeypatch, capsys, failure, expected):
     monkeypatch.setattr("capray.commands.run.run", lambda *_: [(0, TrialFailure(failure), 0)])
-    status, out, err = call(monkeypatch, capsys, "run", "--policy", "abd")
+    status, out, err = run_cli(monkeypatch, capsys, "run", "--policy", "abd")
     assert (status, out) == (expected, "") and failure.splitlines()[-1] in err
 
 
@@ -367,7 +367,7 @@ def test_a_cut_that_ends_after_the_trial_is_refused(monkeypatch, capsys, tmp_pat
     (tmp_path / "s.toml").write_text(
         'policy = "abd"\nduration = "10s"\n[[faults]]\nshape = "halves"\nat = "5s"\nfor = "10s"\n'
     )
-    status, _, err = call(monkeypatch, capsys, "run", tmp_path / "s.toml")
+    status, _, err = run_cli(monkeypatch, capsys, "run", tmp_path / "s.toml")
     assert status == 2 and "after 10s" in err and len(err.strip().splitlines()) == 1
 
 
@@ -384,12 +384,12 @@ def test_a_cut_that_ends_after_the_trial_is_refused(monkeypatch, capsys, tmp_pat
 )
 def test_a_scenario_that_is_not_one_is_refused_in_one_line(monkeypatch, capsys, tmp_path, text):
     (tmp_path / "s.toml").write_text(text)
-    status, _, err = call(monkeypatch, capsys, "run", tmp_path / "s.toml")
+    status, _, err = run_cli(monkeypatch, capsys, "run", tmp_path / "s.toml")
     assert status == 2 and len(err.strip().splitlines()) == 1
 
 
 def test_a_results_directory_of_another_sweep_is_refused(monkeypatch, capsys, tiny):
-    status, _, err = call(
+    status, _, err = run_cli(
         monkeypatch,
         capsys,
         "sweep",
@@ -415,7 +415,7 @@ def test_what_cannot_be_written_is_refused_before_the_trial_is_run_and_nothing_i
         ("history", tiny, "a file, but this path is a directory"),
         ("shiviz", tiny / "no/t.log", "a directory that exists"),
     ):
-        status, out, err = call(
+        status, out, err = run_cli(
             monkeypatch,
             capsys,
             "run",
@@ -437,7 +437,7 @@ def test_what_cannot_be_written_is_refused_before_the_trial_is_run_and_nothing_i
 
 
 def test_the_version_is_told(monkeypatch, capsys):
-    assert call(monkeypatch, capsys, "--version") == (0, f"capray {capray.__version__}\n", "")
+    assert run_cli(monkeypatch, capsys, "--version") == (0, f"capray {capray.__version__}\n", "")
 
 
 def test_help_starts_without_the_heavy_libraries():
@@ -470,7 +470,7 @@ def test_a_sweep_that_is_not_one_is_refused_in_one_line_and_writes_nothing(
     monkeypatch, capsys, tmp_path, spec
 ):
     (tmp_path / "s.toml").write_text(spec)
-    status, _, err = call(
+    status, _, err = run_cli(
         monkeypatch,
         capsys,
         "sweep",
@@ -507,7 +507,7 @@ def test_a_directory_that_is_not_one_of_results_is_refused_in_one_line(
         ["compare", tmp_path, tmp_path],
         ["export", tmp_path, "--history", tmp_path / "h.jsonl"],
     ):
-        status, out, err = call(monkeypatch, capsys, *command)
+        status, out, err = run_cli(monkeypatch, capsys, *command)
         assert status == 2 and not out and err.strip().splitlines()[1:] == [], (command, err)
 
 

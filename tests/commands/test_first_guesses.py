@@ -5,7 +5,7 @@ import shlex
 import sys
 
 import pytest
-from support.command_line import call
+from support.command_line import run_cli
 
 import capray
 from capray import vocabulary
@@ -34,7 +34,7 @@ def run(monkeypatch, capsys):
     """Run a command line, and return its exit code, its output in one line, and its errors."""
 
     def run_line(line):
-        status, out, err = call(monkeypatch, capsys, *shlex.split(line))
+        status, out, err = run_cli(monkeypatch, capsys, *shlex.split(line))
         return status, " ".join(out.split()), err
 
     return run_line
@@ -152,7 +152,7 @@ def test_history_of_failed_operations_is_unknown(run, tmp_path):
 
 
 def test_policies_prints_one_line_each(monkeypatch, capsys, run):
-    lines = call(monkeypatch, capsys, "policies")[1].splitlines()
+    lines = run_cli(monkeypatch, capsys, "policies")[1].splitlines()
     assert [line.split()[0] for line in lines[:-2]] == sorted(POLICIES)
     assert "replication = async" in run("policies mysql")[1]
     assert run("policies --all")[1].count("Guarantees:") == len(POLICIES)

@@ -6,8 +6,8 @@ import re
 from pathlib import Path
 
 import pytest
-from support.chromium import CHROMIUM, driven
-from support.command_line import call
+from support.chromium import CHROMIUM, open_browser
+from support.command_line import run_cli
 
 from capray.commands import gallery as module
 from capray.commands.support.narrate_story import narrate_story
@@ -87,7 +87,7 @@ def test_the_three_clicks_end_as_the_page_says(variant: str) -> None:
 @pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine")
 def test_a_visitor_clicks_through_from_a_file(site: Path) -> None:
     at = "return location.pathname.split('/').at(-1)"
-    with driven() as browser:
+    with open_browser() as browser:
         browser.open((site / "index.html").as_uri())
         step = "document.querySelector('.step:not([hidden])')"
         for press in ("Cut A off", "Cleo buys the seat at A", "Mend the network"):
@@ -135,7 +135,7 @@ def test_a_full_disk_ends_it_at_the_first_file(
 ) -> None:
     first = next(iter(table.incidents()))
     (tmp_path / f"{first}.svg").symlink_to("/dev/full")
-    code, _, said = call(monkeypatch, capsys, "gallery", "--out", tmp_path, "--no-touch")
+    code, _, said = run_cli(monkeypatch, capsys, "gallery", "--out", tmp_path, "--no-touch")
     assert code == 2 and f"{first}.svg" in said and said.count("\n") == 1
     assert len(list(tmp_path.glob("*.html"))) < len(table.incidents()) / 2
 
@@ -155,6 +155,6 @@ def test_what_cannot_be_written_or_shown_is_refused_in_a_line(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     monkeypatch.chdir(ROOT)
-    code, _, said = call(monkeypatch, capsys, "gallery", *words)
+    code, _, said = run_cli(monkeypatch, capsys, "gallery", *words)
     assert code == 2 and field in said and said.count("\n") == 1
     assert not (ROOT / "x").exists()

@@ -8,7 +8,7 @@ from importlib import import_module
 from unittest import mock
 
 import pytest
-from support.doc_pages import PAGES, ROOT, blocks
+from support.doc_pages import PAGES, ROOT, code_blocks
 
 import capray
 from capray._compat import imports
@@ -153,7 +153,7 @@ def test_the_repository_itself_imports_no_old_name():
     files = [p for top in ("capray", "experiments", "tests") for p in (ROOT / top).rglob("*.py")]
     sources = {str(p): p.read_text() for p in files if p.parent != ROOT / "tests" / "compat"}
     for page in PAGES:
-        sources[str(page)] = "\n".join(b.text for b in blocks(page) if b.language == "python")
+        sources[str(page)] = "\n".join(b.text for b in code_blocks(page) if b.language == "python")
     old = [
         f"{place}: {node.module}.{alias.name}"
         for place, source in sources.items()

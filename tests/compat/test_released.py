@@ -5,11 +5,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from support.doc_pages import ROOT, blocks
+from support.doc_pages import ROOT, code_blocks
 
 from capray.policies import load
 
-RELEASED = blocks(Path(__file__).with_name("released.md"))
+RELEASED = code_blocks(Path(__file__).with_name("released.md"))
 FILES = {one.file: one.text for one in RELEASED if one.file}
 PROGRAMS = [one.text for one in RELEASED if not one.file]
 (BY_HAND,) = [text for text in PROGRAMS if text.startswith("import ray")]
@@ -50,7 +50,9 @@ def test_a_released_program_runs(text, own_policy):
 
 def test_the_trial_by_hand_of_today_is_the_released_one_by_its_new_paths():
     (today,) = [
-        one.text for one in blocks(ROOT / "docs" / "ray-cluster.md") if one.language == "python"
+        one.text
+        for one in code_blocks(ROOT / "docs" / "ray-cluster.md")
+        if one.language == "python"
     ]
     assert without_imports(today) == without_imports(BY_HAND)
     for line in ast.parse(today).body:

@@ -9,7 +9,7 @@ from collections import defaultdict
 from pathlib import Path
 
 import pytest
-from support.doc_pages import ROOT, blocks
+from support.doc_pages import ROOT, code_blocks
 from support.releases import git_grep
 
 from capray.commands.support.narrate_story import narrate_story
@@ -17,7 +17,9 @@ from capray.measures.measure import measure
 from capray.scenario.stories.story import apply_variant, story_from_dict
 from capray.simulation.trial import simulate
 
-RELEASED = {one.file: one.text for one in blocks(Path(__file__).with_name("released_stories.md"))}
+RELEASED = {
+    one.file: one.text for one in code_blocks(Path(__file__).with_name("released_stories.md"))
+}
 INCIDENTS = "experiments/incidents"
 WORDS = ("story", "source", "helps")
 

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 from msgspec.structs import replace
-from support.engine_scenarios import everything_at_once
+from support.engine_scenarios import overlapping_faults
 
 from capray.engines import cross_check, shared_prefix
 from capray.engines.cross_check import PredictionStore
@@ -180,7 +180,7 @@ def test_a_prediction_holds_through_every_kind_of_fault(
 ) -> None:
     monkeypatch.setattr(arrival_recorder, "WINDOW_ARRIVALS", 100)
     times = {"duration_us": 7_000 * MS, "quiet_us": 100 * MS}
-    scenario = Scenario(policy=policy, nodes=3, faults=everything_at_once(3), **times).resolved()
+    scenario = Scenario(policy=policy, nodes=3, faults=overlapping_faults(3), **times).resolved()
     expected, prediction = record_prediction(Job(0, scenario, 1))
     assert len(prediction) > 1 and run_predicted(Job(0, scenario, 1), prediction) == (
         expected,

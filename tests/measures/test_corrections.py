@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from support.tiny_sweep import TINY
+from support.tiny_sweep import TINY_SWEEP
 
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
@@ -71,7 +71,7 @@ def test_corrections_name_existing_metrics():
 @pytest.fixture
 def old_results(tmp_path):
     """Results of an earlier release, whose last trial has a value that was corrected since."""
-    run_sweep(TINY, tmp_path, "local")
+    run_sweep(TINY_SWEEP, tmp_path, "local")
     manifest = json.loads((tmp_path / "manifest.json").read_text())
     del manifest["metrics_revision"]
     (tmp_path / "manifest.json").write_text(json.dumps({**manifest, "capray": "earlier"}))
@@ -89,4 +89,4 @@ def test_reproduce_names_the_metric_that_was_corrected(old_results, capsys):
 
 def test_a_sweep_does_not_resume_on_a_value_that_was_corrected(old_results):
     with pytest.raises(InputError, match="lost_write_time_us of trial .* was 7"):
-        run_sweep(TINY, old_results, "local")
+        run_sweep(TINY_SWEEP, old_results, "local")

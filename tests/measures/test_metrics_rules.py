@@ -4,8 +4,8 @@ faults at once, the grace of what merges, foreign records."""
 from __future__ import annotations
 
 import pytest
-from support.record_builders import applied, crash, cut, record, write
-from support.ring_placement import CUT, EACH, RING, SPLIT, S
+from support.record_builders import applied, crash_window, partition_window, record, write
+from support.ring_placement import ALL_REQUESTS, PARTITION_SIDES, PARTITION_WINDOW, RING, S
 
 from capray.measures.consistency.divergence import GRACE_US
 from capray.measures.consistency.staleness import lost_writes_provable
@@ -28,19 +28,25 @@ def test_each_level_needs_as_many_replicas_as_the_manual_says(
 
 def test_a_recorded_cut_that_names_its_sides_blocks_what_is_between_them() -> None:
     """A foreign record has groups, and no list of links."""
-    named = FaultWindow(kind="partition", at=SPLIT.at, until=SPLIT.until, groups=CUT)
-    found = availability_bound_columns(EACH, RING, 5, [named], "QUORUM", "QUORUM")
+    named = FaultWindow(
+        kind="partition",
+        at=PARTITION_WINDOW.at,
+        until=PARTITION_WINDOW.until,
+        groups=PARTITION_SIDES,
+    )
+    found = availability_bound_columns(ALL_REQUESTS, RING, 5, [named], "QUORUM", "QUORUM")
     assert (
-        found == availability_bound_columns(EACH, RING, 5, [SPLIT], "QUORUM", "QUORUM")
+        found
+        == availability_bound_columns(ALL_REQUESTS, RING, 5, [PARTITION_WINDOW], "QUORUM", "QUORUM")
         and found["allowed_worst_node_read"] == 2 / 5
     )
 
 
 def test_the_serving_side_is_that_of_the_fault_that_came_first() -> None:
     faults = [
-        cut(9 * S, 12 * S, (0, 1, 2), (3, 4)),
-        cut(2 * S, 4 * S, (0, 1), (2, 3, 4)),
-        crash(6 * S, 7 * S, 4),
+        partition_window(9 * S, 12 * S, (0, 1, 2), (3, 4)),
+        partition_window(2 * S, 4 * S, (0, 1), (2, 3, 4)),
+        crash_window(6 * S, 7 * S, 4),
     ]
     assert FaultTimeline(faults, 5).serving_side() == {2, 3, 4}
     assert FaultTimeline(faults[2:], 5).serving_side() == {0, 1, 2, 3}
@@ -51,8 +57,8 @@ def test_a_cluster_is_as_large_as_history_and_faults_together_say() -> None:
     history = [write(1, 1, 0, 10)]
     assert count_nodes(history, []) == 2
     assert (
-        count_nodes(history, [crash(5, None, 3)]) == 4
-        and count_nodes(history, [cut(5, 9, (0, 1), (2, 3, 4))]) == 5
+        count_nodes(history, [crash_window(5, None, 3)]) == 4
+        and count_nodes(history, [partition_window(5, 9, (0, 1), (2, 3, 4))]) == 5
         and count_nodes([], []) == 0
     )
 
@@ -61,7 +67,14 @@ def test_a_pause_is_no_restart_and_crashes_count_from_the_last() -> None:
     pause = FaultWindow(kind="pause", at=S, until=2 * S, nodes=(0,))
     assert restarts_of(
         record(
-            [], [], [crash(2 * S, 3 * S, 0), pause, crash(6 * S, 8 * S, 0), crash(4 * S, None, 1)]
+            [],
+            [],
+            [
+                crash_window(2 * S, 3 * S, 0),
+                pause,
+                crash_window(6 * S, 8 * S, 0),
+                crash_window(4 * S, None, 1),
+            ],
         )
     ) == {0: [8 * S, 3 * S]}
 

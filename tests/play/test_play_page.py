@@ -8,7 +8,7 @@ from pathlib import Path
 from threading import Thread
 
 import pytest
-from support.chromium import CHROMIUM, Browser, driven
+from support.chromium import CHROMIUM, Browser, open_browser
 
 from capray.play.animation.select_compared_policies import (
     build_session_from_dict,
@@ -26,7 +26,7 @@ LINES = "return page.shown.scenes.map((scene) => scene.words)"
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
-    with driven() as one:
+    with open_browser() as one:
         yield one
 
 

@@ -10,7 +10,7 @@ from threading import Thread
 from typing import Any
 
 import pytest
-from support.chromium import CHROMIUM, Browser, driven
+from support.chromium import CHROMIUM, Browser, open_browser
 
 from capray.commands.support.narrate_story import operations_of
 from capray.play.animation.select_compared_policies import build_session_from_file
@@ -47,7 +47,7 @@ return Object.fromEntries([...ring.querySelectorAll('.person')].map((person) => 
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
-    with driven() as one:
+    with open_browser() as one:
         one.size(1400, 900)
         yield one
 

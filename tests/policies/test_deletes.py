@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 import pytest
-from support.record_builders import S, applied, cut, everywhere, record
+from support.record_builders import S, applied, applied_everywhere, partition_window, record
 from support.record_builders import write as told
 from support.register_histories import op as operation
 
@@ -299,9 +299,11 @@ def tombstone(at: int, node: int, order: int, *replaced: int, kind: Any = "apply
 def test_who_missed_a_delete_differs_and_what_was_deleted_is_not_lost() -> None:
     story = [told(1, 0, 0, 10)]
     deleted = [tombstone(2 * S, node, 2, 1) for node in (0, 1)]
-    row = measure(record(story, [*everywhere(5, 1, 1), *deleted]))
+    row = measure(record(story, [*applied_everywhere(5, 1, 1), *deleted]))
     assert row["divergence_final"] == pytest.approx(2 / 3) and row["lost_writes"] == 0
-    row = measure(record(story, [*everywhere(5, 1, 1), *deleted, tombstone(9 * S, 2, 2, 1)]))
+    row = measure(
+        record(story, [*applied_everywhere(5, 1, 1), *deleted, tombstone(9 * S, 2, 2, 1)])
+    )
     assert row["divergence_final"] == 0 and row["conflicts"] == 0
 
 
@@ -313,35 +315,37 @@ def test_a_write_replaces_the_tombstone_that_was_newest() -> None:
         record(
             story,
             [
-                *everywhere(5, 1, 1),
+                *applied_everywhere(5, 1, 1),
                 *[tombstone(2 * S, node, 2, 1) for node in range(3)],
                 *rewritten,
             ],
         )
     )
     assert (row["divergence_final"], row["lost_writes"], row["stale_reads_ordered"]) == (0, 0, None)
-    assert not measure(record(story, rewritten + everywhere(5, 1, 1)))["lost_writes"]
+    assert not measure(record(story, rewritten + applied_everywhere(5, 1, 1)))["lost_writes"]
 
 
 def test_a_purged_tombstone_leaves_nothing_and_what_comes_back_differs_again() -> None:
-    story, faults = [told(1, 0, 0, 10)], [cut(1 * S, 2 * S, (0, 1), (2,))]
+    story, faults = [told(1, 0, 0, 10)], [partition_window(1 * S, 2 * S, (0, 1), (2,))]
     deleted = [tombstone(3 * S, node, 2, 1) for node in range(3)]
     purged = [tombstone(6 * S, node, 2, kind="purge") for node in range(3)]
-    row = measure(record(story, everywhere(5, 1, 1) + deleted + purged, faults))
+    row = measure(record(story, applied_everywhere(5, 1, 1) + deleted + purged, faults))
     assert (row["divergence_final"], row["lost_writes"], row["convergence_censored"]) == (
         0,
         0,
         False,
     )
     back = [applied(9 * S, 0, 1, 1)]
-    assert measure(record(story, everywhere(5, 1, 1) + deleted + purged + back, faults))[
+    assert measure(record(story, applied_everywhere(5, 1, 1) + deleted + purged + back, faults))[
         "divergence_final"
     ] == pytest.approx(2 / 3)
-    found = build_key_versions(record(story, everywhere(5, 1, 1) + deleted + purged + back, faults))
+    found = build_key_versions(
+        record(story, applied_everywhere(5, 1, 1) + deleted + purged + back, faults)
+    )
     assert found is not None and not found["x"].siblings  # it does not stand beside the tombstone
     everyone = [applied(9 * S, node, 1, 1) for node in range(3)]
     assert (
-        measure(record(story, everywhere(5, 1, 1) + deleted + purged + everyone, faults))[
+        measure(record(story, applied_everywhere(5, 1, 1) + deleted + purged + everyone, faults))[
             "divergence_final"
         ]
         == 0

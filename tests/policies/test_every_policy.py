@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 import pytest
-from support.policy_rules import always_available, one_order, replicas_agree
+from support.policy_rules import always_available, replicas_agree, writes_are_totally_ordered
 
 from capray.policies import POLICIES, load
 from capray.replica.testing import withstands
@@ -53,8 +53,8 @@ ROOM = {
 }
 CASES = (
     Case("one server"),
-    Case("zookeeper", TICK, more=FIVE, also=one_order),
-    Case("zookeeper sync", TICK, also=one_order),
+    Case("zookeeper", TICK, more=FIVE, also=writes_are_totally_ordered),
+    Case("zookeeper sync", TICK, also=writes_are_totally_ordered),
     Case("etcd", more=FIVE),
     Case("etcd serializable", {"pre_vote": "true"}),
     Case("omnipaxos"),

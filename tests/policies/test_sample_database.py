@@ -5,12 +5,12 @@ import re
 import shutil
 
 import pytest
-from support.doc_pages import ROOT, blocks
+from support.doc_pages import ROOT, code_blocks
 from support.sample_database import SAMPLE, install_sample, run_commands
 
 pytestmark = pytest.mark.xdist_group("sample_database")
 
-PAGE = blocks(ROOT / "docs" / "adding-a-database.md")
+PAGE = code_blocks(ROOT / "docs" / "adding-a-database.md")
 SMALL = "--nodes 3 --rate 2 --engine local"
 CUT = f"{SMALL} --partition leader-minority --for 5s"
 COMMANDS = {

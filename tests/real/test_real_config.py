@@ -5,7 +5,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from support.command_line import call
+from support.command_line import run_cli
 from support.mock_sandbox import replace_sandbox
 
 from capray.configs import fault_table, real_faults, usual_faults
@@ -32,7 +32,7 @@ def servers(tmp_path, monkeypatch):
 
 
 def test_each_real_value_stands_beside_the_simulated_one(servers, monkeypatch, capsys):
-    code, out, _ = call(monkeypatch, capsys, *COMMAND, "--out", "table")
+    code, out, _ = run_cli(monkeypatch, capsys, *COMMAND, "--out", "table")
     text = " ".join(out.split())
     assert code == 0 and "real Mock 1.2 servers. 3 of 3 real values agree" in text
     assert "cannot apply: repl_backlog_size." in text
@@ -48,7 +48,7 @@ def test_a_loss_that_only_real_servers_have_differs_and_fails_a_requirement(
 
     servers.change = with_quick_failover
     options = ("--set", "down_after=30s", "--require", "lost_writes<=0", "--json")
-    code, out, err = call(monkeypatch, capsys, *COMMAND, *options)
+    code, out, err = run_cli(monkeypatch, capsys, *COMMAND, *options)
     answer = json.loads(out)
     lost = answer["real"]["faults"][0]["comparison"][0]
     assert answer["faults"][0]["lost_writes"] == 0 and lost["real"] > 0 and lost["is_outside"]
@@ -60,5 +60,5 @@ def test_a_missing_server_is_reported_before_any_trial_runs(servers, monkeypatch
         raise InputError("engine: redis-server is not installed")
 
     monkeypatch.setattr(engine, "plan_trial", refuse)
-    code, _, err = call(monkeypatch, capsys, *COMMAND, "--out", "table")
+    code, _, err = run_cli(monkeypatch, capsys, *COMMAND, "--out", "table")
     assert code == 2 and "Simulating" not in err and not Path("table").exists()

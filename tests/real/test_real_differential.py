@@ -5,8 +5,8 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from support.command_line import call
-from support.mock_sandbox import as_real, replace_sandbox
+from support.command_line import run_cli
+from support.mock_sandbox import mock_real_record, replace_sandbox
 
 from capray.commands import differential
 from capray.engines.engine import Engine, EngineConfig
@@ -39,8 +39,8 @@ def test_real_servers_can_run_every_drawn_schedule_and_all_kinds_of_fault_occur(
 
 
 def test_a_schedule_that_agrees_exits_with_0_and_is_not_run_again(servers, monkeypatch, capsys):
-    assert call(monkeypatch, capsys, *ONE_SCHEDULE)[0] == 0
-    code, out, _ = call(monkeypatch, capsys, *COMMAND, "--stored", "--json")
+    assert run_cli(monkeypatch, capsys, *ONE_SCHEDULE)[0] == 0
+    code, out, _ = run_cli(monkeypatch, capsys, *COMMAND, "--stored", "--json")
     assert (code, json.loads(out)["verdict"], servers.trials) == (0, "agrees", 1)
     assert not Path("random/disagreements").exists()
 
@@ -51,7 +51,7 @@ def test_a_disagreement_is_written_as_a_scenario_file(servers, monkeypatch, caps
         return msgspec.structs.replace(scenario, faults=(fault,))
 
     servers.change = with_first_fault_only
-    code, out, err = call(monkeypatch, capsys, *ONE_SCHEDULE)
+    code, out, err = run_cli(monkeypatch, capsys, *ONE_SCHEDULE)
     assert code == 1 and "zookeeper-1: availability: real" in out and "only 0 of 1" in err
     sweep = build_sweep(["zookeeper"], range(1, 2))
     written = from_dict(read_toml("random/disagreements/zookeeper-1.toml"))
@@ -60,7 +60,7 @@ def test_a_disagreement_is_written_as_a_scenario_file(servers, monkeypatch, caps
 
 def test_a_trial_on_a_busy_machine_is_undecided(servers, monkeypatch, capsys):
     servers.lags = [900_000]
-    code, out, _ = call(monkeypatch, capsys, *ONE_SCHEDULE)
+    code, out, _ = run_cli(monkeypatch, capsys, *ONE_SCHEDULE)
     assert code == 1 and "zookeeper-1: the machine was too busy" in out
 
 
@@ -68,7 +68,7 @@ def test_the_simulated_seeds_have_the_leader_of_the_real_trial(monkeypatch):
     monkeypatch.setattr(judge, "SIMULATED_SEEDS", 3)
     fault = {"kind": "pause", "nodes": [0], "at": "2s", "for": "1s"}
     scenario = from_dict({"policy": "etcd", "nodes": 3, "duration": "3s", "faults": [fault]})
-    real = as_real(scenario, 1)
+    real = mock_real_record(scenario, 1)
     leaders = {
         simulate_first_leader(scenario, seed)
         for seed in judge.seeds_with_real_leader(scenario, real)

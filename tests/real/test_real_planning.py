@@ -4,7 +4,7 @@ import re
 import subprocess
 
 import pytest
-from support.command_line import call
+from support.command_line import run_cli
 from support.doc_pages import ROOT
 
 from capray.errors import InputError
@@ -190,7 +190,7 @@ def test_a_refused_command_prints_one_line_and_writes_nothing(
     arguments, message, tmp_path, monkeypatch, capsys
 ):
     monkeypatch.chdir(tmp_path)
-    code, out, err = call(monkeypatch, capsys, *arguments.split())
+    code, out, err = run_cli(monkeypatch, capsys, *arguments.split())
     assert (code, out, err.count("\n")) == (2, "", 1) and re.search(message, err)
     assert not list(tmp_path.iterdir())
 

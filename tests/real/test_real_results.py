@@ -5,8 +5,8 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from support.command_line import call
-from support.mock_sandbox import as_real, replace_sandbox
+from support.command_line import run_cli
+from support.mock_sandbox import mock_real_record, replace_sandbox
 
 import capray
 from capray.errors import InputError
@@ -37,7 +37,7 @@ def servers(tmp_path, monkeypatch):
 
 @pytest.fixture
 def capray_command(monkeypatch, capsys):
-    return lambda arguments: call(monkeypatch, capsys, *arguments.split())
+    return lambda arguments: run_cli(monkeypatch, capsys, *arguments.split())
 
 
 def test_a_value_is_outside_only_if_both_sides_know_it():
@@ -66,7 +66,7 @@ def test_saturated_cores_flag_a_trial_even_if_its_timers_were_punctual():
 
 def test_a_stored_record_comes_back_equal_and_a_damaged_one_is_refused(tmp_path):
     scenario = {"policy": "rdbms", "nodes": 2, "duration": "1s"}
-    record = as_real(scenario, 5)
+    record = mock_real_record(scenario, 5)
     store_record(tmp_path, record)
     assert load_record(tmp_path, record.digest()) == record
     assert record.digest() == msgspec.structs.replace(record, real=None).digest()
@@ -80,7 +80,7 @@ def test_a_stored_record_comes_back_equal_and_a_damaged_one_is_refused(tmp_path)
 
 def test_lost_records_are_unknown_if_no_final_poll_reads_a_real_log():
     scenario = {"policy": "kafka", "nodes": 3, "duration": "1s", "workload": {"keys": 2}}
-    record = msgspec.structs.replace(as_real(scenario, 0), versions=None)
+    record = msgspec.structs.replace(mock_real_record(scenario, 0), versions=None)
     assert capray.measure(record)["lost_writes"] == 0
     history = [op for op in record.history if not (op.final and op.key == "k0")]
     assert capray.measure(msgspec.structs.replace(record, history=history))["lost_writes"] is None

@@ -8,7 +8,7 @@ import json
 import os
 
 import pytest
-from support.doc_pages import ROOT, blocks
+from support.doc_pages import ROOT, code_blocks
 from support.real_servers import assert_kill_9_leaves_nothing, start_capray, successes_within
 
 import capray
@@ -123,7 +123,7 @@ def test_a_failed_start_shows_the_last_errors_and_keeps_the_logs(tmp_path):
 
 
 def test_the_manuals_own_database_runs_and_has_null_for_unknown_metrics(tmp_path):
-    [example] = [block for block in blocks(ROOT / "docs/real-servers.md") if block.file]
+    [example] = [block for block in code_blocks(ROOT / "docs/real-servers.md") if block.file]
     (tmp_path / example.file).write_text(example.text)
     (tmp_path / "short.toml").write_text('duration = "4s"\nquiet = "0s"')
     scenario = ("short.toml", "--policy", "rdbms", "--nodes", "2")

@@ -65,9 +65,9 @@ def test_a_message_that_is_not_named_is_told_in_the_same_line_on_every_engine(
 def test_the_command_line_says_so_too(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    from support.command_line import call
+    from support.command_line import run_cli
 
-    assert call(monkeypatch, capsys, "run", "--policy", f"{__name__}:Talks", "--nodes", "3") == (
+    assert run_cli(monkeypatch, capsys, "run", "--policy", f"{__name__}:Talks", "--nodes", "3") == (
         2,
         "",
         f"capray: {UNNAMED}\n",

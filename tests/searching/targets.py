@@ -26,7 +26,7 @@ from pathlib import Path
 from typing import Any
 
 from broken.table import BUGS, Bug, broken_claims
-from support.search_targets import Other, released
+from support.search_targets import SearchTarget, released_bugs
 
 from capray.plain_data import Raw
 from capray.policies import load
@@ -62,13 +62,13 @@ AS_CLAIMS = {
 BLIND_S = 15  # the load of each blind schedule
 
 
-def of_row(bug: Bug) -> Other:
+def of_row(bug: Bug) -> SearchTarget:
     """A line of the table."""
     raw = bug.scenario(True)
     claim = AS_CLAIMS.get(bug.keeps, bug.keeps)
     if claim not in CLAIMS:
         CLAIMS[claim] = partial(_complaint, bug.keeps)
-    return Other(bug.mutant, raw["policy"], raw.get("settings", {}), bug.policy, (claim,))
+    return SearchTarget(bug.mutant, raw["policy"], raw.get("settings", {}), bug.policy, (claim,))
 
 
 def _complaint(keeps: str, ended: FinishedTrial) -> str:
@@ -120,7 +120,7 @@ def _anywhere(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
     return {**fault, **at}
 
 
-def look_for(target: Other, seconds: float, way: str, seed: int = 0) -> Raw:
+def look_for(target: SearchTarget, seconds: float, way: str, seed: int = 0) -> Raw:
     """Search for one target, up to its first find."""
     policy, promises = load(target.policy), Promises(load(target.policy), target.settings)
     judge = ClaimChecker(promises, (), target.sound, target.keeps)
@@ -155,7 +155,7 @@ def main() -> None:
     lines = given.file.read_text().splitlines() if given.file.exists() else []
     done = {json.loads(line)["target"] for line in lines}
     registers = [bug for bug in BUGS if not load(bug.policy).keeps_logs(None)]
-    targets = [*map(of_row, registers), *released()]
+    targets = [*map(of_row, registers), *released_bugs()]
     for target in targets[:: given.every]:
         if target.name in done or given.only not in target.name:
             continue

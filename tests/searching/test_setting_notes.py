@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from support.command_line import call
+from support.command_line import run_cli
 
 import capray
 from capray.errors import InputWarning
@@ -19,5 +19,5 @@ def test_an_unused_setting_gets_one_note_in_python():
 def test_a_setting_that_generated_transactions_use_gets_no_note(monkeypatch, capsys, tmp_path):
     settings = ("--set", "isolation=repeatable-read", "--set", "hot_standby_feedback=true")
     options = ("--policy", "postgres", "--schedules", "1", "--out", tmp_path)
-    _, _, err = call(monkeypatch, capsys, "search", *options, *settings)
+    _, _, err = run_cli(monkeypatch, capsys, "search", *options, *settings)
     assert err.count("hot_standby_feedback has no effect") == 1 and "isolation" not in err

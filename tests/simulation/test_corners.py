@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.connection_policy import Caller, Word, act
+from support.connection_policy import Caller, TextMessage, call_on_node
 
 from capray.replica.testing import FakeLink
 from capray.scenario.scenario import from_dict
@@ -27,7 +27,7 @@ class Talker(Caller):
     def tick(self) -> None:
         for peer in range(self.nodes):
             if peer != self.node:
-                self.send(peer, Word(f"at {self.now // MS} ms"))
+                self.send(peer, TextMessage(f"at {self.now // MS} ms"))
         self.later(EVERY, self.tick)
 
 
@@ -52,14 +52,14 @@ class Leaver(Monologue):
             super().send(dst, message)
 
 
-class Question(Word, frozen=True):
+class Question(TextMessage, frozen=True):
     client = True
 
 
 class Asker(Monologue):
     """As a client's machine does, whose connection is another."""
 
-    MESSAGES = (Word, Question)
+    MESSAGES = (TextMessage, Question)
 
     def tick(self) -> None:
         if not self.node:
@@ -172,13 +172,13 @@ def test_a_newcomer_has_no_connection_to_lose() -> None:
 def test_who_dials_anew_meets_a_peer_that_does_not_know_yet() -> None:
     """What the peer sends meanwhile goes to the old connection; and that is what it closes."""
     link = FakeLink(Caller, nodes=2, latency_us=MS)
-    act(link, 0, 1, "close")
-    act(link, 0, 1, "connect")
+    call_on_node(link, 0, 1, "close")
+    call_on_node(link, 0, 1, "connect")
     link.run(MS // 2)
-    act(link, 1, 0, "send", Word("into the old one"))
-    act(link, 1, 0, "close")
+    call_on_node(link, 1, 0, "send", TextMessage("into the old one"))
+    call_on_node(link, 1, 0, "close")
     link.run(9 * MS)
-    act(link, 1, 0, "send", Word("into the new one"))
+    call_on_node(link, 1, 0, "send", TextMessage("into the new one"))
     link.run(S)
     assert [what for _, what, *_ in link.replica(1).heard] == ["connected"]
     assert [what for _, what, *_ in link.replica(0).heard] == ["connected", "into the new one"]
@@ -193,8 +193,8 @@ def test_what_is_sent_to_a_host_that_has_just_dialled_anew_is_lost() -> None:
 
 def test_who_dies_before_it_hears_of_a_new_connection_ends_that_too() -> None:
     link = FakeLink(Caller, nodes=2, latency_us=MS)
-    act(link, 0, 1, "close")
-    act(link, 0, 1, "connect")
+    call_on_node(link, 0, 1, "close")
+    call_on_node(link, 0, 1, "connect")
     link.run(MS // 2)
     link.crash(1)
     link.run(S)
@@ -206,7 +206,7 @@ def test_a_dial_is_refused_once_also_where_a_message_waits_for_it() -> None:
     link.crash(1)
     link.run_for(9 * MS)
     link.replica(0).heard.clear()
-    act(link, 0, 1, "send_named", "own", Word("hello"))
+    call_on_node(link, 0, 1, "send_named", "own", TextMessage("hello"))
     link.run_for(9 * MS)
     assert [what for _, what, *_ in link.replica(0).heard] == ["disconnected"]
 
@@ -216,7 +216,7 @@ def test_a_dial_ends_though_a_cut_meets_its_refusal() -> None:
     link.crash(1)
     link.run_for(S)
     link.replica(0).heard.clear()
-    act(link, 0, 1, "connect_named", "own")
+    call_on_node(link, 0, 1, "connect_named", "own")
     link.run_for(150 * MS)
     link.cut("0|1")
     link.run_for(3 * S)
@@ -297,7 +297,7 @@ def test_a_paused_process_serves_nobody() -> None:
     run = trial(Caller, lasting("pause", 1, 2), service="50ms")
     run.advance(S - 1)
     for number in range(20):
-        run.nodes[1].replica.send(0, Word(str(number)))
+        run.nodes[1].replica.send(0, TextMessage(str(number)))
     run.nodes[1].apply_effects(S - MS, run.nodes[1].replica.effects)
     run.advance(9 * S)
     heard: Any = run.nodes[0].replica

@@ -5,9 +5,9 @@ from __future__ import annotations
 from capray.browser.course.exercise import OURS
 
 SAMPLE = (OURS / "sample.py").read_text(encoding="utf-8")
-ASKED = "self.waiting.add(request.id)"  # Every request executes this line.
+REQUEST_HANDLER_LINE = "self.waiting.add(request.id)"  # Every request executes this line.
 # The sample policy with its bug fixed: a read that could be stale fails instead.
-MENDED = SAMPLE.replace('"ok", self.peek(request.key))', '"fail")')
+FIXED_SAMPLE = SAMPLE.replace('"ok", self.peek(request.key))', '"fail")')
 
 
 def line_of(text):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 
-def row(answered: float, old: float = 0.0, lost: int = 0, **more: Any) -> dict[str, Any]:
+def candidate_row(answered: float, old: float = 0.0, lost: int = 0, **more: Any) -> dict[str, Any]:
     """Return the result row of a trial with 1,000 requests, half of which are reads.
 
     `answered` is the availability, `old` is the fraction of stale reads, and `lost` is the number

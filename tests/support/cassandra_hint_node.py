@@ -11,7 +11,7 @@ from capray.policies.cassandra.settings import CassandraSettings
 S = 1_000_000
 
 
-class Node:
+class MockHintNode:
     """A mock replica that `Hints` uses. It records effects, and the test sets its clock."""
 
     def __init__(self, **settings: Any) -> None:

@@ -203,7 +203,7 @@ class Browser:
 
 
 @contextmanager
-def driven(*flags: str) -> Iterator[Browser]:
+def open_browser(*flags: str) -> Iterator[Browser]:
     """Start a headless Chromium with extra `flags`, and terminate it when the context exits."""
     assert CHROMIUM is not None
     (child_commands, commands), (responses, child_responses) = os.pipe(), os.pipe()

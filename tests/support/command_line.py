@@ -7,7 +7,7 @@ import pytest
 from capray.commands import cli
 
 
-def call(monkeypatch, capsys, *arguments):
+def run_cli(monkeypatch, capsys, *arguments):
     """Run `capray` with `arguments`, and return its exit code, stdout and stderr."""
     monkeypatch.setattr(sys, "argv", ["capray", *map(str, arguments)])
     with pytest.raises(SystemExit) as stop:

@@ -8,7 +8,7 @@ from capray.replica import Message, Replica, Request
 from capray.replica.testing import FakeLink
 
 
-class Word(Message, frozen=True):
+class TextMessage(Message, frozen=True):
     """A message that carries only text."""
 
     text: str
@@ -21,7 +21,7 @@ class Caller(Replica):
     """
 
     name = "caller"
-    MESSAGES = (Word,)
+    MESSAGES = (TextMessage,)
 
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
@@ -41,6 +41,6 @@ class Caller(Replica):
         self.heard.append((self.now, "disconnected", peer, name))
 
 
-def act(link: FakeLink, node: int, peer: int, *effect: Any) -> None:
+def call_on_node(link: FakeLink, node: int, peer: int, *effect: Any) -> None:
     """Make `node` call a method for `peer`. `effect` is the method's name and other arguments."""
     link.request(node, "do", str(peer), effect)

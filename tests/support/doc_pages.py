@@ -28,18 +28,18 @@ class Block(NamedTuple):
     text: str
 
 
-def blocks(page: Path) -> list[Block]:
+def code_blocks(page: Path) -> list[Block]:
     """Return the code blocks of a page, in order."""
     return [Block(*found) for found in _BLOCK.findall(page.read_text())]
 
 
 @contextmanager
-def forgetting_modules_of(page: Path) -> Iterator[None]:
+def unload_page_modules(page: Path) -> Iterator[None]:
     """On exit, unload the modules that were imported from the page's code blocks.
 
     Another test can then import files with the same names from its own directory.
     """
-    new = {Path(block.file).stem for block in blocks(page) if block.file} - sys.modules.keys()
+    new = {Path(block.file).stem for block in code_blocks(page) if block.file} - sys.modules.keys()
     try:
         yield
     finally:
@@ -48,7 +48,7 @@ def forgetting_modules_of(page: Path) -> Iterator[None]:
         load.cache_clear()
 
 
-def rows(heading: Sequence[str], body: Iterable[Sequence[str]]) -> str:
+def markdown_table(heading: Sequence[str], body: Iterable[Sequence[str]]) -> str:
     """Return a Markdown table with the given heading and rows."""
     first, *others = ["| " + " | ".join(line) + " |\n" for line in (heading, *body)]
     return "".join((first, "|---" * len(heading) + "|\n", *others))

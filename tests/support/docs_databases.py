@@ -5,7 +5,7 @@ import textwrap
 from pathlib import Path
 
 from capray.theme import format_duration, percent
-from support.doc_pages import rows
+from support.doc_pages import markdown_table
 from support.docs_outputs import run
 
 SCENARIO = "--nodes 3 --rate 5 --partition isolate-leader --for {}s"
@@ -84,7 +84,7 @@ def tabulate_configurations(database: str, page: Path) -> str:
         "writes. The commands below run the rows in order, and `--seed` gives other trials.",
         100,
     )
-    return f"{introduction}\n\n{rows(HEADING, body)}\n```sh\n{commands}```\n"
+    return f"{introduction}\n\n{markdown_table(HEADING, body)}\n```sh\n{commands}```\n"
 
 
 def format_cells(row: dict) -> list[str]:

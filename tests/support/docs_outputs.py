@@ -12,17 +12,17 @@ from unittest.mock import patch
 
 from capray.commands import cli
 from capray.play.site.incidents import chapters, file_of
-from support.doc_pages import blocks, forgetting_modules_of, rows
+from support.doc_pages import code_blocks, markdown_table, unload_page_modules
 
 # The manual omits the long replay commands of `capray choose` and the wall-clock time of a check.
-LEFT_OUT = re.compile(
+OMITTED_LINES = re.compile(
     r"^(  capray run .*|Checked .* in [\d.]+ m?s\.|Add --figure .*)\n", re.MULTILINE
 )
 
 
 def with_output(command: str, printed: str) -> str:
     """Return a command and its output as two Markdown code blocks."""
-    return f"```sh\n{command}\n```\n\n```text\n{LEFT_OUT.sub('', printed).rstrip()}\n```\n"
+    return f"```sh\n{command}\n```\n\n```text\n{OMITTED_LINES.sub('', printed).rstrip()}\n```\n"
 
 
 def output(command: str, page: Path) -> str:
@@ -33,8 +33,8 @@ def output(command: str, page: Path) -> str:
 def run(command: str, page: Path) -> str:
     """Run a command in a directory with the files that `page` shows, and return its output."""
     printed = StringIO()
-    with TemporaryDirectory() as folder, chdir(folder), forgetting_modules_of(page):
-        for block in blocks(page):
+    with TemporaryDirectory() as folder, chdir(folder), unload_page_modules(page):
+        for block in code_blocks(page):
             if block.file:
                 Path(block.file).write_text(block.text)
         typed = patch.multiple(sys, argv=shlex.split(command), path=list(sys.path))
@@ -55,5 +55,5 @@ def incidents() -> str:
             variants = ", ".join(f"`{name}`" for name in story.get("variants", ()))
             body.append((f"[`{one.file}`]({source})", one.line, variants))
         heading = ("Name (links to the source)", "What happened", "Values of `--variant`")
-        tables.append(f"## {chapter.title}\n\n{rows(heading, body)}")
+        tables.append(f"## {chapter.title}\n\n{markdown_table(heading, body)}")
     return "\n".join(tables)

@@ -23,7 +23,7 @@ from capray.commands.policies import format_default, meaning, settings_table
 from capray.policies import POLICIES, load
 from capray.searching.invariant_monitor import invariants_of
 from capray.vocabulary import claim_name
-from support.doc_pages import rows
+from support.doc_pages import markdown_table
 
 NOTICE = "<!-- This page is generated from the code by `python tests/test_docs_tables.py`. -->\n\n"
 SECTION = re.compile(r"(Args|Attributes|Returns|Yields|Raises|Examples?|Simplifications):")
@@ -114,7 +114,7 @@ def describe_command(name: str, command) -> str:
     ]
     parts = [f"## capray {name}\n", to_markdown(remove_markup_escapes(command.help))]
     if options:
-        parts.append(rows(("Argument or option", "Description"), options))
+        parts.append(markdown_table(("Argument or option", "Description"), options))
     if command.epilog:
         parts.append(to_markdown(remove_markup_escapes(command.epilog)))
     return "\n".join(parts)
@@ -213,7 +213,7 @@ def describe_settings(owner) -> str:
         )
         for row in settings_table(owner)
     ]
-    return rows(("Setting", "Default", "Accepted values", "Description"), body)
+    return markdown_table(("Setting", "Default", "Accepted values", "Description"), body)
 
 
 def describe_invariants(policy) -> str:
@@ -228,7 +228,7 @@ def describe_invariants(policy) -> str:
         "[`capray search`](../../searching.md#invariants) checks these rules about the replicas' "
         f"state.\n`{source}` gives their sources."
     )
-    return f"## Invariants\n\n{introduction}\n\n{rows(('Invariant', 'Rule'), body)}"
+    return f"## Invariants\n\n{introduction}\n\n{markdown_table(('Invariant', 'Rule'), body)}"
 
 
 def policy_page(name: str) -> str:

@@ -19,7 +19,7 @@ def cluster(nodes: int = 5, **settings: Any) -> FakeLink:
     return link
 
 
-def ask(link: FakeLink, node: int, f: str, key: str, value: Any = None) -> tuple[str, Any]:
+def send_request(link: FakeLink, node: int, f: str, key: str, value: Any = None) -> tuple[str, Any]:
     """Send a request to `node`, wait for the reply, and return its outcome and result."""
     reply = link.wait(link.request(node, f, key, value))
     return reply.outcome, reply.result

@@ -7,7 +7,7 @@ from capray.scenario.faults import Fault
 S = 1_000_000
 
 
-def everything_at_once(nodes: int, start: int = S) -> tuple[Fault, ...]:
+def overlapping_faults(nodes: int, start: int = S) -> tuple[Fault, ...]:
     """Return overlapping faults of many kinds, some of which start when a node becomes leader."""
     last = nodes - 1
     faults = [

@@ -19,30 +19,30 @@ def entries(*terms: int) -> tuple[Entry, ...]:
     return tuple(Entry(term, 1, i, "x", f"{term}.{i}") for i, term in enumerate(terms))
 
 
-def standing(nodes: int, **settings: Any) -> Etcd:
+def campaigning_member(nodes: int, **settings: Any) -> Etcd:
     """Return node 0 just after its election timeout has expired, with its disk writes completed."""
-    member = alone(nodes, **settings)
+    member = standalone_member(nodes, **settings)
     member.raft.elapsed = member.raft.timeout
     member.on_timer((member.ready.on_ticker,))
-    sent(member)
+    drain_messages(member)
     return member
 
 
-def leading(nodes: int, **settings: Any) -> Etcd:
+def elected_leader(nodes: int, **settings: Any) -> Etcd:
     """Return node 0 as the elected leader, with its first entry on all disks and committed."""
-    member = standing(nodes, **settings)
+    member = campaigning_member(nodes, **settings)
     for node in range(nodes):
         member.on_message(node, VoteResponse(1, False))
-    sent(member)
+    drain_messages(member)
     for node in range(1, nodes):
         member.on_message(node, AppendResponse(1, 1))
-    sent(member)
+    drain_messages(member)
     assert member.raft.state == "leader" and member.raft.commit == 1
     return member
 
 
 S = 1_000_000
-EMPTY = Entry(1, NONE, 0, "", None)
+EMPTY_ENTRY = Entry(1, NONE, 0, "", None)
 
 
 def cluster(nodes: int = 3, policy: type[Etcd] = Etcd, seed: int = 0, **settings: Any) -> FakeLink:
@@ -64,20 +64,20 @@ def leader(link: FakeLink, among: list[int] | None = None) -> int:
     )
 
 
-def others(link: FakeLink, *nodes: int) -> list[int]:
+def other_nodes(link: FakeLink, *nodes: int) -> list[int]:
     """Return all nodes except the given ones."""
     return [n for n in range(link.nodes) if n not in nodes]
 
 
-def alone(nodes: int = 3, policy: type[Etcd] = Etcd, **settings: Any) -> Etcd:
+def standalone_member(nodes: int = 3, policy: type[Etcd] = Etcd, **settings: Any) -> Etcd:
     """Return node 0, started without a network, so that a test can call its handlers directly."""
     member = policy(0, nodes, EtcdSettings(**settings), Stream(0, "replica", 0))
     member.on_start()
-    sent(member)
+    drain_messages(member)
     return member
 
 
-def sent(member: Etcd) -> list[tuple[int, Any]]:
+def drain_messages(member: Etcd) -> list[tuple[int, Any]]:
     """Remove the member's pending effects, and return its messages as (destination, message).
 
     Disk writes complete immediately, so the result includes the messages that waited for them.
@@ -131,4 +131,6 @@ class CommitsOnTwo(Etcd):
             return True
 
 
-SPLIT: tuple[dict[str, Any], ...] = ({"shape": "leader-minority", "at": "4s", "for": "8s"},)
+LEADER_IN_MINORITY: tuple[dict[str, Any], ...] = (
+    {"shape": "leader-minority", "at": "4s", "for": "8s"},
+)

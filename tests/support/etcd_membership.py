@@ -12,7 +12,9 @@ from capray.simulation.trial import simulate
 S = 1_000_000
 
 
-def trial(*steps: str, nodes: int = 4, seed: int = 0, rate: int = 5, **settings: Any) -> Record:
+def simulate_steps(
+    *steps: str, nodes: int = 4, seed: int = 0, rate: int = 5, **settings: Any
+) -> Record:
     """Simulate an administrator's `steps` with clients at every member, and return the record.
 
     With the seeds that the tests use, node C is not the leader.
@@ -23,7 +25,7 @@ def trial(*steps: str, nodes: int = 4, seed: int = 0, rate: int = 5, **settings:
     return simulate(story.scenario(), seed)
 
 
-def gaps(record: Record, least: float = 1.8) -> list[tuple[float, float]]:
+def write_outages(record: Record, least: float = 1.8) -> list[tuple[float, float]]:
     """Return the start and end, in seconds, of each write outage longer than `least` seconds.
 
     The default is longer than an election takes.

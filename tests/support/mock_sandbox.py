@@ -9,7 +9,7 @@ from capray.real import engine
 from capray.record.record import RealRun
 
 
-def as_real(scenario, seed, lag_us=3000, unread=()):
+def mock_real_record(scenario, seed, lag_us=3000, unread=()):
     """Simulate a trial, and return its record marked as if it came from real servers."""
     real = RealRun(server="Mock 1.2", network="bridge", max_lag_us=lag_us, lag_limit_us=200_000)
     real = msgspec.structs.replace(real, unread_replicas=unread)
@@ -33,7 +33,7 @@ def replace_sandbox(tmp_path, monkeypatch):
             if (lag_us := state.lags.pop(0) if state.lags else 3000) is None:
                 raise KeyboardInterrupt
             state.trials += 1
-            record = as_real(state.change(plan.scenario), plan.seed, lag_us, state.unread)
+            record = mock_real_record(state.change(plan.scenario), plan.seed, lag_us, state.unread)
             trial = engine.RealTrial(record, ["started"])
             yield index, state.failures.pop() if state.failures else trial
 

@@ -16,18 +16,18 @@ def cluster(replication: str, nodes: int = 3, sync_us: int = 100, **settings: An
     all_settings = {"replication": replication, "routing": "local", **settings}
     link = FakeLink(MySql, nodes, settings_of(MySql, all_settings), sync_us=sync_us)
     link.run_for(S)
-    assert ask(link, 0, "write", 1).outcome == "ok"
+    assert send_request(link, 0, "write", 1).outcome == "ok"
     link.run_for(S)
     return link
 
 
-def group(nodes: int = 3, sync_us: int = 100, **settings: Any) -> FakeLink:
+def group_cluster(nodes: int = 3, sync_us: int = 100, **settings: Any) -> FakeLink:
     """Return a Group Replication cluster. The settings omit the prefix `group_replication_`."""
     prefixed = {f"group_replication_{name}": value for name, value in settings.items()}
     return cluster("group", nodes, sync_us, **prefixed)
 
 
-def ask(link: FakeLink, node: int, f: str, value: Any = None) -> Any:
+def send_request(link: FakeLink, node: int, f: str, value: Any = None) -> Any:
     """Send a request for the key x to `node`, and return the reply."""
     return link.wait(link.request(node, f, "x", value), 200 * S)
 
@@ -35,7 +35,7 @@ def ask(link: FakeLink, node: int, f: str, value: Any = None) -> Any:
 def write_seconds(link: FakeLink, value: int) -> float:
     """Write `value` through node 0, and return the write's latency in seconds."""
     began = link.now
-    reply = ask(link, 0, "write", value)
+    reply = send_request(link, 0, "write", value)
     assert reply.outcome == "ok"
     return round((reply.at - began) / S, 1)
 

@@ -37,7 +37,7 @@ def always_available(trial: Trial) -> None:
     assert not refused, f"a node that is up refuses: {refused}"
 
 
-def one_order(trial: Trial) -> None:
+def writes_are_totally_ordered(trial: Trial) -> None:
     """Assert Zab's integrity, total order and agreement (DSN 2011), and real-time order of writes.
 
     An acknowledged write must be ordered after all writes to its key that were acknowledged before

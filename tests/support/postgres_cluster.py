@@ -15,12 +15,14 @@ def cluster(nodes: int = 3, policy: type[Postgres] = Postgres, **settings: Any) 
     return FakeLink(policy, nodes, PostgresSettings(**{"standby": 1, **settings}))
 
 
-def lines(link: FakeLink, *words: str) -> list[str]:
+def log_lines(link: FakeLink, *words: str) -> list[str]:
     """Return the lines of the link's log that contain all of `words`."""
     return [line for line in link.log if all(word in line for word in words)]
 
 
-def ask(link: FakeLink, node: int, f: str, key: str = "x", value: Any = None) -> tuple[str, Any]:
+def send_request(
+    link: FakeLink, node: int, f: str, key: str = "x", value: Any = None
+) -> tuple[str, Any]:
     """Send a request to `node`, wait for the reply, and return its outcome and result."""
     reply = link.wait(link.request(node, f, key, value))
     return reply.outcome, reply.result

@@ -9,7 +9,7 @@ S = 1_000_000
 ONE_GB = {"database_size": 1_000_000_000, "backup_rate": 100_000_000}  # A backup takes 10 s.
 
 
-def said(record: Record, what: str) -> list[tuple[int, float]]:
+def membership_events(record: Record, what: str) -> list[tuple[int, float]]:
     """Return the node and the time in seconds of each membership event of the kind `what`."""
     return [(event.node, event.at / S) for event in record.members if event.what == what]
 

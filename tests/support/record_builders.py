@@ -30,7 +30,7 @@ def applied(
     )
 
 
-def everywhere(
+def applied_everywhere(
     at: int, value: int, order: int, *replaced: int, nodes: tuple[int, ...] = (0, 1, 2)
 ) -> list[Version]:
     """Return the events in which all `nodes` apply `value` at the same time."""
@@ -63,12 +63,14 @@ def record(
     )
 
 
-def cut(at: int, until: int | None, *groups: tuple[int, ...], **touched: int) -> FaultWindow:
+def partition_window(
+    at: int, until: int | None, *groups: tuple[int, ...], **touched: int
+) -> FaultWindow:
     """Return a network partition into `groups`. `touched` counts its effects, such as `dropped`."""
     return FaultWindow(kind="partition", at=at, until=until, groups=groups, touched=touched)
 
 
-def crash(at: int, until: int | None, node: int) -> FaultWindow:
+def crash_window(at: int, until: int | None, node: int) -> FaultWindow:
     """Return a host crash of `node`."""
     return FaultWindow(kind="crash-host", at=at, until=until, nodes=(node,))
 

@@ -26,12 +26,14 @@ def cluster(
     )
 
 
-def lines(link: FakeLink, *words: str) -> list[str]:
+def log_lines(link: FakeLink, *words: str) -> list[str]:
     """Return the lines of the link's log that contain all of `words`."""
     return [line for line in link.log if all(word in line for word in words)]
 
 
-def ask(link: FakeLink, node: int, f: str, key: str = "x", value: Any = None) -> tuple[str, Any]:
+def send_request(
+    link: FakeLink, node: int, f: str, key: str = "x", value: Any = None
+) -> tuple[str, Any]:
     """Send a request to `node`, wait for the reply, and return its outcome and result."""
     reply = link.wait(link.request(node, f, key, value))
     return reply.outcome, reply.result
@@ -44,6 +46,6 @@ def leaders(link: FakeLink) -> list[int]:
     ]
 
 
-def became(link: FakeLink, role: str, after_us: int = 0) -> list[tuple[int, int]]:
+def changes_to_role(link: FakeLink, role: str, after_us: int = 0) -> list[tuple[int, int]]:
     """Return the node and the time of each change to `role` after `after_us`."""
     return [(node, at) for at, node, name in link.role_changes if name == role and at > after_us]

@@ -11,11 +11,11 @@ from capray.checkers.specs.builtin import MODELS
 from capray.record.record import Operation
 from support.operations import operation
 
-HISTORIES = 20_000 if os.environ.get("CAPRAY_FULL") == "1" else 250
+HISTORY_COUNT = 20_000 if os.environ.get("CAPRAY_FULL") == "1" else 250
 REGISTER = MODELS["register"]
 
 
-def distinct_history(
+def unique_value_history(
     seed: int, keys: int = 2, most_ops: int = 7, processes: int = 3
 ) -> list[Operation] | None:
     """Return a small random history of registers, or None if it writes a value twice to one key.
@@ -70,7 +70,7 @@ def cas(old: Any, new: Any, start: int, end: int | None, result: Any = True) -> 
     return op("cas", [old, new], start, end, None if end is None else result)
 
 
-def outcomes(model: str, state: Any, o: Operation) -> list[Any]:
+def next_states(model: str, state: Any, o: Operation) -> list[Any]:
     """Return the states, as plain Python values, that operation `o` can produce from `state`.
 
     The list is empty if the operation's result is impossible in that state.
@@ -103,7 +103,7 @@ def outcomes(model: str, state: Any, o: Operation) -> list[Any]:
     return [state + [o.value]] if o.f == "enqueue" else [o.value]
 
 
-def by_definition(model: str, ops: list[Operation], initial: Any) -> bool:
+def is_linearizable_by_brute_force(model: str, ops: list[Operation], initial: Any) -> bool:
     """Decide by brute force whether the history of each key is linearizable.
 
     It is linearizable if some order of all completed operations and any of the pending ones
@@ -129,7 +129,9 @@ def _can_linearize(model: str, remaining: list[Operation], state: Any, visited: 
         if any(other.complete is not None and other.complete < o.invoke for other in remaining):
             continue
         rest = [other for other in remaining if other is not o]
-        if any(_can_linearize(model, rest, after, visited) for after in outcomes(model, state, o)):
+        if any(
+            _can_linearize(model, rest, after, visited) for after in next_states(model, state, o)
+        ):
             return True
     return False
 
@@ -178,7 +180,7 @@ OTHER_MODELS: dict[str, Any] = {
     "unique-ids": _step_unique_ids,
     "versioned-register": _step_versioned_register,
 }
-START: dict[str, Any] = {
+INITIAL_STATES: dict[str, Any] = {
     "register": None,
     "cas-register": None,
     "kv": "",
@@ -194,7 +196,7 @@ START: dict[str, Any] = {
 }
 
 
-def which_info_was_spent_matters() -> list[Operation]:
+def history_with_competing_pending_writes() -> list[Operation]:
     """Return a history that is linearizable only if its pending operations are used in one order.
 
     Both the pending write and the pending compare-and-set can explain the first read of 2. Only the
@@ -213,7 +215,7 @@ def which_info_was_spent_matters() -> list[Operation]:
     ]
 
 
-def hostile(count: int = 500) -> list[Operation]:
+def expensive_history(count: int = 500) -> list[Operation]:
     """Return a history that is expensive to check, because no shortcut decides it early.
 
     Its `count` operations are all concurrent and use only five values, and half never complete.

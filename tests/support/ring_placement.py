@@ -9,9 +9,15 @@ from capray.record.record import FaultWindow, Operation
 from support.operations import operation
 
 RING = {f"k{i}": (i, (i + 1) % 5, (i + 2) % 5) for i in range(5)}
-CUT = ((0, 1), (2, 3, 4))
+PARTITION_SIDES = ((0, 1), (2, 3, 4))
 S = 1_000_000
-SPLIT = FaultWindow(kind="partition", at=S, until=9 * S, groups=CUT, blocked=blocked_links(CUT))
+PARTITION_WINDOW = FaultWindow(
+    kind="partition",
+    at=S,
+    until=9 * S,
+    groups=PARTITION_SIDES,
+    blocked=blocked_links(PARTITION_SIDES),
+)
 
 
 def unanswered_request(
@@ -22,6 +28,6 @@ def unanswered_request(
 
 
 # One read and one write of every key from every node.
-EACH = [
+ALL_REQUESTS = [
     unanswered_request(node, key, f) for node in range(5) for key in RING for f in ("read", "write")
 ]

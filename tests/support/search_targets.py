@@ -16,7 +16,7 @@ ROOT = Path(__file__).parents[2]
 RELEASED = "c73122d"
 
 
-class Other(NamedTuple):
+class SearchTarget(NamedTuple):
     """A bug that a search should find.
 
     `policy` has the bug and `sound` is the correct policy. `keeps` names the properties that the
@@ -59,7 +59,7 @@ def _make_import_directory() -> Path:
     return folder
 
 
-def released() -> list[Other]:
+def released_bugs() -> list[SearchTarget]:
     """Extract the release's policies and return their bugs, or [] if this clone lacks it."""
     folder = _make_import_directory()
     command = ["git", "-C", str(ROOT), "archive", RELEASED, "capray/policies"]
@@ -73,6 +73,6 @@ def released() -> list[Other]:
     from released_policies import POLICIES
 
     return [
-        Other(f"released: {name}", POLICIES[policy], settings, policy, (claim,), kinds)
+        SearchTarget(f"released: {name}", POLICIES[policy], settings, policy, (claim,), kinds)
         for name, policy, settings, claim, kinds in RELEASED_BUGS
     ]

@@ -2,7 +2,7 @@
 
 from capray.sweep.grid import Grid, Sweep, Variant
 
-TINY = Sweep(
+TINY_SWEEP = Sweep(
     name="tiny",
     seeds=2,
     at_us=1_000_000,

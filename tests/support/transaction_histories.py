@@ -107,7 +107,7 @@ def history(
     return ops
 
 
-def riddle(seed: int, count: int = 4, keys: int = 3) -> list[Operation]:
+def blind_write_history(seed: int, count: int = 4, keys: int = 3) -> list[Operation]:
     """Return concurrent blind writes and reads of them, which do not reveal the order of writes."""
     rng = random.Random(seed)
     writes = [[["w", key, at] for key in rng.sample(range(keys), 2)] for at in range(count)]
@@ -139,7 +139,7 @@ def _is_consistent_with(op: Operation, seen: State, latest: State) -> bool:
     return True
 
 
-def holds(ops: Sequence[Operation], level: str) -> bool:
+def satisfies_by_brute_force(ops: Sequence[Operation], level: str) -> bool:
     """Decide by brute force whether a history satisfies the isolation level `level`.
 
     It does if, in some commit order, each transaction reads the state just before its commit. Under

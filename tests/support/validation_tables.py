@@ -15,7 +15,7 @@ from capray.studies.differential.judge import METRICS
 from capray.studies.framework.measured_vs_published import UNKNOWN_CAUSE, Answer, group_by
 from capray.studies.framework.real_comparison import count_agreement
 from capray.sweep.results import Results
-from support.doc_pages import ROOT, rows
+from support.doc_pages import ROOT, markdown_table
 from support.stored_real_trials import SIMULATED, compare_readme_rows
 
 VERDICTS = ROOT / "results/differential/verdicts.jsonl"
@@ -46,7 +46,7 @@ def tabulate_counts(answers: Sequence[Answer]) -> str:
         for database, own in _by_database(answers)
     ]
     heads = ("Database", "Server", "Scenarios", "Agree", "Of these, zeros", "Differ", "Unknown")
-    return rows(heads, [*body, ("**All**", "", *count(answers))])
+    return markdown_table(heads, [*body, ("**All**", "", *count(answers))])
 
 
 def _format_number(value: float | str) -> str:
@@ -73,7 +73,7 @@ def tabulate_differences(answers: Sequence[Answer]) -> str:
             (*_describe_difference(answer), numbers.get(answer["why"], UNKNOWN_CAUSE))
             for answer in ordered
         ]
-        table = rows(("Scenario", "Metric", "Real", "Simulated", "Cause"), body)
+        table = markdown_table(("Scenario", "Metric", "Real", "Simulated", "Cause"), body)
         notes = "".join(f"{number}. {cause}\n" for cause, number in numbers.items())
         sections.append(f"\n### {database}\n\n{table}\n{notes}".rstrip() + "\n")
     return "".join(sections) + "\n"
@@ -99,7 +99,7 @@ def tabulate_readme_rows() -> str:
         all(metric.is_outside is False for metric in row.metrics.values())
         for row in compared.values()
     )
-    table = rows(("Configuration", *README_COLUMNS.values()), body)
+    table = markdown_table(("Configuration", *README_COLUMNS.values()), body)
     return f"{table}\nIn {agreeing} of the {len(body)} rows, every real value agrees.\n"
 
 
@@ -139,13 +139,17 @@ def tabulate_random_schedules(path: Path = VERDICTS) -> str:
         )
         for name, own in (*groups.items(), ("**All**", schedules))
     ]
-    counts = rows(("Policy", "Server", "Agree", "Differ", "Undecided"), body)
+    counts = markdown_table(("Policy", "Server", "Agree", "Differ", "Undecided"), body)
     others = [
         (f"`{each['schedule']}`", each["verdict"], _explain_verdict(each))
         for each in schedules
         if each["verdict"] != "agrees"
     ]
-    return f"{counts}\n{rows(('Schedule', 'Verdict', 'Details'), others)}" if others else counts
+    return (
+        f"{counts}\n{markdown_table(('Schedule', 'Verdict', 'Details'), others)}"
+        if others
+        else counts
+    )
 
 
 TABLES = {

@@ -25,21 +25,23 @@ from capray.replica.random_streams import Stream
 from capray.replica.testing import FakeLink
 
 
-def said(server: ZooKeeper, kind: type[Any] | tuple[type[Any], ...]) -> list[tuple[int, Any]]:
+def drain_messages(
+    server: ZooKeeper, kind: type[Any] | tuple[type[Any], ...]
+) -> list[tuple[int, Any]]:
     """Remove all pending effects, and return (destination, message) for messages of type `kind`."""
     return [
         (effect[1], effect[2])
-        for effect in taken(server)
+        for effect in drain_effects(server)
         if effect[0] == SEND and isinstance(effect[2], kind)
     ]
 
 
-def leading(nodes: int = 5) -> ZooKeeper:
+def elected_leader(nodes: int = 5) -> ZooKeeper:
     """Return node 0 as the elected leader, after followers 1 and 2 have acknowledged epoch 1.
 
     No server has acknowledged NEWLEADER yet.
     """
-    server = alone(nodes)
+    server = standalone_server(nodes)
     server.on_start()
     server.elected(0)
     for src in (1, 2):
@@ -49,15 +51,15 @@ def leading(nodes: int = 5) -> ZooKeeper:
     return server
 
 
-def broadcasting(nodes: int = 5) -> ZooKeeper:
+def broadcasting_leader(nodes: int = 5) -> ZooKeeper:
     """Return node 0 as the leader of a synchronized quorum. The tests' client has session 1."""
-    server = leading(nodes)
+    server = elected_leader(nodes)
     for src in (0, 1, 2):
         server.on_message(src, Ack(make_zxid(1)))
     server.on_message(1, Forward(1, CREATE_SESSION, "", None, 0))
     for src in (0, 1, 2):
         server.on_message(src, Ack(make_zxid(1, 1)))
-    taken(server)
+    drain_effects(server)
     return server
 
 
@@ -78,7 +80,7 @@ def ensemble(
     return link
 
 
-def alone(nodes: int = 3, node: int = 0, **settings: Any) -> ZooKeeper:
+def standalone_server(nodes: int = 3, node: int = 0, **settings: Any) -> ZooKeeper:
     """Return one server without a network, so that a test can call its handlers directly."""
     return ZooKeeper(
         node,
@@ -88,7 +90,7 @@ def alone(nodes: int = 3, node: int = 0, **settings: Any) -> ZooKeeper:
     )
 
 
-def taken(server: ZooKeeper) -> list[tuple[Any, ...]]:
+def drain_effects(server: ZooKeeper) -> list[tuple[Any, ...]]:
     """Remove and return the server's pending effects, with every message as a plain `SEND`.
 
     A message to several peers becomes one `SEND` for each, and connection names are dropped.
@@ -104,9 +106,9 @@ def taken(server: ZooKeeper) -> list[tuple[Any, ...]]:
     ]
 
 
-def looking(nodes: int = 3) -> ZooKeeper:
+def looking_server(nodes: int = 3) -> ZooKeeper:
     """Return server 0 in the state LOOKING, connected to all other servers."""
-    server = alone(nodes)
+    server = standalone_server(nodes)
     server.on_start()
     for peer in range(1, nodes):
         server.on_connected(peer, VOTES)
@@ -126,7 +128,7 @@ def vote(
     server.on_message(src, Notification(leader, zxid, epoch, round_, state))
 
 
-def history(*zxids: tuple[int, int]) -> list[Proposal]:
+def make_proposals(*zxids: tuple[int, int]) -> list[Proposal]:
     """Return one proposal for each zxid, which is given as (epoch, counter)."""
     return [Proposal(make_zxid(e, c), 0, 0, SET, "k", f"{e}.{c}", 1) for e, c in zxids]
 

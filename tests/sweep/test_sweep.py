@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from support.tiny_sweep import TINY
+from support.tiny_sweep import TINY_SWEEP
 
 from capray.commands.support.sweep_options import resolve_name_and_directory
 from capray.errors import InputError, TrialsFailed, duration_us
@@ -40,17 +40,17 @@ def test_results_stand_alone_without_the_files_that_were_measured(tmp_path):
     file.write_text("0.4\n2\n")
     latency = {"shape": "samples", "file": str(file), "unit": "ms"}
     sweep = inline_sweep_sample_files(
-        msgspec.structs.replace(TINY, base={"link": {"latency": latency}})
+        msgspec.structs.replace(TINY_SWEEP, base={"link": {"latency": latency}})
     )
     file.unlink()
     held = {"shape": "samples", "times_us": (400, 2000), "counts": (1, 1)}
     assert sweep.base["link"]["latency"] == held
     assert scenario_of(sweep, points(sweep)[0], 0).link_used.latency.times_us == (400, 2000)
-    assert inline_sweep_sample_files(TINY) == TINY
+    assert inline_sweep_sample_files(TINY_SWEEP) == TINY_SWEEP
 
 
 def test_points_stand_once_in_the_order_of_the_grids():
-    assert [(p.variant.label, p.nodes, p.duration) for p in points(TINY)] == [
+    assert [(p.variant.label, p.nodes, p.duration) for p in points(TINY_SWEEP)] == [
         ("register", 3, "0s"),
         ("register, isolated", 3, "0s"),
         ("register", 3, "2s"),
@@ -60,7 +60,9 @@ def test_points_stand_once_in_the_order_of_the_grids():
 
 def test_a_trial_that_two_points_share_is_run_once_and_stands_in_both(tmp_path):
     seen = []
-    _, rows = run_sweep(TINY, tmp_path / "a", "local", progress=lambda *told: seen.append(told))
+    _, rows = run_sweep(
+        TINY_SWEEP, tmp_path / "a", "local", progress=lambda *told: seen.append(told)
+    )
     assert len(rows) == 8
     # the beginning, two healthy trials shared by both shapes, four cut ones
     assert len(seen) == 1 + 2 + 4
@@ -70,7 +72,7 @@ def test_a_trial_that_two_points_share_is_run_once_and_stands_in_both(tmp_path):
 
 
 def test_a_sweep_goes_on_where_it_was_killed_and_ends_with_the_same_digest(tmp_path):
-    whole, rows = run_sweep(TINY, tmp_path / "whole", "local")
+    whole, rows = run_sweep(TINY_SWEEP, tmp_path / "whole", "local")
 
     class Killed(Exception):
         pass
@@ -80,35 +82,41 @@ def test_a_sweep_goes_on_where_it_was_killed_and_ends_with_the_same_digest(tmp_p
             raise Killed
 
     with pytest.raises(Killed):
-        run_sweep(TINY, tmp_path / "cut", "local", progress=kill)
+        run_sweep(TINY_SWEEP, tmp_path / "cut", "local", progress=kill)
     assert not Results(tmp_path / "cut").complete()
     kept = Results(tmp_path / "cut").rows()
     assert 3 <= len(kept) < 8
     ran = []
     there = tmp_path / "cut"
-    digest, again = run_sweep(TINY, there, "local", progress=lambda done, *_: ran.append(done))
+    digest, again = run_sweep(
+        TINY_SWEEP, there, "local", progress=lambda done, *_: ran.append(done)
+    )
     assert digest == whole and len(again) == len(rows) == 8
     assert ran[0] == len(kept)
 
 
 def test_every_point_gets_its_first_seed_before_any_gets_its_second(tmp_path):
     seen = []
-    run_sweep(TINY, tmp_path / "a", "local", progress=lambda *told: seen.append(told[3]))
+    run_sweep(TINY_SWEEP, tmp_path / "a", "local", progress=lambda *told: seen.append(told[3]))
     seeds = [row["seed"] for row in seen if row]
-    assert seeds == sorted(seeds) and len(set(seeds)) == TINY.seeds > 1
+    assert seeds == sorted(seeds) and len(set(seeds)) == TINY_SWEEP.seeds > 1
 
 
 def test_a_finished_sweep_runs_nothing_again(tmp_path):
-    digest, _ = run_sweep(TINY, tmp_path / "a", "local")
+    digest, _ = run_sweep(TINY_SWEEP, tmp_path / "a", "local")
     ran = []
-    again, _ = run_sweep(TINY, tmp_path / "a", "local", progress=lambda done, *_: ran.append(done))
+    again, _ = run_sweep(
+        TINY_SWEEP, tmp_path / "a", "local", progress=lambda done, *_: ran.append(done)
+    )
     assert again == digest and ran == [8]
 
 
 def test_a_variants_plain_name_is_its_readers_and_decides_nothing(tmp_path):
-    before, _ = run_sweep(TINY, tmp_path, "local")
-    first = msgspec.structs.replace(TINY.variants[0], name="{majority} of {nodes} copies", note="!")
-    named = msgspec.structs.replace(TINY, variants=(first, *TINY.variants[1:]))
+    before, _ = run_sweep(TINY_SWEEP, tmp_path, "local")
+    first = msgspec.structs.replace(
+        TINY_SWEEP.variants[0], name="{majority} of {nodes} copies", note="!"
+    )
+    named = msgspec.structs.replace(TINY_SWEEP, variants=(first, *TINY_SWEEP.variants[1:]))
     ran = []
     after, _ = run_sweep(named, tmp_path, "local", progress=lambda *told: ran.append(told))
     assert (after, len(ran)) == (before, 1)  # it only began
@@ -119,7 +127,7 @@ def test_a_variants_plain_name_is_its_readers_and_decides_nothing(tmp_path):
 def test_the_table_is_written_in_both_forms(tmp_path):
     import polars
 
-    run_sweep(TINY, tmp_path / "a", "local")
+    run_sweep(TINY_SWEEP, tmp_path / "a", "local")
     parquet = polars.read_parquet(tmp_path / "a/table.parquet")
     assert parquet.height == polars.read_csv(tmp_path / "a/table.csv").height == 8
     names = {"label", "nodes", "duration_us", "seed", "availability", "stale_share", "linearizable"}
@@ -156,17 +164,17 @@ def test_a_field_duration_is_drawn_with_the_seed_and_stands_in_the_row():
         ({"variants": ()}, "variant"),
         ({"grids": (Grid(nodes=(3,), durations=("2 parsecs",)),)}, "duration"),
         ({"grids": (Grid(nodes=(3,), durations=("2s",), labels=("nobody",)),)}, "labels"),
-        ({"variants": TINY.variants[:1] * 2}, "label"),
+        ({"variants": TINY_SWEEP.variants[:1] * 2}, "label"),
     ],
 )
 def test_what_cannot_be_swept_is_refused_with_the_field_named(change, named):
     with pytest.raises(InputError, match=named):
-        msgspec.structs.replace(TINY, **change).validate()
+        msgspec.structs.replace(TINY_SWEEP, **change).validate()
 
 
 def test_a_bad_point_names_its_variant_and_nothing_is_written(tmp_path):
     bad = Variant(label="too many", policy="cassandra", settings={"coordinator_only": 9})
-    sweep = msgspec.structs.replace(TINY, variants=(bad,))
+    sweep = msgspec.structs.replace(TINY_SWEEP, variants=(bad,))
     with pytest.raises(InputError, match="too many"):
         run_sweep(sweep, tmp_path / "a", "local")
     assert not (tmp_path / "a").exists()
@@ -230,7 +238,7 @@ def test_the_main_job_names_each_configuration_after_its_settings():
 
 
 FAILS = msgspec.structs.replace(
-    TINY,
+    TINY_SWEEP,
     variants=(
         Variant(label="sound", policy="abd"),
         Variant(label="raises", policy="support.failing_policy:Failing"),
@@ -295,7 +303,7 @@ def test_a_cluster_that_is_not_there_is_told_at_once_and_nothing_is_written(
     monkeypatch.setattr(ray, "is_initialized", lambda: False)
     for engine in ("actors", "tasks"):
         with pytest.raises(InputError, match=f"address: '{unused_address}' is not accepted"):
-            run_sweep(TINY, tmp_path / "a", engine, unused_address)
+            run_sweep(TINY_SWEEP, tmp_path / "a", engine, unused_address)
     assert not (tmp_path / "a").exists()
 
 
@@ -311,7 +319,7 @@ def test_a_cluster_that_is_not_there_is_told_at_once_and_nothing_is_written(
 )
 def test_where_trials_are_run_is_checked_before_anything_is_written(tmp_path, change, named):
     with pytest.raises(InputError, match=named):
-        run_sweep(TINY, tmp_path / "a", **change)
+        run_sweep(TINY_SWEEP, tmp_path / "a", **change)
     assert not (tmp_path / "a").exists()
 
 
@@ -334,14 +342,14 @@ def test_a_directory_that_is_named_after_its_request_keeps_its_name():
 
 
 def test_a_grid_can_limit_the_seeds_of_its_points():
-    limited = msgspec.structs.replace(TINY.grids[0], max_seeds=1)
-    point = points(msgspec.structs.replace(TINY, grids=(limited,)))[0]
-    assert point.has_seed(0) and not point.has_seed(1) and points(TINY)[0].has_seed(99)
-    assert "max_seeds" not in sweep_to_dict(TINY)["grids"][0]
+    limited = msgspec.structs.replace(TINY_SWEEP.grids[0], max_seeds=1)
+    point = points(msgspec.structs.replace(TINY_SWEEP, grids=(limited,)))[0]
+    assert point.has_seed(0) and not point.has_seed(1) and points(TINY_SWEEP)[0].has_seed(99)
+    assert "max_seeds" not in sweep_to_dict(TINY_SWEEP)["grids"][0]
 
 
 def test_a_sweep_takes_its_times_with_units_as_a_file_does():
-    fields = {"name": "a", "variants": TINY.variants, "grids": TINY.grids}
+    fields = {"name": "a", "variants": TINY_SWEEP.variants, "grids": TINY_SWEEP.grids}
     with_units = Sweep(**fields, at="2s", after="1min")
     assert with_units == Sweep(**fields, at_us=2_000_000, after_us=60_000_000)
     assert "after" not in sweep_to_dict(with_units)

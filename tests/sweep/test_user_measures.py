@@ -4,7 +4,7 @@ import os
 
 import msgspec
 import pytest
-from support.tiny_sweep import TINY
+from support.tiny_sweep import TINY_SWEEP
 
 import capray
 from capray.errors import InputError, TrialsFailed
@@ -52,7 +52,7 @@ def test_a_measure_becomes_columns_that_pages_and_compare_take_up(tmp_path):
     def reads(record):
         return {"reads": sum(op.f == "read" for op in record.history), "age": float("nan")}
 
-    _, rows = run_sweep(TINY, tmp_path, "local", measures=[reads])
+    _, rows = run_sweep(TINY_SWEEP, tmp_path, "local", measures=[reads])
     assert all(row["reads"] > 0 and row["age"] is None for row in rows)
     assert rows.frame("reads")["reads"].sum() == sum(row["reads"] for row in rows)
     assert ("reads", "reads", "count") in select_measure_columns(rows)
@@ -94,7 +94,7 @@ def test_a_mistake_names_its_line_and_ends_its_own_trial_alone(mine, tmp_path, e
         request.getfixturevalue("shared_ray")
     line = MINE.splitlines().index('    return {"fine": 1 if record.seed == 0 else 1 / 0}') + 1
     with pytest.raises(TrialsFailed, match=rf"mine.py, line {line}: ZeroDivisionError") as caught:
-        run_sweep(TINY, tmp_path / "out", engine=engine, measures=["mine:sometimes"])
+        run_sweep(TINY_SWEEP, tmp_path / "out", engine=engine, measures=["mine:sometimes"])
     assert "4 of 8 trials failed" in str(caught.value)
     assert [row["fine"] for row in Results(tmp_path / "out").ordered()] == [1] * 4
 
@@ -109,7 +109,7 @@ def test_a_mistake_names_its_line_and_ends_its_own_trial_alone(mine, tmp_path, e
     ],
 )
 def test_what_is_no_measure_is_said(tmp_path, answer, said):
-    sweep = msgspec.structs.replace(TINY, seeds=1, variants=TINY.variants[:1])
+    sweep = msgspec.structs.replace(TINY_SWEEP, seeds=1, variants=TINY_SWEEP.variants[:1])
     with pytest.raises(TrialsFailed, match=said):
         run_sweep(sweep, tmp_path, "local", measures=[lambda record: answer])
 
@@ -117,7 +117,7 @@ def test_what_is_no_measure_is_said(tmp_path, answer, said):
 @pytest.mark.parametrize("name", ["mine", "mine:nothing", "no_such_module:f", ":slow"])
 def test_a_name_that_leads_nowhere_is_refused_before_anything_runs(mine, tmp_path, name):
     with pytest.raises(InputError, match=f"measure: '{name}'"):
-        run_sweep(TINY, tmp_path / "out", "local", measures=[name])
+        run_sweep(TINY_SWEEP, tmp_path / "out", "local", measures=[name])
     assert not (tmp_path / "out").exists()
 
 

@@ -14,7 +14,7 @@ import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from support.command_line import call
+from support.command_line import run_cli
 
 from capray.browser.course.exercise import OURS, fill_in_answer, folders_in, read_exercise
 from capray.browser.course.grading import grade_in_process
@@ -59,10 +59,10 @@ def test_only_the_right_answer_survives_the_checks_that_come_along(ours):
 
 def test_a_check_is_made_from_a_wrong_answer_and_kept(folder, monkeypatch, capsys):
     shutil.rmtree(folder / "checks")
-    code, out, err = call(monkeypatch, capsys, "course", folder)
+    code, out, err = run_cli(monkeypatch, capsys, "course", folder)
     assert code == 0 and "majority: 1 check\n" in out and "found-1.toml, because" in err
     assert "is written at" in read_toml(folder / "checks" / "found-1.toml")["story"]
-    assert call(monkeypatch, capsys, "course", folder)[1:] == (out, "")
+    assert run_cli(monkeypatch, capsys, "course", folder)[1:] == (out, "")
 
 
 @pytest.mark.parametrize(
@@ -82,7 +82,7 @@ def test_a_check_is_made_from_a_wrong_answer_and_kept(folder, monkeypatch, capsy
 )
 def test_a_mistake_of_the_teacher_is_one_line(folder, monkeypatch, capsys, file, text, said):
     (folder / file).write_text(text)
-    code, _, err = call(monkeypatch, capsys, "course", folder, "--out", folder / "site")
+    code, _, err = run_cli(monkeypatch, capsys, "course", folder, "--out", folder / "site")
     assert code == 2 and said in err and err.count("\n") == 1
     assert not (folder / "site").exists()
 
@@ -98,7 +98,7 @@ def test_a_wrong_answer_that_nothing_breaks_is_refused(folder, monkeypatch):
 def test_the_page_has_the_task_as_text_and_no_answer(folder, monkeypatch, capsys):
     monkeypatch.setattr(engine_bundle, "engine_files", lambda tell: {"engine.js": b""})
     (folder / "task.md").write_text("# <b>Mine</b>\r\n</script><img>", encoding="utf-8-sig")
-    assert call(monkeypatch, capsys, "course", folder, "--out", folder / "site")[0] == 0
+    assert run_cli(monkeypatch, capsys, "course", folder, "--out", folder / "site")[0] == 0
     page = (folder / "site" / "index.html").read_text(encoding="utf-8")
     assert "<title>&lt;b&gt;Mine" in page and "<b>Mine" not in page and "<img>" not in page
     assert "# your turn" in page and RIGHT not in page
@@ -167,7 +167,7 @@ def test_a_folder_is_graded_into_json_and_csv(folder, tmp_path, monkeypatch, cap
     (answers / "grades.csv").write_text("from the last run")
     monkeypatch.chdir(answers)
     given = ("--grade", ".", "--seed", 1, "--schedules", 12, "--json", "--csv", "grades.csv")
-    status, out, err = call(monkeypatch, capsys, "course", folder, *given)
+    status, out, err = run_cli(monkeypatch, capsys, "course", folder, *given)
     assert status == 1 and "2 of 3 answers did not pass" in err
     rows = [json.loads(line) for line in out.splitlines()]
     assert [(row["submission"], row["passed"], row["checks_passed"]) for row in rows] == [
@@ -183,7 +183,7 @@ def test_a_folder_is_graded_into_json_and_csv(folder, tmp_path, monkeypatch, cap
 
 def test_an_unusable_answer_is_a_failed_row(folder, monkeypatch, capsys):
     given = ("--grade", link("x = 1", "other") + "&name=Eve%1B", "https://example.org/#do=majority")
-    status, out, _ = call(monkeypatch, capsys, "course", folder, *given)
+    status, out, _ = run_cli(monkeypatch, capsys, "course", folder, *given)
     assert status == 1 and "link 1 (Eve )  failed\n  The link is for the exercise 'other'" in out
     assert "failed\n  The link contains no code" in out
 
@@ -201,7 +201,7 @@ def test_a_wrong_path_is_refused_before_grading(folder, monkeypatch, capsys, wor
     monkeypatch.setattr("capray.commands.course._read", lambda _: [])
     monkeypatch.chdir(folder)
     (folder / "empty").mkdir()
-    status, out, err = call(monkeypatch, capsys, "course", ".", *words)
+    status, out, err = run_cli(monkeypatch, capsys, "course", ".", *words)
     assert (status, out) == (2, "") and said in err
 
 

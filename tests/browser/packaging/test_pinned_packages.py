@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 
 import pytest
-from support.command_line import call
+from support.command_line import run_cli
 
 from capray.browser.course.exercise import OURS
 from capray.browser.packaging import pinned_packages
@@ -36,7 +36,7 @@ def test_without_node_a_gallery_goes_on_and_a_course_does_not(
     assert not write_interactive_pages(tmp_path / "site")
     said = capsys.readouterr().err
     assert said.count("\n") == 1 and "Node.js 18 or later" in said
-    code, _, err = call(
+    code, _, err = run_cli(
         monkeypatch, capsys, "course", OURS / "3-too-soon", "--out", tmp_path / "site"
     )
     assert code == 1 and "Node.js 18 or later" in err

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import msgspec
 import pytest
-from support.browser_samples import ASKED, MENDED, SAMPLE, line_of
+from support.browser_samples import FIXED_SAMPLE, REQUEST_HANDLER_LINE, SAMPLE, line_of
 
 from capray.browser.runtime import loop_guard
 from capray.browser.runtime.user_policy import LOOPS
@@ -76,12 +76,12 @@ def test_an_address_that_names_no_stage_is_told_so(ask, cast, said):
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
-        (ASKED, "self.waiting.add(", "SyntaxError"),
-        (ASKED, "self.wating.add(request.id)", "no attribute 'wating'"),
-        (ASKED, "raise SystemExit(3)", "SystemExit"),
-        (ASKED, "while True: pass", "never ends"),
-        (ASKED, "[0 for _ in iter(int, 1) if _]", "never ends"),
-        (ASKED, "while True: 'a text alone'", "never ends"),
+        (REQUEST_HANDLER_LINE, "self.waiting.add(", "SyntaxError"),
+        (REQUEST_HANDLER_LINE, "self.wating.add(request.id)", "no attribute 'wating'"),
+        (REQUEST_HANDLER_LINE, "raise SystemExit(3)", "SystemExit"),
+        (REQUEST_HANDLER_LINE, "while True: pass", "never ends"),
+        (REQUEST_HANDLER_LINE, "[0 for _ in iter(int, 1) if _]", "never ends"),
+        (REQUEST_HANDLER_LINE, "while True: 'a text alone'", "never ends"),
         ("from typing import Any", "import numpy as np", "No module named 'numpy'"),
         ("from typing import Any", "import no_such_module", "No module named"),
     ],
@@ -118,7 +118,7 @@ def test_a_search_tries_a_minimum_of_schedules_however_little_time_it_has(ask, m
     monkeypatch.setattr(
         "capray.browser.runtime.worker.time", SimpleNamespace(monotonic=clock.__next__)
     )
-    found = ask("/break", {"code": MENDED}, faults=["cut"], seconds=1)[1]
+    found = ask("/break", {"code": FIXED_SAMPLE}, faults=["cut"], seconds=1)[1]
     assert (found["tried"], found["survived"]) == (3, 3)
 
 
@@ -177,9 +177,11 @@ def test_the_sample_is_broken_and_its_mend_survives_the_same_steps(ask):
     _, shown = ask("/stage", {"code": SAMPLE, "told": found["told"]})
     assert sorted(scene["do"] for scene in shown["scenes"]) == ["cut", "read", "write"]
     assert shown["stores"][0]["title"] == "Copies" and shown["title"] == "These steps broke it"
-    mended = ask("/stage", {"code": MENDED, "told": found["told"]})[1]
+    mended = ask("/stage", {"code": FIXED_SAMPLE, "told": found["told"]})[1]
     assert mended["title"] == "It survives these steps now"
-    again = [ask("/check", {"code": one}, checks=[found["told"]])[1] for one in (SAMPLE, MENDED)]
+    again = [
+        ask("/check", {"code": one}, checks=[found["told"]])[1] for one in (SAMPLE, FIXED_SAMPLE)
+    ]
     assert [(one["survived"], one["says"]) for one in again] == [(0, found["says"]), (1, "")]
 
 

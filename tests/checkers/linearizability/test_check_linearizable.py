@@ -15,13 +15,13 @@ from typing import Any
 
 import pytest
 from support.register_histories import (
-    START,
-    by_definition,
+    INITIAL_STATES,
     cas,
-    hostile,
+    expensive_history,
+    history_with_competing_pending_writes,
+    is_linearizable_by_brute_force,
     op,
     read,
-    which_info_was_spent_matters,
     write,
 )
 
@@ -50,7 +50,11 @@ def test_the_search_agrees_with_the_definition_on_random_histories(model: str) -
         ops = random_history(
             MODELS[model], seed, most_ops=6 + seed % 4, processes=3 + seed % 3, keys=1 + seed % 2
         )
-        truth = "valid" if by_definition(model, ops, START[model]) else "invalid"
+        truth = (
+            "valid"
+            if is_linearizable_by_brute_force(model, ops, INITIAL_STATES[model])
+            else "invalid"
+        )
         assert check_linearizable(ops, MODELS[model], MODELS[model].initial).status == truth, (
             seed,
             ops,
@@ -75,7 +79,11 @@ def test_many_crashed_operations_are_placed_as_the_definition_allows(model: str)
         ops = random_history(
             MODELS[model], seed, most_ops=11, processes=5, pending=4 + seed % 2, values=2 + seed % 3
         )
-        truth = "valid" if by_definition(model, ops, START[model]) else "invalid"
+        truth = (
+            "valid"
+            if is_linearizable_by_brute_force(model, ops, INITIAL_STATES[model])
+            else "invalid"
+        )
         assert check_linearizable(ops, MODELS[model], MODELS[model].initial).status == truth, (
             seed,
             ops,
@@ -87,7 +95,7 @@ def test_many_crashed_operations_are_placed_as_the_definition_allows(model: str)
 def test_a_given_initial_value_is_where_each_key_begins() -> None:
     for seed in range(HISTORIES // 2):
         ops = random_history(MODELS["cas-register"], seed)
-        truth = "valid" if by_definition("cas-register", ops, 1) else "invalid"
+        truth = "valid" if is_linearizable_by_brute_force("cas-register", ops, 1) else "invalid"
         assert check_linearizable(ops, MODELS["cas-register"], 1).status == truth, (seed, ops)
 
 
@@ -101,7 +109,7 @@ def test_zones_search_and_definition_agree_on_distinct_values() -> None:
         found = build_value_clusters(ops, None)
         if found is None:
             continue
-        truth = "valid" if by_definition("register", ops, None) else "invalid"
+        truth = "valid" if is_linearizable_by_brute_force("register", ops, None) else "invalid"
         assert check_zones(ops, found).status == truth, (seed, ops)
         search = Search([o for o in ops], MODELS["register"], None)
         assert search.run(1 << 30) == truth, (seed, ops)
@@ -312,7 +320,8 @@ def test_a_write_of_the_value_that_is_there_may_be_needed_later() -> None:
 def test_the_same_place_and_state_with_another_info_call_spent_is_another_configuration() -> None:
     """Killed: memoising without the `info` calls that were placed."""
     assert (
-        check_linearizable(which_info_was_spent_matters(), MODELS["cas-register"]).status == "valid"
+        check_linearizable(history_with_competing_pending_writes(), MODELS["cas-register"]).status
+        == "valid"
     )
 
 
@@ -354,7 +363,7 @@ def test_mutants_of_the_search_are_caught_by_the_random_histories(
     wrong = 0
     for seed in range(400):
         ops = random_history(m, seed)
-        wrong += (check_linearizable(ops, m).status == "valid") != by_definition(
+        wrong += (check_linearizable(ops, m).status == "valid") != is_linearizable_by_brute_force(
             "cas-register", ops, None
         )
     assert wrong > 0
@@ -365,7 +374,7 @@ def test_mutants_of_the_search_are_caught_by_the_random_histories(
 
 def test_a_hostile_history_returns_within_its_budget_and_memory() -> None:
     held = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    verdict = check_linearizable(hostile(), MODELS["cas-register"], budget=20_000)
+    verdict = check_linearizable(expensive_history(), MODELS["cas-register"], budget=20_000)
     grown = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - held
     assert (
         verdict.status == "unknown"
@@ -378,7 +387,7 @@ def test_a_hostile_history_returns_within_its_budget_and_memory() -> None:
 def test_a_key_that_is_quickly_refuted_ends_the_search_of_all() -> None:
     ops = [
         Operation(**{**{f: getattr(o, f) for f in o.__struct_fields__}, "key": "hard"})
-        for o in hostile()
+        for o in expensive_history()
     ]
     ops += [write(1, 0, 1, key="easy"), write(1, 2, 3, key="easy"), read(2, 4, 5, key="easy")]
     verdict = check_linearizable(ops, MODELS["cas-register"], budget=100_000)
@@ -389,7 +398,8 @@ def test_the_same_budget_gives_the_same_verdict_and_states() -> None:
     answers = {
         (v.status, v.states)
         for v in (
-            check_linearizable(hostile(60), MODELS["cas-register"], budget=500) for _ in range(2)
+            check_linearizable(expensive_history(60), MODELS["cas-register"], budget=500)
+            for _ in range(2)
         )
     }
     assert len(answers) == 1

@@ -13,10 +13,10 @@ from typing import Any
 
 import pytest
 from support.register_histories import (
-    START,
-    by_definition,
-    distinct_history,
-    which_info_was_spent_matters,
+    INITIAL_STATES,
+    history_with_competing_pending_writes,
+    is_linearizable_by_brute_force,
+    unique_value_history,
 )
 
 import capray.checkers
@@ -61,7 +61,7 @@ def _history(model: str, seed: int) -> list[Operation]:
     """A crafted one first; then every third with many crashed operations, which is where the
     reductions about those matter."""
     if not seed and model == "cas-register":
-        return which_info_was_spent_matters()
+        return history_with_competing_pending_writes()
     if seed % 3:
         return random_history(MODELS[model], seed, most_ops=8, keys=1 + seed % 2)
     return random_history(
@@ -73,11 +73,13 @@ def first_wrong(ask: Any, module: Any, model: str, histories: int) -> int | None
     """The first random history that it gets wrong; None if none of so many. A crash counts as
     wrong."""
     for seed in range(histories):
-        ops = distinct_history(seed, most_ops=8) if ask is zoned else _history(model, seed)
-        initial = START[model] if ask is not whole or seed % 2 or model != "cas-register" else 1
+        ops = unique_value_history(seed, most_ops=8) if ask is zoned else _history(model, seed)
+        initial = (
+            INITIAL_STATES[model] if ask is not whole or seed % 2 or model != "cas-register" else 1
+        )
         if ops is None:
             continue
-        truth = "valid" if by_definition(model, ops, initial) else "invalid"
+        truth = "valid" if is_linearizable_by_brute_force(model, ops, initial) else "invalid"
         try:
             answer = ask(module, ops, model, initial)
         except Exception:  # noqa: BLE001 (a mutant may fail in any way)

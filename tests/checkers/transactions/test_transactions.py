@@ -14,7 +14,13 @@ from typing import Any
 import numpy as np
 import pytest
 from support.recordings import TRANSACTIONS
-from support.transaction_histories import KINDS, MODES, history, holds, riddle
+from support.transaction_histories import (
+    KINDS,
+    MODES,
+    blind_write_history,
+    history,
+    satisfies_by_brute_force,
+)
 
 import capray
 from capray.checkers.transactions import ALL_LEVELS, LEVELS, isolation
@@ -114,7 +120,9 @@ def test_every_order_tried_says_the_same(kind: str) -> None:
         found = isolation(ops, guess=False, session_snapshot=True)
         for level in held:
             verdict = found.verdict(level)
-            assert verdict.status == ("valid" if holds(ops, level) else "invalid"), (seed, level)
+            assert verdict.status == (
+                "valid" if satisfies_by_brute_force(ops, level) else "invalid"
+            ), (seed, level)
             held[level] += verdict.status == "valid"
             circle = verdict.evidence.circle if verdict.evidence else []
             assert all(one.after == other.before for one, other in pairwise(circle + circle[:1]))
@@ -130,14 +138,19 @@ def test_guesses_of_an_order_are_taken_back(monkeypatch: pytest.MonkeyPatch) -> 
     checked = 0
     for seed in range(20_000 if FULL else 150):
         taken.clear()
-        found = isolation(ops := riddle(seed), guess=False)
+        found = isolation(ops := blind_write_history(seed), guess=False)
         for level in (SERIAL, SNAPSHOT) if taken else ():
-            assert (found.verdict(level).status == "valid") == holds(ops, level), (seed, level)
+            assert (found.verdict(level).status == "valid") == satisfies_by_brute_force(
+                ops, level
+            ), (seed, level)
             checked += 1
     assert checked
     for seed in (972, 1149, 1394):  # a guess that is turned rests on earlier ones
-        ops = riddle(seed, 6, 4)
-        assert holds(ops, SERIAL) and isolation(ops, guess=False).strongest == STRICT
+        ops = blind_write_history(seed, 6, 4)
+        assert (
+            satisfies_by_brute_force(ops, SERIAL)
+            and isolation(ops, guess=False).strongest == STRICT
+        )
 
 
 @pytest.mark.parametrize("kind", ["lists", "registers", "versions"])

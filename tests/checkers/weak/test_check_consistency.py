@@ -11,7 +11,13 @@ from typing import Any
 
 import pytest
 from support.operations import operation
-from support.register_histories import HISTORIES, REGISTER, START, distinct_history, outcomes
+from support.register_histories import (
+    HISTORY_COUNT,
+    INITIAL_STATES,
+    REGISTER,
+    next_states,
+    unique_value_history,
+)
 
 from capray.benchmarks.history_generators import KINDS, random_history
 from capray.checkers.check import check
@@ -70,7 +76,7 @@ def _some_order(model: str, left: list[Operation], states: dict[str | None, Any]
         rest = left[:n] + left[n + 1 :]
         if any(
             _some_order(model, rest, {**states, o.key: after})
-            for after in outcomes(model, states[o.key], o)
+            for after in next_states(model, states[o.key], o)
         ):
             return True
     return False
@@ -79,21 +85,23 @@ def _some_order(model: str, left: list[Operation], states: dict[str | None, Any]
 @pytest.mark.parametrize("model", KINDS)
 def test_sequential_agrees_with_the_definition(model: str) -> None:
     answers = {"valid": 0, "invalid": 0}
-    for seed in range(HISTORIES):
+    for seed in range(HISTORY_COUNT):
         ops = random_history(MODELS[model], seed, most_ops=7, processes=3, keys=1 + seed % 2)
-        truth = "valid" if sequential_by_definition(model, ops, START[model]) else "invalid"
+        truth = (
+            "valid" if sequential_by_definition(model, ops, INITIAL_STATES[model]) else "invalid"
+        )
         assert check_sequential(ops, MODELS[model], MODELS[model].initial).status == truth, (
             seed,
             ops,
         )
         answers[truth] += 1
-    assert answers["invalid"] > HISTORIES // 50
+    assert answers["invalid"] > HISTORY_COUNT // 50
 
 
 def test_the_forced_order_and_the_guessed_one_agree_with_the_definition() -> None:
     seen: dict[tuple[str, str], int] = {}
-    for seed in range(3 * HISTORIES):
-        ops = distinct_history(seed)
+    for seed in range(3 * HISTORY_COUNT):
+        ops = unique_value_history(seed)
         if ops is None:
             continue
         truth = "valid" if sequential_by_definition("register", ops, None) else "invalid"
@@ -159,8 +167,8 @@ def test_a_verified_order_is_always_sequential() -> None:
     """Whatever order is offered, verified implies valid by definition; and some order verifies
     every valid history of few writes."""
     verified = 0
-    for seed in range(HISTORIES):
-        ops = distinct_history(seed, keys=1 + seed % 2)
+    for seed in range(HISTORY_COUNT):
+        ops = unique_value_history(seed, keys=1 + seed % 2)
         if ops is None:
             continue
         writes = [i for i, o in enumerate(ops) if o.f == "write" and o.type == "ok"]
@@ -266,8 +274,8 @@ class Causal:
 
 def test_bad_patterns_agree_with_the_definitions_of_causal_consistency() -> None:
     answers: dict[tuple[str, str], int] = {}
-    for seed in range(3 * HISTORIES):
-        ops = distinct_history(seed, most_ops=6)
+    for seed in range(3 * HISTORY_COUNT):
+        ops = unique_value_history(seed, most_ops=6)
         if ops is None:
             continue
         truth = Causal(ops)
@@ -279,7 +287,7 @@ def test_bad_patterns_agree_with_the_definitions_of_causal_consistency() -> None
         for name, verdict in check_causal_levels(ops).items():
             assert (verdict.status == "valid") == want[name], (seed, name, ops)
             answers[name, verdict.status] = answers.get((name, verdict.status), 0) + 1
-    assert min(answers.values()) > HISTORIES // 20 and len(answers) == 6
+    assert min(answers.values()) > HISTORY_COUNT // 20 and len(answers) == 6
 
 
 # Figure 3 of Bouajjani et al. 2017, (a) to (e), each with what it shows.
@@ -407,8 +415,8 @@ def test_the_store_s_own_order_replaces_real_time_in_sessions() -> None:
 
 def test_a_causal_history_breaks_no_session_guarantee_of_one_key() -> None:
     """The ladder is a ladder: what is sequential breaks nothing below."""
-    for seed in range(HISTORIES):
-        ops = distinct_history(seed)
+    for seed in range(HISTORY_COUNT):
+        ops = unique_value_history(seed)
         if ops is None or check_sequential(ops, REGISTER).status != "valid":
             continue
         assert check_causal_levels(ops)["causal"].status == "valid", (seed, ops)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from support.doc_pages import ROOT
-from support.tiny_sweep import TINY
+from support.tiny_sweep import TINY_SWEEP
 
 from capray import run_sweep
 from capray.commands.maintenance.results_index import (
@@ -37,7 +37,7 @@ def answer(trials): return f"It did in {len(trials)} trials."
 '''
     (tmp_path / "experiments" / "tiny.py").write_text(script)
     folder = tmp_path / "results"
-    run_sweep(TINY, folder / "ci-tiny", engine="local", command="tiny.py --scale ci")
+    run_sweep(TINY_SWEEP, folder / "ci-tiny", engine="local", command="tiny.py --scale ci")
     write_index(folder)
     index = (folder / "README.md").read_text()
     assert (

@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 import pytest
-from support.command_line import call
+from support.command_line import run_cli
 
 from capray.commands.maintenance import run_mitigations
 from capray.play.site.incidents import file_of, incidents
@@ -60,7 +60,7 @@ def test_runs_are_kept_beside_the_file_and_a_change_is_noticed(
 
 
 def test_an_incident_ends_with_what_helps(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
-    status, out, _ = call(monkeypatch, capsys, "run", "kafka-leader-alone-confirms")
+    status, out, _ = run_cli(monkeypatch, capsys, "run", "kafka-leader-alone-confirms")
     after = out.partition(": 1 acknowledged write was lost.\n\nMitigation: ")[2]
     assert status == 0 and "producer.properties:\n    acks=all" in after and "later lost" in after
 
@@ -92,7 +92,7 @@ def test_an_incident_ends_with_what_helps(monkeypatch: pytest.MonkeyPatch, capsy
 def test_a_changed_incident_is_held_against_itself(
     monkeypatch: pytest.MonkeyPatch, capsys: Capture, words: str, status: int, said: str
 ) -> None:
-    code, out, err = call(monkeypatch, capsys, "run", *words.split())
+    code, out, err = run_cli(monkeypatch, capsys, "run", *words.split())
     assert code == status and out.endswith(said) and "expect" not in (out + err).lower()
 
 
@@ -101,5 +101,7 @@ def test_a_copy_of_an_incident_is_somebodys_own_story(
 ) -> None:
     mine = tmp_path / "etcd-stale-read.toml"
     mine.write_text(file_of(mine.stem).read_text())
-    code, out, _ = call(monkeypatch, capsys, "run", mine, "--set", "read_consistency=linearizable")
+    code, out, _ = run_cli(
+        monkeypatch, capsys, "run", mine, "--set", "read_consistency=linearizable"
+    )
     assert code == 1 and "EXPECTED" in out

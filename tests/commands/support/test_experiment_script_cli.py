@@ -1,7 +1,7 @@
 """What the scripts under experiments/ share: each request has a directory of its own."""
 
 import pytest
-from support.doc_pages import PAGES, blocks
+from support.doc_pages import PAGES, code_blocks
 
 from capray.commands.support.experiment_script_cli import (
     apply_script_options,
@@ -58,7 +58,7 @@ def test_a_job_that_is_sent_to_a_cluster_shows_the_token():
     (page,) = [one for one in PAGES if one.name == "ray-cluster.md"]
     sent = [
         line
-        for block in blocks(page)
+        for block in code_blocks(page)
         for line in block.text.splitlines()
         if "ray job submit" in line
     ]

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.command_line import call
-from support.doc_pages import blocks
+from support.command_line import run_cli
+from support.doc_pages import code_blocks
 
 from capray.commands.support.narrate_story import narrate_story
 from capray.errors import InputError
@@ -438,7 +438,7 @@ def test_a_told_story_ends_with_status_0_where_all_comes_as_expected(
 ) -> None:
     (tmp_path / "a.toml").write_text(BICYCLE)
     picture = tmp_path / "a.html"
-    status, out, err = call(monkeypatch, capsys, "run", tmp_path / "a.toml", "--figure", picture)
+    status, out, err = run_cli(monkeypatch, capsys, "run", tmp_path / "a.toml", "--figure", picture)
     assert (status, err) == (0, "")
     assert (
         re.search(r"4s  write bicycle = bob at Paris +ok", out)
@@ -453,7 +453,7 @@ def test_the_manuals_first_story_is_read_and_written_in_python(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     page = ROOT / "docs/stories.md"
-    found = blocks(page)
+    found = code_blocks(page)
     monkeypatch.chdir(tmp_path)
     Path(found[0].file).write_text(found[0].text)
     [python] = [block.text for block in found if block.language == "python"]
@@ -473,13 +473,13 @@ def test_what_did_not_come_is_status_1_and_the_line_is_named(
         "--set",
         "write_consistency=QUORUM",
     )
-    status, out, err = call(monkeypatch, capsys, *given)
+    status, out, err = run_cli(monkeypatch, capsys, *given)
     assert status == 1 and "EXPECTED ok, but the result was: timed out" in out
     assert (
         err
         == "capray: not as expected: 3s write bicycle = ann at London, expect ok (result: timed out). 2 other expectations failed too.\n"
     )
-    status, out, _ = call(monkeypatch, capsys, *given, "--json")
+    status, out, _ = run_cli(monkeypatch, capsys, *given, "--json")
     answer = json.loads(out)
     assert status == 1 and answer["as_expected"] is False
     assert answer["story"]["lines"][3]["judged"] == {
@@ -501,7 +501,7 @@ def test_a_wrong_sentence_is_status_2_and_nothing_is_written(
         "--out",
         tmp_path / "out",
     )
-    status, out, err = call(monkeypatch, capsys, "run", tmp_path / "a.toml", *files)
+    status, out, err = run_cli(monkeypatch, capsys, "run", tmp_path / "a.toml", *files)
     assert (status, out) == (2, "") and err.startswith(
         "capray: expect: 'all is well' is not accepted"
     )
@@ -543,7 +543,7 @@ def test_the_page_of_an_incident_tells_its_steps(monkeypatch, capsys, tmp_path):
     out = tmp_path / "it"
     for command in (("run", "redis-short-outage", "--out", out), ("report", out)):
         (out / "report.html").unlink(missing_ok=True)
-        assert call(monkeypatch, capsys, *command)[0] == 0
+        assert run_cli(monkeypatch, capsys, *command)[0] == 0
         page = (out / "report.html").read_text(encoding="utf-8")
         assert "<p class=kicker>An eight-second network partition. " in page
         assert page.count('<span class="told">ok, but lost') == 1 and "One truth told?" in page

@@ -8,7 +8,7 @@ import sys
 import time
 
 import pytest
-from support.command_line import call
+from support.command_line import run_cli
 from typer.main import get_command
 
 from capray.commands.cli import app, main
@@ -60,7 +60,7 @@ def test_an_interrupt_is_said_and_has_its_own_status(tmp_path):
 
 
 def test_capray_alone_says_what_there_is(monkeypatch, capsys):
-    status, said, complaint = call(monkeypatch, capsys)
+    status, said, complaint = run_cli(monkeypatch, capsys)
     assert status == 0 and complaint == "" and max(map(len, said.splitlines())) <= 80
     _, examples, commands, _ = said.split("\n\n")
     assert [line.count("capray ") for line in examples.splitlines()] == [1, 1, 1]

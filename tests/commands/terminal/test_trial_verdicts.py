@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from msgspec.structs import replace
-from support.command_line import call
+from support.command_line import run_cli
 
 from capray.commands.terminal.trial_text import list_key_metrics
 from capray.measures.measure import measure
@@ -99,12 +99,12 @@ def test_why_and_run_agree_on_the_failed_requests() -> None:
 
 def test_stalling_disks_are_named(monkeypatch: pytest.MonkeyPatch, capsys) -> None:
     options = ("--policy", "abd", "--nodes", "3", "--rate", "0.5", "--fear", "slow-disk")
-    said = call(monkeypatch, capsys, "run", *options)[1]
+    said = run_cli(monkeypatch, capsys, "run", *options)[1]
     assert "1 fsync in 500 stalls for 3 s" in said and "without faults" not in said
 
 
 def test_unacknowledged_write_that_disappears_is_explained(monkeypatch, capsys) -> None:
     options = ("--policy", "patroni", "--set", "synchronous_mode=true", "--rate", "5")
     fault = ("--partition", "leader,2|rest", "--at", "5s", "--for", "35s")
-    said = " ".join(call(monkeypatch, capsys, "run", *options, *fault)[1].split())
+    said = " ".join(run_cli(monkeypatch, capsys, "run", *options, *fault)[1].split())
     assert "from a write that was never acknowledged, and that value later disappeared" in said

@@ -6,7 +6,16 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.record_builders import S, applied, crash, cut, everywhere, read, record, write
+from support.record_builders import (
+    S,
+    applied,
+    applied_everywhere,
+    crash_window,
+    partition_window,
+    read,
+    record,
+    write,
+)
 
 from capray.measures.consistency import divergence as divergence_module
 from capray.measures.consistency import lost_writes as acknowledged_module
@@ -21,7 +30,7 @@ MS = 1_000
 # ---- lost writes ---------------------------------------------------------------------------------
 def test_overwritten_is_not_lost() -> None:
     story = [write(1, 0, 0, 10), write(2, 0, 20, 30)]
-    row = measure(record(story, everywhere(5, 1, 1) + everywhere(25, 2, 2, 1)))
+    row = measure(record(story, applied_everywhere(5, 1, 1) + applied_everywhere(25, 2, 2, 1)))
     assert (row["lost_writes"], row["conflicts"], row["never_visible_writes"]) == (0, 0, 0)
 
 
@@ -36,7 +45,7 @@ def test_a_deposed_primary_discards_its_branch_and_what_it_had_acknowledged_is_l
         write(9, 1, 0, None),
     ]
     before = [
-        *everywhere(5, 1, 1),
+        *applied_everywhere(5, 1, 1),
         applied(2 * S + 5, 0, 2, (1, 2), 1),
         applied(3 * S + 5, 0, 3, (1, 3), 2),
     ]
@@ -46,7 +55,9 @@ def test_a_deposed_primary_discards_its_branch_and_what_it_had_acknowledged_is_l
         applied(11 * S, 0, 2, (1, 2), kind="discard"),
         applied(11 * S, 0, 4, (2, 2), 1),
     ]
-    row = measure(record(story, before + others + resync, [cut(S, 10 * S, (0,), (1, 2))]))
+    row = measure(
+        record(story, before + others + resync, [partition_window(S, 10 * S, (0,), (1, 2))])
+    )
     assert row["lost_writes"] == 2
     # by who had acknowledged them while the cut lasted
     lost = [row[f"lost_writes_during{side}"] for side in ("", "_minority", "_majority")]
@@ -58,12 +69,12 @@ def test_a_deposed_primary_discards_its_branch_and_what_it_had_acknowledged_is_l
     # told the other way round: 4 replaced 3, and then 3 and 2 were dropped
     replaced = [applied(11 * S, 0, 4, (2, 2), 3), *resync[:2]]
     assert (
-        measure(record(story, before + others + replaced, [cut(S, 10 * S, (0,), (1, 2))]))[
-            "lost_writes"
-        ]
+        measure(
+            record(story, before + others + replaced, [partition_window(S, 10 * S, (0,), (1, 2))])
+        )["lost_writes"]
         == 2
     )
-    row = measure(record(story, before + others, [cut(S, None, (0,), (1, 2))]))
+    row = measure(record(story, before + others, [partition_window(S, None, (0,), (1, 2))]))
     # not lost yet: node 0 still keeps them
     assert row["lost_writes"] == 0 and row["convergence_censored"] is None
 
@@ -87,7 +98,7 @@ def test_a_replaced_write_is_kept_by_what_replaced_it_even_if_its_replica_is_gon
         applied(26, 1, 2, 2),
         applied(45, 0, 3, 3, 2),
     ]
-    row = measure(record(story, versions, [crash(S, None, 0)]))
+    row = measure(record(story, versions, [crash_window(S, None, 0)]))
     assert row["lost_writes"] == 1  # 3 was on node 0 only
 
 
@@ -96,7 +107,8 @@ def test_a_write_ordered_before_its_predecessor_stands_in_the_order_but_was_neve
     row = measure(
         record(
             story,
-            everywhere(5, 1, 900) + [applied(25, node, 2, 800, kind="late") for node in range(3)],
+            applied_everywhere(5, 1, 900)
+            + [applied(25, node, 2, 800, kind="late") for node in range(3)],
         )
     )
     assert (row["lost_writes"], row["never_visible_writes"]) == (0, 1)
@@ -127,23 +139,23 @@ def test_of_a_policy_that_tells_of_no_version_nothing_is_known() -> None:
 def test_a_restarted_replica_holds_what_it_announces_then() -> None:
     """Host 0 alone had 2, unsynced, when it crashed; it comes back with 1."""
     story = [write(1, 0, 0, 10), write(2, 0, S, S + 10)]
-    versions = [*everywhere(5, 1, 1), applied(S + 5, 0, 2, 2, 1), applied(3 * S, 0, 1, 1)]
-    assert measure(record(story, versions, [crash(2 * S, 3 * S, 0)]))["lost_writes"] == 1
+    versions = [*applied_everywhere(5, 1, 1), applied(S + 5, 0, 2, 2, 1), applied(3 * S, 0, 1, 1)]
+    assert measure(record(story, versions, [crash_window(2 * S, 3 * S, 0)]))["lost_writes"] == 1
     # a policy that announces nothing then is taken to hold what it held
     silent = [v for v in versions if v.at != 3 * S]
-    assert measure(record(story, silent, [crash(2 * S, 3 * S, 0)]))["lost_writes"] == 0
+    assert measure(record(story, silent, [crash_window(2 * S, 3 * S, 0)]))["lost_writes"] == 0
     # its machine says that the crash took records: what comes back may come later
     back = applied(3 * S, 0, 0, 0, key="")
     assert (
-        measure(record(story, [*silent, back, applied(4 * S, 0, 1, 1)], [crash(2 * S, 3 * S, 0)]))[
-            "lost_writes"
-        ]
+        measure(
+            record(story, [*silent, back, applied(4 * S, 0, 1, 1)], [crash_window(2 * S, 3 * S, 0)])
+        )["lost_writes"]
         == 1
     )
     assert (
-        measure(record(story, [*silent, back, applied(4 * S, 0, 2, 2)], [crash(2 * S, 3 * S, 0)]))[
-            "lost_writes"
-        ]
+        measure(
+            record(story, [*silent, back, applied(4 * S, 0, 2, 2)], [crash_window(2 * S, 3 * S, 0)])
+        )["lost_writes"]
         == 0
     )
 
@@ -153,18 +165,22 @@ def test_a_restarted_replica_has_in_its_order_what_came_before_what_it_announces
     is overwritten there, not lost."""
     story = [write(1, 0, 0, 10), write(2, 0, 0, 10)]
     versions = [applied(5, 0, 2, 2), applied(6, 0, 1, 1, kind="late"), applied(3 * S, 0, 2, 2)]
-    assert measure(record(story, versions, [crash(2 * S, 3 * S, 0)]))["lost_writes"] == 0
+    assert measure(record(story, versions, [crash_window(2 * S, 3 * S, 0)]))["lost_writes"] == 0
     # the newer one did not survive
     older = [applied(5, 0, 1, 1), applied(6, 0, 2, 2, 1), applied(3 * S, 0, 1, 1)]
-    assert measure(record(story, older, [crash(2 * S, 3 * S, 0)]))["lost_writes"] == 1
+    assert measure(record(story, older, [crash_window(2 * S, 3 * S, 0)]))["lost_writes"] == 1
 
 
 def test_a_silent_restart_makes_no_siblings() -> None:
     """Node 0 lost 2 in the crash without a word; then it replaces 1 by 3, which is no sign that it
     kept 2 beside 3."""
     story = [write(1, 0, 0, 10), write(2, 0, S, S + 10), write(3, 0, 5 * S, 5 * S + 10)]
-    versions = [*everywhere(5, 1, 1), applied(S + 5, 0, 2, 2, 1), applied(5 * S, 0, 3, 3, 1)]
-    assert measure(record(story, versions, [crash(2 * S, 3 * S, 0)]))["conflicts"] == 0
+    versions = [
+        *applied_everywhere(5, 1, 1),
+        applied(S + 5, 0, 2, 2, 1),
+        applied(5 * S, 0, 3, 3, 1),
+    ]
+    assert measure(record(story, versions, [crash_window(2 * S, 3 * S, 0)]))["conflicts"] == 0
     assert measure(record(story, versions))["conflicts"] == 1  # without a crash it did keep both
 
 
@@ -185,7 +201,11 @@ def test_of_two_concurrent_writes_the_store_orders_one_later_and_then_a_read_of_
         read(2, 0, 800, final=True),
     ]
     # the store's order: 2, then 3, then 1
-    ordered = everywhere(140, 2, 1) + everywhere(141, 3, 2, 2) + everywhere(142, 1, 3, 3)
+    ordered = (
+        applied_everywhere(140, 2, 1)
+        + applied_everywhere(141, 3, 2, 2)
+        + applied_everywhere(142, 1, 3, 3)
+    )
     row = measure(record(story + reads, ordered))
     # by the history alone only null, overwritten at 150
     assert (row["stale_reads"], row["staleness_max_us"]) == (1, 550)
@@ -200,13 +220,15 @@ def test_reads_are_stale_by_side_though_the_history_takes_them_for_fresh() -> No
     story = [write(1, 0, 0, 10), write(2, 1, 2 * S, 2 * S + 10), write(3, 0, S + 1, None)]
     reads = [read(1, 0, 3 * S), read(3, 0, 4 * S), read(2, 1, 3 * S), read(2, 2, 4 * S)]
     ordered = [
-        *everywhere(5, 1, 1),
+        *applied_everywhere(5, 1, 1),
         applied(S + 2, 0, 3, 2, 1),
-        *everywhere(2 * S + 5, 2, 3, 1, nodes=(1, 2)),
+        *applied_everywhere(2 * S + 5, 2, 3, 1, nodes=(1, 2)),
     ]
 
     def shares(*groups: tuple[int, ...]) -> dict[str, float | None]:
-        row = measure(record(story + reads, ordered, [cut(S, 10 * S, *groups)], nodes=4))
+        row = measure(
+            record(story + reads, ordered, [partition_window(S, 10 * S, *groups)], nodes=4)
+        )
         name = "stale_share_ordered_during_"
         return {side.removeprefix(name): row[side] for side in row if side.startswith(name)}
 
@@ -296,7 +318,7 @@ def test_concurrent_increments_are_merged_and_do_not_conflict() -> None:
     story = [write(1, 0, S, S + 10), write(2, 1, S, S + 10)]
     apart = [(S + 5, 0, 1), (S + 6, 1, 2)]
     both = [(4 * S, 0, 2), (4 * S, 1, 1), (4 * S, 2, 1), (4 * S, 2, 2)]
-    faults = [cut(S // 2, 3 * S, (0,), (1, 2))]
+    faults = [partition_window(S // 2, 3 * S, (0,), (1, 2))]
     merged = measure(
         record(story, [applied(*one, one[2], kind="merge") for one in apart + both], faults)
     )
@@ -317,7 +339,7 @@ def test_of_merged_updates_only_one_that_was_lost_conflicts() -> None:
         applied(S + 6, 1, 2, 2, kind="merge"),
         applied(4 * S, 0, 2, 2, kind="merge"),
     ]
-    row = measure(record(story, versions, [crash(2 * S, 4 * S, 0)], nodes=2))
+    row = measure(record(story, versions, [crash_window(2 * S, 4 * S, 0)], nodes=2))
     assert (row["conflicts"], row["lost_writes"], row["divergence_final"]) == (1, 1, 0)
 
 
@@ -345,7 +367,7 @@ def test_what_a_client_removed_from_a_set_is_not_lost_and_removes_spread() -> No
     versions += [
         Version(at, node, "x", None, (9, node), "merge", (1,)) for at, node in ((S, 1), (3 * S, 0))
     ]
-    row = measure(record(story, versions, [cut(S // 2, 2 * S, (0,), (1,))], nodes=2))
+    row = measure(record(story, versions, [partition_window(S // 2, 2 * S, (0,), (1,))], nodes=2))
     assert (
         row["lost_writes"],
         row["conflicts"],
@@ -411,7 +433,7 @@ def test_conflicts_are_counted_by_key_and_in_blocks_as_pair_by_pair(
 def lagging(until: int | None) -> Record:
     """Replica 2 of three misses 2, written at 1 s, until `until`: two of three pairs differ, once 2
     is older than the grace."""
-    versions = everywhere(5, 1, 1) + [applied(S, node, 2, 2, 1) for node in (0, 1)]
+    versions = applied_everywhere(5, 1, 1) + [applied(S, node, 2, 2, 1) for node in (0, 1)]
     if until is not None:
         versions.append(applied(until, 2, 2, 2, 1))
     return record([write(1, 0, 0, 10), write(2, 0, S, S + 10)], versions, end=4 * S)
@@ -494,7 +516,7 @@ def test_only_live_replicas_of_the_key_are_compared() -> None:
         versions,
         nodes=5,
         placement={"x": (0, 1, 2)},
-        faults=[crash(2 * S, None, 2)],
+        faults=[crash_window(2 * S, None, 2)],
         end=4 * S,
     )
     points = {point.at: point for point in divergence_curve(far)}
@@ -525,7 +547,9 @@ def test_siblings_differ_until_every_replica_has_both_or_what_merges_them() -> N
             for node, older in ((0, (1,)), (1, (2,)), (2, (1, 2)))
         ),
     ]
-    done = record(story, merged, faults=[cut(1, 500 * MS, (0,), (1,), (2,))], end=2 * S)
+    done = record(
+        story, merged, faults=[partition_window(1, 500 * MS, (0,), (1,), (2,))], end=2 * S
+    )
     assert {point.at: point.differing for point in divergence_curve(done)}[1_500 * MS] == 0
     row = measure(done)
     assert row["lost_writes"] == 0  # merged is kept
@@ -556,7 +580,7 @@ def test_a_long_trial_is_sampled_more_coarsely_and_always_to_its_end(
 def test_two_replicas_agree_from_the_instant_at_which_a_branch_is_discarded() -> None:
     story = [write(1, 0, 0, 10), write(2, 0, S, None)]
     branch = [applied(S + 5, 0, 2, 2, 1), applied(5 * S, 0, 2, 2, kind="discard")]
-    points = divergence_curve(record(story, everywhere(5, 1, 1) + branch))
+    points = divergence_curve(record(story, applied_everywhere(5, 1, 1) + branch))
     # 1.2 s, the grace, to 5 s
     assert {point.at // 100_000 for point in points if point.differing} == set(range(12, 50))
 
@@ -570,9 +594,14 @@ def after_heal(
 ) -> dict[str, Any]:
     """2 was acknowledged by nodes 1 and 2 in a cut that healed at 10 s; 3 only after it."""
     story = [write(1, 0, 0, 10), write(2, 1, 5 * S, 5 * S + 10), write(3, 1, 11 * S, 11 * S + 10)]
-    base = [*everywhere(5, 1, 1), applied(5 * S, 1, 2, 2, 1), applied(5 * S, 2, 2, 2, 1)]
+    base = [*applied_everywhere(5, 1, 1), applied(5 * S, 1, 2, 2, 1), applied(5 * S, 2, 2, 2, 1)]
     return measure(
-        record(story, base + list(versions), [cut(S, HEAL, (0,), (1, 2)), *faults], nodes=nodes)
+        record(
+            story,
+            base + list(versions),
+            [partition_window(S, HEAL, (0,), (1, 2)), *faults],
+            nodes=nodes,
+        )
     )
 
 
@@ -609,11 +638,11 @@ def test_convergence_is_from_heal_to_the_last_replica(
 def test_replicas_converge_when_the_last_copy_of_a_lost_write_is_discarded() -> None:
     story = [write(1, 0, 0, 10), write(2, 0, 5 * S, 5 * S + 10)]
     versions = [
-        *everywhere(5, 1, 1),
+        *applied_everywhere(5, 1, 1),
         applied(5 * S, 0, 2, 9, 1),
         applied(HEAL + S, 0, 2, 9, kind="discard"),
     ]
-    row = measure(record(story, versions, [cut(S, HEAL, (0,), (1, 2))]))
+    row = measure(record(story, versions, [partition_window(S, HEAL, (0,), (1, 2))]))
     assert (row["lost_writes"], row["convergence_us"], row["convergence_censored"]) == (1, S, False)
 
 
@@ -626,7 +655,9 @@ def test_convergence_of_siblings_waits_for_each_of_them_at_every_replica() -> No
         applied(HEAL + 3 * S, 1, 1, 1),
     ]
     assert (
-        measure(record(story, versions, [cut(S, HEAL, (0,), (1,))], nodes=2))["convergence_us"]
+        measure(record(story, versions, [partition_window(S, HEAL, (0,), (1,))], nodes=2))[
+            "convergence_us"
+        ]
         == 3 * S
     )
     back = [
@@ -635,12 +666,15 @@ def test_convergence_of_siblings_waits_for_each_of_them_at_every_replica() -> No
         applied(HEAL + 5 * S, 1, 2, 2),
     ]
     assert (
-        measure(record(story, back, [cut(S, HEAL, (0,), (1,))], nodes=2))["convergence_us"] == 5 * S
+        measure(record(story, back, [partition_window(S, HEAL, (0,), (1,))], nodes=2))[
+            "convergence_us"
+        ]
+        == 5 * S
     )
 
 
 def test_a_replica_that_is_down_at_the_end_is_not_waited_for() -> None:
-    assert after_heal(faults=(crash(S, HEAL, 0),))["convergence_censored"] is True
+    assert after_heal(faults=(crash_window(S, HEAL, 0),))["convergence_censored"] is True
     down = after_heal(
         applied(HEAL + S, 0, 2, 2, 1),
         faults=(FaultWindow(kind="slow", at=S, until=2 * S, nodes=(0,)),),
@@ -650,8 +684,8 @@ def test_a_replica_that_is_down_at_the_end_is_not_waited_for() -> None:
 
 def test_without_versions_faults_or_healing_there_is_no_convergence() -> None:
     for one in (
-        record([write(1, 0, 0, 10)], None, [cut(S, HEAL, (0,), (1, 2))]),
-        record([write(1, 0, 0, 10)], everywhere(5, 1, 1)),
+        record([write(1, 0, 0, 10)], None, [partition_window(S, HEAL, (0,), (1, 2))]),
+        record([write(1, 0, 0, 10)], applied_everywhere(5, 1, 1)),
     ):
         row = measure(one)
         assert (row["convergence_us"], row["convergence_censored"]) == (None, None)
@@ -676,10 +710,16 @@ def test_cost_is_by_completed_operation() -> None:
 @pytest.mark.parametrize(
     ("faults", "said"),
     [
-        ([cut(S, 2 * S, (0,), (1, 2), dropped=4)], False),
-        ([cut(S, 2 * S, (0,), (1, 2), dropped=0)], True),
+        ([partition_window(S, 2 * S, (0,), (1, 2), dropped=4)], False),
+        ([partition_window(S, 2 * S, (0,), (1, 2), dropped=0)], True),
         ([], None),
-        ([cut(S, 2 * S, (0,), (1, 2), dropped=4), cut(3 * S, 4 * S, (0,), (1, 2))], True),
+        (
+            [
+                partition_window(S, 2 * S, (0,), (1, 2), dropped=4),
+                partition_window(3 * S, 4 * S, (0,), (1, 2)),
+            ],
+            True,
+        ),
     ],
 )
 def test_a_fault_that_touched_nothing_is_said(faults: list[FaultWindow], said: bool | None) -> None:
@@ -700,7 +740,9 @@ lost_writes lost_writes_provable conflicts divergence_area divergence_final conv
 
 def test_every_name_of_the_list_is_a_column_of_every_row_in_the_same_order() -> None:
     story = [write(1, 0, 0, 10), write(2, 0, S, S + 10)]
-    faulty = measure(record(story, everywhere(5, 1, 1), [cut(S, HEAL, (0,), (1, 2))]))
+    faulty = measure(
+        record(story, applied_everywhere(5, 1, 1), [partition_window(S, HEAL, (0,), (1, 2))])
+    )
     healthy = measure(record(story, None))
     assert list(faulty) == list(healthy)
     assert set(NAMES.split()) <= set(faulty) and {

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 import pytest
-from support.record_builders import S, applied, everywhere, read, record, write
+from support.record_builders import S, applied, applied_everywhere, read, record, write
 
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord, judge
@@ -115,7 +115,7 @@ def test_without_one_order_of_all_writes_what_replaced_what_decides(
 
 def test_what_says_that_a_read_is_stale_is_told() -> None:
     story = [write(1, 0, 0, 10), write(2, 1, 20, 30), read(1, 0, 50)]
-    known = measure(record(story, everywhere(5, 1, 1) + everywhere(25, 2, 2, 1)))
+    known = measure(record(story, applied_everywhere(5, 1, 1) + applied_everywhere(25, 2, 2, 1)))
     assert (known["stale_by"], known["stale_share_ordered"]) == ("order", 1)
     unknown = measure(record(story, None))
     assert (unknown["stale_by"], unknown["stale_share_ordered"]) == (None, None)

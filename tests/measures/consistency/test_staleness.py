@@ -7,7 +7,13 @@ import json
 
 import msgspec
 from support.recordings import REAL_SERVERS
-from support.register_histories import HISTORIES, by_definition, distinct_history, read, write
+from support.register_histories import (
+    HISTORY_COUNT,
+    is_linearizable_by_brute_force,
+    read,
+    unique_value_history,
+    write,
+)
 
 from capray.checkers.linearizability.zones import build_value_clusters, check_zones
 from capray.measures.consistency.staleness import (
@@ -36,32 +42,36 @@ def relaxed(ops: list[Operation], d: int) -> list[Operation]:
 
 def test_gamma_is_the_smallest_stretch_that_makes_the_history_linearizable() -> None:
     positive = 0
-    for seed in range(min(HISTORIES, 1500)):
-        ops = distinct_history(seed, keys=1)
+    for seed in range(min(HISTORY_COUNT, 1500)):
+        ops = unique_value_history(seed, keys=1)
         if ops is None:
             continue
         g = gamma_us(ops)
         if g is None:
-            assert not by_definition("register", stretched(ops, 1000), None)
+            assert not is_linearizable_by_brute_force("register", stretched(ops, 1000), None)
             continue
-        assert by_definition("register", stretched(ops, g), None), (seed, ops)
-        assert g == 0 or not by_definition("register", stretched(ops, g - 1), None), (seed, ops)
+        assert is_linearizable_by_brute_force("register", stretched(ops, g), None), (seed, ops)
+        assert g == 0 or not is_linearizable_by_brute_force(
+            "register", stretched(ops, g - 1), None
+        ), (seed, ops)
         positive += g > 0
     assert positive > 20
 
 
 def test_delta_is_the_smallest_age_at_which_reads_are_explained() -> None:
     positive = 0
-    for seed in range(min(HISTORIES, 1500)):
-        ops = distinct_history(seed, keys=1)
+    for seed in range(min(HISTORY_COUNT, 1500)):
+        ops = unique_value_history(seed, keys=1)
         if ops is None:
             continue
         d = delta_us(ops)
         if d is None:
-            assert not by_definition("register", relaxed(ops, 1000), None)
+            assert not is_linearizable_by_brute_force("register", relaxed(ops, 1000), None)
             continue
-        assert by_definition("register", relaxed(ops, d), None), (seed, ops)
-        assert d == 0 or not by_definition("register", relaxed(ops, d - 1), None), (seed, ops)
+        assert is_linearizable_by_brute_force("register", relaxed(ops, d), None), (seed, ops)
+        assert d == 0 or not is_linearizable_by_brute_force(
+            "register", relaxed(ops, d - 1), None
+        ), (seed, ops)
         positive += d > 0
     assert positive > 20
 
@@ -89,7 +99,7 @@ def test_a_stale_read_worked_out_by_hand() -> None:
 
 def test_stale_reads_agree_with_counting() -> None:
     for seed in range(400):
-        ops = distinct_history(seed, most_ops=10)
+        ops = unique_value_history(seed, most_ops=10)
         if ops is None:
             continue
         writes = [o for o in ops if o.f == "write" and o.type == "ok" and o.complete is not None]

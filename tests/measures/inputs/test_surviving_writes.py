@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 import pytest
-from support.record_builders import S, applied, everywhere, read, record, write
+from support.record_builders import S, applied, applied_everywhere, read, record, write
 
 from capray.measures.measure import measure
 from capray.record.record import Operation, Version
@@ -21,7 +21,7 @@ STORY = [
     write(4, 1, 4 * S, 4 * S + 10),
 ]
 BRANCH = [
-    *everywhere(5, 1, 1),
+    *applied_everywhere(5, 1, 1),
     applied(2 * S + 5, 0, 2, (1, 2), 1),
     applied(3 * S + 5, 0, 3, (1, 3), 2),
 ]
@@ -83,7 +83,7 @@ def test_a_write_is_lost_unless_the_serving_cluster_has_it(
 def test_a_write_survives_in_a_snapshot_that_a_follower_applies_before_its_leader() -> None:
     """Node 2 leads at the end, and has never seen the write 2, which the write 3 replaced."""
     history = [write(1, 0, 0, 10), write(2, 0, S, S + 10), write(3, 0, 2 * S, None)]
-    versions = [*everywhere(5, 1, 1), applied(S + 5, 0, 2, 2, 1)]
+    versions = [*applied_everywhere(5, 1, 1), applied(S + 5, 0, 2, 2, 1)]
     versions += [applied(3 * S, 2, 3, 3, 1), applied(4 * S, 0, 3, 3, 2)]
     roles = [FIRST_LED, (5 * S, 0, "follower"), (6 * S, 2, "leader")]
     trial = msgspec.structs.replace(record(history, versions), roles=roles)
@@ -100,12 +100,14 @@ def test_an_abandoned_write_stays_lost_if_a_replica_applies_a_newer_write_on_top
 def test_a_leader_that_came_back_with_nothing_has_lost_what_its_followers_still_hold() -> None:
     """It serves, and nobody asks the others."""
     empty = Version(9 * S, 0, "", None, ())
-    trial = record([write(1, 0, 0, 10), write(2, 1, S, S + 10)], [*everywhere(5, 1, 1), empty])
+    trial = record(
+        [write(1, 0, 0, 10), write(2, 1, S, S + 10)], [*applied_everywhere(5, 1, 1), empty]
+    )
     roles = [(0, 0, "leader"), (9 * S, 0, "leader")]
     crashed = msgspec.structs.replace(
         trial,
         roles=roles,
-        versions=[*everywhere(5, 1, 1), *everywhere(S + 5, 2, 2, 1), empty],
+        versions=[*applied_everywhere(5, 1, 1), *applied_everywhere(S + 5, 2, 2, 1), empty],
         faults=[{"kind": "crash-host", "at": 8 * S, "until": 9 * S, "nodes": (0,)}],
     )
     row = measure(msgspec.convert(msgspec.to_builtins(crashed), type(trial)))

@@ -10,7 +10,14 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from support.ring_placement import CUT, EACH, RING, SPLIT, S, unanswered_request
+from support.ring_placement import (
+    ALL_REQUESTS,
+    PARTITION_SIDES,
+    PARTITION_WINDOW,
+    RING,
+    S,
+    unanswered_request,
+)
 
 from capray.errors import InputError
 from capray.measures.measure import measure
@@ -56,12 +63,12 @@ def share(
 def test_a_clean_cut_by_consistency_level(
     level: int | str, minority: Fraction, majority: Fraction
 ) -> None:
-    found = share(5, RING, blocked_links(CUT), level)
+    found = share(5, RING, blocked_links(PARTITION_SIDES), level)
     assert found == {0: minority, 1: minority, 2: majority, 3: majority, 4: majority}
 
 
 def test_columns_are_means_over_requests_and_minima_over_nodes() -> None:
-    row = availability_bound_columns(EACH, RING, 5, [SPLIT], "ONE", "QUORUM")
+    row = availability_bound_columns(ALL_REQUESTS, RING, 5, [PARTITION_WINDOW], "ONE", "QUORUM")
     assert row == {
         "allowed_availability_read": 0.92,
         "allowed_worst_node_read": 0.8,
@@ -69,9 +76,11 @@ def test_columns_are_means_over_requests_and_minima_over_nodes() -> None:
         "allowed_worst_node_write": 0.4,
     }
     # node 0 cannot reach k2's replicas: asked for more often, it weighs more
-    often = [*EACH, *[unanswered_request(0, "k2")] * 5]
+    often = [*ALL_REQUESTS, *[unanswered_request(0, "k2")] * 5]
     assert (
-        availability_bound_columns(often, RING, 5, [SPLIT], "ONE", "ONE")["allowed_worst_node_read"]
+        availability_bound_columns(often, RING, 5, [PARTITION_WINDOW], "ONE", "ONE")[
+            "allowed_worst_node_read"
+        ]
         == 0.4
     )
     crash = FaultWindow(kind="crash-host", at=0, until=1, nodes=(0,))
@@ -80,13 +89,13 @@ def test_columns_are_means_over_requests_and_minima_over_nodes() -> None:
         at=S,
         until=9 * S,
         shape="flapping",
-        groups=CUT,
-        blocked=blocked_links(CUT),
+        groups=PARTITION_SIDES,
+        blocked=blocked_links(PARTITION_SIDES),
     )
     for faults in ([], [crash], [flapping]):
-        assert set(availability_bound_columns(EACH, RING, 5, faults, "ONE", "ONE").values()) == {
-            None
-        }
+        assert set(
+            availability_bound_columns(ALL_REQUESTS, RING, 5, faults, "ONE", "ONE").values()
+        ) == {None}
 
 
 @pytest.mark.parametrize(
@@ -104,7 +113,7 @@ def test_a_request_that_is_open_when_the_cut_heals_may_be_answered(
     request_: Operation, found: float | None
 ) -> None:
     assert (
-        availability_bound_columns([request_], RING, 5, [SPLIT], "ONE", "ONE")[
+        availability_bound_columns([request_], RING, 5, [PARTITION_WINDOW], "ONE", "ONE")[
             "allowed_availability_read"
         ]
         == found

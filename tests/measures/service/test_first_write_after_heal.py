@@ -1,11 +1,11 @@
 """From heal to the first write that succeeded: worked out by hand."""
 
 import pytest
-from support.record_builders import cut, write
+from support.record_builders import partition_window, write
 
 from capray.measures.measure import measure_history
 
-CUT = [cut(100, 200, (0,), (1, 2))]
+CUT = [partition_window(100, 200, (0,), (1, 2))]
 
 
 @pytest.mark.parametrize(
@@ -23,7 +23,10 @@ def test_it_counts_from_heal(what, writes, found):
 
 @pytest.mark.parametrize(
     ("writes", "faults"),
-    [([write(1, 0, 190, 205)], CUT), ([write(1, 0, 210, 220)], [cut(100, None, (0,), (1, 2))])],
+    [
+        ([write(1, 0, 190, 205)], CUT),
+        ([write(1, 0, 210, 220)], [partition_window(100, None, (0,), (1, 2))]),
+    ],
     ids=["nobody asked after heal", "it never healed"],
 )
 def test_it_is_null_where_it_has_no_meaning(writes, faults):

@@ -3,7 +3,7 @@ acknowledged."""
 
 from __future__ import annotations
 
-from support.cassandra_hint_node import Node, S
+from support.cassandra_hint_node import MockHintNode, S
 
 from capray.policies.cassandra.hints import PAGE_BYTES
 from capray.policies.cassandra.messages import HintMessage
@@ -13,7 +13,7 @@ from capray.policies.cassandra.settings import CassandraSettings
 def test_a_hint_waits_for_the_flush_then_for_the_trigger_that_closes_its_file_then_for_the_one_that_sends_it() -> (
     None
 ):
-    node = Node()
+    node = MockHintNode()
     node.now = 1 * S
     node.write()
     assert node.timers == {("flush",): 10 * S}
@@ -32,7 +32,7 @@ def test_a_hint_waits_for_the_flush_then_for_the_trigger_that_closes_its_file_th
 def test_a_page_that_is_not_acknowledged_within_the_write_timeout_is_sent_again_at_the_next_trigger() -> (
     None
 ):
-    node = Node()
+    node = MockHintNode()
     node.write()
     node.until(26_999_999)
     assert len(node.sent) == 1 and node.hints.stores[1].dispatch is not None
@@ -48,7 +48,7 @@ def test_a_page_that_is_not_acknowledged_within_the_write_timeout_is_sent_again_
 
 
 def test_a_partially_sent_file_goes_on_from_the_page_that_failed() -> None:
-    node = Node(hinted_handoff_throttle_bytes=0)
+    node = MockHintNode(hinted_handoff_throttle_bytes=0)
     page = PAGE_BYTES // HintMessage.size
     node.write(page + 3)
     node.until(25 * S)
@@ -63,7 +63,7 @@ def test_a_partially_sent_file_goes_on_from_the_page_that_failed() -> None:
 
 def test_hints_acknowledged_in_another_order_are_not_sent_again() -> None:
     """HintsDispatcher: a page is done when each of its hints was answered, in whatever order."""
-    node = Node()
+    node = MockHintNode()
     node.write(5)
     node.until(25 * S)
     node.sent.sort(key=lambda message: (message.index != 4, message.index))  # 4, 0, 1, 2, 3
@@ -74,7 +74,7 @@ def test_hints_acknowledged_in_another_order_are_not_sent_again() -> None:
 def test_hints_go_to_two_targets_at_a_time() -> None:
     """cassandra.yaml, max_hints_delivery_threads: "Number of threads with which to deliver hints";
     2."""
-    node = Node()
+    node = MockHintNode()
     node.nodes = 6
     node.alive += [True] * 3
     for target in (5, 3, 4):
@@ -88,7 +88,7 @@ def test_hints_go_to_two_targets_at_a_time() -> None:
 
 
 def test_nothing_is_sent_to_a_peer_that_is_down() -> None:
-    node = Node()
+    node = MockHintNode()
     node.write()
     node.alive[1] = False
     node.until(100 * S)
@@ -102,7 +102,7 @@ def test_nothing_is_sent_to_a_peer_that_is_down() -> None:
 
 def test_the_throttle_is_shared_out_over_the_other_nodes() -> None:
     """64 KiB pages at 64 KiB/s over two other nodes: two seconds a page."""
-    node = Node(hinted_handoff_throttle_bytes=65_536)
+    node = MockHintNode(hinted_handoff_throttle_bytes=65_536)
     page = PAGE_BYTES // HintMessage.size
     node.write(2 * page)
     node.until(25 * S)
@@ -117,7 +117,7 @@ def test_the_throttle_is_shared_out_over_the_other_nodes() -> None:
 def test_the_window_counts_from_conviction_and_from_the_opening_of_the_oldest_file_kept() -> None:
     """HintsStore.findOldestHintTimestamp: the timestamp of the first file to send, else of the one
     being written, which is when it was opened; what is in the buffer has none."""
-    node = Node(max_hint_window_us=100 * S)
+    node = MockHintNode(max_hint_window_us=100 * S)
     assert node.hints.should_hint(1)
     node.down = 101 * S
     assert not node.hints.should_hint(1)
@@ -128,7 +128,7 @@ def test_the_window_counts_from_conviction_and_from_the_opening_of_the_oldest_fi
     assert node.hints.should_hint(1)
     node.until(110 * S + 1)
     assert not node.hints.should_hint(1)
-    again = Node(max_hint_window_us=100 * S)
+    again = MockHintNode(max_hint_window_us=100 * S)
     again.hints.recover(node.journal)
     for now, allowed in ((110 * S, True), (110 * S + 1, False)):
         again.now = now
@@ -140,7 +140,7 @@ def test_the_window_counts_from_conviction_and_from_the_opening_of_the_oldest_fi
 def test_the_file_under_way_does_not_count_in_the_window_until_it_is_given_up() -> None:
     """HintsDispatchExecutor polls a file from the store's queue, and offers it first again where
     its dispatch failed."""
-    node = Node(max_hint_window_us=14 * S)
+    node = MockHintNode(max_hint_window_us=14 * S)
     node.write()
     node.until(25 * S)  # flushed at 10 s, closed at 15 s, sent at 25 s
     assert node.sent and node.hints.should_hint(1)
@@ -149,13 +149,13 @@ def test_the_file_under_way_does_not_count_in_the_window_until_it_is_given_up() 
 
 
 def test_files_come_back_from_the_journal_without_those_that_were_sent() -> None:
-    node = Node()
+    node = MockHintNode()
     node.write()
     node.until(25 * S)
     node.acknowledge()
     node.write(2)
     node.until(35 * S)
-    again = Node()
+    again = MockHintNode()
     again.now = 36 * S
     again.hints.recover(node.journal)
     assert [len(hints) for _, hints in again.hints.stores[1].files] == [2]

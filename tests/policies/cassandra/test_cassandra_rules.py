@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.cassandra_hint_node import Node
+from support.cassandra_hint_node import MockHintNode
 from support.cassandra_serial_cluster import S, cluster
 
 from capray.policies.cassandra.messages import ReadRepair
@@ -121,7 +121,7 @@ def test_a_tree_of_an_earlier_repair_is_not_compared() -> None:
 
 def test_a_closed_file_of_hints_is_sent_while_another_is_being_written() -> None:
     """HintsDispatchTrigger: every file but the one that is written to."""
-    node = Node()
+    node = MockHintNode()
     node.now = S
     node.write()
     node.until(16 * S)  # the trigger at 15 s has closed the file

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from support.crdt_cluster import S, by_replication, by_type, cluster
-from support.engine_scenarios import everything_at_once
+from support.engine_scenarios import overlapping_faults
 from support.policy_rules import always_available
 
 from capray.measures.consistency.commuting import build_visibility_witness
@@ -330,7 +330,7 @@ def scenario(
         policy=policy,
         settings=settings,
         nodes=5,
-        faults=everything_at_once(5) if faults is None else faults,
+        faults=overlapping_faults(5) if faults is None else faults,
         duration_us=8 * S,
         quiet_us=quiet_us,
         workload=Workload(rate=12, keys=4),

@@ -6,7 +6,7 @@ from __future__ import annotations
 from itertools import permutations
 from typing import Any
 
-from support.dynamo_cluster import MINORITY, S, ask, cluster
+from support.dynamo_cluster import MINORITY, S, cluster, send_request
 
 from capray.policies.common import vector_clock
 from capray.policies.common.vector_clock import Clock, Version
@@ -117,7 +117,7 @@ def test_a_read_is_over_when_all_have_answered_and_repairs_then() -> None:
     responses, the coordinator updates those nodes with the latest version."
     """
     link = cluster()
-    ask(link, 0, "write", "k0", "old")
+    send_request(link, 0, "write", "k0", "old")
     link.run_for(S)
     link.replica(2).data["k0"] = ()
     link.wait(link.request(0, "read", "k0"))
@@ -130,7 +130,7 @@ def test_a_read_that_one_node_does_not_answer_repairs_the_others_when_it_is_susp
     after the request's whole time."""
     link = FakeLink(Dynamo, 3, DynamoSettings(partitioner="key_number"))
     link.run_for(2 * S)
-    ask(link, 0, "write", "k0", "v")
+    send_request(link, 0, "write", "k0", "v")
     link.run_for(S)
     link.replica(1).data["k0"] = ()
     link.cut([[2]])

@@ -11,8 +11,8 @@ from itertools import combinations
 from typing import Any
 
 import pytest
-from support.dynamo_cluster import MINORITY, S, ask, cluster
-from support.engine_scenarios import everything_at_once
+from support.dynamo_cluster import MINORITY, S, cluster, send_request
+from support.engine_scenarios import overlapping_faults
 from support.policy_rules import replicas_agree
 
 from capray.measures.consistency.divergence import sample_divergence, sampling_times
@@ -41,11 +41,11 @@ def test_any_storage_node_is_eligible_to_receive_client_get_and_put_operations(
     key.\"
     """
     link = cluster(client=client)
-    assert ask(link, node, "write", "k3", "v") == ("ok", None)
+    assert send_request(link, node, "write", "k3", "v") == ("ok", None)
     link.run_for(S)
     assert link.values("k3") == ["v", None, None, "v", "v"]
-    assert ask(link, node, "read", "k3") == ("ok", "v")
-    assert ask(link, node, "read", "k0") == ("ok", None)
+    assert send_request(link, node, "read", "k3") == ("ok", "v")
+    assert send_request(link, node, "read", "k0") == ("ok", None)
 
 
 def test_a_put_through_a_node_outside_the_list_is_forwarded_to_its_first() -> None:
@@ -55,7 +55,7 @@ def test_a_put_through_a_node_outside_the_list_is_forwarded_to_its_first() -> No
     """
     link = cluster(client="last-write-wins")
     before = len(link.log)
-    ask(link, 4, "write", "k0", "v")
+    send_request(link, 4, "write", "k0", "v")
     assert [line for line in link.log[before:] if "4 -> 0 Put(" in line]
 
 
@@ -80,7 +80,7 @@ def test_with_w_of_one_a_write_is_never_rejected_while_a_single_node_can_process
     link.run_for(5 * S)
     for node in range(5):
         for key in ("k0", "k2"):
-            assert ask(link, node, "write", key, f"{node}{key}")[0] == "ok"
+            assert send_request(link, node, "write", key, f"{node}{key}")[0] == "ok"
 
 
 def test_a_hinted_replica_goes_to_the_next_node_and_back_when_its_owner_recovers() -> None:
@@ -91,7 +91,9 @@ def test_a_hinted_replica_goes_to_the_next_node_and_back_when_its_owner_recovers
     """
     link = cluster(client="last-write-wins", w=3, anti_entropy_interval_us=0, read_repair=False)
     link.crash(0, host=True)
-    assert ask(link, 1, "write", "k0", "v")[0] == "ok"  # three nodes have it: 1, 2, and 3 for 0
+    assert (
+        send_request(link, 1, "write", "k0", "v")[0] == "ok"
+    )  # three nodes have it: 1, 2, and 3 for 0
     assert list(link.replica(3).handoff.hints) == [0]
     link.restart(0)
     link.run_for(10 * S)
@@ -107,12 +109,16 @@ def test_both_sides_of_a_cut_write_and_read_what_they_wrote() -> None:
         link.cut(MINORITY)
         link.run_for(20 * S)  # who is silent has been found out
         # all its replicas are on the other side
-        assert ask(link, 0, "write", "k2", "a")[0] == outcome
+        assert send_request(link, 0, "write", "k2", "a")[0] == outcome
         if not sloppy:
             continue
-        assert ask(link, 1, "read", "k2") == ("ok", "a")
-        assert ask(link, 3, "write", "k2", "b")[0] == ask(link, 2, "write", "k0", "c")[0] == "ok"
-        assert ask(link, 3, "read", "k2") == ("ok", "b")
+        assert send_request(link, 1, "read", "k2") == ("ok", "a")
+        assert (
+            send_request(link, 3, "write", "k2", "b")[0]
+            == send_request(link, 2, "write", "k0", "c")[0]
+            == "ok"
+        )
+        assert send_request(link, 3, "read", "k2") == ("ok", "b")
 
 
 def test_divergent_versions_are_returned_and_the_write_after_supersedes_them() -> None:
@@ -122,12 +128,12 @@ def test_divergent_versions_are_returned_and_the_write_after_supersedes_them() -
     """
     link = cluster()
     link.cut(MINORITY)
-    assert ask(link, 0, "write", "k0", "a")[0] == "ok"
-    assert ask(link, 2, "write", "k0", "b")[0] == "ok"
+    assert send_request(link, 0, "write", "k0", "a")[0] == "ok"
+    assert send_request(link, 2, "write", "k0", "b")[0] == "ok"
     link.heal()
     link.run_for(10 * S)
-    assert ask(link, 4, "read", "k0") == ("ok", ["a", "b"])
-    assert ask(link, 4, "write", "k0", "c")[0] == "ok"
+    assert send_request(link, 4, "read", "k0") == ("ok", ["a", "b"])
+    assert send_request(link, 4, "write", "k0", "c")[0] == "ok"
     link.run_for(S)
     assert link.values("k0")[:3] == ["c", "c", "c"]
     assert [set(v.superseded) for v in link.versions if v.value == "c" and v.node < 3] == [
@@ -142,11 +148,11 @@ def test_timestamp_based_reconciliation_picks_the_largest_physical_timestamp() -
     link.cut(MINORITY)
     link.run_for(3 * S)
     link.skew(0, 60 * S)
-    ask(link, 0, "write", "k0", "early")
-    ask(link, 2, "write", "k0", "late")
+    send_request(link, 0, "write", "k0", "early")
+    send_request(link, 2, "write", "k0", "late")
     link.heal()
     link.run_for(15 * S)
-    assert [ask(link, node, "read", "k0")[1] for node in range(5)] == ["early"] * 5
+    assert [send_request(link, node, "read", "k0")[1] for node in range(5)] == ["early"] * 5
 
 
 def test_read_repair_updates_nodes_with_stale_versions() -> None:
@@ -163,12 +169,12 @@ def test_read_repair_updates_nodes_with_stale_versions() -> None:
             read_repair=repair,
         )
         link.cut([[0], [1, 2, 3, 4]], mode="drop")
-        ask(link, 0, "write", "k0", "v")
+        send_request(link, 0, "write", "k0", "v")
         link.run_for(5 * S)
         link.heal()
         link.run_for(5 * S)
         assert link.values("k0")[:3] == ["v", None, None]
-        ask(link, 0, "read", "k0")
+        send_request(link, 0, "read", "k0")
         link.run_for(S)
         assert link.values("k0")[:3] == ["v", held, held]
 
@@ -179,9 +185,9 @@ def test_if_too_few_replies_come_within_a_time_bound_the_read_fails() -> None:
     link = cluster(sloppy_quorum=False, request_timeout_us=S)
     link.cut([[0, 3, 4], [1, 2]])
     begun = link.now
-    assert ask(link, 0, "read", "k0") == ("fail", None)
+    assert send_request(link, 0, "read", "k0") == ("fail", None)
     assert S <= link.now - begun <= S + 400_000
-    assert ask(link, 1, "read", "k0")[0] == "ok"
+    assert send_request(link, 1, "read", "k0")[0] == "ok"
 
 
 @pytest.mark.parametrize(("f", "outcome"), [("read", "ok"), ("write", "info")])
@@ -189,9 +195,9 @@ def test_with_r_1_and_w_n_it_is_a_read_engine(f: str, outcome: str) -> None:
     """6: "a high performance read engine ... typically R is set to be 1 and W to be N": one replica
     answers a get; a put needs them all."""
     link = cluster(client="last-write-wins", sloppy_quorum=False, r=1, w=3)
-    assert ask(link, 0, "write", "k0", "v")[0] == "ok"
+    assert send_request(link, 0, "write", "k0", "v")[0] == "ok"
     link.cut([[0], [1, 2, 3, 4]])
-    assert ask(link, 0, f, "k0", None if f == "read" else "w")[0] == outcome
+    assert send_request(link, 0, f, "k0", None if f == "read" else "w")[0] == outcome
 
 
 def test_a_low_w_leaves_a_window_in_which_a_write_is_on_few_nodes() -> None:
@@ -201,7 +207,7 @@ def test_a_low_w_leaves_a_window_in_which_a_write_is_on_few_nodes() -> None:
     for w, outcome in ((1, "ok"), (2, "info")):
         link = cluster(client="last-write-wins", sloppy_quorum=False, w=w)
         link.cut([[0], [1, 2, 3, 4]], mode="drop")
-        assert ask(link, 0, "write", "k0", "v")[0] == outcome
+        assert send_request(link, 0, "write", "k0", "v")[0] == outcome
         assert link.values("k0") == ["v", None, None, None, None]
 
 
@@ -211,7 +217,7 @@ def test_merkle_trees_find_what_neither_hints_nor_reads_brought() -> None:
     """
     link = cluster(w=1, client="last-write-wins", sloppy_quorum=False)
     link.cut([[0], [1, 2, 3, 4]], mode="drop")
-    ask(link, 0, "write", "k0", "v")
+    send_request(link, 0, "write", "k0", "v")
     link.run_for(5 * S)
     link.heal()
     link.run_for(60 * S)
@@ -225,7 +231,7 @@ def test_a_silent_node_is_suspected_locally_and_tried_again() -> None:
     """
     link = cluster()
     link.cut_one_way(1, 0)
-    ask(link, 0, "read", "k0")
+    send_request(link, 0, "read", "k0")
     link.run_for(S)
     assert link.replica(0).membership.suspected[1] and not link.replica(2).membership.suspected[1]
     link.heal()
@@ -254,7 +260,7 @@ def test_the_coordinator_replicates_keys_at_the_n_minus_1_clockwise_successor_no
     """
     link = cluster(client="last-write-wins")
     for first in range(5):
-        ask(link, 0, "write", f"k{first}", "v")
+        send_request(link, 0, "write", f"k{first}", "v")
     link.run_for(S)
     for first in range(5):
         assert {node for node in range(5) if link.values(f"k{first}")[node] == "v"} == {
@@ -276,17 +282,17 @@ def test_figure_3_the_version_evolution_of_an_object_over_time() -> None:
         ]
 
     for value in ("D1", "D2"):
-        ask(link, 0, "write", "k0", value)
+        send_request(link, 0, "write", "k0", value)
     link.run_for(S)
     assert [clocks(node) for node in range(3)] == [[((0, 2),)]] * 3
     link.cut([[0], [1], [2]])
-    ask(link, 1, "write", "k0", "D3")
-    ask(link, 2, "write", "k0", "D4")
+    send_request(link, 1, "write", "k0", "D3")
+    send_request(link, 2, "write", "k0", "D4")
     assert clocks(1) == [((0, 2), (1, 1))] and clocks(2) == [((0, 2), (2, 1))]
     link.heal()
     link.run_for(20 * S)
-    assert ask(link, 0, "read", "k0") == ("ok", ["D3", "D4"])
-    ask(link, 0, "write", "k0", "D5")
+    assert send_request(link, 0, "read", "k0") == ("ok", ["D3", "D4"])
+    send_request(link, 0, "write", "k0", "D5")
     link.run_for(S)
     assert [clocks(node) for node in range(3)] == [[((0, 3), (1, 1), (2, 1))]] * 3
 
@@ -299,7 +305,9 @@ def test_a_put_may_return_before_the_update_is_applied_at_all_replicas_and_a_get
     that does not have the latest updates.\"
     """
     link = cluster(client="last-write-wins", w=1, r=1)
-    assert ask(link, 0, "write", "k0", "v")[0] == "ok" and ask(link, 1, "read", "k0") == (
+    assert send_request(link, 0, "write", "k0", "v")[0] == "ok" and send_request(
+        link, 1, "read", "k0"
+    ) == (
         "ok",
         None,
     )
@@ -312,14 +320,14 @@ def test_an_add_to_a_cart_is_not_forgotten_though_the_latest_version_was_unavail
     contain changes that should be preserved.\"
     """
     link = cluster(w=1, r=1)
-    ask(link, 0, "write", "k0", "old")
+    send_request(link, 0, "write", "k0", "old")
     link.run_for(S)
     link.cut([[0], [1, 2, 3, 4]])
-    assert ask(link, 0, "write", "k0", "latest")[0] == "ok"
-    assert ask(link, 1, "write", "k0", "added to the old")[0] == "ok"
+    assert send_request(link, 0, "write", "k0", "latest")[0] == "ok"
+    assert send_request(link, 1, "write", "k0", "added to the old")[0] == "ok"
     link.heal()
     link.run_for(20 * S)
-    assert ask(link, 2, "read", "k0") == ("ok", ["added to the old", "latest"])
+    assert send_request(link, 2, "read", "k0") == ("ok", ["added to the old", "latest"])
 
 
 def test_an_oldest_pair_removed_leaves_descendants_that_cannot_be_told() -> None:
@@ -329,9 +337,9 @@ def test_an_oldest_pair_removed_leaves_descendants_that_cannot_be_told() -> None
     """
     for threshold, found in ((3, "second"), (2, ["first", "second"])):
         link = cluster(nodes=3, clock_threshold=threshold)
-        ask(link, 0, "write", "k0", "first")
-        ask(link, 1, "write", "k0", "second")
-        assert ask(link, 2, "read", "k0") == ("ok", found)
+        send_request(link, 0, "write", "k0", "first")
+        send_request(link, 1, "write", "k0", "second")
+        assert send_request(link, 2, "read", "k0") == ("ok", found)
 
 
 class Uneven(FakeLink):
@@ -373,10 +381,10 @@ def test_r_plus_w_above_n_yields_a_quorum_like_system() -> None:
         )
         link.cut([[silent], [node for node in range(5) if node != silent]], mode="drop")
         link.run_for(20 * S)
-        assert ask(link, 4, "write", "k0", "v")[0] == "ok"
+        assert send_request(link, 4, "write", "k0", "v")[0] == "ok"
         link.heal()
         link.run_for(3 * S)
-        assert [ask(link, node, "read", "k0")[1] for node in range(5)] == ["v"] * 5
+        assert [send_request(link, node, "read", "k0")[1] for node in range(5)] == ["v"] * 5
 
 
 def test_hinted_replicas_are_kept_in_a_separate_local_database() -> None:
@@ -384,7 +392,7 @@ def test_hinted_replicas_are_kept_in_a_separate_local_database() -> None:
     outlive their keeper's crash, and are delivered."""
     link = cluster(client="last-write-wins", w=3, anti_entropy_interval_us=0, read_repair=False)
     link.crash(0, host=True)
-    assert ask(link, 1, "write", "k0", "v")[0] == "ok"
+    assert send_request(link, 1, "write", "k0", "v")[0] == "ok"
     assert "k0" not in link.replica(3).data and link.replica(3).handoff.hints[0]["k0"]
     link.crash(3, host=True)
     link.restart(3)
@@ -398,7 +406,7 @@ def test_if_the_roots_are_equal_the_nodes_require_no_synchronization() -> None:
     nodes in the tree are equal and the nodes require no synchronization.\"
     """
     link = cluster(client="last-write-wins")
-    ask(link, 0, "write", "k0", "v")
+    send_request(link, 0, "write", "k0", "v")
     link.run_for(30 * S)
     assert [line for line in link.log if "SyncRoots" in line] and not [
         line for line in link.log if "SyncTrees" in line or "SyncRows" in line
@@ -469,7 +477,7 @@ def test_two_nodes_that_suspect_each_other_come_to_rest(seed: int) -> None:
 
 @clients
 def test_both_engines_leave_the_same_bytes(client: str) -> None:
-    one = scenario(DYNAMO, everything_at_once(5), 2 * S, client=client)
+    one = scenario(DYNAMO, overlapping_faults(5), 2 * S, client=client)
     assert simulate(one, 1).digest() == simulate_in_windows(one, 1).digest()
 
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.etcd_membership import S, gaps, trial
+from support.etcd_membership import S, simulate_steps, write_outages
 
 from capray import Cluster
 from capray.checkers.linearizability.check import linearizable_register
@@ -34,42 +34,42 @@ def events(record: Record, what: str, node: int | None = None) -> list[tuple[flo
 # ---- what a real etcd did ------------------------------------------------------------------------
 def test_with_one_of_three_dead_a_fourth_is_refused() -> None:
     """Refused at once and 8 s later, "etcdserver: unhealthy cluster"; service goes on."""
-    record = trial("6s crash C", "7s add D", "14s add D")
+    record = simulate_steps("6s crash C", "7s add D", "14s add D")
     assert [fault.note for fault in record.faults[1:]] == [UNHEALTHY, UNHEALTHY]
-    assert not gaps(record) and not events(record, "received")
+    assert not write_outages(record) and not events(record, "received")
 
 
 def test_without_the_check_it_is_taken_and_nothing_is_answered_until_it_runs() -> None:
     """From `member add` until the new one runs: 2 of 4 are no quorum. A second one meanwhile ends in
     "context deadline exceeded" after 5 s."""
     steps = ("1s crash D", "6s crash C", "9s add D", "14s add E", "20s restart D")
-    record = trial(*steps, nodes=5, strict_reconfig_check=False)
-    [(begin, end)] = gaps(record)
+    record = simulate_steps(*steps, nodes=5, strict_reconfig_check=False)
+    [(begin, end)] = write_outages(record)
     assert 8.8 < begin < 9.1 and 20 < end < 23.6
     assert record.faults[3].note == TIMED_OUT
 
 
 def test_removed_first_the_dead_one_makes_room_without_a_gap() -> None:
     """Both taken within 1 s, no gap; a further loss is survived too."""
-    record = trial("6s crash C", "9s remove C", "10s add D", "22s crash B")
+    record = simulate_steps("6s crash C", "9s remove C", "10s add D", "22s crash B")
     assert [at for at, _ in events(record, "taken")] == [9.0, 10.0]
-    assert not gaps(record, 3.0)
+    assert not write_outages(record, 3.0)
     assert events(record, "counts", 3)[-1] == (10.0, ((0, 1, 3), ()))
 
 
 def test_a_voter_that_is_added_and_not_started_costs_a_failure() -> None:
     """All alive, a voter added and not started, then one dies: nothing is answered from then on until
     the new one runs (1.1 to 1.5 s after its start)."""
-    record = trial("1s crash D", "6s add D", "9s crash C", "15s restart D")
-    [(begin, end)] = gaps(record)
+    record = simulate_steps("1s crash D", "6s add D", "9s crash C", "15s restart D")
+    [(begin, end)] = write_outages(record)
     assert 8.8 < begin < 9.1 and 15 < end < 17
 
 
 def test_a_learner_costs_nothing() -> None:
     """The same with --learner: no gap; promoted 1.7 to 4.5 s after its start."""
     steps = ("1s crash D", "6s add D", "9s crash C", "15s restart D")
-    record = trial(*steps, new_members="learner")
-    assert not gaps(record)
+    record = simulate_steps(*steps, new_members="learner")
+    assert not write_outages(record)
     first, last = events(record, "counts", 3)
     assert first[1] == ((0, 1, 2), (3,)) and last[1] == ((0, 1, 2, 3), ()) and 15.9 < last[0] < 17
 
@@ -89,17 +89,19 @@ def test_a_learner_answers_only_reads_that_may_be_stale(f: str, level: str, outc
 def test_an_empty_disk_under_the_old_name_makes_a_member_exit() -> None:
     """Started as `new`: "member ... has already been bootstrapped". As `existing`: "tocommit(290) is
     out of range [lastIndex(0)]". The others do not notice."""
-    record = trial("6s wipe C", nodes=3, rate=10)
+    record = simulate_steps("6s wipe C", nodes=3, rate=10)
     assert events(record, "exits") == [(6.1, "member 2 has already been bootstrapped")]
-    assert not gaps(record, 0.9)
-    [(at, why)] = events(trial("6s wipe C", nodes=3, initial_cluster_state="existing"), "exits")
+    assert not write_outages(record, 0.9)
+    [(at, why)] = events(
+        simulate_steps("6s wipe C", nodes=3, initial_cluster_state="existing"), "exits"
+    )
     assert at < 7 and why.startswith("tocommit(") and "[lastIndex(0)]" in why
 
 
 def test_removed_and_added_again_it_is_healthy() -> None:
-    record = trial("6s wipe C", "9s remove C", "10s add C", "20s crash B", nodes=3)
+    record = simulate_steps("6s wipe C", "9s remove C", "10s add C", "20s crash B", nodes=3)
     assert len(events(record, "exits")) == 1 and events(record, "received", 2)
-    assert not gaps(record, 3.0), "it counts: with A it is a quorum"
+    assert not write_outages(record, 3.0), "it counts: with A it is a quorum"
     assert linearizable_register(record.history).status == "valid"
 
 
@@ -118,21 +120,21 @@ def test_removed_and_added_again_it_is_healthy() -> None:
 def test_changes_that_endanger_the_quorum_are_refused(
     steps: tuple[str, ...], why: list[str]
 ) -> None:
-    record = trial(*steps, nodes=5 if "E" in str(steps) else 3)
+    record = simulate_steps(*steps, nodes=5 if "E" in str(steps) else 3)
     changes = [fault.note for fault in record.faults if fault.kind in ("add", "remove")]
     assert changes == why
 
 
 def test_two_of_four_started_are_too_few_for_a_fifth() -> None:
-    record = trial("1s crash C", "1s crash D", "6s add C", "12s add D", nodes=4, seed=0)
+    record = simulate_steps("1s crash C", "1s crash D", "6s add C", "12s add D", nodes=4, seed=0)
     assert record.faults[-1].note in (UNHEALTHY, TOO_FEW_STARTED)
 
 
 def test_a_removed_member_stops_and_one_that_was_away_is_told() -> None:
     """rafthttp/http.go: 410 Gone to a removed member; server.go, stopWithDelay."""
-    record = trial("6s remove B", nodes=3)
+    record = simulate_steps("6s remove B", nodes=3)
     assert [node for _, node, what in record.roles or () if what == "removed"] == [1]
-    record = trial("6s crash B", "12s remove B", "15s restart B", nodes=3)
+    record = simulate_steps("6s crash B", "12s remove B", "15s restart B", nodes=3)
     [(at, why)] = events(record, "exits")
     assert at >= 15 and "permanently removed" in why
 
@@ -141,15 +143,17 @@ def test_a_cluster_is_forced_out_of_a_lost_quorum() -> None:
     """--force-new-cluster: A goes on alone with what was committed; who comes back is told that it
     was removed, and can be added anew."""
     dead = ("6s crash B", "6s crash C", "12s force-new-cluster at A")
-    record = trial(*dead, "15s restart B", "16s add B", "20s restart C", "22s add C", nodes=3)
-    [(begin, end)] = gaps(record)
+    record = simulate_steps(
+        *dead, "15s restart B", "16s add B", "20s restart C", "22s add C", nodes=3
+    )
+    [(begin, end)] = write_outages(record)
     assert begin < 6.2 and 12 < end < 13.5
     assert len(events(record, "exits")) == 2 and len(events(record, "counts", 2)[-1][1][0]) == 3
     assert linearizable_register(record.history).status == "valid"
 
 
 def test_replacing_the_leader_is_tried_until_it_is_done() -> None:
-    record = trial("6s replace leader by D")
+    record = simulate_steps("6s replace leader by D")
     assert events(record, "taken") and len(events(record, "counts", 3)[-1][1][0]) == 3
 
 
@@ -157,8 +161,8 @@ def test_a_restarted_member_knows_the_members_from_its_log_or_a_snapshot() -> No
     """raft.go, Restart: conf changes come with the log, ConfState with a snapshot."""
     for settings in ({}, {"snapshot_count": 50, "snapshot_catchup_entries": 5}):
         steps = ("6s crash C", "9s remove C", "12s add D", "18s crash D", "20s restart D")
-        record = trial(*steps, "24s crash B", **settings)
-        assert not gaps(record, 3.0)
+        record = simulate_steps(*steps, "24s crash B", **settings)
+        assert not write_outages(record, 3.0)
 
 
 def test_members_change_by_hand() -> None:

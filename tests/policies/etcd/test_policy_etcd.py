@@ -7,16 +7,16 @@ from typing import Any
 
 import pytest
 from support.etcd_cluster import (
-    EMPTY,
-    SPLIT,
+    EMPTY_ENTRY,
+    LEADER_IN_MINORITY,
     CommitsOnTwo,
     S,
-    alone,
     cluster,
+    drain_messages,
     leader,
-    others,
+    other_nodes,
     scenario,
-    sent,
+    standalone_member,
 )
 
 from capray.checkers.linearizability.check import linearizable_register
@@ -50,7 +50,7 @@ def test_a_write_as_a_transcript() -> None:
     once it is applied there; then everyone learns the commit."""
     link = cluster()
     at = leader(link)
-    node = others(link, at)[0]
+    node = other_nodes(link, at)[0]
     link.log.clear()
     link.wait(link.request(node, "write", "x", "a"))
     link.run_for(1000)
@@ -59,7 +59,7 @@ def test_a_write_as_a_transcript() -> None:
         for line in link.log
         if "Heartbeat" not in line and "Persisted" not in line
     ]
-    third = others(link, at, node)[0]
+    third = other_nodes(link, at, node)[0]
     assert told[0] == f"client -> {node} #1 write" and told[1] == f"{node} -> {at} Propose"
     assert sorted(told[2:4]) == sorted(f"{at} -> {n} Append" for n in (node, third))
     assert f"{node} -> client #1 ok" in told[-4:]
@@ -70,11 +70,11 @@ def test_one_vote_a_term_first_come_first_served() -> None:
     """5.2: "Each server will vote for at most one candidate in a given term, on a
     first-come-first-served basis."
     """
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Vote(5, 0, 0))
     member.on_message(2, Vote(5, 0, 0))
     member.on_message(1, Vote(5, 0, 0))
-    assert sent(member) == [
+    assert drain_messages(member) == [
         (1, VoteResponse(5, False)),
         (2, VoteResponse(5, True)),
         (1, VoteResponse(5, False)),
@@ -93,7 +93,7 @@ def test_a_vote_is_on_disk_before_it_is_said() -> None:
         if "VoteResponse(" in line and "reject=False" in line and line.split()[1] != line.split()[3]
     )
     assert float(granted.split("ms")[0]) - float(asked.split("ms")[0]) >= 50.0
-    follower = others(link, leader(link))[0]
+    follower = other_nodes(link, leader(link))[0]
     held = (link.replica(follower).raft.term, link.replica(follower).raft.vote)
     link.crash(follower, host=True)
     link.restart(follower)
@@ -107,13 +107,13 @@ def test_the_voter_denies_its_vote_to_a_shorter_log() -> None:
     """5.4.1: "the voter denies its vote if its own log is more up-to-date than that of the
     candidate."
     """
-    member = alone()
-    member.on_message(1, Append(1, 0, 0, (EMPTY, EMPTY), 0))
+    member = standalone_member()
+    member.on_message(1, Append(1, 0, 0, (EMPTY_ENTRY, EMPTY_ENTRY), 0))
     member.raft.elapsed = 10  # the lease is over
-    sent(member)
+    drain_messages(member)
     member.on_message(2, Vote(2, 1, 1))
     member.on_message(1, Vote(2, 2, 1))
-    assert sent(member) == [(2, VoteResponse(2, True)), (1, VoteResponse(2, False))]
+    assert drain_messages(member) == [(2, VoteResponse(2, True)), (1, VoteResponse(2, False))]
 
 
 def test_a_leader_of_a_higher_term_is_followed_and_one_of_a_lower_term_is_told() -> None:
@@ -121,12 +121,12 @@ def test_a_leader_of_a_higher_term_is_followed_and_one_of_a_lower_term_is_told()
     to follower state. If a server receives a request with a stale term number, it rejects the
     request."
     """
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Append(4, 0, 0, (), 0))
     assert (member.raft.term, member.raft.lead) == (4, 1)
-    sent(member)
+    drain_messages(member)
     member.on_message(2, Append(3, 0, 0, (), 0))
-    assert sent(member) == [(2, AppendResponse(4, 0))] and member.raft.lead == 1
+    assert drain_messages(member) == [(2, AppendResponse(4, 0))] and member.raft.lead == 1
     member.on_message(2, AppendResponse(9, 0))
     assert (member.raft.term, member.raft.lead) == (9, NONE)
 
@@ -135,7 +135,7 @@ def test_an_election_timeout_is_ten_to_nineteen_ticks() -> None:
     """etcd-io/raft: "randomizedElectionTimeout is a random number between [electiontimeout, 2 *
     electiontimeout - 1]."
     """
-    member = alone()
+    member = standalone_member()
     drawn = set()
     for term in range(1, 400):
         member.raft.become_follower(term, NONE)
@@ -148,12 +148,12 @@ def test_who_heard_a_leader_within_an_election_timeout_ignores_candidates() -> N
     timeout of hearing from a current leader, it does not update its term or grant its vote"; and
     this is what check-quorum brings."""
     for check_quorum in (True, False):
-        member = alone(check_quorum=check_quorum)
+        member = standalone_member(check_quorum=check_quorum)
         member.on_message(1, Append(1, 0, 0, (), 0))
-        sent(member)
+        drain_messages(member)
         member.on_message(2, Vote(7, 0, 0))
         assert member.raft.term == (1 if check_quorum else 7)
-        assert bool(sent(member)) != check_quorum
+        assert bool(drain_messages(member)) != check_quorum
 
 
 # ---- the log (5.3, 5.4.2, 7) ---------------------------------------------------------------------
@@ -161,7 +161,7 @@ def test_an_append_is_answered_when_it_is_on_disk() -> None:
     """A crash of the host before the disk has it: it was never acknowledged, and is not there."""
     link = FakeLink(Etcd, nodes=3, sync_us=30_000)
     link.run_for(3 * S)
-    node = others(link, leader(link))[0]
+    node = other_nodes(link, leader(link))[0]
     link.request(leader(link), "write", "x", "a")
     link.run_for(20_000)
     journalled = [
@@ -186,24 +186,24 @@ def test_an_append_that_brings_nothing_new_does_not_acknowledge_what_is_still_be
 ):
     """Figure 2: "updated on stable storage before responding to RPCs"; the commit index that
     follows an entry comes sooner than a slow disk."""
-    member = alone()
-    member.on_message(1, Append(1, 0, 0, (EMPTY,), 0))
+    member = standalone_member()
+    member.on_message(1, Append(1, 0, 0, (EMPTY_ENTRY,), 0))
     member.on_message(1, Append(1, 1, 1, (), 1))
     synced = [effect[2] for effect in member.effects if effect[0] == SEND]
     # both answers wait for the first one's sync
     assert [type(message) for message in synced] == [Persisted]
-    assert sent(member) == [(1, AppendResponse(1, 1)), (1, AppendResponse(1, 1))]
+    assert drain_messages(member) == [(1, AppendResponse(1, 1)), (1, AppendResponse(1, 1))]
 
 
 def test_a_timer_does_not_wait_for_the_disk() -> None:
     """A read's timers are set and cancelled in the order of its handlers: a leader's append that is
     being written does not hold them back."""
-    member = alone()
-    member.on_message(1, Append(2, 0, 0, (EMPTY,), 0))
+    member = standalone_member()
+    member.on_message(1, Append(2, 0, 0, (EMPTY_ENTRY,), 0))
     kinds = [effect[0] for effect in member.effects]
     assert kinds[kinds.index(PERSIST) :] == [PERSIST, PERSIST, SEND]
     member.effects.clear()
-    member.on_message(1, Append(3, 1, 1, (EMPTY,), 0))
+    member.on_message(1, Append(3, 1, 1, (EMPTY_ENTRY,), 0))
     member.reads.read(7, "x")
     assert {effect[0] for effect in member.effects} == {SET_TIMER}
     member.effects.clear()
@@ -213,16 +213,16 @@ def test_a_timer_does_not_wait_for_the_disk() -> None:
 
 def test_only_entries_of_the_leader_s_own_term_are_committed_by_counting() -> None:
     """5.4.2, figure 8: "Raft never commits log entries from previous terms by counting replicas." """
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Append(2, 0, 0, (Entry(2, 1, 1, "x", "old"),), 0))
-    sent(member)
+    drain_messages(member)
     member.raft.elapsed = member.raft.timeout
     member.on_timer((member.ready.on_ticker,))
     term = member.raft.term
-    sent(member)
+    drain_messages(member)
     member.on_message(1, VoteResponse(term, False))
     assert member.raft.state == "leader" and member.raft.log.last == 2
-    sent(member)
+    drain_messages(member)
     member.on_message(1, AppendResponse(term, 1))
     member.on_message(2, AppendResponse(term, 1))
     assert member.raft.commit == 0, "the entry of term 2 is on all three, and still not committed"
@@ -240,7 +240,7 @@ def test_a_deposed_leader_s_uncommitted_entries_are_overwritten() -> None:
     link.cut([[old]], mode="drop")
     lost = [link.request(old, "write", "x", f"lost{i}") for i in range(3)]
     link.run_for(5 * S)
-    new = leader(link, others(link, old))
+    new = leader(link, other_nodes(link, old))
     assert link.wait(link.request(new, "write", "x", "kept")).outcome == "ok"
     link.heal()
     link.run_for(12 * S)
@@ -252,11 +252,11 @@ def test_a_deposed_leader_s_uncommitted_entries_are_overwritten() -> None:
 def test_a_follower_behind_the_compacted_log_gets_a_snapshot() -> None:
     """Section 7: "the leader must occasionally send snapshots to followers that lag behind." """
     link = cluster(snapshot_count=20, snapshot_catchup_entries=5)
-    away = others(link, leader(link))[0]
+    away = other_nodes(link, leader(link))[0]
     link.cut([[away]], mode="drop")
     for i in range(60):
-        link.wait(link.request(leader(link, others(link, away)), "write", f"k{i % 3}", i))
-    assert link.replica(leader(link, others(link, away))).raft.log.offset > 30
+        link.wait(link.request(leader(link, other_nodes(link, away)), "write", f"k{i % 3}", i))
+    assert link.replica(leader(link, other_nodes(link, away))).raft.log.offset > 30
     link.heal()
     link.run_for(20 * S)
     assert any(f"-> {away} InstallSnapshot" in line for line in link.log)
@@ -303,7 +303,7 @@ def test_with_pre_vote_a_cut_off_follower_does_not_depose_the_leader(pre_vote: b
     """Thesis, 9.6: "the Pre-Vote algorithm solves the issue of a partitioned server disrupting the
     cluster when it rejoins"; 3.4 has it off."""
     link = cluster(5, pre_vote=pre_vote)
-    lead, away = leader(link), others(link, leader(link))[0]
+    lead, away = leader(link), other_nodes(link, leader(link))[0]
     term = link.replica(lead).raft.term
     link.cut([[away]], mode="drop")
     link.run_for(10 * S)
@@ -323,10 +323,10 @@ def test_pre_vote_follows_the_version() -> None:
         True,
     ]
     assert EtcdSettings(version="3.4", pre_vote=True).asks_first
-    member = alone(version="3.5")
+    member = standalone_member(version="3.5")
     member.raft.elapsed = member.raft.timeout
     member.on_timer((member.ready.on_ticker,))
-    assert member.raft.term == 0 and (1, PreVote(1, 0, 0)) in sent(member)
+    assert member.raft.term == 0 and (1, PreVote(1, 0, 0)) in drain_messages(member)
 
 
 # ---- clients (etcdserver) ------------------------------------------------------------------------
@@ -337,10 +337,10 @@ def test_a_minority_answers_nothing_but_serializable_reads() -> None:
         link = cluster(5, read_consistency=consistency)
         link.wait(link.request(0, "write", "x", "old"))
         link.run_for(S)
-        minority = [leader(link), others(link, leader(link))[0]]
+        minority = [leader(link), other_nodes(link, leader(link))[0]]
         link.cut([minority])
         link.run_for(4 * S)
-        new = leader(link, others(link, *minority))
+        new = leader(link, other_nodes(link, *minority))
         assert link.wait(link.request(new, "write", "x", "new")).outcome == "ok"
         read, write = (
             link.request(minority[1], "read", "x"),
@@ -380,7 +380,7 @@ def test_given_more_time_writes_fail_after_7_s_and_reads_after_7_to_14_s() -> No
 def test_a_write_handed_to_a_leader_that_is_gone_times_out() -> None:
     """v3_server.go: after 5 s and two election timeouts nobody knows what became of it."""
     link = cluster(3)
-    node = others(link, leader(link))[0]
+    node = other_nodes(link, leader(link))[0]
     link.cut([[node]])
     write = link.request(node, "write", "x", "a")
     answer = link.wait(write)
@@ -394,7 +394,7 @@ def test_while_there_is_no_leader_writes_wait_and_then_are_proposed() -> None:
         link = cluster(3)
         old = leader(link)
         link.crash(old)
-        node = others(link, old)[0]
+        node = other_nodes(link, old)[0]
         link.cut([[n] for n in range(3)], mode="drop")
         link.run_for(4 * S)
         assert link.replica(node).raft.lead == NONE
@@ -413,7 +413,7 @@ def test_a_read_under_way_fails_when_another_leader_is_elected() -> None:
     link = cluster(3)
     old = leader(link)
     link.crash(old, host=True)
-    node = others(link, old)[0]
+    node = other_nodes(link, old)[0]
     first, second = link.request(node, "read", "x"), link.request(node, "read", "x")
     link.run_for(6 * S)
     assert (link.replies[first].outcome, link.replies[first].error) == ("fail", LEADER_CHANGED)
@@ -424,21 +424,25 @@ def test_a_member_asks_for_its_read_again_when_a_leaders_first_entry_has_been_ap
     """v3_server.go, requestCurrentIndex: "first commit in current term: resending ReadIndex
     request" (so in the binary of 3.4.23); the next is due after another readIndexRetryTime
     ("retryTimer.Reset(readIndexRetryTime)")."""
-    member = alone()
-    member.on_message(1, Append(1, 0, 0, (EMPTY, Entry(1, 1, 1, "x", "a")), 0))
+    member = standalone_member()
+    member.on_message(1, Append(1, 0, 0, (EMPTY_ENTRY, Entry(1, 1, 1, "x", "a")), 0))
     member.reads.read(7, "x")
     assert [
-        (to, message.round) for to, message in sent(member) if isinstance(message, ReadIndex)
+        (to, message.round)
+        for to, message in drain_messages(member)
+        if isinstance(message, ReadIndex)
     ] == [(1, 1)]
     member.on_message(1, Heartbeat(1, 1, NONE, 0))
     assert ((member.reads.ask_read_index,), 500_000) in [
         effect[1:3] for effect in member.effects if effect[0] == SET_TIMER
     ]
     assert [
-        (to, message.round) for to, message in sent(member) if isinstance(message, ReadIndex)
+        (to, message.round)
+        for to, message in drain_messages(member)
+        if isinstance(message, ReadIndex)
     ] == [(1, 2)]
     member.on_message(1, Heartbeat(1, 2, NONE, 0))  # not a leader's first
-    assert not [message for _, message in sent(member) if isinstance(message, ReadIndex)]
+    assert not [message for _, message in drain_messages(member) if isinstance(message, ReadIndex)]
 
 
 @pytest.mark.parametrize(("version", "hint"), [("3.4", (4, 0)), ("3.5", (2, 1))])
@@ -446,12 +450,14 @@ def test_a_refused_append_is_answered_by_a_hint(version: str, hint: tuple[int, i
     """etcd-io/raft 3.4, handleAppendEntries: "RejectHint: r.raftLog.lastIndex()"; since 3.5
     findConflictByTerm's, "a guess on the maximal (index, term) at which the logs match" (so 3.6
     puts it)."""
-    member = alone(version=version)
+    member = standalone_member(version=version)
     old = tuple(Entry(term, 1, i, "x", i) for i, term in enumerate((1, 1, 3, 3)))
     member.on_message(1, Append(3, 0, 0, old, 0))
-    sent(member)
+    drain_messages(member)
     member.on_message(2, Append(4, 4, 2, (), 0))
-    refusal = next(message for _, message in sent(member) if isinstance(message, AppendResponse))
+    refusal = next(
+        message for _, message in drain_messages(member) if isinstance(message, AppendResponse)
+    )
     assert refusal.reject and (refusal.hint, refusal.log_term if version != "3.4" else 0) == hint
 
 
@@ -459,15 +465,15 @@ def test_a_new_leader_confirms_no_read_before_it_has_committed_in_its_term() -> 
     """Thesis, 6.4: "If the leader has not yet marked an entry from its current term committed, it
     waits until it has done so."
     """
-    member = alone()
+    member = standalone_member()
     member.raft.elapsed = member.raft.timeout
     member.on_timer((member.ready.on_ticker,))
     member.on_message(0, VoteResponse(1, False))
     member.on_message(1, VoteResponse(1, False))
     assert member.raft.state == "leader"
-    sent(member)
+    drain_messages(member)
     member.reads.read(7, "x")
-    assert not sent(member) and member.raft.postponed
+    assert not drain_messages(member) and member.raft.postponed
     member.on_message(1, AppendResponse(1, 1))
     member.on_message(2, AppendResponse(1, 1))
     assert not member.raft.postponed and member.raft.unconfirmed
@@ -499,12 +505,13 @@ def test_a_peer_that_is_silent_for_five_seconds_is_hung_up_on_and_nothing_queues
     connection."""
     for cut_for, arrives in ((3 * S, True), (8 * S, False)):
         link = cluster(3)
-        node = others(link, leader(link))[0]
+        node = other_nodes(link, leader(link))[0]
         link.cut([[node]])
         write = link.request(node, "write", "x", "late")
         link.run_for(cut_for)
         assert all(
-            link.replica(node).streams.connected[peer] == arrives for peer in others(link, node)
+            link.replica(node).streams.connected[peer] == arrives
+            for peer in other_nodes(link, node)
         )
         link.heal()
         link.run_for(12 * S)
@@ -539,7 +546,7 @@ def test_entries_are_no_sign_of_life_on_the_message_stream() -> None:
     """rafthttp/stream.go: "stream MsgApp v2" and "stream Message" are two connections, each with a
     time-out of its own; terms and votes come by the second."""
     link = cluster(3)
-    replica = link.replica(others(link, leader(link))[0])
+    replica = link.replica(other_nodes(link, leader(link))[0])
     lead, before = replica.raft.lead, replica.streams.heard[replica.raft.lead]
     replica.now += S
     replica.on_message(
@@ -583,10 +590,10 @@ def test_what_had_waited_for_a_leader_comes_into_its_journal_in_the_order_of_its
     link.run_for(3 * S)
     old = leader(link)
     link.cut([[old]])
-    while any(link.replica(n).raft.lead != NONE for n in others(link, old)):
+    while any(link.replica(n).raft.lead != NONE for n in other_nodes(link, old)):
         link.run_for(1000)
     for i in range(4):
-        for node in others(link, old):
+        for node in other_nodes(link, old):
             link.request(node, "write", "x", f"{node} {i}")
     while leader(link) == old:
         link.run_for(1000)
@@ -594,7 +601,7 @@ def test_what_had_waited_for_a_leader_comes_into_its_journal_in_the_order_of_its
         link.request(leader(link), "write", "x", f"then {i}")
         link.run_for(5000)
     link.run_for(S)
-    for node in others(link, old):
+    for node in other_nodes(link, old):
         starts = [record.index for record in link.journal(node) if isinstance(record, Append)]
         assert starts == sorted(starts) and (node != leader(link) or len(starts) > 8)
 
@@ -649,7 +656,7 @@ def test_the_checker_catches_what_a_split_brings_out(mutant: type[Etcd]) -> None
     policy = f"{mutant.__module__}:{mutant.__name__}"
     assert any(
         linearizable_register(
-            simulate(scenario(policy, SPLIT, duration="16s"), seed).history
+            simulate(scenario(policy, LEADER_IN_MINORITY, duration="16s"), seed).history
         ).status
         == "invalid"
         for seed in range(3)
@@ -680,7 +687,7 @@ def test_without_the_election_restriction_a_committed_write_is_lost() -> None:
     for policy in (Etcd, VotesForAnyLog):
         link = cluster(3, policy)
         old = leader(link)
-        away, held = others(link, old)
+        away, held = other_nodes(link, old)
         link.cut([[away]], mode="drop")
         assert link.wait(link.request(old, "write", "x", "committed")).outcome == "ok"
         link.crash(old)
@@ -725,7 +732,7 @@ def test_a_restarted_member_serves_no_client_before_it_was_published_through_the
     """server.go, publish: "publish registers server information into the cluster"; embed/serve.go
     waits for ReadyNotify, in every release for good: no serializable read goes back in time."""
     link = cluster(3, read_consistency="serializable", version=version)
-    node = others(link, leader(link))[0]
+    node = other_nodes(link, leader(link))[0]
     link.wait(link.request(node, "write", "x", "old"))
     link.crash(node, host=True)
     link.wait(link.request(leader(link), "write", "x", "new"))

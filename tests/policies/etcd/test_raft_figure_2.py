@@ -5,7 +5,15 @@ operations guide), each sentence quoted."""
 from __future__ import annotations
 
 import pytest
-from support.etcd_cluster import EMPTY, S, alone, cluster, leader, others, sent
+from support.etcd_cluster import (
+    EMPTY_ENTRY,
+    S,
+    cluster,
+    drain_messages,
+    leader,
+    other_nodes,
+    standalone_member,
+)
 
 from capray.policies.etcd.raft_messages import (
     NONE,
@@ -26,10 +34,10 @@ from capray.replica.testing import FakeLink
 
 def candidate(nodes: int = 5) -> Etcd:
     """Node 0, which stands and has told everybody."""
-    member = alone(nodes)
+    member = standalone_member(nodes)
     member.raft.elapsed = member.raft.timeout
     member.on_timer((member.ready.on_ticker,))
-    sent(member)
+    drain_messages(member)
     return member
 
 
@@ -43,18 +51,20 @@ def test_an_append_is_refused_where_the_log_has_no_such_entry(index: int, term: 
     """2: "Reply false if log doesn't contain an entry at prevLogIndex whose term matches
     prevLogTerm."
     """
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Append(2, 0, 0, entries(1, 1), 0))
-    sent(member)
+    drain_messages(member)
     member.on_message(1, Append(2, index, term, entries(2), 0))
     assert member.raft.log.last == 2
-    assert [(to, answer.index, answer.reject) for to, answer in sent(member)] == [(1, index, True)]
+    assert [(to, answer.index, answer.reject) for to, answer in drain_messages(member)] == [
+        (1, index, True)
+    ]
 
 
 def test_a_commit_index_beyond_what_was_sent_is_cut_to_it() -> None:
     """5: "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new
     entry)": what follows it here may be another leader's."""
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Append(1, 0, 0, entries(1, 1, 1), 0))
     member.on_message(2, Append(2, 0, 0, entries(1), 9))
     assert (member.raft.log.last, member.raft.commit) == (3, 1)
@@ -65,10 +75,10 @@ def test_an_append_that_comes_twice_does_no_harm() -> None:
     AppendEntries request that includes log entries already present in its log, it ignores those
     entries in the new request."
     """
-    member = alone()
+    member = standalone_member()
     for agreed in (2, 1):  # what is known to be committed needs no second look
         member.on_message(1, Append(1, 0, 0, entries(1, 1), 1))
-        assert sent(member) == [(1, AppendResponse(1, agreed))]
+        assert drain_messages(member) == [(1, AppendResponse(1, agreed))]
         assert (member.raft.log.last, member.raft.commit, member.peek("x")) == (2, 1, "1.0")
 
 
@@ -76,11 +86,11 @@ def test_an_append_that_comes_twice_does_no_harm() -> None:
 def test_a_candidate_of_an_older_term_gets_no_vote() -> None:
     """1: "Reply false if term < currentTerm"; etcd says nothing at all to it (raft.go, Step:
     "ignore other cases")."""
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Vote(5, 9, 4))
-    sent(member)
+    drain_messages(member)
     member.on_message(2, Vote(4, 9, 4))
-    assert sent(member) == [] and (member.raft.term, member.raft.vote) == (5, 1)
+    assert drain_messages(member) == [] and (member.raft.term, member.raft.vote) == (5, 1)
 
 
 # ---- followers -----------------------------------------------------------------------------------
@@ -88,14 +98,14 @@ def test_a_vote_restarts_the_election_timer_and_a_refusal_does_not() -> None:
     """ "If election timeout elapses without receiving AppendEntries RPC from current leader or
     granting vote to candidate: convert to candidate."
     """
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Vote(5, 0, 0))
     member.raft.elapsed = 8
     member.on_message(2, Vote(5, 0, 0))
     assert member.raft.elapsed == 8
     member.on_message(1, Vote(5, 0, 0))
     assert member.raft.elapsed == 0
-    sent(member)
+    drain_messages(member)
     member.raft.elapsed = member.raft.timeout - 1
     member.on_timer((member.ready.on_ticker,))
     assert (member.raft.state, member.raft.term) == ("candidate", 6)
@@ -107,7 +117,7 @@ def test_an_append_and_a_heartbeat_restart_the_election_timer() -> None:
     authority."
     """
     for message in (Append(1, 0, 0, (), 0), Heartbeat(1, 0, NONE, 0)):
-        member = alone()
+        member = standalone_member()
         member.on_message(1, Append(1, 0, 0, (), 0))
         member.raft.elapsed = 8
         member.on_message(1, message)
@@ -151,7 +161,7 @@ def test_a_candidate_whose_time_passes_stands_for_the_next_term() -> None:
         waits.append(member.raft.timeout)
         member.raft.elapsed = member.raft.timeout - 1
         member.on_timer((member.ready.on_ticker,))
-        sent(member)
+        drain_messages(member)
     assert member.raft.term == term + 20 and len(set(waits)) > 5
 
 
@@ -160,16 +170,16 @@ def test_a_new_leader_tells_everybody_at_once_and_begins_with_an_entry_of_its_ow
     """ "Upon election: send initial empty AppendEntries RPCs (heartbeat) to each server"; section 8:
     "having each leader commit a blank no-op entry into the log at the start of its term"; 5.3: "it
     initializes all nextIndex values to the index just after the last one in its log"."""
-    member = alone(3)
+    member = standalone_member(3)
     member.on_message(1, Append(1, 0, 0, entries(1, 1), 0))
-    sent(member)
+    drain_messages(member)
     member.raft.elapsed = member.raft.timeout
     member.on_timer((member.ready.on_ticker,))
     term = member.raft.term
-    sent(member)
+    drain_messages(member)
     member.on_message(1, VoteResponse(term, False))
     begun = Append(term, 2, 1, (Entry(term, NONE, 0, "", None),), 0)
-    assert [found for found in sent(member) if isinstance(found[1], Append)] == [
+    assert [found for found in drain_messages(member) if isinstance(found[1], Append)] == [
         (1, begun),
         (2, begun),
     ]
@@ -178,16 +188,16 @@ def test_a_new_leader_tells_everybody_at_once_and_begins_with_an_entry_of_its_ow
 def test_a_leader_never_overwrites_its_own_log() -> None:
     """Figure 3, Leader Append-Only: "a leader never overwrites or deletes entries in its log; it
     only appends new entries"."""
-    member = alone(3)
+    member = standalone_member(3)
     member.on_message(1, Append(7, 0, 0, entries(7, 7), 0))
-    sent(member)
+    drain_messages(member)
     member.raft.elapsed = member.raft.timeout
     member.on_timer((member.ready.on_ticker,))
-    sent(member)
+    drain_messages(member)
     member.on_message(1, VoteResponse(8, False))
-    sent(member)
+    drain_messages(member)
     before = list(member.raft.log.entries)
-    member.on_message(1, Append(7, 0, 0, (EMPTY, EMPTY), 0))
+    member.on_message(1, Append(7, 0, 0, (EMPTY_ENTRY, EMPTY_ENTRY), 0))
     assert (
         member.raft.state == "leader"
         and list(member.raft.log.entries) == before
@@ -202,7 +212,7 @@ def test_a_leader_retries_until_every_follower_has_every_entry() -> None:
     """
     link = cluster(3)
     at = leader(link)
-    away = others(link, at)[0]
+    away = other_nodes(link, at)[0]
     link.crash(away)
     for i in range(5):
         assert link.wait(link.request(at, "write", f"k{i}", i)).outcome == "ok"
@@ -219,13 +229,17 @@ def test_a_heartbeat_promises_no_more_than_a_follower_is_known_to_hold() -> None
     link = cluster(3)
     at = leader(link)
     member = link.replica(at)
-    behind = others(link, at)[0]
+    behind = other_nodes(link, at)[0]
     member.raft.progress[behind].match = 0
     member.effects.clear()
     member.raft.beat()
     member.finish()
-    told = {to: message.commit for to, message in sent(member) if isinstance(message, Heartbeat)}
-    assert told[behind] == 0 and told[others(link, at, behind)[0]] == member.raft.commit > 0
+    told = {
+        to: message.commit
+        for to, message in drain_messages(member)
+        if isinstance(message, Heartbeat)
+    }
+    assert told[behind] == 0 and told[other_nodes(link, at, behind)[0]] == member.raft.commit > 0
 
 
 def test_a_follower_that_answers_and_lacks_entries_is_sent_them() -> None:
@@ -234,11 +248,11 @@ def test_a_follower_that_answers_and_lacks_entries_is_sent_them() -> None:
     (stepLeader, MsgHeartbeatResp: "if pr.Match < r.raftLog.lastIndex() ... sendAppend")."""
     member = candidate(3)
     member.on_message(1, VoteResponse(member.raft.term, False))
-    sent(member)
+    drain_messages(member)
     member.on_message(1, HeartbeatResponse(member.raft.term, NONE, 0))
     assert [
         (to, message.index, len(message.entries))
-        for to, message in sent(member)
+        for to, message in drain_messages(member)
         if isinstance(message, Append)
     ] == [(1, 0, 1)]
 
@@ -249,21 +263,21 @@ def test_a_snapshot_of_what_the_log_has_keeps_what_follows_it() -> None:
     entries covered by the snapshot are deleted but entries following the snapshot are still valid
     and must be retained"; etcd fast-forwards its commit index and keeps the log (raft.go, restore).
     """
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Append(1, 0, 0, entries(1, 1, 1), 0))
-    sent(member)
+    drain_messages(member)
     member.on_message(1, InstallSnapshot(1, 2, 1, (Row("x", "1.1", 2),)))
     assert (member.raft.log.last, member.raft.commit, member.peek("x")) == (3, 2, "1.1")
-    assert sent(member) == [(1, AppendResponse(1, 2))]
+    assert drain_messages(member) == [(1, AppendResponse(1, 2))]
 
 
 def test_a_snapshot_of_something_else_replaces_the_whole_log() -> None:
     """ "Usually the snapshot will contain new information not already in the recipient's log. In
     this case, the follower discards its entire log"."""
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Append(1, 0, 0, entries(1, 1, 1), 0))
     member.on_message(2, InstallSnapshot(3, 8, 2, (Row("y", "new", 8),)))
-    assert sent(member) == [(1, AppendResponse(1, 3)), (2, AppendResponse(3, 8))]
+    assert drain_messages(member) == [(1, AppendResponse(1, 3)), (2, AppendResponse(3, 8))]
     assert (
         member.raft.log.last,
         member.raft.log.last_term,
@@ -290,7 +304,7 @@ def test_a_leader_on_the_minority_side_steps_down_and_recovers_its_state() -> No
     link.cut([side], mode="drop")
     link.run_for(5 * S)
     assert link.replica(old).raft.state != "leader"
-    new = leader(link, others(link, *side))
+    new = leader(link, other_nodes(link, *side))
     assert link.wait(link.request(new, "write", "x", "b")).outcome == "ok"
     link.heal()
     link.run_for(12 * S)
@@ -303,10 +317,10 @@ def test_without_a_majority_no_write_is_taken_until_it_is_back() -> None:
     become available."
     """
     link = cluster(5)
-    down = others(link, leader(link))[:3]
+    down = other_nodes(link, leader(link))[:3]
     for node in down:
         link.crash(node)
-    up = others(link, *down)
+    up = other_nodes(link, *down)
     write = link.request(up[0], "write", "x", "a")
     link.run_for(10 * S)
     assert link.replies[write].outcome == "info"
@@ -321,7 +335,7 @@ def test_a_minority_of_crashed_followers_is_not_noticed() -> None:
     """
     link = cluster(5)
     at = leader(link)
-    for node in others(link, at)[:2]:
+    for node in other_nodes(link, at)[:2]:
         link.crash(node, host=True)
     for i in range(20):
         assert link.wait(link.request(at, "write", "x", i)).outcome == "ok"
@@ -333,7 +347,10 @@ def test_a_minority_of_crashed_followers_is_not_noticed() -> None:
 def test_any_completed_operations_are_durable() -> None:
     """ "Any completed operations are durable": all hosts lose power at the instant of the answer."""
     link = cluster(5)
-    assert link.wait(link.request(others(link, leader(link))[0], "write", "x", "a")).outcome == "ok"
+    assert (
+        link.wait(link.request(other_nodes(link, leader(link))[0], "write", "x", "a")).outcome
+        == "ok"
+    )
     for node in range(5):
         link.crash(node, host=True)
     for node in range(5):

@@ -6,7 +6,17 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.etcd_cluster import S, alone, cluster, entries, leader, leading, others, sent, standing
+from support.etcd_cluster import (
+    S,
+    campaigning_member,
+    cluster,
+    drain_messages,
+    elected_leader,
+    entries,
+    leader,
+    other_nodes,
+    standalone_member,
+)
 
 from capray.policies.etcd.raft_messages import (
     NONE,
@@ -53,7 +63,7 @@ def kinds(member: Etcd) -> list[type]:
 def test_a_leader_sends_before_it_saves() -> None:
     """ "the leader can write to its disk in parallel with replicating to the followers and them
     writing to their disks": `if islead` before storage.Save."""
-    member = leading(3)
+    member = elected_leader(3)
     member.raft.lead_append(WRITE)
     member.finish()
     assert told(member) == [
@@ -67,7 +77,7 @@ def test_a_leader_sends_before_it_saves() -> None:
 def test_who_does_not_lead_sends_after_it_has_saved() -> None:
     """`if !islead ... r.transport.Send(msgs)` comes after storage.Save: votes asked, votes given,
     and what an append is answered."""
-    member = alone()
+    member = standalone_member()
     member.raft.elapsed = member.raft.timeout
     member.on_timer((member.ready.on_ticker,))
     assert told(member) == [HardState(1, 0), DONE]
@@ -86,11 +96,11 @@ def test_who_does_not_lead_sends_after_it_has_saved() -> None:
 
 def test_of_the_answers_to_appends_in_one_ready_the_last_is_sent() -> None:
     """processMessages: "sentAppResp": of several MsgAppResp all but the last go to nobody."""
-    member = alone()
+    member = standalone_member()
     for index in range(3):
         member.on_message(1, Append(1, index, min(index, 1), entries(1), 0))
     member.on_message(1, Heartbeat(1, 0, NONE, 0))
-    assert [each for _, each in sent(member)] == [
+    assert [each for _, each in drain_messages(member)] == [
         AppendResponse(1, 1),
         AppendResponse(1, 3),
         HeartbeatResponse(1, NONE, 0),
@@ -100,9 +110,9 @@ def test_of_the_answers_to_appends_in_one_ready_the_last_is_sent() -> None:
 def test_what_was_committed_is_applied_while_the_next_entries_are_saved() -> None:
     """`case r.applyc <- ap` comes before storage.Save: "the entries will be persisted to ... raft
     storage concurrently"."""
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Append(1, 0, 0, entries(1), 0))
-    sent(member)
+    drain_messages(member)
     member.on_message(1, Append(1, 1, 1, entries(1, 1), 1))
     assert (member.peek("x"), member.ready.saving) == ("1.0", True)
     assert told(member) == [Append(1, 1, 1, entries(1, 1), 1), Committed(1), DONE]
@@ -111,9 +121,9 @@ def test_what_was_committed_is_applied_while_the_next_entries_are_saved() -> Non
 def test_the_commit_index_alone_is_not_synced() -> None:
     """raft/node.go, MustSync: "entsnum != 0 || st.Vote != prevst.Vote || st.Term != prevst.Term": a
     heartbeat that commits is answered at once."""
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Append(1, 0, 0, entries(1), 0))
-    sent(member)
+    drain_messages(member)
     member.on_message(1, Heartbeat(1, 1, NONE, 0))
     assert (
         told(member) == [Committed(1), HeartbeatResponse(1, NONE, 0)] and member.peek("x") == "1.0"
@@ -126,10 +136,10 @@ def test_entries_that_come_with_their_own_commit_are_saved_before_they_are_appli
 ) -> None:
     """shouldWaitWALSync (3.4.21, 3.5.5): "Check if there is overlap between unstable and committed
     entries"; 3.6 has no such rule."""
-    member = alone(version=version)
+    member = standalone_member(version=version)
     member.on_message(1, Append(1, 0, 0, entries(1), 1))
     assert member.peek("x") == (None if version != "3.6" else "1.0")
-    sent(member)
+    drain_messages(member)
     assert member.peek("x") == "1.0"
 
 
@@ -147,10 +157,10 @@ def test_a_single_member_answers_when_its_disk_has_the_write(version: str) -> No
 def test_a_snapshot_is_restored_when_it_is_on_disk(version: str) -> None:
     """server.go, applySnapshot: "wait for raftNode to persist snapshot onto the disk":
     `<-apply.notifyc`."""
-    member = alone(version=version)
+    member = standalone_member(version=version)
     member.on_message(1, InstallSnapshot(3, 8, 2, (Row("y", "new", 8),)))
     assert (member.peek("y"), member.raft.commit, member.raft.log.last) == (None, 8, 8)
-    assert sent(member) == [(1, AppendResponse(3, 8))] and (
+    assert drain_messages(member) == [(1, AppendResponse(3, 8))] and (
         member.peek("y"),
         member.raft.applied_to,
     ) == ("new", 8)
@@ -160,7 +170,7 @@ def test_a_snapshot_is_restored_when_it_is_on_disk(version: str) -> None:
 def test_what_is_committed_while_a_ready_is_saved_is_applied_and_told_with_the_next() -> None:
     """`case rd := <-r.Ready()` comes round again after storage.Save and r.Advance: also where a
     leader has counted itself and followers were quicker."""
-    member = leading(3)
+    member = elected_leader(3)
     member.on_request(Request(7, "write", "x", "a", 0, 0))
     member.effects.clear()
     member.on_message(1, AppendResponse(1, 2))
@@ -173,19 +183,19 @@ def test_what_is_committed_while_a_ready_is_saved_is_applied_and_told_with_the_n
 def test_a_read_confirmed_while_a_ready_is_saved_is_answered_with_the_next() -> None:
     """`r.readStateC <- rd.ReadStates[len(rd.ReadStates)-1]`: at the follower that asked; and the
     leader's heartbeats for it are messages like others."""
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Append(1, 0, 0, entries(1), 0))
-    sent(member)
+    drain_messages(member)
     member.on_message(1, Heartbeat(1, 1, NONE, 0))
     member.on_request(Request(7, "read", "x", None, 0, 0))
-    sent(member)
+    drain_messages(member)
     member.on_message(1, Append(1, 1, 1, entries(1), 1))
     member.effects.clear()
     member.on_message(1, ReadIndexResponse(1, 1, 1))
     assert not member.effects
     member.on_message(0, DONE)
     assert (REPLY, 7, "ok", "1.0", None) in member.effects
-    member = leading(3)
+    member = elected_leader(3)
     member.raft.lead_append(WRITE)
     member.finish()
     member.effects.clear()
@@ -197,7 +207,7 @@ def test_a_read_confirmed_while_a_ready_is_saved_is_answered_with_the_next() -> 
 
 def test_proposals_that_come_while_a_ready_is_saved_go_to_the_disk_together() -> None:
     """raft/node.go, run, goes on taking proposals and messages: they make up the next Ready."""
-    member = leading(3)
+    member = elected_leader(3)
     for request in range(1, 5):
         member.on_request(Request(request, "write", "x", request, 0, 0))
     assert [len(each.entries) for each in told(member) if isinstance(each, Append)] == [1, 1, 1]
@@ -210,7 +220,7 @@ def test_proposals_that_come_while_a_ready_is_saved_go_to_the_disk_together() ->
 def test_of_the_ticks_that_come_while_a_ready_is_saved_one_is_kept() -> None:
     """`case <-r.ticker.C: r.tick()` is a case of the same loop, and a time.Ticker's channel holds
     one: it will "drop ticks to make up for slow receivers"."""
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Append(1, 0, 0, entries(1), 0))
     for _ in range(3):
         member.on_timer((member.ready.on_ticker,))
@@ -222,7 +232,7 @@ def test_of_the_ticks_that_come_while_a_ready_is_saved_one_is_kept() -> None:
 def test_the_server_hears_of_a_leader_with_the_next_ready() -> None:
     """`rd.SoftState`: updateLead, updateLeadership; who had proposed has its proposal passed on at
     once (raft/node.go, run: propc), in a message of that Ready."""
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Vote(1, 0, 0))
     member.on_request(Request(7, "write", "x", "a", 0, 0))
     member.on_message(2, Heartbeat(2, 0, NONE, 0))
@@ -237,7 +247,7 @@ def test_since_3_6_a_member_counts_its_own_vote_and_entries_when_they_are_saved(
     they have been durably persisted"; campaign: "The candidate votes for itself and should account
     for this self vote once the vote has been durably persisted"."""
     for version, at_once in (("3.5", True), ("3.6", False)):
-        member = standing(5, version=version, pre_vote=False)
+        member = campaigning_member(5, version=version, pre_vote=False)
         assert member.raft.votes == {0: True}
         for node in (1, 2):
             member.on_message(node, VoteResponse(1, False))
@@ -248,7 +258,7 @@ def test_since_3_6_a_member_counts_its_own_vote_and_entries_when_they_are_saved(
         member.on_message(0, DONE)
         assert member.raft.commit == 1 and member.raft.matches[0] == 1
     for version, at_once in (("3.5", True), ("3.6", False)):
-        member = alone(version=version)
+        member = standalone_member(version=version)
         member.on_message(1, Vote(1, 0, 0))
         assert told(member) == [HardState(1, 1), DONE]
         member.raft.stand()
@@ -268,7 +278,7 @@ def test_a_crash_in_mid_save_loses_what_was_unsaved_and_nothing_else() -> None:
     at = leader(link)
     assert link.wait(link.request(at, "write", "x", "saved")).outcome == "ok"
     link.run_for(S)
-    node = others(link, at)[0]
+    node = other_nodes(link, at)[0]
     for value in ("being saved", "of the next"):
         link.request(at, "write", "x", value)
         link.run_for(10_000)

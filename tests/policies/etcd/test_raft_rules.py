@@ -6,7 +6,17 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.etcd_cluster import S, alone, cluster, entries, leader, leading, others, sent, standing
+from support.etcd_cluster import (
+    S,
+    campaigning_member,
+    cluster,
+    drain_messages,
+    elected_leader,
+    entries,
+    leader,
+    other_nodes,
+    standalone_member,
+)
 
 from capray.policies.etcd.raft_log import Log
 from capray.policies.etcd.raft_messages import (
@@ -38,7 +48,7 @@ def appends(member: Etcd) -> list[tuple[int, int, int, int]]:
     entries, which commit index."""
     return [
         (to, each.index, len(each.entries), each.commit)
-        for to, each in sent(member)
+        for to, each in drain_messages(member)
         if isinstance(each, Append)
     ]
 
@@ -48,10 +58,10 @@ def test_a_yes_to_the_question_is_no_vote() -> None:
     """Thesis, 9.6, pre-vote: "a candidate only increments its term if it first learns from a
     majority of the cluster that they would be willing to grant the candidate their votes": then it
     asks for them."""
-    member = standing(3, pre_vote=True)
+    member = campaigning_member(3, pre_vote=True)
     assert member.raft.state == "pre-candidate" and member.raft.term == 0
     member.on_message(1, PreVoteResponse(1, False))
-    assert [type(message) for _, message in sent(member)] == [Vote, Vote]
+    assert [type(message) for _, message in drain_messages(member)] == [Vote, Vote]
     assert (member.raft.state, member.raft.term) == ("candidate", 1)
     member.on_message(2, PreVoteResponse(1, False))  # late
     assert member.raft.state == "candidate"
@@ -61,7 +71,7 @@ def test_a_yes_to_the_question_is_no_vote() -> None:
 
 def test_a_member_that_does_not_ask_counts_no_yes() -> None:
     """raft.go, stepFollower: an answer to a question that was given up is ignored."""
-    member = standing(3, pre_vote=True)
+    member = campaigning_member(3, pre_vote=True)
     member.on_message(2, Append(1, 0, 0, (), 0))
     member.on_message(1, PreVoteResponse(1, False))
     assert (member.raft.state, member.raft.lead, member.raft.votes) == ("follower", 2, {})
@@ -70,12 +80,12 @@ def test_a_member_that_does_not_ask_counts_no_yes() -> None:
 def test_a_vote_is_on_disk_also_where_its_term_was_known_before() -> None:
     """Figure 2, persistent state: currentTerm AND votedFor: the term came with a candidate that was
     refused."""
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Append(1, 0, 0, entries(1, 1), 0))
     member.raft.elapsed = 10
-    sent(member)
+    drain_messages(member)
     member.on_message(2, Vote(5, 1, 1))
-    sent(member)
+    drain_messages(member)
     member.on_message(1, Vote(5, 2, 1))
     assert [
         effect[1]
@@ -87,13 +97,13 @@ def test_a_vote_is_on_disk_also_where_its_term_was_known_before() -> None:
 def test_a_question_for_an_older_term_or_a_shorter_log_is_answered_no() -> None:
     """Thesis, 9.6: they would grant their votes "if the candidate's log is sufficiently
     up-to-date"; raft.go tells a candidate of an older term its own."""
-    member = alone(pre_vote=True)
+    member = standalone_member(pre_vote=True)
     member.on_message(1, Append(4, 0, 0, entries(3, 4), 0))
     member.raft.elapsed = 10
-    sent(member)
+    drain_messages(member)
     for asked in (PreVote(3, 9, 9), PreVote(5, 1, 4), PreVote(5, 2, 4)):
         member.on_message(2, asked)
-    assert [(answer.term, answer.reject) for _, answer in sent(member)] == [
+    assert [(answer.term, answer.reject) for _, answer in drain_messages(member)] == [
         (4, True),
         (4, True),
         (5, False),
@@ -103,7 +113,7 @@ def test_a_question_for_an_older_term_or_a_shorter_log_is_answered_no() -> None:
 def test_each_answer_waits_for_the_sync_that_it_promises_and_not_for_an_earlier_one() -> None:
     """Figure 2: "updated on stable storage before responding to RPCs": of two appends one after the
     other to the disk, the first sync answers the first."""
-    member = alone()
+    member = standalone_member()
     for index in (0, 1):
         member.on_message(1, Append(1, index, index, entries(1), 0))
     for done in (1, 2):
@@ -131,7 +141,7 @@ def test_whatever_brings_a_higher_term_deposes_a_leader(message: Any) -> None:
     """Figure 2, all servers: "If RPC request or response contains term T > currentTerm: set
     currentTerm = T, convert to follower (5.1)."
     """
-    member = leading(3)
+    member = elected_leader(3)
     member.on_message(1, message)
     assert (member.raft.state, member.raft.term) == ("follower", 9)
 
@@ -147,7 +157,7 @@ def test_whatever_brings_a_higher_term_deposes_a_leader(message: Any) -> None:
 )
 def test_an_answer_of_an_older_term_is_no_answer(message: Any) -> None:
     """5.1: a stale term is rejected; here: counted for nothing."""
-    member = leading(3)
+    member = elected_leader(3)
     member.reads.read(7, "x")
     for progress in member.raft.progress.values():
         progress.active = False
@@ -162,34 +172,34 @@ def test_an_answer_of_an_older_term_is_no_answer(message: Any) -> None:
 def test_a_leader_that_nobody_answers_steps_down_at_its_first_check() -> None:
     """raft.go, tickHeartbeat and MsgCheckQuorum: after an election timeout, 10 ticks, a leader asks
     whether a quorum is active; who voted is not, as such."""
-    member = standing(3)
+    member = campaigning_member(3)
     for node in range(3):
         member.on_message(node, VoteResponse(1, False))
     for tick in range(1, 11):
         assert member.raft.state == "leader", tick
-        sent(member)
+        drain_messages(member)
         member.on_timer((member.ready.on_ticker,))
     assert member.raft.state == "follower"
 
 
 def test_a_reader_still_knows_its_leader_when_its_read_is_confirmed() -> None:
     """raft.go, Step: only a message of a HIGHER term makes a follower forget whom it follows."""
-    member = alone()
+    member = standalone_member()
     member.on_message(1, Append(1, 0, 0, entries(1), 1))
     member.reads.read(7, "x")
-    sent(member)
+    drain_messages(member)
     member.on_message(1, ReadIndexResponse(1, 1, 1))
     assert member.raft.lead == 1 and not member.reads.first_round
 
 
 def test_an_answer_to_an_earlier_process_confirms_no_read() -> None:
     """pkg/idutil: a request's id has the time at which its process began."""
-    member = alone()
+    member = standalone_member()
     member.now = 5 * S
     member.on_restart([])
     member.on_message(1, Append(1, 0, 0, entries(1), 1))
     member.reads.read(7, "x")
-    sent(member)
+    drain_messages(member)
     member.on_message(1, ReadIndexResponse(1, 40, 1))
     assert member.reads.first_round
     member.on_message(1, ReadIndexResponse(1, member.reads.round, 1))
@@ -199,10 +209,10 @@ def test_an_answer_to_an_earlier_process_confirms_no_read() -> None:
 def test_who_asks_for_votes_meanwhile_takes_no_read_index() -> None:
     """raft.go, stepCandidate knows no MsgReadIndexResp: one that comes late, of the term that a
     pre-candidate is still in, is dropped."""
-    member = alone(version="3.5")
+    member = standalone_member(version="3.5")
     member.on_message(1, Append(1, 0, 0, entries(1), 1))
     member.reads.read(7, "x")
-    sent(member)
+    drain_messages(member)
     member.raft.elapsed = member.raft.timeout
     member.on_timer((member.ready.on_ticker,))
     member.on_message(1, ReadIndexResponse(1, 1, 1))
@@ -216,16 +226,16 @@ def test_a_member_that_leads_again_knows_nothing_of_the_others_logs() -> None:
     """Figure 2, volatile state on leaders, "reinitialized after election": matchIndex is
     "initialized to 0": what a follower held in an earlier term it may have had to give up; nor are
     reads of an earlier leadership confirmed."""
-    member = leading(3)
+    member = elected_leader(3)
     for index in (2, 3):
         member.raft.lead_append(Entry(1, 0, index, "x", index))
         member.finish()
     member.raft.postponed.append((1, 5))
-    sent(member)
+    drain_messages(member)
     member.on_message(1, AppendResponse(1, 2))
     assert member.raft.commit == 2 and member.raft.matches[1] == 2
     member.on_message(2, Append(2, 2, 1, (), 2))
-    sent(member)
+    drain_messages(member)
     assert (
         member.raft.state == "follower"
         and not member.raft.postponed
@@ -233,12 +243,12 @@ def test_a_member_that_leads_again_knows_nothing_of_the_others_logs() -> None:
     )
     member.raft.elapsed = member.raft.timeout
     member.on_timer((member.ready.on_ticker,))
-    sent(member)
+    drain_messages(member)
     member.on_message(1, VoteResponse(3, False))
     assert member.raft.state == "leader" and member.raft.matches == {0: 4, 1: 0, 2: 0}, (
         "but for its own, the new entry included"
     )
-    sent(member)
+    drain_messages(member)
     assert member.raft.commit == 2, "its own disk alone is no majority"
     member.on_message(2, AppendResponse(3, member.raft.log.last))
     assert member.raft.commit == member.raft.log.last
@@ -248,7 +258,7 @@ def test_a_member_that_leads_again_knows_nothing_of_the_others_logs() -> None:
 def test_a_commit_is_told_to_all_at_once_by_whichever_disk_it_came_about() -> None:
     """raft.go, stepLeader: "if r.maybeCommit() ... r.bcastAppend()": also where the leader's own
     disk is the last of the majority; and once only."""
-    member = leading(3)
+    member = elected_leader(3)
     member.raft.lead_append(Entry(1, 0, 1, "x", "a"))
     member.finish()
     assert appends(member) == [(1, 1, 1, 1), (2, 1, 1, 1)] and member.raft.commit == 1
@@ -261,7 +271,7 @@ def test_a_commit_is_told_to_all_at_once_by_whichever_disk_it_came_about() -> No
 def test_a_follower_that_keeps_up_is_never_waited_for() -> None:
     """etcd-io/raft, tracker/inflights.go, and raft.go, MsgAppResp: max_inflight appends at most are
     unanswered; an answer makes room for the next at once, not at the next heartbeat."""
-    member = leading(3, max_inflight=2)
+    member = elected_leader(3, max_inflight=2)
     for index in range(2, 6):
         member.raft.lead_append(Entry(1, 0, index, "x", index))
         member.finish()
@@ -277,7 +287,7 @@ def test_a_follower_that_keeps_up_is_never_waited_for() -> None:
 def test_who_is_reported_unreachable_is_probed_from_what_it_is_known_to_hold() -> None:
     """raft.go, MsgUnreachable: "During optimistic replication, if the remote becomes unreachable,
     there is huge probability that a MsgApp is lost": back to probing."""
-    member = leading(3)
+    member = elected_leader(3)
     assert member.raft.progress[1].state == REPLICATE
     member.raft.lead_append(Entry(1, 0, 1, "x", "a"))
     assert member.raft.progress[1].next == 3
@@ -308,22 +318,22 @@ def test_a_hint_never_points_behind_the_end_of_the_log(index: int, term: int, hi
 def test_a_read_is_confirmed_by_a_majority_of_the_whole_cluster_and_not_by_one_follower() -> None:
     """Thesis, 6.4, step 3: "waits for their acknowledgments from a majority of the cluster"; here
     two of four others, and the leader."""
-    member = leading(5)
+    member = elected_leader(5)
     member.on_message(3, ReadIndex(1))
-    assert {to for to, _ in sent(member)} == {1, 2, 3, 4}
+    assert {to for to, _ in drain_messages(member)} == {1, 2, 3, 4}
     member.on_message(1, HeartbeatResponse(1, 3, 1))
     member.on_message(1, HeartbeatResponse(1, 3, 1))  # the same follower's again
-    assert not [each for _, each in sent(member) if isinstance(each, ReadIndexResponse)]
+    assert not [each for _, each in drain_messages(member) if isinstance(each, ReadIndexResponse)]
     member.on_message(2, HeartbeatResponse(1, 3, 1))
-    assert [(to, each) for to, each in sent(member) if isinstance(each, ReadIndexResponse)] == [
-        (3, ReadIndexResponse(1, 1, 1))
-    ]
+    assert [
+        (to, each) for to, each in drain_messages(member) if isinstance(each, ReadIndexResponse)
+    ] == [(3, ReadIndexResponse(1, 1, 1))]
 
 
 def test_an_answer_to_an_earlier_heartbeat_confirms_no_read() -> None:
     """Thesis, 6.4, step 3: "issues a new round of heartbeats": what was answered before the read
     came names an earlier one, or none."""
-    member = leading(3)
+    member = elected_leader(3)
     member.reads.read(7, "x")
     member.on_message(1, HeartbeatResponse(1, NONE, 0))
     member.on_message(2, HeartbeatResponse(1, 0, 99))
@@ -336,7 +346,7 @@ def test_an_answer_to_an_earlier_heartbeat_confirms_no_read() -> None:
 def test_a_restarted_member_applies_nothing_that_its_log_does_not_say_was_committed() -> None:
     """Figure 2, volatile state: commitIndex is "initialized to 0"; etcd's HardState brings what was
     known of it: no more."""
-    member = alone()
+    member = standalone_member()
     member.on_restart([HardState(1, NONE), Append(1, 0, 0, entries(1, 1), 0)])
     assert (member.raft.commit, member.raft.applied_to, member.peek("x"), member.raft.log.last) == (
         0,
@@ -344,7 +354,7 @@ def test_a_restarted_member_applies_nothing_that_its_log_does_not_say_was_commit
         None,
         2,
     )
-    member = alone()
+    member = standalone_member()
     member.on_restart([HardState(1, NONE), Append(1, 0, 0, entries(1, 1), 0), Committed(1)])
     assert (member.raft.commit, member.raft.applied_to, member.peek("x")) == (1, 1, "1.0")
 
@@ -352,11 +362,11 @@ def test_a_restarted_member_applies_nothing_that_its_log_does_not_say_was_commit
 def test_of_a_snapshot_the_record_is_told_what_has_changed() -> None:
     """The record of versions: a row that was held already is not applied again, one that is newer
     is."""
-    member = alone()
+    member = standalone_member()
     member.on_message(
         1, Append(1, 0, 0, (Entry(1, 1, 0, "same", "a"), Entry(1, 1, 1, "old", "b")), 2)
     )
-    sent(member)
+    drain_messages(member)
     member.restore((Row("same", "a", 1), Row("old", "c", 7)))
     assert [effect[1:4] for effect in member.effects if effect[0] == VERSION] == [
         ("old", "c", (7,))
@@ -391,7 +401,7 @@ def test_who_has_its_stream_back_dials_no_more() -> None:
     """rafthttp/stream.go: a reader dials while it has no stream; another dial would end the
     connection that it has."""
     link = cluster(3)
-    node = others(link, leader(link))[0]
+    node = other_nodes(link, leader(link))[0]
     link.cut([[node]])
     link.run_for(8 * S)
     link.heal()

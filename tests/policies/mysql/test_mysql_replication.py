@@ -5,7 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.mysql_cluster import S, ask, cluster, group, seconds_until, write_seconds
+from support.mysql_cluster import (
+    S,
+    cluster,
+    group_cluster,
+    seconds_until,
+    send_request,
+    write_seconds,
+)
 
 from capray import simulate
 from capray.choose.question import TuningQuestion, enumerate_candidates
@@ -22,7 +29,7 @@ def test_an_asynchronous_source_answers_alone_and_replicas_are_read_only() -> No
     link.cut("0|1,2")
     assert write_seconds(link, 2) == 0
     assert link.values("x") == [2, 1, 1]
-    assert ask(link, 1, "write", 3).error.startswith("1290")
+    assert send_request(link, 1, "write", 3).error.startswith("1290")
 
 
 def test_semisync_falls_back_after_its_timeout_and_returns_when_a_replica_has_caught_up() -> None:
@@ -44,7 +51,7 @@ def test_a_commit_waits_for_the_configured_number_of_replicas(count: int, second
 
 def test_a_replica_acknowledges_before_it_applies() -> None:
     link = cluster("semisync", sync_us=50_000)
-    ask(link, 0, "write", 2)
+    send_request(link, 0, "write", 2)
     assert link.values("x") == [2, 1, 1]
 
 
@@ -54,7 +61,7 @@ def test_only_after_commit_shows_and_unlocks_a_waiting_write(point: str, visible
     link.cut("0|1,2")
     writes = {link.request(0, "write", "x", value) for value in (2, 3)}
     link.run_for(S)
-    assert ask(link, 0, "read").result == visible
+    assert send_request(link, 0, "read").result == visible
     assert writes.isdisjoint(link.replies)
 
 
@@ -62,10 +69,10 @@ def test_waiting_writes_use_up_the_connections_until_their_lock_waits_time_out()
     link = cluster("semisync", rpl_semi_sync_source_timeout="1h", max_connections=5)
     link.cut("0|1,2")
     _, second, _ = (link.request(0, "write", "x", value) for value in (2, 3, 4))
-    assert ask(link, 0, "read").error.startswith("1040")
+    assert send_request(link, 0, "read").error.startswith("1040")
     assert link.wait(second).error.startswith("1205")
     link.run_for(S)
-    assert ask(link, 0, "read").result == 1
+    assert send_request(link, 0, "read").result == 1
 
 
 def test_a_restart_commits_a_write_that_no_replica_has() -> None:
@@ -83,7 +90,7 @@ def test_a_replica_that_was_refused_waits_for_the_retry_interval() -> None:
     link.crash(0)
     link.run_for(2 * S)
     link.restart(0)
-    ask(link, 0, "write", 2)
+    send_request(link, 0, "write", 2)
     link.run_for(22 * S)
     assert link.values("x") == [2, 1, 1]
     link.run_for(2 * S)
@@ -97,14 +104,14 @@ def test_heartbeats_keep_an_idle_replica_connected_and_silence_ends_in_a_last_at
     receiver = link.replica(1).server.receiver
     link.run_for(20 * S)
     assert (receiver.state, receiver.stream < S) == (STREAMING, True)
-    ask(link, 0, "write", 2)
+    send_request(link, 0, "write", 2)
     link.run_for(1000)
     link.cut("0|1,2")
     link.run_for((3 + 4 * 3 + 3 * 2) * S - 10_000)
     assert receiver.state != STOPPED
     link.run_for(20_000)
     link.heal()
-    ask(link, 0, "write", 3)
+    send_request(link, 0, "write", 3)
     link.run_for(60 * S)
     assert link.values("x") == [3, 2, 2]
 
@@ -118,13 +125,13 @@ def test_the_most_advanced_replica_is_promoted(
 ) -> None:
     link = cluster("async", promote_after="4s", errant_transactions=errant)
     link.cut("1|0,2")
-    ask(link, 0, "write", 2)
+    send_request(link, 0, "write", 2)
     link.run_for(1000)
     link.crash(1)
     link.heal()
     link.cut("0|1,2")
     link.restart(1)
-    ask(link, 0, "write", 3)
+    send_request(link, 0, "write", 3)
     assert 4 <= seconds_until(link, 2, "leader") <= 5.2
     link.heal()
     link.run_for(3 * S)
@@ -146,15 +153,15 @@ def test_an_operator_in_the_minority_promotes_nobody() -> None:
 def test_a_silent_primary_is_expelled_at_the_next_examination(
     timeout_s: int, examined_s: int
 ) -> None:
-    link = group(member_expel_timeout=f"{timeout_s}s")
-    ask(link, 0, "write", 2)
+    link = group_cluster(member_expel_timeout=f"{timeout_s}s")
+    send_request(link, 0, "write", 2)
     link.cut("0|1,2")
     assert 6 <= seconds_until(link, 1, "leader") - examined_s <= 7.1
-    assert ask(link, 1, "write", 3).outcome == "ok"
+    assert send_request(link, 1, "write", 3).outcome == "ok"
 
 
 def test_a_member_that_returns_before_the_examination_stays_and_commits() -> None:
-    link = group()
+    link = group_cluster()
     link.cut("0|1,2")
     write = link.request(0, "write", "x", 2)
     link.run_for(17 * S)
@@ -165,23 +172,23 @@ def test_a_member_that_returns_before_the_examination_stays_and_commits() -> Non
 
 
 def test_the_minority_serves_stale_reads_until_it_has_rejoined() -> None:
-    link = group(nodes=5)
+    link = group_cluster(nodes=5)
     link.cut("0,1|2,3,4")
     write = link.request(0, "write", "x", 2)
     seconds_until(link, 2, "leader")
-    assert ask(link, 2, "write", 3).outcome == "ok"
-    assert (link.roles[0], ask(link, 0, "read").result) == ("leader", 1)
+    assert send_request(link, 2, "write", 3).outcome == "ok"
+    assert (link.roles[0], send_request(link, 0, "read").result) == ("leader", 1)
     link.heal()
     assert 5 <= seconds_until(link, 0, "recovering") <= 16.1
     assert (link.replies[write].outcome, link.replies[write].error[:4]) == ("info", "3100")
-    assert ask(link, 0, "read").result == 1
+    assert send_request(link, 0, "read").result == 1
     assert 1.9 <= seconds_until(link, 0, "follower") <= 35.1
     link.run_for(50 * S)
     assert link.values("x") == [3] * 5
 
 
 def test_a_restarted_member_joins_only_after_its_old_incarnation_was_expelled() -> None:
-    link = group()
+    link = group_cluster()
     link.crash(2)
     link.restart(2)
     assert 20 <= seconds_until(link, 2, "recovering") <= 24
@@ -189,38 +196,40 @@ def test_a_restarted_member_joins_only_after_its_old_incarnation_was_expelled() 
 
 
 def test_a_secondary_that_cannot_hear_the_primary_learns_commits_from_the_third_member() -> None:
-    link = group()
+    link = group_cluster()
     link.cut_one_way(0, 1)
     for value in (2, 3, 4):
         link.run_for(4 * S)
-        assert ask(link, 0, "write", value).outcome == "ok"
+        assert send_request(link, 0, "write", value).outcome == "ok"
         link.run_for(S + S // 10)
         assert link.values("x") == [value] * 3
 
 
 @pytest.mark.parametrize("action", ["OFFLINE_MODE", "ABORT_SERVER"])
 def test_a_restarted_server_that_fails_to_join_keeps_serving_its_old_data(action: str) -> None:
-    link = group(nodes=2, exit_state_action=action)
+    link = group_cluster(nodes=2, exit_state_action=action)
     link.crash(1)
     link.restart(1)
     link.run_for(65 * S)
     assert not link.replica(1).server.is_joining
-    assert ask(link, 1, "read").result == 1
-    assert ask(link, 1, "write", 2).error.startswith("1290")
+    assert send_request(link, 1, "read").result == 1
+    assert send_request(link, 1, "write", 2).error.startswith("1290")
 
 
 @pytest.mark.parametrize("action", ["READ_ONLY", "OFFLINE_MODE", "ABORT_SERVER"])
 def test_the_exit_action_follows_the_unreachable_majority_timeout(action: str) -> None:
-    link = group(unreachable_majority_timeout="4s", autorejoin_tries=0, exit_state_action=action)
+    link = group_cluster(
+        unreachable_majority_timeout="4s", autorejoin_tries=0, exit_state_action=action
+    )
     link.cut("2|0,1")
     assert 8 <= seconds_until(link, 2, "offline" if action == "OFFLINE_MODE" else "error") <= 10.1
-    assert (ask(link, 2, "read").outcome == "ok") == (action != "OFFLINE_MODE")
+    assert (send_request(link, 2, "read").outcome == "ok") == (action != "OFFLINE_MODE")
     link.run_for(31 * S)
     assert link.is_up(2) == (action != "ABORT_SERVER")
 
 
 def test_the_exit_action_waits_until_all_attempts_to_rejoin_have_failed() -> None:
-    link = group(nodes=2, unreachable_majority_timeout="1s", autorejoin_tries=2)
+    link = group_cluster(nodes=2, unreachable_majority_timeout="1s", autorejoin_tries=2)
     link.crash(0, host=True)
     seconds_until(link, 1, "error")
     assert seconds_until(link, 1, "offline", 500) == pytest.approx(30 + 60 + 300 + 60, abs=0.2)
@@ -230,42 +239,42 @@ def test_the_exit_action_waits_until_all_attempts_to_rejoin_have_failed() -> Non
 def test_before_and_after_make_a_secondary_show_an_acknowledged_write(
     level: str, value: int
 ) -> None:
-    link = group(sync_us=50_000, consistency=level)
-    ask(link, 0, "write", 2)
-    assert ask(link, 2, "read").result == value
+    link = group_cluster(sync_us=50_000, consistency=level)
+    send_request(link, 0, "write", 2)
+    assert send_request(link, 2, "read").result == value
 
 
 def test_with_before_a_partitioned_member_answers_no_read() -> None:
-    link = group(consistency="BEFORE", unreachable_majority_timeout="9s")
+    link = group_cluster(consistency="BEFORE", unreachable_majority_timeout="9s")
     link.cut("0|1,2")
-    assert ask(link, 0, "read").outcome == "fail"
+    assert send_request(link, 0, "read").outcome == "fail"
     assert link.roles[0] == "error"
-    assert ask(link, 0, "read").error.startswith("3796")
+    assert send_request(link, 0, "read").error.startswith("3796")
 
 
 def test_with_before_a_partitioned_primary_does_not_begin_a_write() -> None:
-    link = group(consistency="BEFORE", unreachable_majority_timeout="9s")
+    link = group_cluster(consistency="BEFORE", unreachable_majority_timeout="9s")
     link.cut("0|1,2")
-    assert ask(link, 0, "write", 2).outcome == "fail"
+    assert send_request(link, 0, "write", 2).outcome == "fail"
 
 
 def test_with_after_a_write_waits_until_a_silent_secondary_is_expelled() -> None:
-    link = group(consistency="AFTER")
+    link = group_cluster(consistency="AFTER")
     link.cut("2|0,1")
     assert 20 <= write_seconds(link, 2) <= 22.1
-    assert ask(link, 2, "read").result == 1
+    assert send_request(link, 2, "read").result == 1
 
 
 @pytest.mark.parametrize(("level", "value"), [("EVENTUAL", 1), ("BEFORE_ON_PRIMARY_FAILOVER", 2)])
 def test_a_new_primary_holds_reads_until_its_backlog_is_applied(level: str, value: int) -> None:
-    link = group(sync_us=12 * S, consistency=level, member_expel_timeout="0s")
+    link = group_cluster(sync_us=12 * S, consistency=level, member_expel_timeout="0s")
     link.run_for(S)
     link.request(0, "write", "x", 2)
     link.run_for(S // 10)
     link.crash(0)
     link.run_for(8 * S)
     assert link.roles[1] == "follower"
-    assert ask(link, 1, "read").result == value
+    assert send_request(link, 1, "read").result == value
     seconds_until(link, 1, "leader")
 
 
@@ -283,7 +292,7 @@ def test_a_client_tries_the_next_host_if_the_old_source_has_no_free_connection()
         link.request(0, "write", "x", value)
     seconds_until(link, 1, "leader")
     link.heal()
-    assert ask(link, 0, "write", 9).outcome == "ok"
+    assert send_request(link, 0, "write", 9).outcome == "ok"
 
 
 @pytest.mark.parametrize("clients", [[], [{"count": 1}]], ids=["on the nodes", "remote"])

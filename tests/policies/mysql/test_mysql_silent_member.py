@@ -6,7 +6,14 @@ from collections import Counter
 from itertools import pairwise
 
 import pytest
-from support.mysql_cluster import S, ask, cluster, group, seconds_until, write_seconds
+from support.mysql_cluster import (
+    S,
+    cluster,
+    group_cluster,
+    seconds_until,
+    send_request,
+    write_seconds,
+)
 
 from capray import simulate
 from capray.policies.mysql.xcom_silent_member_delay import Slots
@@ -36,7 +43,7 @@ def stalls(link: FakeLink, seconds: int) -> list[float]:
 # ---- the silent member's slots -------------------------------------------------------------------
 @pytest.mark.parametrize(("single_leader", "seconds"), [(False, 0.2), (True, 0)])
 def test_a_silent_secondary_slows_down_commits(single_leader: bool, seconds: float) -> None:
-    link = group(paxos_single_leader=single_leader)
+    link = group_cluster(paxos_single_leader=single_leader)
     link.cut("2|0,1")
     link.run_for(2 * S)
     assert write_seconds(link, 2) == seconds
@@ -46,8 +53,8 @@ def test_a_silent_secondary_slows_down_commits(single_leader: bool, seconds: flo
 
 
 def test_slots_are_filled_one_wait_later_until_the_lowest_member_is_presumed_dead() -> None:
-    link = group(consistency="BEFORE")
-    ask(link, 0, "write", 2)
+    link = group_cluster(consistency="BEFORE")
+    send_request(link, 0, "write", 2)
     link.cut("0|1,2")
     link.run_for(2500 * MS)
     assert latencies_s(link, 1, "read", 1, 0) == [pytest.approx(0.1 + 0.141 + 0.2, abs=0.01)]
@@ -59,7 +66,7 @@ def test_slots_are_filled_one_wait_later_until_the_lowest_member_is_presumed_dea
 def test_only_ten_rounds_are_decided_in_each_wait_but_simultaneous_commits_share_a_slot(
     apart_us: int, in_first_wait: int
 ) -> None:
-    link = group()
+    link = group_cluster()
     link.cut("2|0,1")
     link.run_for(2 * S)
     took = latencies_s(link, 0, "write", 30, apart_us)
@@ -67,7 +74,7 @@ def test_only_ten_rounds_are_decided_in_each_wait_but_simultaneous_commits_share
 
 
 def test_commits_that_find_all_ten_proposers_busy_share_one_slot() -> None:
-    link = group()
+    link = group_cluster()
     link.cut("2|0,1")
     link.run_for(2 * S)
     took = latencies_s(link, 0, "write", 50, MS)
@@ -80,14 +87,14 @@ def test_the_timeout_follows_the_median_time_unless_that_is_over_four_seconds(
     median_s: int, least_s: float, most_s: float
 ) -> None:
     """The first wait is 0.1 s plus five to six medians, and a median over 4 s counts as 2 s."""
-    link = group()
+    link = group_cluster()
     slots = link.replica(0).server.channel.slots
     slots.times_us[0].extend([median_s * S] * 10)
     assert all(least_s < slots._timeout_us(0, waits=2) / S < most_s for _ in range(20))
 
 
 def test_a_commit_that_was_held_when_its_primary_was_expelled_is_dropped() -> None:
-    link = group(member_expel_timeout="0s")
+    link = group_cluster(member_expel_timeout="0s")
     slots_of_first_view = link.replica(1).server.channel.slots
     link.cut("0|1,2")
     seconds_until(link, 1, "leader")
@@ -105,8 +112,8 @@ def test_a_thousand_writes_can_wait_for_their_barriers_at_once() -> None:
 
 def test_an_expulsion_waits_for_the_slots_twice(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Slots, "_timeout_us", lambda *_: 2_900 * MS)
-    link = group(member_expel_timeout="0s")
-    ask(link, 0, "write", 2)
+    link = group_cluster(member_expel_timeout="0s")
+    send_request(link, 0, "write", 2)
     link.cut("0|1,2")
     assert 5 + 6 <= seconds_until(link, 1, "leader") <= 5 + 6 + 1.1
 
@@ -129,8 +136,8 @@ def test_with_before_a_busy_group_fails_over_much_later(rate: int, is_late: bool
 
 
 def test_two_silent_members_are_expelled_at_the_same_tick() -> None:
-    link = group(nodes=5, member_expel_timeout="0s")
-    ask(link, 0, "write", 2)
+    link = group_cluster(nodes=5, member_expel_timeout="0s")
+    send_request(link, 0, "write", 2)
     link.cut("0,1|2,3,4")
     while link.replica(2).server.channel.view.number == 0:
         link.run_for(10 * MS)
@@ -141,7 +148,7 @@ def test_two_silent_members_are_expelled_at_the_same_tick() -> None:
 # ---- blocking attempts to reconnect --------------------------------------------------------------
 def test_attempts_to_reconnect_stall_commits_ten_seconds_after_the_send_buffer_is_full() -> None:
     """Ten commits of 880 bytes per second fill the buffer of 60,000 bytes in 6.8 s."""
-    link = group(paxos_single_leader=True, member_expel_timeout="1h")
+    link = group_cluster(paxos_single_leader=True, member_expel_timeout="1h")
     assert stalls(link, 5) == []
     link.cut("2|0,1")
     starts = stalls(link, 28)
@@ -152,7 +159,7 @@ def test_attempts_to_reconnect_stall_commits_ten_seconds_after_the_send_buffer_i
 
 
 def test_no_member_reconnects_to_an_expelled_member_if_no_send_was_waiting() -> None:
-    link = group(member_expel_timeout="0s")
+    link = group_cluster(member_expel_timeout="0s")
     link.crash(2, host=True)
     link.run_for(8 * S)
     assert link.replica(0).server.channel.nodes == [0, 1]
@@ -163,7 +170,7 @@ def test_no_member_reconnects_to_an_expelled_member_if_no_send_was_waiting() -> 
 def test_attempts_to_reach_an_expelled_member_stall_commits_unless_they_are_refused(
     host: bool,
 ) -> None:
-    link = group(member_expel_timeout="0s")
+    link = group_cluster(member_expel_timeout="0s")
     link.crash(2, host=host)
     latencies_s(link, 0, "write", 50, 0)  # These commits fill the send buffer.
     link.run_for(8 * S)

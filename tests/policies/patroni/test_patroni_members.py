@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.postgres_membership import ONE_GB, S, is_up_to_date, said
+from support.postgres_membership import ONE_GB, S, is_up_to_date, membership_events
 
 from capray.measures.measure import measure
 from capray.record.record import Record
@@ -28,7 +28,7 @@ def leaders(record: Record) -> list[int]:
 def test_a_new_member_copies_the_leader_by_itself() -> None:
     """bootstrap: "trying to bootstrap from leader"."""
     record = trial("10s add D", **ONE_GB)
-    [(node, at)] = said(record, "caught up")
+    [(node, at)] = membership_events(record, "caught up")
     assert node == 3 and 20 <= at <= 24 and is_up_to_date(record, 3)
     row = measure(record)
     assert row["moved_bytes"] > 1_000_000_000 and row["spare_members"] == 1
@@ -51,7 +51,7 @@ def test_a_newcomer_can_be_promoted_once_it_has_the_data() -> None:
 def test_a_wiped_standby_is_made_anew_while_its_etcd_stays_down() -> None:
     """ "has already been bootstrapped": two of three are left of etcd, and one more stops it."""
     record = trial("10s wipe B", "40s crash C", nodes=3, seconds=70, **ONE_GB)
-    assert [node for node, _ in said(record, "caught up")] == [1]
+    assert [node for node, _ in membership_events(record, "caught up")] == [1]
     last = max(op.complete or 0 for op in record.history if op.f == "write" and op.type == "ok")
     assert 50 * S <= last <= 62 * S and measure(record)["lost_writes"] == 0
 
@@ -74,5 +74,7 @@ def test_who_is_stopped_gives_back_what_it_has(leaves: str) -> None:
 
 def test_an_old_host_is_replaced_by_a_new_one() -> None:
     record = trial("20s replace B by D", **ONE_GB)
-    assert [node for node, _ in said(record, "caught up")] == [3] and is_up_to_date(record, 3)
+    assert [node for node, _ in membership_events(record, "caught up")] == [3] and is_up_to_date(
+        record, 3
+    )
     assert ("stopped: taken away") in [one.why for one in record.members if one.what == "exits"]

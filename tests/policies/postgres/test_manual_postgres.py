@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
-from support.postgres_cluster import S, ask, lines
+from support.postgres_cluster import S, log_lines, send_request
 
 from capray.policies.common.sql_driver import READ_ONLY, Update
 from capray.policies.postgres.replica import Postgres, PostgresSettings
@@ -34,18 +34,18 @@ def test_when_promoted_wal_immediately_available_is_restored_but_no_attempt_is_m
     restored, but no attempt is made to connect to the primary": what has come is not on the disk
     yet when the promotion comes; what the primary writes afterwards is not asked for."""
     link = servers(5_000, promote_at_us=S + 7_000)
-    ask(link, 0, "write", value="came")
+    send_request(link, 0, "write", value="came")
     link.run_for(300)
     assert link.replica(1).server.log.entries and not link.replica(1).server.flushed
     link.request(0, "write", "x", "later")
-    asked = len(lines(link, "1 -> 0 StartReplication"))
+    asked = len(log_lines(link, "1 -> 0 StartReplication"))
     link.run_for(20_000)
     assert (
         link.roles[1] == "leader"
         and link.replica(1).server.log.entries == [(1, "x", "came")]
         and link.values("x")[1] == "came"
     )
-    assert len(lines(link, "1 -> 0 StartReplication")) == asked
+    assert len(log_lines(link, "1 -> 0 StartReplication")) == asked
 
 
 def test_the_standby_streams_wal_records_as_they_are_generated() -> None:
@@ -65,7 +65,7 @@ def test_the_standby_reports_at_least_every_ten_seconds_though_nothing_is_writte
     """
     link = servers(100)
     link.run_for(60 * S)
-    at = [float(line.split("ms")[0]) for line in lines(link, "1 -> 0 Status")]
+    at = [float(line.split("ms")[0]) for line in log_lines(link, "1 -> 0 Status")]
     assert 7 <= len(at) <= 10 and max(later - before for before, later in pairwise(at)) <= 10_100.5
 
 
@@ -77,10 +77,10 @@ def test_by_default_transactions_that_were_committed_may_not_have_been_replicate
     the time of failover": here as many as were committed while the standby heard nothing."""
     for count in (2, 5):
         link = servers(100, promote_at_us=10 * S)
-        ask(link, 0, "write", value="replicated")
+        send_request(link, 0, "write", value="replicated")
         link.run_for(1_000)
         link.cut([[1]])
-        assert [ask(link, 0, "write", value=i)[0] for i in range(count)] == ["ok"] * count
+        assert [send_request(link, 0, "write", value=i)[0] for i in range(count)] == ["ok"] * count
         link.crash(0, host=True)
         link.run(11 * S)
         assert link.roles[1] == "leader" and link.values("x")[1] == "replicated"
@@ -101,7 +101,7 @@ def test_read_only_transactions_need_not_wait_for_replies_from_standby_servers()
     link.cut([[1]])
     link.request(0, "write", "x", "a")
     link.run_for(10_000)
-    assert link.wait(link.request(2, "read", "x")).at - link.now == 0 and lines(
+    assert link.wait(link.request(2, "read", "x")).at - link.now == 0 and log_lines(
         link, "2 -> client #2 ok"
     )
 
@@ -122,7 +122,7 @@ def test_remote_write_could_lose_the_data_in_an_operating_system_crash_though_no
     lose the data in the event of an operating system crash, though not a PostgreSQL crash.\"
     """
     link = servers(5_000, synchronous=True, synchronous_commit=mode)
-    assert ask(link, 0, "write", value="a") == ("ok", None)
+    assert send_request(link, 0, "write", value="a") == ("ok", None)
     link.cut([[0]])
     link.crash(1, host=host)
     link.run_for(20_000)
@@ -136,7 +136,9 @@ def test_remote_apply_makes_it_visible_to_queries_on_the_standby_before_it_is_an
     """
     link = servers(1_000, synchronous=True, synchronous_commit="remote_apply", standby_reads=True)
     for value in range(5):
-        assert ask(link, 2, "write", value=value) == ("ok", None) and ask(link, 1, "read") == (
+        assert send_request(link, 2, "write", value=value) == ("ok", None) and send_request(
+            link, 1, "read"
+        ) == (
             "ok",
             value,
         )
@@ -149,7 +151,7 @@ def test_local_waits_for_the_local_flush_and_not_for_replication() -> None:
     assert link.wait(link.request(0, "write", "x", "a")).at - S == 5_000
     link.crash(0, host=True)
     link.restart(0)
-    assert ask(link, 0, "read") == ("ok", "a")
+    assert send_request(link, 0, "read") == ("ok", "a")
 
 
 def test_a_commit_may_never_be_completed_if_the_synchronous_standby_should_crash() -> None:
@@ -160,7 +162,7 @@ def test_a_commit_may_never_be_completed_if_the_synchronous_standby_should_crash
     link.crash(1, host=True)
     waits = link.request(0, "write", "x", "a")
     link.run_for(1_800 * S)
-    assert waits not in link.replies and ask(link, 0, "read") == ("ok", None)
+    assert waits not in link.replies and send_request(link, 0, "read") == ("ok", None)
 
 
 def test_a_standby_that_attaches_becomes_synchronous_once_it_has_caught_up() -> None:
@@ -187,7 +189,7 @@ def test_if_the_standby_fails_then_no_failover_need_take_place_and_it_can_be_res
     link = servers(100, promotion="automatic")
     link.crash(1, host=True)
     for i in range(3):
-        assert ask(link, 0, "write", value=i) == ("ok", None)
+        assert send_request(link, 0, "write", value=i) == ("ok", None)
         link.run_for(100 * S)
     link.restart(1)
     link.run_for(S)
@@ -201,13 +203,13 @@ def test_all_connections_to_a_hot_standby_are_strictly_read_only() -> None:
     link = servers(100)
     link.crash(0)
     link.run_for(1_000)
-    assert ask(link, 2, "write", value="a")[0] == ask(link, 2, "read")[0] == "fail" and lines(
-        link, "1 -> 2 Ready(", "read_only=True"
-    )
+    assert send_request(link, 2, "write", value="a")[0] == send_request(link, 2, "read")[
+        0
+    ] == "fail" and log_lines(link, "1 -> 2 Ready(", "read_only=True")
     link.replica(2).send(1, Update(99, "x", "though asked"))
-    ask(link, 2, "read")
+    send_request(link, 2, "read")
     assert (
-        lines(link, "1 -> 2 Result(id=99, outcome='fail'", READ_ONLY)
+        log_lines(link, "1 -> 2 Result(id=99, outcome='fail'", READ_ONLY)
         and link.values("x")[1] is None
     )
 
@@ -218,10 +220,10 @@ def test_data_on_the_standby_is_eventually_consistent_with_the_primary() -> None
     with the primary.\"
     """
     link = servers(1_000, standby_reads=True)
-    ask(link, 0, "write", value="a")
-    assert (ask(link, 0, "read")[1], ask(link, 1, "read")[1]) == ("a", None)
+    send_request(link, 0, "write", value="a")
+    assert (send_request(link, 0, "read")[1], send_request(link, 1, "read")[1]) == ("a", None)
     link.run_for(10_000)
-    assert ask(link, 1, "read")[1] == "a"
+    assert send_request(link, 1, "read")[1] == "a"
 
 
 def test_sessions_remain_connected_while_the_server_changes_mode() -> None:
@@ -229,12 +231,12 @@ def test_sessions_remain_connected_while_the_server_changes_mode() -> None:
     mode. Sessions will remain connected while the server changes mode.\"
     """
     link = servers(100, standby_reads=True, promote_at_us=2 * S)
-    ask(link, 0, "write", value="a")
+    send_request(link, 0, "write", value="a")
     link.crash(0)
     for _ in range(20):
         link.run_for(100_000)
-        assert ask(link, 1, "read") == ("ok", "a")
-    assert link.roles[1] == "leader" and ask(link, 1, "write", value="b") == ("ok", None)
+        assert send_request(link, 1, "read") == ("ok", "a")
+    assert link.roles[1] == "leader" and send_request(link, 1, "write", value="b") == ("ok", None)
 
 
 # ---- 34.1: libpq ---------------------------------------------------------------------------------
@@ -245,7 +247,9 @@ def test_hosts_are_tried_in_turn_until_a_connection_is_established() -> None:
     link = servers(100, promote_at_us=2 * S)
     link.crash(0)
     link.run_for(5 * S)
-    assert ask(link, 2, "write", value="a") == ("ok", None) and lines(link, "2 -> 1 Startup")
+    assert send_request(link, 2, "write", value="a") == ("ok", None) and log_lines(
+        link, "2 -> 1 Startup"
+    )
 
 
 def writers_of_one_row(seed: int) -> list[Any]:

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from broken.postgres import AnswersBeforeTheStandby, ForgetsItsPromotion, ForgetsToTruncate
-from support.postgres_cluster import S, ask, cluster, lines
+from support.postgres_cluster import S, cluster, log_lines, send_request
 from support.recordings import REAL_SERVERS
 
 from capray import Cluster
@@ -29,11 +29,16 @@ FULL = bool(os.environ.get("CAPRAY_FULL"))
 def test_without_a_standby_it_is_one_server() -> None:
     """tests/data/README.md: only the server's own side goes on."""
     link = cluster(standby=-1)
-    assert ask(link, 2, "write", value="a") == ("ok", None) and ask(link, 1, "read") == ("ok", "a")
+    assert send_request(link, 2, "write", value="a") == ("ok", None) and send_request(
+        link, 1, "read"
+    ) == ("ok", "a")
     link.cut([[0]])
-    assert ask(link, 0, "write", value="b") == ("ok", None)
-    assert ask(link, 1, "read")[0] == "fail" and ask(link, 2, "write", value="c")[0] == "info"
-    assert ask(link, 2, "write", value="d")[0] == "fail"
+    assert send_request(link, 0, "write", value="b") == ("ok", None)
+    assert (
+        send_request(link, 1, "read")[0] == "fail"
+        and send_request(link, 2, "write", value="c")[0] == "info"
+    )
+    assert send_request(link, 2, "write", value="d")[0] == "fail"
     assert Postgres.placement("x", 3, link.settings) == (0,)
 
 
@@ -72,16 +77,16 @@ def test_an_asynchronous_standby_is_behind_and_its_reads_may_be_stale() -> None:
     """27.2.5: "there is a small delay between committing a transaction in the primary and the
     changes becoming visible in the standby"."""
     link = cluster(standby_reads=True)
-    ask(link, 0, "write", value="a")
+    send_request(link, 0, "write", value="a")
     link.run_for(1 * S)
     link.cut([[1]])
-    assert ask(link, 2, "write", value="b") == ("ok", None)
+    assert send_request(link, 2, "write", value="b") == ("ok", None)
     link.run_for(5 * S)
-    assert ask(link, 1, "read") == ("ok", "a")
+    assert send_request(link, 1, "read") == ("ok", "a")
     assert linearizable_register(link.history()).status == "invalid"
     link.heal()
     link.run_for(10 * S)
-    assert ask(link, 1, "read") == ("ok", "b")
+    assert send_request(link, 1, "read") == ("ok", "b")
 
 
 def test_a_standby_may_show_a_commit_that_the_primary_does_not_show_yet() -> None:
@@ -93,8 +98,8 @@ def test_a_standby_may_show_a_commit_that_the_primary_does_not_show_yet() -> Non
     link.run_for(2_000)
     assert (
         write not in link.replies
-        and ask(link, 0, "read") == ("ok", None)
-        and ask(link, 1, "read") == ("ok", "a")
+        and send_request(link, 0, "read") == ("ok", None)
+        and send_request(link, 1, "read") == ("ok", "a")
     )
 
 
@@ -109,13 +114,13 @@ def test_a_synchronous_commit_without_its_standby_waits_and_cancelled_it_is_comm
     link.cut([[1]])
     write = link.request(2, "write", "x", "a")
     link.run_for(900_000)
-    assert write not in link.replies and ask(link, 0, "read") == ("ok", None), (
+    assert write not in link.replies and send_request(link, 0, "read") == ("ok", None), (
         "it hangs, reads do not"
     )
-    ask(link, 2, "read", "y")
+    send_request(link, 2, "read", "y")
     link.run_for(200_000)
-    assert link.replies[write].outcome == "info" and lines(link, "2 -> 0 Cancel")
-    assert ask(link, 0, "read") == ("ok", "a")
+    assert link.replies[write].outcome == "info" and log_lines(link, "2 -> 0 Cancel")
+    assert send_request(link, 0, "read") == ("ok", "a")
     link.heal()
     link.run_for(2 * S)
     assert link.values("x") == ["a", "a", None]
@@ -138,7 +143,7 @@ def test_a_query_that_times_out_ends_itself_alone_and_is_cancelled_also_where_no
     second = link.request(2, "write", "y", "b")
     link.run_for(600_000)
     assert link.replies[first].outcome == "info" and second not in link.replies
-    assert ask(link, 0, "read") == ("ok", "a"), "the wait was cancelled"
+    assert send_request(link, 0, "read") == ("ok", "a"), "the wait was cancelled"
     link.heal()
     assert link.wait(second).outcome == "ok"
 
@@ -160,14 +165,14 @@ def test_a_commit_whose_client_went_away_without_a_cancel_goes_on_waiting() -> N
     """Seen on 15.18: psql killed, its backend still in wait_event SyncRep, the row locked, the old
     value read; recovery from a crash shows the new one."""
     link = cluster(synchronous=True, query_timeout_us=60 * S)
-    ask(link, 0, "write", value="old")
+    send_request(link, 0, "write", value="old")
     link.cut([[1], [0, 2]])
     link.request(2, "write", "x", "orphan")
     link.run_for(S // 2)
     link.crash(2)
     after = link.request(0, "write", "x", "next")
     link.run_for(20 * S)
-    assert after not in link.replies and ask(link, 0, "read") == ("ok", "old")
+    assert after not in link.replies and send_request(link, 0, "read") == ("ok", "old")
     link.heal()
     link.run_for(5 * S)
     assert link.replies[after].outcome == "ok" and [
@@ -188,7 +193,7 @@ def test_a_commit_that_waited_for_the_standby_when_the_primary_crashed_is_commit
     link.run_for(10_000)
     link.crash(0, host=host)
     link.restart(0)
-    assert ask(link, 0, "read") == ("ok", "a")
+    assert send_request(link, 0, "read") == ("ok", "a")
 
 
 def test_a_standby_that_was_away_catches_up_from_where_it_was() -> None:
@@ -196,15 +201,15 @@ def test_a_standby_that_was_away_catches_up_from_where_it_was() -> None:
     last valid record found in archive or pg_wal"; wal_retrieve_retry_interval 5 s."""
     link = cluster()
     for value in "abc":
-        ask(link, 0, "write", value=value)
+        send_request(link, 0, "write", value=value)
     link.run_for(1 * S)
     link.crash(1)
     for value in "de":
-        ask(link, 2, "write", value=value)
+        send_request(link, 2, "write", value=value)
     link.restart(1)
     link.run_for(20_000)
-    assert lines(link, "1 -> 0 StartReplication(timeline=1, lsn=3)")
-    assert lines(link, "Wal(timeline=1, first=4, records=[(1, 'x', 'd'), (1, 'x', 'e')]")
+    assert log_lines(link, "1 -> 0 StartReplication(timeline=1, lsn=3)")
+    assert log_lines(link, "Wal(timeline=1, first=4, records=[(1, 'x', 'd'), (1, 'x', 'e')]")
     assert link.values("x")[1] == "e"
     link.crash(0)
     link.restart(0)
@@ -220,16 +225,16 @@ def test_silence_ends_replication_connections_after_their_time_outs() -> None:
     over."""
     link = cluster()
     link.run_for(24 * S)
-    ask(link, 0, "write", value="a")
+    send_request(link, 0, "write", value="a")
     link.run_for(S)
     heard = link.now - S
     link.cut([[1]])
     link.run_for(58 * S)
-    assert not lines(link, "closes"), "idle for less than a minute"
+    assert not log_lines(link, "closes"), "idle for less than a minute"
     link.run_for(2 * S)
     ends = {
         line.split()[1]: float(line.split("ms")[0]) * 1000
-        for line in lines(link, "closes its connection")
+        for line in log_lines(link, "closes its connection")
     }
     assert set(ends) == {"0", "1"} and all(
         60 * S <= at - heard < 60 * S + S // 8 for at in ends.values()
@@ -244,7 +249,7 @@ def test_idle_replication_stays_open() -> None:
     connection below both time-outs."""
     link = cluster()
     link.run_for(600 * S)
-    assert not lines(link, "closes") and link.replica(1).server.streams
+    assert not log_lines(link, "closes") and link.replica(1).server.streams
 
 
 def test_nobody_promotes_by_itself_unless_told_to() -> None:
@@ -254,21 +259,21 @@ def test_nobody_promotes_by_itself_unless_told_to() -> None:
     link.crash(0, host=True)
     link.run_for(600 * S)
     assert link.roles[1] == "follower"
-    assert ask(link, 1, "write", value="a")[0] in ("fail", "info")
+    assert send_request(link, 1, "write", value="a")[0] in ("fail", "info")
 
 
 def test_an_operator_promotes_the_standby_and_the_clients_find_it() -> None:
     """34.1.2, target_session_attrs=read-write: "session must accept read-write transactions by
     default"; 34.1.1.3: hosts are tried in the given order."""
     link = cluster(promote_at_us=10 * S)
-    ask(link, 2, "write", value="a")
+    send_request(link, 2, "write", value="a")
     link.run(5 * S)
     link.crash(0, host=True)
     link.run(12 * S)
     assert link.roles[1] == "leader"
-    while ask(link, 2, "write", value=f"at {link.now}")[0] != "ok":
+    while send_request(link, 2, "write", value=f"at {link.now}")[0] != "ok":
         assert link.now < 16 * S, link.transcript()
-    assert ask(link, 1, "write", value="b")[0] in ("ok", "info", "fail")
+    assert send_request(link, 1, "write", value="b")[0] in ("ok", "info", "fail")
     assert link.versions[-1].order[0] == 2, "on a new timeline"
 
 
@@ -278,17 +283,17 @@ def test_a_pool_that_was_not_used_for_two_minutes_does_not_rest_on_a_silent_conn
     link.run_for(1 * S)
     link.cut([[0]])
     link.run_for(123 * S)
-    assert ask(link, 2, "write", value="too early") == ("fail", None)
+    assert send_request(link, 2, "write", value="too early") == ("fail", None)
     link = cluster(promotion="automatic")
     link.run_for(1 * S)
     link.cut([[0]])
     link.run_for(125 * S)
-    assert ask(link, 2, "write", value="a") == ("ok", None)
+    assert send_request(link, 2, "write", value="a") == ("ok", None)
 
 
 def split(link: FakeLink) -> None:
     """A cut so long that the standby is promoted: two primaries, each with a client, for a while."""
-    ask(link, 0, "write", value="before")
+    send_request(link, 0, "write", value="before")
     link.run_for(1 * S)
     link.cut([[0], [1, 2]])
     for i in range(90):
@@ -318,12 +323,16 @@ def test_automatic_promotion_without_a_witness_splits_the_brain_and_the_old_prim
     assert len(old) > 70 and len(new) > 10, "both took writes"
     link.heal()
     link.run_for(15 * S)
-    assert link.roles[0] == "follower" and lines(link, "0 becomes follower")
+    assert link.roles[0] == "follower" and log_lines(link, "0 becomes follower")
     assert link.values("x")[0] == link.values("x")[1] == "2 at 89"
     dropped = {each.value for each in link.versions if each.kind == "discard"}
     assert {link.requests[id][1].value for id in old} <= dropped, "acknowledged, and lost"
     assert linearizable_register(link.history()).status == "invalid"
-    assert ask(link, 0, "write", value="after") in [("ok", None), ("fail", None), ("info", None)]
+    assert send_request(link, 0, "write", value="after") in [
+        ("ok", None),
+        ("fail", None),
+        ("info", None),
+    ]
 
 
 def test_a_synchronous_standby_loses_nothing_that_was_acknowledged() -> None:
@@ -361,11 +370,13 @@ def test_a_promoted_server_goes_on_waiting_for_a_standby(
     link.run_for(S)
     link.cut([[0]])
     link.run_for(5 * S)
-    assert any(ask(link, 2, "read")[0] == "ok" for _ in range(9)), "its driver finds the new one"
-    assert link.roles[1] == "leader" and ask(link, 2, "write", value="a")[0] == outcome
+    assert any(send_request(link, 2, "read")[0] == "ok" for _ in range(9)), (
+        "its driver finds the new one"
+    )
+    assert link.roles[1] == "leader" and send_request(link, 2, "write", value="a")[0] == outcome
     link.heal()
     link.run_for(30 * S)
-    assert link.roles[0] == "follower" and ask(link, 2, "write", value="b")[0] == "ok"
+    assert link.roles[0] == "follower" and send_request(link, 2, "write", value="b")[0] == "ok"
 
 
 def test_without_a_rewind_two_primaries_stay() -> None:
@@ -415,7 +426,7 @@ def test_roles_and_branches_survive_a_crash_of_either_server(node: int) -> None:
     assert link.replica(0).server.log.entries == link.replica(1).server.log.entries == before
     assert link.replica(0).server.log.timeline == 2
     for _ in range(5):
-        ask(link, 2, "write", value=f"again {link.now}")
+        send_request(link, 2, "write", value=f"again {link.now}")
     link.run_for(1 * S)
     assert link.values("x")[0] == link.values("x")[1] == link.requests[len(link.requests)][1].value
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.postgres_cluster import S, ask
+from support.postgres_cluster import S, send_request
 
 from capray.errors import InputError
 from capray.policies.postgres.replica import Postgres, PostgresSettings
@@ -20,7 +20,7 @@ def cluster(standbys: int = 3, **settings: Any) -> FakeLink:
         **{"promotion": "automatic", "rejoin": "never", **settings},
     )
     link = FakeLink(Postgres, standbys + 1, given)
-    ask(link, 0, "write", value="old")
+    send_request(link, 0, "write", value="old")
     link.run(10 * S)
     return link
 
@@ -53,13 +53,13 @@ def test_who_has_most_of_the_log_wins_and_the_others_follow_it() -> None:
     link = cluster(priorities=(100, 200, 100, 100))
     link.cut([[1], [0, 2, 3]], mode="drop")
     link.run_for(2 * S)
-    assert ask(link, 0, "write", value="new") == ("ok", None)
+    assert send_request(link, 0, "write", value="new") == ("ok", None)
     link.crash(0)
     link.heal()
     link.run_for(100 * S)
     assert promoted(link) == [2]
     assert [link.replica(node).server.upstream for node in (1, 3)] == [2, 2]
-    assert ask(link, 1, "write", value="newer") == ("ok", None)
+    assert send_request(link, 1, "write", value="newer") == ("ok", None)
     link.run_for(S)
     assert link.values("x")[1:] == ["newer"] * 3
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.postgres_membership import ONE_GB, S, is_up_to_date, said
+from support.postgres_membership import ONE_GB, S, is_up_to_date, membership_events
 
 from capray.errors import InputError
 from capray.measures.measure import measure
@@ -29,7 +29,7 @@ def test_a_new_standby_copies_the_data_then_streams(checkpoint: str, takes: int)
     """pg_basebackup: the checkpoint, then the data at their rate; the log that is written meanwhile
     comes along."""
     record = trial("10s add C", backup_checkpoint=checkpoint, **ONE_GB)
-    [(node, at)] = said(record, "caught up")
+    [(node, at)] = membership_events(record, "caught up")
     assert node == 2 and takes <= at - 10 < takes + 1
     assert is_up_to_date(record, 2)
     row = measure(record)
@@ -38,13 +38,13 @@ def test_a_new_standby_copies_the_data_then_streams(checkpoint: str, takes: int)
 
 def test_a_cut_holds_the_copy_up_for_as_long_as_it_lasts() -> None:
     record = trial("10s add C", "14s cut A,B|C", "22s heal", **ONE_GB)
-    [(_, at)] = said(record, "caught up")
+    [(_, at)] = membership_events(record, "caught up")
     assert 18 <= at - 10 <= 32
 
 
 def test_a_copy_whose_primary_dies_is_begun_anew() -> None:
     record = trial("10s add C", "15s crash A", "17s restart A", **ONE_GB)
-    [(_, at)] = said(record, "caught up")
+    [(_, at)] = membership_events(record, "caught up")
     assert 27 <= at <= 30
 
 
@@ -59,7 +59,7 @@ def test_a_newcomer_counts_for_commits_once_it_streams(names: str) -> None:
 
 def test_a_wiped_standby_is_made_anew_and_nothing_is_lost() -> None:
     record = trial("10s wipe B", **ONE_GB)
-    [(node, _)] = said(record, "caught up")
+    [(node, _)] = membership_events(record, "caught up")
     row = measure(record)
     assert node == 1 and row["lost_writes"] == row["forgotten_writes"] == 0
 

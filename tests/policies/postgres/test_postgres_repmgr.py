@@ -5,7 +5,7 @@ xlogrecovery.c). Measured: repmgr 5.3.3 with PostgreSQL 15.20."""
 from __future__ import annotations
 
 import pytest
-from support.postgres_cluster import S, ask, cluster
+from support.postgres_cluster import S, cluster, send_request
 
 import capray
 from capray.policies.postgres.receiver import DIALS, STREAMS
@@ -62,7 +62,7 @@ def test_repmgr_never_brings_the_old_primary_back() -> None:
     link.heal()
     link.run_for(300 * S)
     assert link.roles[0] == link.roles[1] == "leader"
-    assert ask(link, 0, "write", value="here") == ("ok", None)
+    assert send_request(link, 0, "write", value="here") == ("ok", None)
 
 
 @pytest.mark.parametrize("length", [70, 90, 125, 180])

@@ -7,7 +7,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.postgres_cluster import S, ask
+from support.postgres_cluster import S, send_request
 
 from capray.policies.common.sql_driver import Update
 from capray.policies.postgres.receiver import STREAMS
@@ -179,7 +179,7 @@ def test_a_promoted_server_that_a_standby_has_joined_is_not_alone_after_a_restar
     it again, also as a process of its own."""
     link = FakeLink(Postgres, 3, PostgresSettings(standby=1, promote_at_us=2 * S, rejoin="rewind"))
     link.run_for(S)
-    ask(link, 0, "write", value="a")
+    send_request(link, 0, "write", value="a")
     link.run_for(30 * S)
     assert link.roles[1] == "primary" or link.roles[1] == "leader"
     assert not link.replica(1).server.alone and [
@@ -237,19 +237,19 @@ def test_a_rewound_server_has_one_log_in_memory_and_on_disk(commit: str) -> None
     )
     link = FakeLink(Postgres, 3, settings)
     link.run_for(2 * S)
-    ask(link, 0, "write", value="shared")
+    send_request(link, 0, "write", value="shared")
     link.run_for(1 * S)
     link.cut([[0], [1, 2]])
     link.run_for(9 * S)
     for i in range(3):
-        ask(link, 0, "write", value=f"branch {i}")
+        send_request(link, 0, "write", value=f"branch {i}")
     link.heal()
     link.run_for(20 * S)
-    ask(link, 2, "write", value="new")
+    send_request(link, 2, "write", value="new")
     link.run_for(1 * S)
     link.crash(0)
     link.restart(0)
-    ask(link, 2, "write", value="newer")
+    send_request(link, 2, "write", value="newer")
     link.run_for(20 * S)
     assert link.values("x")[0] == link.values("x")[2] == "newer"
     assert link.replica(0).server.log.entries == link.replica(2).server.log.entries

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.postgres_cluster import S, ask
+from support.postgres_cluster import S, send_request
 
 from capray.errors import InputError
 from capray.policies.postgres.replica import Postgres, PostgresSettings
@@ -25,7 +25,7 @@ def cluster(names: str, **settings: Any) -> FakeLink:
         **{"query_timeout_us": 1000 * S, **settings},
     )
     link = FakeLink(Postgres, 4, given)
-    ask(link, 0, "write", value="old")
+    send_request(link, 0, "write", value="old")
     link.run(30 * S)
     return link
 
@@ -114,7 +114,7 @@ def test_an_asynchronous_standby_shows_a_waiting_commit_before_the_primary_does(
     write = link.request(0, "write", "x", "new")
     link.run_for(S)
     assert write not in link.replies
-    assert (ask(link, 0, "read")[1], ask(link, 2, "read")[1]) == ("old", "new")
+    assert (send_request(link, 0, "read")[1], send_request(link, 2, "read")[1]) == ("old", "new")
 
 
 def test_emptying_the_names_releases_whoever_waits() -> None:
@@ -125,7 +125,7 @@ def test_emptying_the_names_releases_whoever_waits() -> None:
     write = link.request(0, "write", "x", "new")
     link.run_for(S)
     link.replica(0).server.senders.require(None)
-    ask(link, 0, "read")  # its handler's end: what was recorded goes out
+    send_request(link, 0, "read")  # its handler's end: what was recorded goes out
     assert link.replies[write].outcome == "ok"
 
 
@@ -138,19 +138,19 @@ def test_off_answers_before_the_log_is_on_any_disk() -> None:
         link.run_for(after)
         link.crash(0)
         link.restart(0)
-        assert ask(link, 0, "read") == ("ok", kept)
+        assert send_request(link, 0, "read") == ("ok", kept)
 
 
 def test_the_others_follow_the_standby_that_an_operator_has_promoted() -> None:
     """27.2.4: recovery_target_timeline is latest, "to make the standby server follow the timeline
     change"; the old primary is rewound when it meets the new one."""
     link = FakeLink(Postgres, 3, PostgresSettings(standbys=(1, 2), promote_at_us=20 * S))
-    ask(link, 0, "write", value="old")
+    send_request(link, 0, "write", value="old")
     link.run(10 * S)
     link.cut([[0], [1, 2]])
     link.run(25 * S)
     assert [link.roles[node] for node in range(3)] == ["leader", "leader", "follower"]
-    while ask(link, 1, "write", value="new")[0] != "ok":  # its clients find out by silence
+    while send_request(link, 1, "write", value="new")[0] != "ok":  # its clients find out by silence
         link.run_for(S)
     link.run_for(S)
     assert link.values("x") == ["old", "new", "new"]

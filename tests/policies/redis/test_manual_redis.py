@@ -7,7 +7,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.redis_cluster import S, ask, became, cluster, leaders, lines
+from support.redis_cluster import S, changes_to_role, cluster, leaders, log_lines, send_request
 
 from capray.policies.redis.failover import RECONF, WAIT_PROMOTION
 from capray.policies.redis.messages import NOBODY, Hello, IsMasterDown, ReplicaOf
@@ -33,7 +33,7 @@ def test_the_replication_offset_is_incremented_even_if_no_replica_is_connected()
     """Replication, "How Redis replication works"."""
     link = cluster(1, quorum=1)
     for value in range(3):
-        ask(link, 0, "write", value=value)
+        send_request(link, 0, "write", value=value)
     assert link.replica(0).server.offset == 3
 
 
@@ -42,9 +42,9 @@ def test_replicas_ping_the_master_every_second_acknowledging_the_amount_processe
     every second, acknowledging the amount of replication stream processed.\"
     """
     link = cluster(2)
-    ask(link, 0, "write", value="a")
+    send_request(link, 0, "write", value="a")
     link.run_for(9 * S)  # before the first ping, at 10 s
-    assert len(lines(link, "1 -> 0 ReplAck(offset=")) in (8, 9, 10)
+    assert len(log_lines(link, "1 -> 0 ReplAck(offset=")) in (8, 9, 10)
     assert (
         link.replica(0).server.replicas[1].acked
         == link.replica(0).server.offset
@@ -66,12 +66,16 @@ def test_one_background_save_serves_all_concurrent_synchronization_requests_and_
     for node in (1, 2):
         link.replica(node).server.on_reset()
     for value in range(3):
-        ask(link, 0, "write", value=value)
+        send_request(link, 0, "write", value=value)
     link.run_for(3 * S)
-    assert len(lines(link, "-> 0 Psync")) == 2 and not lines(link, "FullSync")
-    assert ask(link, 0, "write", value="meanwhile")[0] == ask(link, 0, "read")[0] == "ok"
+    assert len(log_lines(link, "-> 0 Psync")) == 2 and not log_lines(link, "FullSync")
+    assert (
+        send_request(link, 0, "write", value="meanwhile")[0]
+        == send_request(link, 0, "read")[0]
+        == "ok"
+    )
     link.run_for(6 * S)
-    one, other = lines(link, "FullSync")
+    one, other = log_lines(link, "FullSync")
     assert at_ms(one) == at_ms(other) and link.values("x") == ["meanwhile"] * 3
 
 
@@ -80,12 +84,12 @@ def test_a_replica_that_lost_its_link_still_replies_possibly_with_out_of_date_da
     reply to client requests, possibly with out of date data": where a Sentinel is wrong, its
     clients read it."""
     link = cluster(3)
-    ask(link, 0, "write", value="old")
+    send_request(link, 0, "write", value="old")
     link.run_for(S)
     link.cut([[2]])
-    ask(link, 0, "write", value="new")
+    send_request(link, 0, "write", value="new")
     link.replica(2).sentinel.master = 2
-    assert ask(link, 2, "read") == ("ok", "old")
+    assert send_request(link, 2, "read") == ("ok", "old")
 
 
 def test_a_promoted_replica_starts_a_new_history_and_the_others_go_on_without_a_full_sync() -> None:
@@ -94,14 +98,14 @@ def test_a_promoted_replica_starts_a_new_history_and_the_others_go_on_without_a_
     Later it will select a new random replication ID, because a new history begins.\"
     """
     link = cluster(3)
-    ask(link, 0, "write", value="a")
+    send_request(link, 0, "write", value="a")
     old = link.replica(1).server.lineage[-1][0]
     link.run_for(S)
     link.crash(0, host=True)
     link.run_for(12 * S)
-    [(new, _)] = became(link, "leader", S)
+    [(new, _)] = changes_to_role(link, "leader", S)
     other = 3 - new
-    assert lines(link, f"{new} -> {other} Continue") and not lines(link, "FullSync")
+    assert log_lines(link, f"{new} -> {other} Continue") and not log_lines(link, "FullSync")
     ids = [replid for replid, _ in link.replica(new).server.lineage]
     assert (
         ids[-2] == old != ids[-1]
@@ -116,11 +120,11 @@ def test_the_n_replicas_need_to_be_in_online_state() -> None:
     link.run_for(S)
     link.replica(1).server.on_reset()
     for value in range(3):
-        ask(link, 0, "write", value=value)
+        send_request(link, 0, "write", value=value)
     link.run_for(2 * S)
-    assert lines(link, "Psync") and ask(link, 0, "write", value="x")[0] == "fail"
+    assert log_lines(link, "Psync") and send_request(link, 0, "write", value="x")[0] == "fail"
     link.run_for(6 * S)
-    assert lines(link, "FullSync") and ask(link, 0, "write", value="y")[0] == "ok"
+    assert log_lines(link, "FullSync") and send_request(link, 0, "write", value="y")[0] == "ok"
 
 
 @pytest.mark.parametrize(
@@ -132,7 +136,7 @@ def test_setting_one_or_the_other_of_the_two_to_0_disables_the_feature(off: dict
     link = cluster(3, down_after_us=1000 * S, **off)
     link.cut([[0]])
     link.run_for(15 * S)
-    assert ask(link, 0, "write", value="a")[0] == "ok"
+    assert send_request(link, 0, "write", value="a")[0] == "ok"
 
 
 def test_a_master_restarted_from_scratch_has_a_new_history_that_nobody_can_go_on_in() -> None:
@@ -142,15 +146,15 @@ def test_a_master_restarted_from_scratch_has_a_new_history_that_nobody_can_go_on
     link = cluster(2, appendonly="always", down_after_us=1000 * S)
     link.run_for(11 * S)  # a ping is in the stream, and in no file
     link.cut([[1]], mode="drop")
-    ask(link, 0, "write", value="a")
+    send_request(link, 0, "write", value="a")
     link.crash(0)
     link.run_for(S)
     link.restart(0)
     link.heal()
     link.run_for(20 * S)
     assert (
-        lines(link, "0 -> 1 FullSync(")
-        and not lines(link, "Continue(")
+        log_lines(link, "0 -> 1 FullSync(")
+        and not log_lines(link, "Continue(")
         and link.values("x") == ["a", "a"]
     )
 
@@ -164,7 +168,7 @@ def written(
     link = FakeLink(Redis, 1, RedisSettings(appendonly=appendonly), sync_us=sync_us)
     link.run_for(3 * S)
     for value in range(writes):
-        ask(link, 0, "write", value=value)
+        send_request(link, 0, "write", value=value)
     link.wait(link.request(0, "write", "x", "last"))
     took = link.replies[len(link.requests)].at - link.requests[len(link.requests)][2]
     link.run_for(settled_us)
@@ -188,7 +192,7 @@ def test_with_appendonly_always_nobody_reads_what_is_not_on_disk(
     assert (early in link.replies) != waits
     link.crash(0, host=True)
     link.restart(0)
-    assert ask(link, 0, "read", "seat") == ("ok", None)
+    assert send_request(link, 0, "read", "seat") == ("ok", None)
 
 
 def test_appendfsync_always_syncs_before_sending_the_replies() -> None:
@@ -226,18 +230,19 @@ def test_a_replica_saves_on_disk_the_database_file_that_it_is_sent() -> None:
     link.run_for(S)
     link.replica(1).server.on_reset()
     for value in range(4):
-        ask(link, 0, "write", value=value)
+        send_request(link, 0, "write", value=value)
     link.run_for(9 * S)
-    ask(link, 0, "write", value="streamed, and in memory only")
+    send_request(link, 0, "write", value="streamed, and in memory only")
     link.run_for(S)
     link.cut([[0]])
     link.crash(1, host=True)
     link.restart(1)
-    assert len(lines(link, "FullSync")) == 1 and link.values("x")[1] == 3
+    assert len(log_lines(link, "FullSync")) == 1 and link.values("x")[1] == 3
     link.heal()
     link.run_for(9 * S)
     assert (
-        link.values("x")[1] == "streamed, and in memory only" and len(lines(link, "FullSync")) == 1
+        link.values("x")[1] == "streamed, and in memory only"
+        and len(log_lines(link, "FullSync")) == 1
     )
 
 
@@ -252,7 +257,7 @@ def test_a_replica_restarted_from_its_rdb_file_resynchronizes_partially_and_from
         link = cluster(2, appendonly=appendonly)
         link.run_for(S)
         for value in range(100):
-            ask(link, 0, "write", value=value)
+            send_request(link, 0, "write", value=value)
         link.run_for(301 * S)  # a save point
         # the second time the append-only file begins with what the full synchronisation brought
         for _ in range(2):
@@ -360,7 +365,7 @@ def test_a_logical_master_that_advertises_itself_as_a_replica_is_considered_to_b
     say(link, 1, 0, ReplicaOf(2))
     told = link.now
     link.run_for(60 * S)
-    [(new, at)] = became(link, "leader", S)
+    [(new, at)] = changes_to_role(link, "leader", S)
     assert new in (1, 2) and 25 * S < at - told < 40 * S and leaders(link) == [new]
 
 
@@ -372,7 +377,9 @@ def test_a_sentinel_pings_each_second_asks_info_each_ten_and_publishes_its_hello
     link = cluster(3)
     link.run_for(41 * S)
     for peer in (1, 2):
-        counts = [len(lines(link, f"0 -> {peer} {what}(")) for what in ("Ping", "Publish", "Info")]
+        counts = [
+            len(log_lines(link, f"0 -> {peer} {what}(")) for what in ("Ping", "Publish", "Info")
+        ]
         assert 2 * 36 <= counts[0] <= 2 * 42 and 18 <= counts[1] <= 21 and counts[2] in (4, 5), (
             counts
         )
@@ -390,7 +397,7 @@ def test_above_the_majority_the_quorum_is_also_what_must_authorize(
     link.run_for(S)
     link.crash(0, host=True)
     link.run_for(20 * S)
-    assert bool(became(link, "leader", S)) == fails_over
+    assert bool(changes_to_role(link, "leader", S)) == fails_over
     assert fails_over or not any(link.replica(node).sentinel.o_down for node in range(1, 5))
 
 
@@ -403,7 +410,7 @@ def test_of_two_sentinels_the_one_left_can_not_authorize_a_failover() -> None:
         link.run_for(S)
         link.crash(0, host=True)
         link.run_for(20 * S)
-        assert bool(became(link, "leader", S)) == fails_over
+        assert bool(changes_to_role(link, "leader", S)) == fails_over
 
 
 def test_a_sentinel_that_voted_another_waits_two_times_failover_timeout() -> None:
@@ -495,7 +502,7 @@ def test_a_replica_in_sdown_state_is_not_selected_to_be_promoted() -> None:
     link.run_for(7 * S)
     link.crash(0, host=True)
     link.run_for(10 * S)
-    [(new, _)] = became(link, "leader", S)
+    [(new, _)] = changes_to_role(link, "leader", S)
     assert new in (2, 3, 4)
 
 
@@ -520,7 +527,7 @@ def test_a_replica_disconnected_for_ten_times_down_after_and_the_time_of_sdown_i
         link.run_for(seconds * S)
         link.crash(0, host=True)
         link.run_for(6 * S)
-        assert [node for node, _ in became(link, "leader", S)] == chosen
+        assert [node for node, _ in changes_to_role(link, "leader", S)] == chosen
 
 
 # ---- Sentinel: reconfiguration outside the failover procedure ------------------------------------
@@ -536,7 +543,7 @@ def test_a_replica_partitioned_away_is_reconfigured_once_reachable_after_exactly
     link.cut([[4]])
     link.crash(0, host=True)
     link.run_for(20 * S)
-    [(new, _)] = became(link, "leader", S)
+    [(new, _)] = changes_to_role(link, "leader", S)
     link.heal()
     healed = link.now
     while link.replica(4).server.master != new:

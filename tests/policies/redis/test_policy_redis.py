@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.redis_cluster import S, ask, became, cluster, leaders, lines
+from support.redis_cluster import S, changes_to_role, cluster, leaders, log_lines, send_request
 
 from capray.checkers.linearizability.check import linearizable_register
 from capray.errors import InputError
@@ -53,9 +53,9 @@ def test_a_write_is_answered_before_any_replica_has_it() -> None:
 def test_every_client_reads_and_writes_at_the_primary_that_its_own_sentinel_names() -> None:
     """Sentinel client spec, step 2: "SENTINEL get-master-addr-by-name"."""
     link = cluster()
-    assert [ask(link, node, "write", value=node + 1)[0] for node in range(5)] == ["ok"] * 5
-    assert [ask(link, node, "read")[1] for node in range(5)] == [5] * 5
-    assert all(" -> 0 " in line for line in lines(link, "Update("))
+    assert [send_request(link, node, "write", value=node + 1)[0] for node in range(5)] == ["ok"] * 5
+    assert [send_request(link, node, "read")[1] for node in range(5)] == [5] * 5
+    assert all(" -> 0 " in line for line in log_lines(link, "Update("))
 
 
 def test_a_replica_refuses_writes() -> None:
@@ -70,16 +70,16 @@ def test_a_replica_that_was_away_for_a_while_resynchronises_partially() -> None:
     """Replication: "When the link between the master and the replica breaks ... the replica
     reconnects and attempts to proceed with a partial resynchronization"."""
     link = cluster(3)
-    ask(link, 0, "write", value="a")
+    send_request(link, 0, "write", value="a")
     link.run_for(1 * S)
     link.crash(2)
     link.restart(2)  # a restarted one knows nothing
     link.run_for(10 * S)
-    assert lines(link, "0 -> 2 FullSync") and link.values("x") == ["a", "a", "a"]
+    assert log_lines(link, "0 -> 2 FullSync") and link.values("x") == ["a", "a", "a"]
     link.replica(2).server.on_reset()
-    ask(link, 0, "write", value="b")
+    send_request(link, 0, "write", value="b")
     link.run_for(2 * S)
-    assert lines(link, "0 -> 2 Continue") and link.values("x") == ["b", "b", "b"]
+    assert log_lines(link, "0 -> 2 Continue") and link.values("x") == ["b", "b", "b"]
 
 
 def test_when_the_backlog_does_not_reach_back_it_is_a_full_resynchronisation() -> None:
@@ -89,13 +89,15 @@ def test_when_the_backlog_does_not_reach_back_it_is_a_full_resynchronisation() -
     link.run_for(1 * S)
     link.replica(2).server.on_reset()
     for value in range(5):
-        ask(link, 0, "write", value=value)
+        send_request(link, 0, "write", value=value)
     link.run_for(4 * S)
     assert (
-        lines(link, "2 -> 0 Psync") and not lines(link, "FullSync") and link.values("x")[2] is None
+        log_lines(link, "2 -> 0 Psync")
+        and not log_lines(link, "FullSync")
+        and link.values("x")[2] is None
     )
     link.run_for(3 * S)
-    assert lines(link, "0 -> 2 FullSync") and link.values("x") == [4, 4, 4]
+    assert log_lines(link, "0 -> 2 FullSync") and link.values("x") == [4, 4, 4]
     assert not [version for version in link.versions if version.kind == "discard"], (
         "it was only behind"
     )
@@ -110,7 +112,7 @@ def test_a_full_resynchronisation_of_five_seconds_delay_begins_after_four_to_six
         link.run_for(1_100_000 + 75_000 * seed)
         link.replica(1).server.on_reset()
         for value in range(3):
-            ask(link, 0, "write", value=value)
+            send_request(link, 0, "write", value=value)
         link.run_for(9 * S)
         asked, told = (
             float(next(line for line in link.log if what in line).partition("ms")[0])
@@ -140,9 +142,10 @@ def test_an_idle_primary_pings_its_replicas_every_ten_seconds() -> None:
     """
     link = cluster(3)
     link.run_for(100 * S)
-    assert len(lines(link, "0 -> 1 Feed(entries=[Entry(branch=1, ")) in (9, 10) and link.replica(
-        1
-    ).server.offset in (9, 10)
+    assert len(log_lines(link, "0 -> 1 Feed(entries=[Entry(branch=1, ")) in (
+        9,
+        10,
+    ) and link.replica(1).server.offset in (9, 10)
 
 
 def test_a_primary_without_enough_replicas_in_touch_stops_taking_writes_after_max_lag() -> None:
@@ -152,18 +155,18 @@ def test_a_primary_without_enough_replicas_in_touch_stops_taking_writes_after_ma
     link.run_for(2 * S)
     link.cut([[0]])
     cut = link.now
-    while ask(link, 0, "write", value=link.now)[0] == "ok":
+    while send_request(link, 0, "write", value=link.now)[0] == "ok":
         link.run_for(100_000)
         assert link.now < cut + 13 * S
     assert link.now > cut + 9 * S
     reply = link.replies[len(link.requests)]
     assert reply.outcome == "fail" and "NOREPLICAS" in (reply.error or ""), "provably not done"
-    assert ask(link, 0, "read")[0] == "ok"
+    assert send_request(link, 0, "read")[0] == "ok"
     link.heal()
     # what was sent at the beginning of the cut is next retransmitted 13 s after; then the primary
     # counts, once a second
     link.run_for(4 * S)
-    assert ask(link, 0, "write", value="again")[0] == "ok"
+    assert send_request(link, 0, "write", value="again")[0] == "ok"
 
 
 def brute_shared(one: list[tuple[int, int]], other: list[tuple[int, int]]) -> int:
@@ -207,7 +210,7 @@ def test_shared_history_against_one_written_out() -> None:
 def split(link: FakeLink, seconds: int = 10, minority: tuple[int, ...] = (0, 1)) -> int:
     """A cut with clients on both sides; the instant at which it began."""
     link.run_for(10 * S)
-    ask(link, 0, "write", value="before")
+    send_request(link, 0, "write", value="before")
     link.run_for(20_000)
     cut = link.now
     link.cut([list(minority)])
@@ -235,18 +238,22 @@ def test_split_brain_the_majority_fails_over_and_the_deposed_primary_loses_its_w
     master will be reconfigured as a replica of the new master, discarding its data set"."""
     link = cluster()
     cut = split(link)
-    [(new, at)] = became(link, "leader", cut)
+    [(new, at)] = changes_to_role(link, "leader", cut)
     assert new in (2, 3, 4) and 5 * S < at - cut < 7_500_000, (
         "down-after, then within a second or two"
     )
     assert leaders(link) == [0, new], "two primaries"
-    assert [ask(link, node, "read")[1] for node in (0, 4, 0)] == ["0 at 39", "4 at 39", "0 at 39"]
+    assert [send_request(link, node, "read")[1] for node in (0, 4, 0)] == [
+        "0 at 39",
+        "4 at 39",
+        "0 at 39",
+    ]
     minority = acknowledged(link, 0, cut)
     assert len(minority) == 40 and len(acknowledged(link, 4, cut)) >= 10
     link.heal()
     heal = link.now
     link.run_for(35 * S)
-    [(old, told)] = became(link, "follower", heal)
+    [(old, told)] = changes_to_role(link, "follower", heal)
     assert old == 0 and 10 * S <= told - heal <= 11_500_000, (
         "after 8 s of stability, at the INFO of 10 s"
     )
@@ -269,14 +276,14 @@ def test_where_the_primary_is_with_the_majority_nothing_fails_over() -> None:
     link.run_for(30 * S)
     assert (
         leaders(link) == [0]
-        and ask(link, 4, "write", "y", "a")[0] in ("fail", "info")
-        and ask(link, 4, "read")[0] == "fail"
+        and send_request(link, 4, "write", "y", "a")[0] in ("fail", "info")
+        and send_request(link, 4, "read")[0] == "fail"
     )
-    assert ask(link, 1, "write", value="b") == ("ok", None)
+    assert send_request(link, 1, "write", value="b") == ("ok", None)
     link.heal()
     link.run_for(25 * S)
     assert (
-        ask(link, 4, "read") == ("ok", "b")
+        send_request(link, 4, "read") == ("ok", "b")
         and link.values("x") == ["b"] * 5
         and leaders(link) == [0]
     )
@@ -295,7 +302,7 @@ def test_the_quorum_detects_and_only_a_majority_authorises() -> None:
         for node in (3, 4)
     ), "tried"
     link.run_for(20 * S)
-    assert leaders(link) == [0] and not lines(link, "ReplicaOf")
+    assert leaders(link) == [0] and not log_lines(link, "ReplicaOf")
 
 
 def test_one_sentinel_that_sees_nothing_does_not_make_the_primary_objectively_down() -> None:
@@ -373,7 +380,7 @@ def test_a_replica_is_selected_by_priority_then_offset_then_run_id(
     link.run_for(9 * S)
     if chosen is None:
         chosen = min(range(1, 5), key=lambda node: link.replica(node).runid)
-    assert [node for node, at in became(link, "leader", 10 * S)] == [chosen]
+    assert [node for node, at in changes_to_role(link, "leader", 10 * S)] == [chosen]
 
 
 def test_priority_zero_everywhere_means_no_failover() -> None:
@@ -384,7 +391,7 @@ def test_priority_zero_everywhere_means_no_failover() -> None:
     link.run_for(1 * S)
     link.cut([[0]])
     link.run_for(20 * S)
-    assert leaders(link) == [0] and became(link, "leader", 1 * S) == []
+    assert leaders(link) == [0] and changes_to_role(link, "leader", 1 * S) == []
 
 
 @pytest.mark.parametrize(("slots", "at_once"), [(1, 1), (3, 3)])
@@ -397,11 +404,11 @@ def test_replicas_are_told_of_the_new_primary_parallel_syncs_at_a_time(
     link.run_for(10 * S)
     link.crash(0, host=True)
     link.run_for(7 * S)
-    [(new, at)] = became(link, "leader", 10 * S)
+    [(new, at)] = changes_to_role(link, "leader", 10 * S)
     seen_by_info = at + 1_150_000
     told = {
         line.split(" ReplicaOf")[0]
-        for line in lines(link, "ReplicaOf(master=")
+        for line in log_lines(link, "ReplicaOf(master=")
         if "-1" not in line and float(line.split("ms")[0]) * 1000 < seen_by_info + 50_000
     }
     assert len(told) in (0, at_once)
@@ -416,7 +423,7 @@ def test_a_slot_given_to_a_replica_that_is_cut_off_is_held() -> None:
     for seed in (0, 7):
         link = cluster(seed=seed)
         cut = split(link, 20)
-        [(new, _)] = became(link, "leader", cut)
+        [(new, _)] = changes_to_role(link, "leader", cut)
         stale.append(sum(link.values("x")[node] == "before" for node in (2, 3, 4) if node != new))
     assert stale == [2, 1], "it was first in the table of one Sentinel, second in that of another"
 
@@ -440,7 +447,7 @@ def test_a_restarted_cluster_of_sentinels_keeps_the_configuration() -> None:
     """
     link = cluster()
     cut = split(link)
-    [(new, _)] = became(link, "leader", cut)
+    [(new, _)] = changes_to_role(link, "leader", cut)
     for node in (2, 3, 4):
         if node != new:
             link.crash(node)
@@ -459,7 +466,7 @@ def test_redis_2_6_waits_before_it_fails_over() -> None:
         link.run_for(10 * S)
         link.cut([[0, 1]])
         link.run_for(25 * S)
-        seen += [at - 10 * S for _, at in became(link, "leader", 10 * S)]
+        seen += [at - 10 * S for _, at in changes_to_role(link, "leader", 10 * S)]
     assert (
         len(seen) == 3
         and all(10 * S < at < 22 * S for at in seen)
@@ -487,7 +494,7 @@ def test_a_primary_that_comes_back_empty_within_down_after_takes_its_data_from_e
     will replicate from node A, which is empty, so they'll effectively destroy their copy of the
     data"."""
     link = cluster(3)
-    ask(link, 1, "write", value="a")
+    send_request(link, 1, "write", value="a")
     link.run_for(1 * S)
     link.crash(0)
     link.run_for(1 * S)
@@ -497,7 +504,7 @@ def test_a_primary_that_comes_back_empty_within_down_after_takes_its_data_from_e
         version.node for version in link.versions if version.kind == "discard"
     } == {1, 2}
     safe = cluster(3, appendonly="always")
-    ask(safe, 1, "write", value="a")
+    send_request(safe, 1, "write", value="a")
     safe.run_for(1 * S)
     safe.crash(0, host=True)
     safe.run_for(1 * S)
@@ -525,7 +532,9 @@ def test_bad_settings_are_named(settings: dict[str, Any], field: str) -> None:
 
 def test_a_cluster_of_one_has_nobody_to_follow() -> None:
     link = cluster(1, quorum=1)
-    assert ask(link, 0, "write", value="a") == ("ok", None) and ask(link, 0, "read") == ("ok", "a")
+    assert send_request(link, 0, "write", value="a") == ("ok", None) and send_request(
+        link, 0, "read"
+    ) == ("ok", "a")
     assert Redis.placement("x", 5, RedisSettings()) == (0, 1, 2, 3, 4)
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.redis_cluster import S, became, cluster, leaders, lines
+from support.redis_cluster import S, changes_to_role, cluster, leaders, log_lines
 
 from capray.measures.inputs.replica_values import replica_values_at
 from capray.measures.measure import measure
@@ -83,7 +83,7 @@ def test_what_other_sentinels_said_long_ago_makes_no_primary_objectively_down() 
         sentinel.redis[0].s_down
         and not sentinel.o_down
         and leaders(link) == [0]
-        and not lines(link, "ReplicaOf")
+        and not log_lines(link, "ReplicaOf")
     )
 
 
@@ -120,7 +120,7 @@ def test_a_replica_that_never_reached_its_primary_was_not_without_it_for_too_lon
     link.run_for(15 * S)
     link.crash(0, host=True)
     link.run_for(6 * S)
-    assert [node for node, _ in became(link, "leader", S)] == [1]
+    assert [node for node, _ in changes_to_role(link, "leader", S)] == [1]
 
 
 def test_a_failover_that_has_changed_nothing_is_cancelled_after_failover_timeout() -> None:

@@ -15,12 +15,12 @@ from hypothesis import strategies as st
 from support.recordings import REAL_SERVERS
 from support.zookeeper_cluster import (
     SECOND,
-    alone,
     database,
+    drain_effects,
     ensemble,
-    history,
-    looking,
-    taken,
+    looking_server,
+    make_proposals,
+    standalone_server,
     vote,
 )
 
@@ -96,7 +96,7 @@ def test_votes_are_compared_by_epoch_then_zxid_then_server(
     """totalOrderPredicate: "New epoch is higher"; "New epoch is the same as current epoch, but new
     zxid is higher"; "New epoch is the same as current epoch, new zxid is the same as current zxid,
     but server id is higher"."""
-    server = alone(5)
+    server = standalone_server(5)
     server.current = ours[0]
     server.db.floor = ours[1]
     server.on_start()
@@ -107,9 +107,9 @@ def test_votes_are_compared_by_epoch_then_zxid_then_server(
 def test_a_quorum_of_votes_starts_the_finalise_wait_and_a_better_vote_ends_it() -> None:
     """FastLeaderElection: "Verify if there is any change in the proposed leader", for finalizeWait
     = 200 ms after each notification."""
-    server = alone(5)
+    server = standalone_server(5)
     server.on_start()
-    taken(server)
+    drain_effects(server)
     vote(server, 1, 1)
     assert not server.election.finalizing
     vote(server, 2, 1)
@@ -117,7 +117,7 @@ def test_a_quorum_of_votes_starts_the_finalise_wait_and_a_better_vote_ends_it() 
         SET_TIMER,
         (server.election.on_timer,),
         200_000,
-    ) in taken(server)
+    ) in drain_effects(server)
     vote(server, 3, 3)
     assert not server.election.finalizing and server.election.vote.leader == 3
     vote(server, 1, 3)
@@ -129,10 +129,10 @@ def test_a_quorum_of_votes_starts_the_finalise_wait_and_a_better_vote_ends_it() 
 def test_votes_are_sent_again_after_a_pause_that_doubles_from_200_ms_to_60_s() -> None:
     """FastLeaderElection: minNotificationInterval = finalizeWait, maxNotificationInterval = 60000,
     "Exponential backoff"."""
-    server = looking()
+    server = looking_server()
     pauses, sent = [], []
     for _ in range(12):
-        effects = taken(server)
+        effects = drain_effects(server)
         again = (SET_TIMER, (server.election.on_timer,))
         pauses += [effect[2] // 1000 for effect in effects if effect[:2] == again]
         sent.append(sum(effect[0] == SEND for effect in effects))
@@ -144,7 +144,7 @@ def test_votes_are_sent_again_after_a_pause_that_doubles_from_200_ms_to_60_s() -
 def test_one_who_looks_joins_an_ensemble_whose_leader_says_that_it_leads() -> None:
     """checkLeader: "If I'm not the leader and I haven't received a message from leader stating that
     it is leading, then predicate is false"."""
-    server = alone(5)
+    server = standalone_server(5)
     server.on_start()
     vote(server, 1, 4, 9, 3, 7, FOLLOWING)
     vote(server, 2, 4, 9, 3, 7, FOLLOWING)
@@ -170,15 +170,19 @@ def test_a_restarted_server_rejoins_without_an_election() -> None:
 def test_the_last_vote_is_sent_again_on_a_new_connection() -> None:
     """QuorumCnxManager.SendWorker: "send the lastMessage to ensure that the last message was
     received by the peer"."""
-    server = looking()
-    taken(server)
+    server = looking_server()
+    drain_effects(server)
     server.on_disconnected(1, VOTES)  # was up: dialled at once
     server.on_disconnected(1, VOTES)  # refused: not again before the next notification
     server.channels.tell(2, server.election.vote)
-    effects = [effect[:2] for effect in taken(server) if effect[0] in (SEND, CONNECT, CLOSE)]
+    effects = [
+        effect[:2] for effect in drain_effects(server) if effect[0] in (SEND, CONNECT, CLOSE)
+    ]
     assert effects == [(CONNECT, 1), (SEND, 2)]
     server.on_connected(1, VOTES)
-    assert [effect[:2] for effect in taken(server) if effect[0] in (SEND, CONNECT)] == [(SEND, 1)]
+    assert [effect[:2] for effect in drain_effects(server) if effect[0] in (SEND, CONNECT)] == [
+        (SEND, 1)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -207,16 +211,18 @@ def test_an_isolated_server_is_back_when_its_vote_is_sent_again(
 def test_a_new_epoch_is_above_every_epoch_that_a_quorum_has_accepted() -> None:
     """DSN 2011, phase 1: the epoch e' that a prospective leader proposes is later than any e that a
     quorum of followers sent it in CEPOCH(e)."""
-    server = alone()
+    server = standalone_server()
     server.accepted = 4
     server.elected(0)
     server.on_message(1, FollowerInfo(7))
-    assert server.accepted == 8 and ("accepted", 8) in [effect[1] for effect in taken(server)]
+    assert server.accepted == 8 and ("accepted", 8) in [
+        effect[1] for effect in drain_effects(server)
+    ]
 
 
 def test_a_follower_that_is_ahead_of_the_leader_is_turned_away() -> None:
     """Leader.waitForEpochAck: "Follower is ahead of the leader"."""
-    server = alone(5)
+    server = standalone_server(5)
     server.current = 3
     server.db.floor = make_zxid(3, 5)
     server.elected(0)
@@ -225,7 +231,7 @@ def test_a_follower_that_is_ahead_of_the_leader_is_turned_away() -> None:
     server.on_message(1, AckEpoch(4, 3, make_zxid(3, 6)))
     server.on_message(2, AckEpoch(4, 2, make_zxid(2, 9)))
     assert server.leader is not None and list(server.leader.learners) == [2]
-    assert (CLOSE, 1) in taken(server)
+    assert (CLOSE, 1) in drain_effects(server)
 
 
 def test_an_epoch_is_accepted_once_even_across_a_crash() -> None:
@@ -265,7 +271,7 @@ def test_how_a_learner_is_synchronised(
     leader: list[tuple[int, int]], peer: tuple[int, int], plan: str
 ) -> None:
     """LearnerHandler.syncFollower, its cases in their order."""
-    log = history(*leader)
+    log = make_proposals(*leader)
     got = database(log).sync_plan(9, make_zxid(*peer), len(log))
     shown = {
         Diff: lambda: f"Diff {len(got.missing)}",  # type: ignore[union-attr]
@@ -287,8 +293,8 @@ def test_a_learner_far_behind_is_read_the_newest_log_file(
     was away for 60 s, and 1783 transactions, got DIFF.)"""
     leader = database([], 500, on_disk)
     if restarted:
-        leader.recover(history(*((1, i) for i in range(1, 1001))))
-    for txn in history(*((1, i) for i in range(len(leader.log) + 1, 2001))):
+        leader.recover(make_proposals(*((1, i) for i in range(1, 1001))))
+    for txn in make_proposals(*((1, i) for i in range(len(leader.log) + 1, 2001))):
         leader.append(txn)
     leader.commit_up_to(2000)
     assert type(leader.sync_plan(1, make_zxid(1, 300), leader.done)) is plan
@@ -311,10 +317,10 @@ def test_after_any_plan_the_learner_has_the_leaders_tree(
     had, its tree is then the leader's (property, against replaying the whole log)."""
     shared = [(1, count + 1) for count in range(common)]
     epoch, first = (2, 1) if jump else (1, common + 1)
-    log = history(*shared, *[(epoch, first + i) for i in range(leader_more)])
+    log = make_proposals(*shared, *[(epoch, first + i) for i in range(leader_more)])
     leader = database(log, keep, on_disk)
     own = database(
-        history(
+        make_proposals(
             *shared,
             *[(1, common + 1 + i) for i in range(peer_more if jump or not leader_more else 0)],
         ),
@@ -532,7 +538,7 @@ def test_a_cut_shorter_than_sync_limit_causes_no_election_and_its_writes_are_app
 def test_a_learner_that_answers_pings_but_acknowledges_nothing_is_dropped() -> None:
     """LearnerHandler.ping: "Closing connection to peer due to transaction timeout"
     (SyncLimitCheck)."""
-    leader = alone(3, 2)
+    leader = standalone_server(3, 2)
     leader.elected(2)
     assert leader.leader is not None
     leader.on_message(0, FollowerInfo(0))

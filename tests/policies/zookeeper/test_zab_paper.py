@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 from support.zookeeper_cluster import (
     SECOND,
-    alone,
-    broadcasting,
+    broadcasting_leader,
+    drain_effects,
+    drain_messages,
+    elected_leader,
     ensemble,
-    history,
-    leading,
-    said,
-    taken,
+    make_proposals,
+    standalone_server,
 )
 
 from capray.policies.zookeeper.replica import ZooKeeper
@@ -45,14 +45,14 @@ from capray.replica import SEND, SET_TIMER
 def following() -> ZooKeeper:
     """Node 0, which serves as a follower of node 1 in epoch 1, with three proposals that are not
     committed."""
-    server = alone(3)
+    server = standalone_server(3)
     server.on_start()
     server.elected(1)
     server.on_message(1, LeaderInfo(1))
     server.on_message(1, Diff(1, ()))
     server.on_message(1, NewLeader(1))
     server.on_message(1, UpToDate(1))
-    for proposal in history((1, 1), (1, 2), (1, 3)):
+    for proposal in make_proposals((1, 1), (1, 2), (1, 3)):
         server.on_message(1, proposal)
     return server
 
@@ -72,12 +72,12 @@ def test_a_follower_accepts_an_epoch_that_is_not_older_than_one_it_has_accepted(
     Learner.registerWithLeader: an equal one is acknowledged with -1: "since we have already acked
     an epoch equal to the leaders, we cannot ack again"; an older one: "Leaders epoch, " ... " is
     less than accepted epoch, "."""
-    server = alone(3)
+    server = standalone_server(3)
     server.on_start()
     server.accepted, server.current = accepted, 4
     server.elected(1)
     server.on_message(1, LeaderInfo(epoch))
-    acks = [(message.current, server.accepted) for _, message in said(server, AckEpoch)]
+    acks = [(message.current, server.accepted) for _, message in drain_messages(server, AckEpoch)]
     assert acks == ([] if answer is None else [answer])
     assert server.state == (LOOKING if answer is None else FOLLOWING)
 
@@ -87,59 +87,61 @@ def test_a_leader_becomes_active_when_a_quorum_is_in_step() -> None:
     """Internals, "Guarantees, Properties, and Definitions": "A leader becomes active only when a
     quorum of followers (The leader counts as a follower as well. You can always vote for yourself )
     has synced up with the leader"."""
-    server = leading(5)
-    taken(server)
+    server = elected_leader(5)
+    drain_effects(server)
     for src in (0, 1, 1):  # its own; one follower's, twice
         server.on_message(src, Ack(make_zxid(1)))
-    assert not server.serving and said(server, UpToDate) == []
+    assert not server.serving and drain_messages(server, UpToDate) == []
     server.on_message(2, Ack(make_zxid(1)))
-    assert server.serving and [to for to, _ in said(server, UpToDate)] == [1, 2]
+    assert server.serving and [to for to, _ in drain_messages(server, UpToDate)] == [1, 2]
 
 
 def test_a_follower_that_comes_before_its_leaders_port_is_open_tries_again() -> None:
     """Learner.connectToLeader: "Unexpected exception, tries={}, ... connecting to {}", again after
     leaderConnectDelayDuringRetryMs, 100. So did the followers of 9 of 15 elections of real servers
     3.8.0: those that came within 6 ms of their leader's."""
-    server = alone(3, leader_port_us=7_000)
+    server = standalone_server(3, leader_port_us=7_000)
     server.on_start()
     server.elected(0)
     server.on_message(1, FollowerInfo(0))
     assert (
-        [to for to, _ in said(server, NotLeading)] == [1]
+        [to for to, _ in drain_messages(server, NotLeading)] == [1]
         and server.leader is not None
         and server.leader.epoch == 1
     )
     server.now += 7_000
     server.on_message(1, FollowerInfo(0))
-    assert [to for to, _ in said(server, LeaderInfo)] == [1]
-    follower = alone(3, node=1)
+    assert [to for to, _ in drain_messages(server, LeaderInfo)] == [1]
+    follower = standalone_server(3, node=1)
     follower.on_start()
     follower.elected(0)
-    taken(follower)
+    drain_effects(follower)
     follower.on_message(0, NotLeading())
     assert follower.learner is not None
-    assert (SET_TIMER, (follower.learner.register,), 100_000) in taken(follower)
+    assert (SET_TIMER, (follower.learner.register,), 100_000) in drain_effects(follower)
 
 
 def test_a_leader_without_a_quorum_in_step_gives_up_after_init_limit() -> None:
     """Administrator's Guide, initLimit: "Amount of time, in ticks (see tickTime), to allow
     followers to connect and sync to a leader." (Three real servers 3.8.0 of which one followed
     another leader stood still for just those 20 s.)"""
-    server = leading(5)
+    server = elected_leader(5)
     assert server.leader is not None
     limit = (SET_TIMER, (server.leader.on_init_limit,))
-    assert [effect[2] for effect in taken(server) if effect[:2] == limit][-1] == 10 * 2 * SECOND
+    assert [effect[2] for effect in drain_effects(server) if effect[:2] == limit][
+        -1
+    ] == 10 * 2 * SECOND
     server.on_message(0, Ack(make_zxid(1)))
     server.leader.on_init_limit()
     assert server.state == LOOKING and server.leader is None
 
 
 def test_a_follower_that_is_not_in_step_within_init_limit_looks_for_another_leader() -> None:
-    server = alone(3)
+    server = standalone_server(3)
     server.on_start()
     server.elected(1)
     assert server.learner is not None
-    assert (SET_TIMER, (server.learner.on_timer,), 10 * 2 * SECOND) in taken(server)
+    assert (SET_TIMER, (server.learner.on_timer,), 10 * 2 * SECOND) in drain_effects(server)
     server.on_message(1, LeaderInfo(1))
     server.now += 20 * SECOND
     server.learner.on_timer()
@@ -149,16 +151,16 @@ def test_a_follower_that_is_not_in_step_within_init_limit_looks_for_another_lead
 def test_a_new_leaders_history_is_acknowledged_when_it_is_on_disk() -> None:
     """Phase 2, follower: where f.p = e' it sets f.a to e' and accepts the leader's history, in one
     step, and acknowledges NEWLEADER(e', I_e')."""
-    server = alone(3)
+    server = standalone_server(3)
     server.on_start()
     server.elected(1)
     server.on_message(1, LeaderInfo(2))
-    server.on_message(1, Diff(2, tuple(history((1, 1), (1, 2)))))
-    taken(server)
+    server.on_message(1, Diff(2, tuple(make_proposals((1, 1), (1, 2)))))
+    drain_effects(server)
     server.on_message(1, NewLeader(3))  # of another epoch
-    assert taken(server) == [] and server.current == 0
+    assert drain_effects(server) == [] and server.current == 0
     server.on_message(1, NewLeader(2))
-    kinds = [(effect[0], effect[1]) for effect in taken(server)]
+    kinds = [(effect[0], effect[1]) for effect in drain_effects(server)]
     assert server.current == 2 and kinds.index((4, ("current", 2))) < kinds.index((SEND, 1))
     assert server.db.done == 0 and not server.serving  # committed with UPTODATE
 
@@ -166,12 +168,14 @@ def test_a_new_leaders_history_is_acknowledged_when_it_is_on_disk() -> None:
 def test_a_late_learner_is_sent_what_is_outstanding_before_new_leader() -> None:
     """LearnerHandler.syncFollower ends with startForwarding, "Queue up any outstanding requests
     enabling the receipt of new requests"; then NEWLEADER is queued."""
-    server = broadcasting()
+    server = broadcasting_leader()
     write(server, 1, "a")
-    taken(server)
+    drain_effects(server)
     for message in (FollowerInfo(1), AckEpoch(1, -1, make_zxid(1, 1))):
         server.on_message(3, message)
-    told = [message for to, message in said(server, (Diff, Proposal, NewLeader)) if to == 3]
+    told = [
+        message for to, message in drain_messages(server, (Diff, Proposal, NewLeader)) if to == 3
+    ]
     assert [type(message) for message in told] == [Diff, Proposal, NewLeader] and told[
         1
     ].value == "a"
@@ -180,10 +184,15 @@ def test_a_late_learner_is_sent_what_is_outstanding_before_new_leader() -> None:
 def in_step(**settings: Any) -> ZooKeeper:
     """Node 0, which has acknowledged the NEWLEADER of node 1 with one proposal that was
     outstanding."""
-    server = alone(3, **settings)
+    server = standalone_server(3, **settings)
     server.on_start()
     server.elected(1)
-    for message in (LeaderInfo(1), Diff(1, tuple(history((1, 1)))), *history((1, 2)), NewLeader(1)):
+    for message in (
+        LeaderInfo(1),
+        Diff(1, tuple(make_proposals((1, 1)))),
+        *make_proposals((1, 2)),
+        NewLeader(1),
+    ):
         server.on_message(1, message)
     return server
 
@@ -192,7 +201,10 @@ def test_what_is_outstanding_is_logged_with_new_leader_and_committed_later() -> 
     """ZOOKEEPER-3911: "make sure sync the uncommitted logs before commit them (ACK NEWLEADER)";
     from then on the socket times out after syncLimit."""
     server = in_step()
-    assert [message.zxid for _, message in said(server, Ack)] == [make_zxid(1), make_zxid(1, 2)]
+    assert [message.zxid for _, message in drain_messages(server, Ack)] == [
+        make_zxid(1),
+        make_zxid(1, 2),
+    ]
     assert server.learner is not None and server.learner.socket.limit_us == 5 * 2 * SECOND
     server.on_message(1, UpToDate(1))
     assert (server.db.done, len(server.db.log)) == (1, 2)
@@ -213,7 +225,7 @@ def test_a_learner_fails_on_a_commit_before_up_to_date(
     3.8.0: 7 of some 60 learners that joined; they were back 20 to 300 ms later.)"""
     server = in_step(fails_on_early_commit=fails)
     if next_comes:
-        server.on_message(1, *history((1, 3)))
+        server.on_message(1, *make_proposals((1, 3)))
     server.on_message(1, Commit(make_zxid(1, 2)))
     server.on_message(1, UpToDate(1))
     assert server.serving is joins and server.state == (FOLLOWING if joins else LOOKING)
@@ -224,10 +236,10 @@ def test_a_learner_fails_on_a_commit_before_up_to_date(
 def test_a_leader_proposes_in_increasing_order_of_zxid_in_its_epoch_to_all_followers() -> None:
     """Phase 3, leader: it proposes to all its followers in increasing order of zxid, and the epoch
     of each zxid is its own; Internals: "The zxid has two parts: the epoch and a counter"."""
-    server = broadcasting()
+    server = broadcasting_leader()
     for i in range(3):
         write(server, 1 + i % 2, f"v{i}")
-    proposed = said(server, Proposal)
+    proposed = drain_messages(server, Proposal)
     assert [(to, message.zxid, message.value) for to, message in proposed] == [
         (to, make_zxid(1, 2 + i), f"v{i}") for i in range(3) for to in (1, 2)
     ]
@@ -238,28 +250,28 @@ def test_a_proposal_is_committed_when_a_quorum_has_it_and_all_before_it() -> Non
     """Phase 3, leader: when a quorum of followers has acknowledged a proposal, it sends COMMIT to
     all; Leader.tryToCommit: "make sure that ops are committed in order"; Internals: "COMMITs are
     processed in order"."""
-    server = broadcasting()
+    server = broadcasting_leader()
     write(server, 1, "a")
     write(server, 1, "b")
     for src, counter in ((0, 2), (0, 3), (1, 3), (2, 3)):
         server.on_message(src, Ack(make_zxid(1, counter)))
     for _ in range(3):  # one server's acknowledgements count once
         server.on_message(1, Ack(make_zxid(1, 2)))
-    assert said(server, Commit) == [] and server.peek("x") is None
+    assert drain_messages(server, Commit) == [] and server.peek("x") is None
     server.on_message(2, Ack(make_zxid(1, 2)))
-    assert [(to, message.zxid) for to, message in said(server, Commit)] == [
+    assert [(to, message.zxid) for to, message in drain_messages(server, Commit)] == [
         (to, make_zxid(1, counter)) for counter in (2, 3) for to in (1, 2)
     ]
     assert server.peek("x") == "b"
 
 
 def test_an_acknowledgement_from_no_follower_of_its_own_counts_for_nothing() -> None:
-    server = broadcasting()
+    server = broadcasting_leader()
     write(server, 1, "a")
     for src in (0, 1):
         server.on_message(src, Ack(make_zxid(1, 2)))
     server.on_message(3, Ack(make_zxid(1, 2)))  # it has not joined
-    assert said(server, Commit) == []
+    assert drain_messages(server, Commit) == []
 
 
 def test_a_follower_acknowledges_what_it_has_logged_and_commits_in_order() -> None:
@@ -267,7 +279,7 @@ def test_a_follower_acknowledges_what_it_has_logged_and_commits_in_order() -> No
     COMMIT has come and all before it are committed. FollowerZooKeeperServer.commit: "Committing
     zxid 0x" ... " but next pending txn 0x" ends the process; ours looks for a leader anew."""
     server = following()
-    assert [message.zxid for _, message in said(server, Ack)] == [
+    assert [message.zxid for _, message in drain_messages(server, Ack)] == [
         make_zxid(1),
         *(make_zxid(1, counter) for counter in (1, 2, 3)),
     ]
@@ -281,7 +293,7 @@ def test_a_follower_takes_proposals_of_its_leader_alone() -> None:
     """Phase 3, follower: it accepts proposals from its leader: what another server sends is not
     taken."""
     server = following()
-    server.on_message(2, history((1, 4))[0])
+    server.on_message(2, make_proposals((1, 4))[0])
     server.on_message(2, Commit(make_zxid(1, 1)))
     assert server.db.last_zxid() == make_zxid(1, 3) and server.peek("k") is None
 

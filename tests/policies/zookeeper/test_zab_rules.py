@@ -8,15 +8,15 @@ from typing import Any
 import pytest
 from support.zookeeper_cluster import (
     SECOND,
-    alone,
-    broadcasting,
+    broadcasting_leader,
     database,
+    drain_effects,
+    drain_messages,
+    elected_leader,
     ensemble,
-    history,
-    leading,
-    looking,
-    said,
-    taken,
+    looking_server,
+    make_proposals,
+    standalone_server,
     vote,
 )
 
@@ -56,7 +56,7 @@ TICK = 2 * SECOND
 def test_what_was_heard_in_an_earlier_election_counts_no_more() -> None:
     """FastLeaderElection.lookForLeader: recvset and outofelection are the call's own: a new look
     begins with none."""
-    server = alone(5)
+    server = standalone_server(5)
     server.on_start()
     vote(server, 1, 1, round_=9, state=LEADING)
     vote(server, 2, 1, round_=9, state=FOLLOWING)
@@ -71,7 +71,7 @@ def test_what_was_heard_in_an_earlier_election_counts_no_more() -> None:
 def test_a_leader_that_says_so_in_this_round_is_followed_with_those_who_still_vote_for_it() -> None:
     """lookForLeader, case LEADING: "Consider all notifications from the same epoch together": votes
     of this round and the leader's own word."""
-    server = alone(5)
+    server = standalone_server(5)
     server.on_start()
     vote(server, 3, 4)
     assert server.state == LOOKING and server.election.vote.leader == 4
@@ -82,22 +82,22 @@ def test_a_leader_that_says_so_in_this_round_is_followed_with_those_who_still_vo
 def test_a_server_that_does_not_look_counts_no_votes() -> None:
     """FastLeaderElection.WorkerReceiver: who is not looking answers a looking one with its vote,
     and hands nothing to its own election."""
-    server = looking()
+    server = looking_server()
     server.elected(1)
     before = server.election.vote
-    taken(server)
+    drain_effects(server)
     vote(server, 2, 2, zxid=99, epoch=9, round_=7)
     assert server.state == FOLLOWING and (server.election.vote, server.election.round) == (
         before,
         1,
     )
-    assert [to for to, _ in said(server, type(before))] == [2]
+    assert [to for to, _ in drain_messages(server, type(before))] == [2]
 
 
 def test_in_a_newer_round_a_server_votes_anew_from_its_own_history() -> None:
     """lookForLeader: "if (n.electionEpoch > logicalclock.get()) ... updateProposal" with the better
     of the notification and its own initial vote: what it had come to in the older round is void."""
-    server = alone(5)
+    server = standalone_server(5)
     server.on_start()
     vote(server, 3, 4)
     vote(server, 1, 1, round_=5)
@@ -106,7 +106,7 @@ def test_in_a_newer_round_a_server_votes_anew_from_its_own_history() -> None:
         5,
         5,
     )
-    server = alone(5, node=2)
+    server = standalone_server(5, node=2)
     server.on_start()
     vote(server, 3, 4)
     vote(server, 1, 1, round_=5)
@@ -116,30 +116,30 @@ def test_in_a_newer_round_a_server_votes_anew_from_its_own_history() -> None:
 def test_the_last_vote_goes_out_once_when_the_connection_stands() -> None:
     """QuorumCnxManager: one queue for each peer, whose last vote is kept, and sent when the
     connection stands."""
-    server = alone(3)
+    server = standalone_server(3)
     server.on_start()
     server.channels.tell(1, server.election.vote)
-    assert not said(server, Notification)
+    assert not drain_messages(server, Notification)
     server.on_connected(1, VOTES)
-    assert len(said(server, Notification)) == 1
+    assert len(drain_messages(server, Notification)) == 1
     server.on_disconnected(1, VOTES)
     server.on_connected(1, VOTES)
-    assert len(said(server, Notification)) == 1, "what was on its way may be lost"
+    assert len(drain_messages(server, Notification)) == 1, "what was on its way may be lost"
 
 
 # ---- the limits ----------------------------------------------------------------------------------
 def armed(server: ZooKeeper) -> list[int]:
     assert server.leader is not None
     limit = (SET_TIMER, (server.leader.on_init_limit,))
-    return [effect[2] for effect in taken(server) if effect[:2] == limit]
+    return [effect[2] for effect in drain_effects(server) if effect[:2] == limit]
 
 
 def test_each_phase_of_a_new_leader_has_init_limit_ticks() -> None:
     """Leader.getEpochToPropose, waitForEpochAck, waitForNewLeaderAck: each waits
     "self.getInitLimit() * self.getTickTime()", and throws where no quorum came."""
-    server = alone(3)
+    server = standalone_server(3)
     server.on_start()
-    taken(server)
+    drain_effects(server)
     server.elected(0)
     assert armed(server) == [10 * TICK]
     server.on_message(1, FollowerInfo(0))
@@ -149,11 +149,11 @@ def test_each_phase_of_a_new_leader_has_init_limit_ticks() -> None:
     server.on_message(0, Ack(make_zxid(1)))
     server.on_message(1, Ack(make_zxid(1)))
     assert server.leader is not None
-    assert (CANCEL_TIMER, (server.leader.on_init_limit,)) in taken(server)
+    assert (CANCEL_TIMER, (server.leader.on_init_limit,)) in drain_effects(server)
 
 
 def test_a_leader_that_nobody_connects_to_looks_again() -> None:
-    server = alone(3)
+    server = standalone_server(3)
     server.on_start()
     server.elected(0)
     assert server.leader is not None
@@ -164,7 +164,7 @@ def test_a_leader_that_nobody_connects_to_looks_again() -> None:
 def test_a_learner_has_init_limit_and_sync_limit_ticks_to_come_in_step() -> None:
     """LearnerHandler.run: "tickOfNextAckDeadline = learnerMaster.getTickOfInitialAckDeadline()",
     self.tick + initLimit + syncLimit: so long it counts as in step."""
-    server = broadcasting(3)
+    server = broadcasting_leader(3)
     server.on_disconnected(1)
     server.on_disconnected(2)
     server.on_message(1, FollowerInfo(1))
@@ -178,13 +178,13 @@ def test_a_learner_has_init_limit_and_sync_limit_ticks_to_come_in_step() -> None
 
 def test_a_learner_that_connects_and_says_no_more_is_dropped_after_init_limit() -> None:
     """LearnerHandler: the socket's time-out is tickTime x initLimit until the learner is in step."""
-    server = alone(3)
+    server = standalone_server(3)
     server.on_start()
     server.elected(0)
-    taken(server)
+    drain_effects(server)
     server.on_message(1, FollowerInfo(0))
     assert server.leader is not None
-    assert (SET_TIMER, (server.leader.on_silence, 1), 10 * TICK) in taken(server)
+    assert (SET_TIMER, (server.leader.on_silence, 1), 10 * TICK) in drain_effects(server)
     server.now += 10 * TICK
     server.leader.on_silence(1)
     assert not server.leader.learners
@@ -193,7 +193,7 @@ def test_a_learner_that_connects_and_says_no_more_is_dropped_after_init_limit() 
 def test_a_learner_that_is_silent_for_sync_limit_is_dropped() -> None:
     """LearnerHandler: sock.setSoTimeout(syncLimit x tickTime): its read throws, and the leader
     forgets it."""
-    server = broadcasting(5)
+    server = broadcasting_leader(5)
     assert server.leader is not None
     server.now += 5 * TICK
     server.on_message(2, Ack(make_zxid(1, 1)))
@@ -205,7 +205,7 @@ def test_a_learner_that_is_silent_for_sync_limit_is_dropped() -> None:
 def test_only_who_is_in_step_is_timed_for_a_proposal() -> None:
     """LearnerHandler.SyncLimitCheck: "start()" is called when NEWLEADER was acknowledged;
     updateProposal does nothing before."""
-    server = broadcasting(5)
+    server = broadcasting_leader(5)
     assert server.leader is not None
     server.on_message(3, FollowerInfo(0))
     server.on_message(3, AckEpoch(1, 0, 0))
@@ -217,7 +217,7 @@ def test_only_who_is_in_step_is_timed_for_a_proposal() -> None:
 def test_the_oldest_proposal_without_an_acknowledgement_is_the_one_that_is_timed() -> None:
     """SyncLimitCheck.updateAck: the current one's acknowledgement makes the next one current; the
     next one's, "ACK for 0x{} received before ACK for 0x{}", leaves no next."""
-    peer = alone(3)
+    peer = standalone_server(3)
     handler = LearnerHandler(1, Socket(peer, peer.look), 15)
     handler.sent(1, 10)
     handler.sent(2, 11)
@@ -240,22 +240,22 @@ def test_the_oldest_proposal_without_an_acknowledgement_is_the_one_that_is_timed
 def test_a_follower_tries_its_leader_five_times(refused: Any) -> None:
     """Learner.connectToLeader: "for (int tries = 0; tries < 5 && socket.get() == null; tries++)", a
     port or a host that refuses; then "Unexpected exception, retries exceeded"."""
-    server = alone(3)
+    server = standalone_server(3)
     server.on_start()
     server.elected(1)
-    taken(server)
+    drain_effects(server)
     for _ in range(CONNECT_TRIES - 1):
         refused(server)
         assert server.learner is not None
-        assert (SET_TIMER, (server.learner.register,), 100_000) in taken(server)
+        assert (SET_TIMER, (server.learner.register,), 100_000) in drain_effects(server)
         server.learner.register()
-        assert [to for to, _ in said(server, FollowerInfo)] == [1]
+        assert [to for to, _ in drain_messages(server, FollowerInfo)] == [1]
     refused(server)
     assert server.state == LOOKING and server.learner is None
 
 
 def test_a_follower_that_is_in_step_does_not_try_again_when_the_connection_ends() -> None:
-    server = alone(3)
+    server = standalone_server(3)
     server.on_start()
     server.elected(1)
     server.on_message(1, LeaderInfo(1))
@@ -265,13 +265,13 @@ def test_a_follower_that_is_in_step_does_not_try_again_when_the_connection_ends(
 
 def test_an_acknowledgement_of_another_epoch_is_no_acknowledgement_of_this_one() -> None:
     """DSN 2011, phase 1: acknowledgements of NEWEPOCH(e'): of this epoch."""
-    server = alone(3)
+    server = standalone_server(3)
     server.on_start()
     server.accepted = 4
     server.elected(0)
     server.on_message(1, FollowerInfo(2))
     server.on_message(1, AckEpoch(4, 0, 0))
-    assert server.current == 0 and not said(server, NewLeader)
+    assert server.current == 0 and not drain_messages(server, NewLeader)
     server.on_message(1, AckEpoch(5, 0, 0))
     assert server.current == 5
 
@@ -279,12 +279,12 @@ def test_an_acknowledgement_of_another_epoch_is_no_acknowledgement_of_this_one()
 def test_a_commit_that_comes_before_new_leader_is_applied_when_the_learner_serves() -> None:
     """Learner.syncWithLeader: until UPTODATE commits go to packetsCommitted, and are applied after
     it."""
-    server = alone(3)
+    server = standalone_server(3)
     server.on_start()
     server.elected(1)
     server.on_message(1, LeaderInfo(1))
     server.on_message(1, Diff(1, ()))
-    server.on_message(1, history((1, 1))[0])
+    server.on_message(1, make_proposals((1, 1))[0])
     server.on_message(1, Commit(make_zxid(1, 1)))
     server.on_message(1, NewLeader(1))
     server.on_message(1, UpToDate(1))
@@ -294,7 +294,7 @@ def test_a_commit_that_comes_before_new_leader_is_applied_when_the_learner_serve
 def test_a_session_that_reconnects_has_its_whole_time_again() -> None:
     """Leader.revalidateSession asks checkIfValidGlobalSession, which is touchSession: the client
     was heard of."""
-    server = broadcasting(3)
+    server = broadcasting_leader(3)
     assert server.leader is not None
     session = make_zxid(1, 1)
     for _ in range(8):
@@ -305,13 +305,13 @@ def test_a_session_that_reconnects_has_its_whole_time_again() -> None:
     assert server.leader.expiry[session] == before + 8
     server.leader.heard(1)
     server.leader.on_tick_timer()
-    assert [to for to, _ in said(server, Ping)][-2:] == [1, 2]
+    assert [to for to, _ in drain_messages(server, Ping)][-2:] == [1, 2]
 
 
 def test_a_leader_counts_only_those_who_have_acknowledged_its_epoch() -> None:
     """DSN 2011, phase 1: acknowledgements of the new epoch from a quorum: of five, itself and one
     are none."""
-    server = alone(5)
+    server = standalone_server(5)
     server.on_start()
     server.elected(0)
     for src in (1, 2):
@@ -319,7 +319,7 @@ def test_a_leader_counts_only_those_who_have_acknowledged_its_epoch() -> None:
     server.on_message(1, AckEpoch(1, 0, 0))
     assert server.current == 0
     server.on_message(2, AckEpoch(1, 0, 0))
-    assert server.current == 1 and leading(5).current == 1
+    assert server.current == 1 and elected_leader(5).current == 1
 
 
 def test_only_a_connected_clients_session_is_heard_of() -> None:
@@ -349,7 +349,7 @@ def test_a_truncation_drops_just_what_is_newer_and_what_nobody_saw_was_never_dis
 ) -> None:
     """ZKDatabase.truncateLog: "Truncate the ZKDatabase to the specified zxid"."""
     db, _, discarded = told()
-    for txn in history(*((1, i) for i in range(1, 6))):
+    for txn in make_proposals(*((1, i) for i in range(1, 6))):
         db.append(txn)
     db.keep = 9
     db.commit_up_to(3)
@@ -377,7 +377,10 @@ def test_what_follows_in_a_log_is_the_next_of_its_epoch_or_the_first_of_a_newer_
 ) -> None:
     """Learner.syncWithLeader: "Got zxid 0x{} expected 0x{}", lastQueued + 1: a warning there, over
     TCP, which loses nothing between."""
-    assert database(history((1, 1), (1, 2), (1, 3))).follows(make_zxid(epoch, counter)) is follows
+    assert (
+        database(make_proposals((1, 1), (1, 2), (1, 3))).follows(make_zxid(epoch, counter))
+        is follows
+    )
 
 
 def test_a_snapshot_discards_what_it_does_not_hold_and_nothing_that_it_does() -> None:
@@ -385,7 +388,7 @@ def test_a_snapshot_discards_what_it_does_not_hold_and_nothing_that_it_does() ->
     what is up to it is in it."""
     db, applied, discarded = told()
     db.keep = 9
-    for txn in history((1, 1), (1, 2), (1, 3)):
+    for txn in make_proposals((1, 1), (1, 2), (1, 3)):
         db.append(txn)
     db.commit_up_to(3)
     applied.clear()
@@ -399,7 +402,7 @@ def test_what_is_dropped_from_memory_leaves_its_last_zxid() -> None:
     """ZKDatabase.addCommittedProposal: "if (committedLog.size() > commitLogCount) {
     committedLog.remove(); minCommittedLog = committedLog.peek().packet.getZxid(); }"."""
     db, _, _ = told()
-    for txn in history(*((1, i) for i in range(1, 5))):
+    for txn in make_proposals(*((1, i) for i in range(1, 5))):
         db.append(txn)
         db.commit()
     assert [txn.zxid for txn in db.log] == [
@@ -414,8 +417,8 @@ def test_memory_serves_a_learner_that_the_newest_file_does_not_reach() -> None:
     """LearnerHandler.syncFollower: the committedLog first; the file only where the learner is
     before it."""
     leader = database([], 500, on_disk=True)
-    leader.recover(history(*((1, i) for i in range(1, 1001))))
-    for txn in history((1, 1001), (1, 1002)):
+    leader.recover(make_proposals(*((1, i) for i in range(1, 1001))))
+    for txn in make_proposals((1, 1001), (1, 1002)):
         leader.append(txn)
     leader.commit_up_to(1002)
     plan = leader.sync_plan(1, make_zxid(1, 900), leader.done)
@@ -448,7 +451,7 @@ def test_a_log_that_is_replayed_is_told_with_all_that_it_replaced() -> None:
     is not lost."""
     told: list[Any] = []
     db = Database(500, lambda *about: told.append(about), lambda *about: None, True)
-    db.recover(history((1, 1), (1, 2), (1, 3)))
+    db.recover(make_proposals((1, 1), (1, 2), (1, 3)))
     db.commit_up_to(3)
     [(key, value, _, superseded)] = told
     assert (key, value, superseded) == ("k", "1.3", ("1.1", "1.2"))

@@ -10,7 +10,7 @@ from typing import Any
 from xml.etree import ElementTree
 
 import pytest
-from support.command_line import call
+from support.command_line import run_cli
 
 import capray
 from capray.rendering.curves_file import load_curves
@@ -255,7 +255,7 @@ def test_a_pdf_without_the_extra_is_refused_before_the_results_are_read(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setitem(sys.modules, "kaleido", None)
-    status, _, error = call(monkeypatch, capsys, "report", str(tmp_path), "--figures", "pdf")
+    status, _, error = run_cli(monkeypatch, capsys, "report", str(tmp_path), "--figures", "pdf")
     assert status == 2 and "pdf files need the extra `png`" in error
 
 

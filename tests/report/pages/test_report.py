@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.chromium import CHROMIUM, Browser, driven
+from support.chromium import CHROMIUM, Browser, open_browser
 
 from capray.errors import show_us
 from capray.record.record import Record
@@ -476,7 +476,7 @@ def test_two_results_are_overlaid_with_the_table_of_their_differences(
 def browser() -> Iterator[Browser]:
     if CHROMIUM is None:
         pytest.skip("no Chromium or Chrome on this machine")
-    with driven() as found:
+    with open_browser() as found:
         yield found
 
 

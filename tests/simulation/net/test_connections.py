@@ -6,7 +6,7 @@ import os
 from typing import Any
 
 import pytest
-from support.connection_policy import Caller, Word, act
+from support.connection_policy import Caller, TextMessage, call_on_node
 
 from capray.replica.testing import FakeLink
 
@@ -17,7 +17,7 @@ MS, S = 1_000, 1_000_000
 def link() -> FakeLink:
     """Two nodes, 1 ms apart, with a connection "feed" beside the usual one, since 2 ms."""
     link = FakeLink(Caller, nodes=2, latency_us=MS)
-    act(link, 0, 1, "connect_named", "feed")
+    call_on_node(link, 0, 1, "connect_named", "feed")
     link.run(5 * MS)
     assert link.replica(1).heard == [(MS, "connected", 0, "feed")]
     assert link.replica(0).heard == [(2 * MS, "connected", 1, "feed")]
@@ -36,8 +36,8 @@ from capray.simulation.windowed import simulate_in_windows
 
 def test_it_is_closed_until_somebody_sends_on_it() -> None:
     link = FakeLink(Caller, nodes=2, latency_us=MS)
-    act(link, 1, 0, "send_named", "bus", Word("hello"))
-    act(link, 1, 0, "send", Word("on the usual one"))
+    call_on_node(link, 1, 0, "send_named", "bus", TextMessage("hello"))
+    call_on_node(link, 1, 0, "send", TextMessage("on the usual one"))
     link.run(9 * MS)
     assert link.replica(0).heard == [
         (MS, "connected", 1, "bus"),
@@ -48,7 +48,7 @@ def test_it_is_closed_until_somebody_sends_on_it() -> None:
 
 def test_a_dial_whose_answer_a_cut_has_stopped_goes_on() -> None:
     link = FakeLink(Caller, nodes=2, latency_us=MS)
-    act(link, 0, 1, "connect_named", "feed")
+    call_on_node(link, 0, 1, "connect_named", "feed")
     link.run(MS + MS // 2)  # node 1 has answered
     link.cut([[0], [1]])
     link.run(5 * MS)
@@ -62,8 +62,8 @@ def test_a_dial_whose_answer_a_cut_has_stopped_goes_on() -> None:
 
 
 def test_closing_one_leaves_the_others(link: FakeLink) -> None:
-    act(link, 1, 0, "close_named", "feed")
-    act(link, 1, 0, "send", Word("still here"))
+    call_on_node(link, 1, 0, "close_named", "feed")
+    call_on_node(link, 1, 0, "send", TextMessage("still here"))
     link.run(9 * MS)
     assert sorted(link.replica(0).heard) == [
         (6 * MS, "disconnected", 1, "feed"),
@@ -73,10 +73,10 @@ def test_closing_one_leaves_the_others(link: FakeLink) -> None:
 
 def test_what_one_holds_back_does_not_hold_up_the_other(link: FakeLink) -> None:
     link.cut([[0], [1]])
-    act(link, 0, 1, "send_named", "feed", Word("held"))
+    call_on_node(link, 0, 1, "send_named", "feed", TextMessage("held"))
     link.run(S)
-    act(link, 0, 1, "close_named", "feed")  # The closed socket still sends what it held.
-    act(link, 0, 1, "send", Word("held too"))
+    call_on_node(link, 0, 1, "close_named", "feed")  # The closed socket still sends what it held.
+    call_on_node(link, 0, 1, "send", TextMessage("held too"))
     link.heal()
     link.run(2 * S)
     texts = [one[1:] for one in link.replica(1).heard]
@@ -87,7 +87,7 @@ def test_what_one_holds_back_does_not_hold_up_the_other(link: FakeLink) -> None:
 def test_a_crashed_process_ends_all_and_refuses_each(link: FakeLink) -> None:
     link.crash(1)
     link.run(10 * MS)
-    act(link, 0, 1, "connect_named", "feed")
+    call_on_node(link, 0, 1, "connect_named", "feed")
     link.run(20 * MS)
     assert sorted(link.replica(0).heard) == [
         (6 * MS, "disconnected", 1, ""),
@@ -108,7 +108,7 @@ class Feeder(Caller):
     def tick(self) -> None:
         for peer in range(self.nodes):
             if peer != self.node:
-                self.send_named(peer, f"feed of {self.node}", Word(str(self.now)))
+                self.send_named(peer, f"feed of {self.node}", TextMessage(str(self.now)))
         self.later(300 * MS, self.tick)
 
     def on_request(self, request: Request) -> None:
@@ -145,7 +145,7 @@ def test_both_loops_leave_the_same_bytes(link: str, placement: str) -> None:
 def test_nobody_hears_of_a_dial_that_was_given_up() -> None:
     link = FakeLink(Caller, nodes=2, latency_us=MS)
     for effect in ("close", "connect", "close", "connect"):
-        act(link, 0, 1, effect)
+        call_on_node(link, 0, 1, effect)
     link.run(S)
     assert [one[1] for one in link.replica(0).heard] == ["connected"]
 
@@ -165,7 +165,7 @@ class Source(Replica):
     """Node 0 feeds node 1 once a second on a connection that node 1 dials; a new one begins with all."""
 
     name = "source"
-    MESSAGES = (Word,)
+    MESSAGES = (TextMessage,)
 
     def on_start(self) -> None:
         self.got: list[str] = []
@@ -178,12 +178,12 @@ class Source(Replica):
         self.on_start()
 
     def feed(self) -> None:
-        self.send_named(1, "feed", Word("more"))
+        self.send_named(1, "feed", TextMessage("more"))
         self.later(S, self.feed)
 
     def on_connected(self, peer: int, name: str = "") -> None:
         if not self.node:
-            self.send_named(1, "feed", Word("all"))
+            self.send_named(1, "feed", TextMessage("all"))
 
     def on_disconnected(self, peer: int, name: str = "") -> None:
         """The new connection says so, too."""

@@ -10,11 +10,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from support.doc_pages import ROOT, blocks
+from support.doc_pages import ROOT, code_blocks
 
 PAGE = ROOT / "docs" / "python.md"
 Typed = Callable[..., tuple[int, str]]
-(STUDY,) = [one.text for one in blocks(PAGE) if one.file == "mine.py"]
+(STUDY,) = [one.text for one in code_blocks(PAGE) if one.file == "mine.py"]
 
 
 def capray(folder: Path, *words: str, path: str = "") -> subprocess.CompletedProcess[str]:
