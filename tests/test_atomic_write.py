@@ -29,7 +29,7 @@ def room_for(size):
 
 
 @pytest.mark.parametrize("name", ["kept.jsonl", "kept.edn", "kept.jsonl.gz"])
-def test_a_history_outlives_a_disk_that_fills_up(tmp_path, name):
+def test_full_disk_leaves_the_existing_history_file_intact(tmp_path, name):
     history = capray.simulate({"policy": "abd", "nodes": 3, "duration": "2s"}).history
     path = tmp_path / name
     capray.write_history(path, history[:3])
@@ -39,7 +39,7 @@ def test_a_history_outlives_a_disk_that_fills_up(tmp_path, name):
     assert path.read_bytes() == before and list(tmp_path.iterdir()) == [path]
 
 
-def test_the_complaint_names_the_file_and_none_is_left_empty(tmp_path):
+def test_failed_write_names_the_file_and_leaves_no_empty_file(tmp_path):
     with pytest.raises(InputError, match=r"figure: '.*new\.svg' cannot be written"), room_for(4):
         write_file("figure", tmp_path / "new.svg", "longer than four")
     assert not list(tmp_path.iterdir())
@@ -47,7 +47,7 @@ def test_the_complaint_names_the_file_and_none_is_left_empty(tmp_path):
         write_file("figure", tmp_path / "nowhere" / "new.svg", "")
 
 
-def test_a_link_stays_a_link_and_a_file_keeps_its_mode(tmp_path):
+def test_replacing_a_file_preserves_symlinks_and_permissions(tmp_path):
     real, link = tmp_path / ("long" * 63), tmp_path / "link"
     real.write_text("old")
     real.chmod(0o600)
@@ -57,7 +57,7 @@ def test_a_link_stays_a_link_and_a_file_keeps_its_mode(tmp_path):
     assert stat.S_IMODE(real.stat().st_mode) == 0o600
 
 
-def test_a_pipe_is_written_into(tmp_path):
+def test_named_pipe_is_written_to_instead_of_replaced(tmp_path):
     os.mkfifo(pipe := tmp_path / "pipe")
     reader = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
     replace_file(pipe, b"through")
@@ -65,7 +65,7 @@ def test_a_pipe_is_written_into(tmp_path):
     os.close(reader)
 
 
-def test_standard_output_stays_the_file_that_the_shell_opened(tmp_path):
+def test_writing_to_dev_stdout_does_not_replace_the_redirected_file(tmp_path):
     code = "from capray.atomic_write import replace_file; replace_file('/dev/stdout', 'told')"
     with (tmp_path / "out").open("w+") as out:
         subprocess.run([sys.executable, "-c", code], stdout=out, check=True)
@@ -73,7 +73,7 @@ def test_standard_output_stays_the_file_that_the_shell_opened(tmp_path):
         assert out.read() == "told"
 
 
-def test_nothing_else_writes_a_file_in_place():
+def test_no_module_writes_files_non_atomically():
     writers = {
         str(path.relative_to(PACKAGE))
         for path in FILES
@@ -84,7 +84,7 @@ def test_nothing_else_writes_a_file_in_place():
     assert not writers
 
 
-def test_standard_output_keeps_what_the_shell_appends_to(tmp_path):
+def test_writing_to_a_descriptor_in_append_mode_keeps_the_existing_content(tmp_path):
     log = tmp_path / "log"
     log.write_text("first\n")
     with log.open("a") as appended:
@@ -92,7 +92,7 @@ def test_standard_output_keeps_what_the_shell_appends_to(tmp_path):
     assert log.read_text() == "first\nsecond\n"
 
 
-def test_a_file_of_the_user_that_ends_in_part_survives(tmp_path):
+def test_existing_file_with_a_part_suffix_is_not_overwritten(tmp_path):
     (tmp_path / "plot.svg.part").write_text("a download in progress")
     replace_file(tmp_path / "plot.svg", "<svg/>")
     assert (tmp_path / "plot.svg.part").read_text() == "a download in progress"

@@ -44,7 +44,7 @@ def trial(bug: Bug, broken: bool, seed: int) -> Record:
 
 
 @pytest.mark.parametrize("bug", TRIED, ids=lambda bug: bug.mutant)
-def test_the_broken_policy_is_exposed(bug: Bug) -> None:
+def test_checkers_detect_every_deliberately_broken_policy(bug: Bug) -> None:
     """By every seed of the table; in the quick run by one, so that a protocol whose random draws
     move does not break the suite."""
     exposed = (bool(broken_claims(trial(bug, True, seed), [bug.keeps])) for seed in bug.seeds)
@@ -52,7 +52,7 @@ def test_the_broken_policy_is_exposed(bug: Bug) -> None:
 
 
 @pytest.mark.parametrize("schedule", BY_SCHEDULE)
-def test_the_sound_policy_passes_on_the_same_schedule(schedule: str) -> None:
+def test_correct_policy_passes_the_same_fault_schedule(schedule: str) -> None:
     bugs = BY_SCHEDULE[schedule]
     claims = list(dict.fromkeys(bug.keeps for bug in bugs))
     for seed in range(SEEDS):
@@ -63,19 +63,19 @@ def test_the_sound_policy_passes_on_the_same_schedule(schedule: str) -> None:
         assert not broken_claims(record, claims), f"seed {seed}"
 
 
-def test_every_policy_has_three_bugs_and_every_schedule_is_its_own_policys() -> None:
+def test_every_policy_has_at_least_three_seeded_bugs_with_matching_schedules() -> None:
     counts = Counter(bug.policy for bug in BUGS)
     assert set(counts) == set(POLICIES) and min(counts.values()) >= 3
     assert all(bug.scenario(False)["policy"] == bug.policy for bug in BUGS)
     assert {path.stem for path in SCHEDULES.iterdir()} == {bug.schedule for bug in BUGS}
 
 
-def test_every_bug_says_what_it_violates() -> None:
+def test_every_seeded_bug_documents_the_violated_rule() -> None:
     for bug in BUGS:
         assert "Violates" in (load(f"broken.{bug.mutant}").__doc__ or ""), bug.mutant
 
 
-def test_from_the_command_line(tmp_path: Path) -> None:
+def test_run_and_check_commands_detect_a_broken_policy(tmp_path: Path) -> None:
     """As a user types it; what the sound policy's row says there is the test above."""
     history, where = (
         tmp_path / "history.jsonl",

@@ -76,7 +76,7 @@ def moved(was: dict[str, int], now: dict[str, int]) -> list[str]:
 
 @pytest.mark.skipif(COMPILED, reason="calls of compiled functions cannot be counted")
 @pytest.mark.parametrize("policy", POLICIES)
-def test_a_trial_costs_what_it_did(policy: str) -> None:
+def test_cost_counters_of_a_fixed_trial_match_the_stored_baseline(policy: str) -> None:
     was = stored().get(policy, dict.fromkeys(COLUMNS, 0))
     said = ", ".join(moved(was, counted(policy)))
     assert not said, f"{policy}: {said}; if that is meant, run `python tests/test_counts.py`"

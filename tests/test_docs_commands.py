@@ -103,7 +103,7 @@ def folder(page, tmp_path, monkeypatch):
 
 
 @each_page
-def test_a_shell_takes_a_pages_commands_as_they_stand(page, folder):
+def test_documented_commands_are_valid_in_bash_and_zsh(page, folder):
     found = calls(page, folder, "bash")
     assert found
     if shutil.which("zsh"):
@@ -114,7 +114,9 @@ def test_a_shell_takes_a_pages_commands_as_they_stand(page, folder):
 
 
 @each_page
-def test_capray_takes_what_a_page_asks(page, folder, monkeypatch, capsys):
+def test_capray_accepts_the_arguments_of_every_documented_command(
+    page, folder, monkeypatch, capsys
+):
     if page.name == "adding-a-database.md":
         pytest.skip("needs the sample package, so test_sample_database.py runs these commands")
     for name, text in SAMPLES.items():
@@ -144,7 +146,7 @@ def test_capray_takes_what_a_page_asks(page, folder, monkeypatch, capsys):
 @pytest.mark.parametrize(
     "page", [page for page in WITH_COMMANDS if page.name not in RUN_ELSEWHERE], ids=lambda p: p.name
 )
-def test_a_pages_commands_run_to_their_end(page, folder, monkeypatch, capsys):
+def test_documented_commands_run_to_completion(page, folder, monkeypatch, capsys):
     for block in code_blocks(page):
         if block.file:
             Path(block.file).write_text(block.text)
@@ -170,7 +172,7 @@ def takes_options(name: str, options: list[str]) -> None:
     assert all(one in said.getvalue() for one in options if one.startswith("--"))
 
 
-def test_the_scenarios_that_are_shown_can_be_run(tmp_path, monkeypatch):
+def test_documented_scenario_and_sweep_files_are_valid(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("rtt.txt").write_text("0.4\n")
     shown = [

@@ -46,7 +46,7 @@ def references_by_term() -> dict[str, str]:
 
 
 @pytest.mark.parametrize(("term", "name"), COVERED_BY.items())
-def test_a_term_names_what_covers_it_and_links_to_a_page(term: str, name: str) -> None:
+def test_glossary_term_names_the_matching_feature_and_links_to_a_page(term: str, name: str) -> None:
     reference = references_by_term()[term]
     assert f"`{name}`" in reference
     assert re.search(r"\]\([\w/-]+\.md", reference)

@@ -63,17 +63,17 @@ def missing_in(path: Path) -> list[object]:
     return missing
 
 
-def test_what_a_text_names_is_there() -> None:
+def test_every_page_file_and_module_named_in_the_docs_exists() -> None:
     missing = {path.name: names for path in TEXTS if (names := missing_in(path))}
     assert not missing, missing
 
 
-def test_tests_name_no_paper_that_a_clone_lacks() -> None:
+def test_tests_mention_no_document_that_is_missing_from_the_repository() -> None:
     for path in sorted((ROOT / "tests").rglob("*.py")):
         assert not PAPERS.findall(path.read_text()), path.name
 
 
-def test_the_index_and_the_site_list_every_current_page_and_no_retired_one() -> None:
+def test_index_and_navigation_list_exactly_the_current_pages() -> None:
     current = {page.name for page in PAGES[1:]}
     index = {name for name, _ in LINK.findall((ROOT / "docs/index.md").read_text())}
     assert {name for name in index if "/" not in name} == current - {"index.md"}
@@ -88,7 +88,7 @@ def test_no_page_links_to_a_retired_page() -> None:
         assert not targets & {retired.resolve() for retired in RETIRED}, page.name
 
 
-def test_every_picture_is_shown() -> None:
+def test_every_image_file_is_used_by_a_page() -> None:
     text = "".join(page.read_text() for page in PAGES)
     pictures = [*ROOT.glob("docs/*.svg"), *ROOT.glob("docs/*.png")]
     assert [picture.name for picture in pictures if picture.name not in text] == []

@@ -72,7 +72,7 @@ def test_the_python_tutorial_runs_and_is_reproduced(run_page):
 
 
 @pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="runs 18 trials: CAPRAY_FULL=1")
-def test_the_sweep_of_getting_started_shows_what_the_page_says(tmp_path, monkeypatch):
+def test_getting_started_sweep_gives_the_documented_results(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     page = code_blocks(ROOT / "docs" / "getting-started.md")
     (sweep,) = [block for block in page if block.file]

@@ -26,7 +26,7 @@ def test_partitions_shorter_than_the_timeout_cause_a_failover(trials):
     assert trials["zookeeper, leader in minority", 5, "8s"]["leader_changes"] > 0
 
 
-def test_mongodbs_larger_side_is_unavailable_from_nine_nodes_on(trials):
+def test_mongodb_majority_side_is_unavailable_with_nine_or_more_nodes(trials):
     sizes = {
         (nodes, row["availability_during_majority"] < 0.05)
         for (_, nodes, duration), row in trials.items()
@@ -47,7 +47,7 @@ def test_the_incidents_that_the_pages_name_exist():
     assert named and named <= incidents
 
 
-def test_the_pages_use_no_former_spelling():
+def test_docs_use_no_deprecated_option_or_fault_names():
     tables = (vocabulary.NAMED_FAULTS, vocabulary.CLAIMS)
     former = ["--fear", "--move", "--no-touch", "--end ", "gap_write<", "gap_write <"]
     former += [name for table in tables for name in table if "-" in name]

@@ -265,21 +265,23 @@ HELD = [one for one in MARKED if not one[1].startswith(SKIPPED)]
 
 
 @pytest.mark.parametrize(("page", "mark", "sealed", "text"), HELD, ids=[one[1] for one in HELD])
-def test_a_page_shows_what_capray_says(page: Path, mark: str, sealed: str, text: str) -> None:
+def test_generated_sections_of_the_docs_are_up_to_date(
+    page: Path, mark: str, sealed: str, text: str
+) -> None:
     if mark in MEASURED:
         assert sealed == seal(mark, text), ANEW
     else:
         assert text == today(mark, page), ANEW
 
 
-def test_every_table_is_shown_and_no_output_is_written_by_hand() -> None:
+def test_every_generated_table_is_used_and_every_output_block_is_generated() -> None:
     assert {*MARKS, *MEASURED} <= {mark for _, mark, _, _ in MARKED}
     for page in PAGES[1:]:
         fences = re.findall(r"^```(.*)", BETWEEN.sub("", page.read_text()), re.MULTILINE)
         assert not {"", "text"} & set(fences[::2]), f"{page.name}: an output without a mark"
 
 
-def test_the_lessons_pictures_are_those_that_capray_draws() -> None:
+def test_lesson_images_are_up_to_date() -> None:
     for name, text in pictures().items():
         assert (DOCS / name).read_text() == text, ANEW
 
@@ -289,14 +291,14 @@ def test_the_copied_figures_equal_the_stored_results() -> None:
         assert (DOCS / name).read_bytes() == source.read_bytes(), ANEW
 
 
-def test_the_reference_pages_are_those_that_the_code_generates() -> None:
+def test_generated_reference_pages_are_up_to_date() -> None:
     stored = {str(path.relative_to(DOCS)): path for path in (DOCS / "reference").rglob("*.md")}
     assert stored.keys() == reference_pages().keys(), ANEW
     for name, text in reference_pages().items():
         assert stored[name].read_text() == text, f"{name}: {ANEW}"
 
 
-def test_every_column_has_a_definition_that_the_page_shows() -> None:
+def test_every_result_column_is_defined_on_the_metrics_page() -> None:
     cut = {"shape": "majority", "at": "1s", "for": "2s"}
     scenario = from_dict({"policy": "cassandra", "faults": [cut], "duration": "4s"})
     row = build_default_row(scenario, simulate(scenario))

@@ -17,7 +17,7 @@ PARTS = ("contributing.md", "adding-a-database.md")
 
 
 @pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="takes mypy a minute: CAPRAY_FULL=1")
-def test_the_pages_programs_pass_mypy_strict(tmp_path):
+def test_documented_python_examples_pass_mypy_strict(tmp_path):
     for page in PAGES:
         cells = []
         for block in () if page.name in PARTS else code_blocks(page):

@@ -120,7 +120,7 @@ def imports_of(path: Path) -> list[Import]:
         ("__import__('capray.' + name)", ("", "computed")),
     ],
 )
-def test_every_way_to_import_is_seen(source, expected):
+def test_import_scanner_finds_every_form_of_import(source, expected):
     assert expected in find_imports(ast.parse(source))
 
 
@@ -131,7 +131,7 @@ def test_every_layer_is_listed_and_may_import_only_earlier_layers():
         assert set(allowed.split()) <= set(order[: order.index(name)]), name
 
 
-def test_a_file_imports_only_what_its_layer_may():
+def test_every_file_imports_only_from_its_allowed_layers():
     violations = []
     for path in LAYERED:
         for module, kind in imports_of(path):
@@ -145,7 +145,7 @@ def test_a_file_imports_only_what_its_layer_may():
     assert not violations, "\n".join(violations)
 
 
-def test_only_the_listed_files_import_a_computed_name():
+def test_only_the_listed_files_use_dynamic_imports():
     computing = {place(path) for path in LAYERED if Import("", "computed") in imports_of(path)}
     assert computing == COMPUTED_IMPORTS
 
@@ -166,7 +166,7 @@ def test_no_test_imports_another_test():
         assert set(imported) <= {path.stem}, path  # A test may start itself in a new process.
 
 
-def test_ray_is_imported_only_where_trials_are_spread():
+def test_ray_is_imported_only_by_the_allowed_modules():
     users = {
         place(path)
         for path in FILES
@@ -175,7 +175,7 @@ def test_ray_is_imported_only_where_trials_are_spread():
     assert users and all(user.startswith(USE_RAY) for user in users)
 
 
-def test_replicas_see_no_clock_no_randomness_and_no_network():
+def test_policies_import_no_clock_randomness_or_network_modules():
     forbidden = {
         "ray",
         "time",
@@ -210,7 +210,7 @@ def count_lines_without_docstrings(node, lines):
     )
 
 
-def test_files_and_functions_keep_their_size():
+def test_files_have_at_most_600_lines_and_functions_at_most_60():
     for path in FILES:
         tree = syntax_tree(path)
         lines = path.read_text().count("\n")

@@ -70,13 +70,13 @@ def test_every_block_of_the_guide_runs(policy, monkeypatch, capsys, tmp_path):
 
 
 @pytest.mark.parametrize(("file", "most"), [("broadcast.py", 25), ("own_policy.py", 70)])
-def test_it_is_as_short_as_the_guide_says(file, most):
+def test_example_files_have_the_line_count_stated_in_the_guide(file, most):
     lines = [line for line in FILES[file].splitlines() if line.strip()]
     assert len(lines) <= most and max(map(len, lines)) <= 100
     assert f"Save these {len(lines)} lines as `{file}`" in " ".join(GUIDE.split())
 
 
-def test_it_answers_over_a_fake_link(policy):
+def test_example_policy_serves_a_write_and_a_read_over_a_fake_link(policy):
     link = FakeLink(policy, nodes=3, latency_us=1000)
     write = link.request(1, "write", "x", 7)
     link.run_for(50_000)
@@ -85,7 +85,7 @@ def test_it_answers_over_a_fake_link(policy):
     assert link.replies[write].outcome == "ok" and link.replies[read].result == 7
 
 
-def test_it_runs_on_both_loops_with_the_same_bytes_and_is_stale_in_a_cut(policy):
+def test_example_policy_is_deterministic_and_serves_stale_reads_in_a_partition(policy):
     scenario = from_dict(
         {
             "policy": "own_policy:PrimaryCopy",
@@ -103,7 +103,7 @@ def test_it_runs_on_both_loops_with_the_same_bytes_and_is_stale_in_a_cut(policy)
     assert found["stale_share"] > 0 and found["linearizable"] == "invalid"
 
 
-def test_its_acknowledged_writes_survive_a_crash_of_the_primarys_host(policy):
+def test_example_policy_keeps_acknowledged_writes_after_a_primary_host_crash(policy):
     scenario = from_dict(
         {
             "policy": "own_policy:PrimaryCopy",
@@ -114,7 +114,7 @@ def test_its_acknowledged_writes_survive_a_crash_of_the_primarys_host(policy):
     assert measure(simulate(scenario, 1))["lost_writes"] == 0
 
 
-def test_the_command_line_names_it_and_its_settings(policy, monkeypatch, capsys):
+def test_command_line_accepts_a_custom_policy_and_its_settings(policy, monkeypatch, capsys):
     from support.command_line import run_cli
 
     assert (
@@ -149,7 +149,7 @@ def test_the_command_line_names_it_and_its_settings(policy, monkeypatch, capsys)
         ("", "module mine has no class Mine"),
     ],
 )
-def test_a_module_that_cannot_be_read_is_refused_in_one_line_that_names_the_place(
+def test_unloadable_policy_module_gives_a_one_line_error_with_the_location(
     text, problem, monkeypatch, tmp_path
 ):
     (tmp_path / "mine.py").write_text(text)
@@ -161,7 +161,9 @@ def test_a_module_that_cannot_be_read_is_refused_in_one_line_that_names_the_plac
     assert "\n" not in str(caught.value)
 
 
-def test_a_name_that_a_package_registers_is_listed_and_shown(policy, monkeypatch, capsys, tmp_path):
+def test_policy_registered_by_an_entry_point_is_listed_and_described(
+    policy, monkeypatch, capsys, tmp_path
+):
     from support.command_line import run_cli
 
     package = tmp_path / "mine-1.0.dist-info"
@@ -178,7 +180,7 @@ def test_a_name_that_a_package_registers_is_listed_and_shown(policy, monkeypatch
     load.cache_clear()
 
 
-def test_a_slow_disk_and_an_impatient_client_do_not_end_it(policy):
+def test_example_policy_survives_a_slow_disk_with_a_short_timeout(policy):
     scenario = from_dict(
         {
             "policy": "own_policy:PrimaryCopy",
@@ -224,7 +226,7 @@ Late.MESSAGES = (Cancel,)
 
 
 @pytest.mark.parametrize(("sync_us", "ran_out"), [(5_000, ["after"]), (500, [])])
-def test_what_cancels_a_timer_waits_for_the_disk_like_any_effect_behind_it(sync_us, ran_out):
+def test_timer_cancellation_waits_for_the_preceding_disk_sync(sync_us, ran_out):
     link = FakeLink(Late, nodes=1, sync_us=sync_us)
     link.request(0, "write", "x", 1)
     link.run_for(10_000)

@@ -135,7 +135,9 @@ def browser() -> Iterator[Browser]:
 
 
 @pytest.mark.parametrize("name", PAGES)
-def test_text_stays_where_it_can_be_read(browser: Browser, tmp_path: Path, name: str) -> None:
+def test_page_text_has_no_overflow_overlap_or_low_contrast_at_any_width(
+    browser: Browser, tmp_path: Path, name: str
+) -> None:
     file = tmp_path / "page.html"
     file.write_text(PAGES[name](tmp_path), encoding="utf-8")
     found = {}

@@ -32,7 +32,7 @@ def results(tmp_path_factory):
 
 
 @pytest.mark.parametrize("name", OFFERED)
-def test_a_name_shows_a_call_and_its_answer(name, results, monkeypatch):
+def test_every_public_name_has_a_passing_doctest(name, results, monkeypatch):
     monkeypatch.chdir(results)
     text = inspect.getdoc(OFFERED[name]) or ""
     examples = doctest.DocTestParser().get_doctest(text, OFFERED, name, None, 0)
@@ -43,7 +43,7 @@ def test_a_name_shows_a_call_and_its_answer(name, results, monkeypatch):
     assert not runner.summarize(verbose=False).failed, "".join(said)
 
 
-def test_every_argument_and_answer_is_typed():
+def test_every_public_function_has_full_type_annotations():
     for name, thing in OFFERED.items():
         if inspect.isfunction(thing):
             signature = inspect.signature(thing)
@@ -52,18 +52,18 @@ def test_every_argument_and_answer_is_typed():
                 assert parameter.annotation is not inspect.Parameter.empty, (name, parameter)
 
 
-def test_the_face_costs_nothing_until_a_name_is_asked_for():
+def test_importing_capray_loads_no_heavy_libraries():
     code = "import sys, capray; print({'numpy', 'ray', 'plotly', 'polars'} & set(sys.modules))"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert done.stdout.strip() == "set()"
 
 
-def test_a_name_that_is_not_there_is_an_attribute_error():
+def test_unknown_name_raises_attribute_error():
     with pytest.raises(AttributeError, match="no attribute 'Clutser'"):
         _ = capray.Clutser
 
 
-def test_the_version_is_written_once_and_the_changelog_begins_with_it():
+def test_version_has_a_single_source_and_heads_the_changelog():
     pyproject = tomllib.loads((ROOT / "pyproject.toml").read_text())
     assert pyproject["tool"]["setuptools"]["dynamic"]["version"]["attr"] == "capray.version.VERSION"
     headings = re.findall(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)

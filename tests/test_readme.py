@@ -111,7 +111,7 @@ def with_numbers(text: str) -> str:
     return re.sub(r"(?s)(?<=<!-- results -->\n).*?(?=<!-- end -->)", results_table(), text)
 
 
-def test_its_numbers_are_those_that_its_commands_print() -> None:
+def test_readme_numbers_match_the_computed_results() -> None:
     text = README.read_text()
     assert "<!-- number -->" in text and "<!-- results -->" in text
     assert with_numbers(text) == text, ANEW
@@ -119,7 +119,7 @@ def test_its_numbers_are_those_that_its_commands_print() -> None:
     assert with_outcomes(MANUAL.read_text()) == MANUAL.read_text(), ANEW
 
 
-def test_its_picture_is_what_capray_draws_and_ends_with_the_theorem() -> None:
+def test_readme_figures_are_up_to_date_and_show_the_cap_trade_off() -> None:
     for name, svg in pictures().items():
         assert (ROOT / "docs" / name).read_text() == svg, ANEW
     assert BOTH in pictures()["headline.svg"] and NONE_DID in pictures()["headline.svg"]
@@ -156,7 +156,7 @@ def test_the_figure_has_every_database_at_many_durations_and_sizes() -> None:
     assert sum(axis == "duration" for axis, _ in curves().marks) == 9  # One server has no timeout.
 
 
-def test_every_row_has_a_real_trial_that_no_busy_machine_disturbed() -> None:
+def test_every_results_row_has_a_real_server_trial_from_an_idle_machine() -> None:
     real = compare_readme_rows()
     assert real.keys() == {row.label for row in summary().stores}
     assert not any(row["machine_busy"] for row in Results(REAL).rows())
@@ -165,7 +165,7 @@ def test_every_row_has_a_real_trial_that_no_busy_machine_disturbed() -> None:
     )
 
 
-def test_the_figure_has_real_trials_of_every_database_and_on_both_sides_of_two_thresholds() -> None:
+def test_figure_has_real_server_trials_below_and_above_the_failover_thresholds() -> None:
     lost = curves().panels[0][-1]
     assert {line.label for line in curves().printed_lines} == {
         label for label, points in lost.real_points.items() if points
@@ -184,7 +184,7 @@ def linked(page: Path) -> set[Path]:
     return {(page.parent / name).resolve() for name in names}
 
 
-def test_every_page_is_within_two_clicks() -> None:
+def test_every_docs_page_is_within_two_clicks_of_the_readme() -> None:
     near = linked(README)
     assert not {page.resolve() for page in PAGES[1:] if page.parent.name == "docs"} - near.union(
         *map(linked, near)

@@ -154,7 +154,7 @@ def role(name: str) -> str:
 
 
 @pytest.mark.parametrize("placement", ["pack", "spread"])
-def test_fleets_stand_over_the_machines_and_their_node_actors_as_they_were_asked_to(
+def test_fleets_spread_over_machines_and_node_actors_follow_the_placement_option(
     machines: Machines, undisturbed: str, tmp_path: Path, placement: str
 ) -> None:
     seen: dict[str, str] = {}
@@ -176,7 +176,7 @@ def test_fleets_stand_over_the_machines_and_their_node_actors_as_they_were_asked
     assert len(set(first.values())) == (1 if placement == "pack" else 3)
 
 
-def test_a_trial_that_takes_its_process_with_it_fails_alone_and_says_how_to_replay_it(
+def test_trial_that_kills_its_process_fails_alone_and_gets_a_replay_command(
     machines: Machines, tmp_path: Path
 ) -> None:
     import json
@@ -238,7 +238,7 @@ class Killer(threading.Thread):
 
 
 @pytest.mark.parametrize("engine", ["actors", "tasks"])
-def test_twenty_processes_killed_at_random_moments_change_nothing(
+def test_killing_random_worker_processes_does_not_change_the_digest(
     machines: Machines, undisturbed: str, tmp_path: Path, engine: str
 ) -> None:
     killed: list[str] = []
@@ -299,7 +299,7 @@ def can_be_interrupted() -> None:
 
 @pytest.mark.timeout(5400)
 @pytest.mark.parametrize("placement", ["pack", "spread"])
-def test_drivers_and_machines_that_are_killed_change_nothing(
+def test_killing_drivers_and_machines_does_not_change_the_digest(
     machines: Machines, tmp_path: Path, placement: str
 ) -> None:
     import tomllib
@@ -368,7 +368,7 @@ def test_drivers_and_machines_that_are_killed_change_nothing(
     assert sum(done.values()) >= KILLS and all(done.values())
 
 
-def test_a_dead_head_is_told_in_one_line_and_the_sweep_goes_on_elsewhere(tmp_path: Path) -> None:
+def test_dead_ray_head_is_reported_and_the_sweep_can_resume_locally(tmp_path: Path) -> None:
     import tomllib
 
     from ray.cluster_utils import Cluster

@@ -22,7 +22,7 @@ TEXT = 'policy = "é"\nnodes = 3\n'
 )
 @pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
 @pytest.mark.parametrize("packed", [False, True])
-def test_a_text_is_the_same_however_it_was_saved(
+def test_text_reads_the_same_in_any_encoding_line_ending_or_compression(
     tmp_path: Path, encoding: str, line_end: str, packed: bool
 ) -> None:
     data = TEXT.replace("\n", line_end).encode(encoding)
@@ -59,7 +59,7 @@ def test_utf_8_is_read_whatever_the_locale_is(tmp_path: Path) -> None:
         ("h.gz", ""),
     ],
 )
-def test_an_ending_is_read_in_capitals_too(name: str, kind: str) -> None:
+def test_file_extension_is_case_insensitive(name: str, kind: str) -> None:
     assert file_extension(name) == kind
 
 
@@ -75,7 +75,7 @@ def test_an_ending_is_read_in_capitals_too(name: str, kind: str) -> None:
         (None, ": cannot be read: Is a directory"),
     ],
 )
-def test_what_is_no_text_is_refused_by_name_and_cause(
+def test_unreadable_or_binary_file_is_rejected_with_its_name_and_the_cause(
     tmp_path: Path, data: bytes | None, says: str
 ) -> None:
     file = tmp_path / "file"

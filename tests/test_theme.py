@@ -23,19 +23,19 @@ def contrast(one: str, other: str) -> float:
     return (light + 0.05) / (dark + 0.05)
 
 
-def test_its_examples_hold():
+def test_theme_doctests_pass():
     assert doctest.testmod(theme).failed == 0
 
 
 @pytest.mark.parametrize("colours", [theme.LIGHT, theme.DARK], ids=["light", "dark"])
-def test_text_can_be_read_on_every_ground(colours):
+def test_text_colours_have_enough_contrast_on_every_background(colours):
     for text in ("ink", "faint", "answered", "said", "cut"):
         for ground in ("paper", "card"):
             assert contrast(colours[text], colours[ground]) >= 4.5, (text, ground)
     assert contrast(colours["said"], colours["warn"]) >= 4.5
 
 
-def test_what_a_machine_holds_can_be_read_and_its_edge_seen():
+def test_node_value_colours_have_enough_text_and_border_contrast():
     for name, one in theme.LOOK.people.items():
         for ink, paper, ground, edge in (
             (theme.LIGHT["ink"], theme.LIGHT["paper"], one.ground, one.edge),

@@ -43,7 +43,7 @@ def test_the_ratio_covers_the_default_grid_up_to_9_nodes(monkeypatch: pytest.Mon
         (dict.fromkeys(("actors", "tasks"), TrialFailure("Error: broken")), "broken"),
     ],
 )
-def test_a_different_or_failed_trial_ends_the_benchmark(
+def test_digest_mismatch_or_failed_trial_aborts_the_benchmark(
     outcomes: dict[str, Any], reason: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake_engines(monkeypatch, **outcomes)

@@ -134,7 +134,7 @@ def visitor(monkeypatch):
         yield Visitor(browser)
 
 
-def test_a_cluster_is_cut_and_its_link_has_the_cut(visitor, place):
+def test_share_link_restores_a_partition_made_on_the_page(visitor, place):
     visitor.open(f"{place}/play.html#policy=etcd&policy=abd&nodes=5")
     assert "starting" in visitor.text("stage")
     visitor.cut_off_a()
@@ -148,7 +148,7 @@ def test_a_cluster_is_cut_and_its_link_has_the_cut(visitor, place):
     assert visitor.browser.errors() == []
 
 
-def test_the_sample_is_broken_and_its_link_runs_by_a_click_alone(visitor, place):
+def test_shared_counterexample_link_runs_its_code_only_after_a_click(visitor, place):
     visitor.open(f"{place}/own.html")
     visitor.press("break", f"print('it runs')\n{SAMPLE}")  # before the engine is there
     assert visitor.text("news").startswith("Broken. 1 is written at A, but ")
@@ -164,7 +164,7 @@ def test_the_sample_is_broken_and_its_link_runs_by_a_click_alone(visitor, place)
     assert visitor.browser.errors() == []
 
 
-def test_on_a_telephone_the_lesson_is_cut_and_an_incident_is_chosen(visitor, site):
+def test_partitioning_and_choosing_an_incident_work_on_a_phone_screen(visitor, site):
     visitor.browser.size(390, 740)
     visitor.open(f"{site.as_uri()}/play.html")
     visitor.cut_off_a()
@@ -179,7 +179,7 @@ def test_on_a_telephone_the_lesson_is_cut_and_an_incident_is_chosen(visitor, sit
     assert visitor.wait(f"{PLAYER}?.page?.shown.title") == story
 
 
-def test_the_engine_has_every_incident_and_policy_and_a_find_to_the_byte(
+def test_browser_engine_matches_cpython_on_all_incidents_policies_and_a_search(
     visitor, host, monkeypatch
 ):
     monkeypatch.setattr(watchdog, "without_threads", None)
@@ -199,7 +199,7 @@ def test_the_engine_has_every_incident_and_policy_and_a_find_to_the_byte(
         assert (status, bytes(theirs)) == (200, hashlib.sha256(films.encode()).digest()), cast
 
 
-def test_mistakes_stand_at_their_lines_and_the_page_goes_on(visitor, site):
+def test_code_errors_show_their_line_and_the_page_stays_usable(visitor, site):
     visitor.open(f"{site.as_uri()}/own.html")
     for code, said in (
         ("self.wating", "AttributeError"),
@@ -213,7 +213,7 @@ def test_mistakes_stand_at_their_lines_and_the_page_goes_on(visitor, site):
     assert visitor.slip()[0] == 0 and visitor.browser.js(f"return Boolean({PLAYER}.page)")
 
 
-def test_an_exercise_is_checked_and_handed_in(visitor, site):
+def test_exercise_page_checks_an_answer_and_builds_a_submission_link(visitor, site):
     code = (OURS / "1-majority" / "policy.py").read_text(encoding="utf-8")
     visitor.open(f"{site.as_uri()}/own.html#do=majority")
     visitor.press("check", fill_in_answer(code, "return self.nodes"))
@@ -258,7 +258,7 @@ def test_drafts_survive_other_exercises_and_other_peoples_links(visitor, place):
     assert code() == right and visitor.browser.errors() == []
 
 
-def test_the_first_pages_store_is_broken_and_shares_no_global_variable(visitor, site):
+def test_search_breaks_the_sample_policy_even_if_its_state_is_a_global_variable(visitor, site):
     visitor.open(f"{site.as_uri()}/own.html#do=notes")
     assert visitor.wait("document.getElementById('text').value").strip() == sample_policy_code()
     shared = sample_policy_code().replace("dict[str, int] = {}", "dict[str, int] = ALL")
@@ -269,7 +269,7 @@ def test_the_first_pages_store_is_broken_and_shares_no_global_variable(visitor, 
     assert names.count("Run") + names.count("Stop") == 1
 
 
-def test_a_worker_of_the_page_reaches_not_even_its_own_host(visitor, host):
+def test_content_security_policy_blocks_worker_requests_even_to_the_pages_host(visitor, host):
     """Whatever code is in it, it has the page's content policy."""
     host.asked.clear()
     visitor.open(f"{host.url}/own.html")

@@ -74,13 +74,13 @@ def _one(client: int, what: str, begin: int, end: int | None) -> Operation:
         ([("+a@0", 0, 1), ("+b@0", 2, 9), ("0a", 4, 5), ("0b", 8, 9)], "lost, after somebody"),
     ],
 )
-def test_what_a_log_must_not_do(rows: list[Any], says: str) -> None:
+def test_each_log_anomaly_is_detected_and_described(rows: list[Any], says: str) -> None:
     verdict = judge_log(log(*rows))
     assert verdict.status == {"": "valid", UNREAD: "unknown"}.get(says, "invalid")
     assert says in (verdict.evidence.problem if verdict.evidence else verdict.note)
 
 
-def test_what_others_read_is_not_lost() -> None:
+def test_offset_read_by_another_consumer_does_not_count_as_skipped() -> None:
     """A partition changes hands: a reader goes on behind what another one had."""
     ops = [
         operation(client, "poll", at, at + 1, result=[[offset, offset]])
@@ -161,7 +161,7 @@ def _disturb(stream: Stream, records: list[Any]) -> None:
         records[:] = [[n, value] for n, (_, value) in enumerate(records[:at] + records[at + 1 :])]
 
 
-def test_it_finds_what_the_definition_does() -> None:
+def test_log_checker_matches_the_anomaly_definitions_on_small_histories() -> None:
     seen = dict.fromkeys(FAULTS, 0)
     for ops in small_logs(900):
         [part] = partitions(ops).values()
@@ -174,7 +174,7 @@ def test_it_finds_what_the_definition_does() -> None:
 
 # ---- files ---------------------------------------------------------------------------------------
 @pytest.mark.parametrize("name", ["h.jsonl", "h.edn"])
-def test_every_form_gives_a_log_back(tmp_path: Path, name: str) -> None:
+def test_log_history_round_trips_through_every_file_format(tmp_path: Path, name: str) -> None:
     for ops in small_logs(40):
         write_history(tmp_path / name, ops)
         back = read_history(tmp_path / name)
@@ -190,7 +190,7 @@ def test_every_form_gives_a_log_back(tmp_path: Path, name: str) -> None:
         ("leader_10.all_mi2", ""),
     ],
 )
-def test_a_real_kafka_is_judged_as_it_was_measured(run: str, says: str) -> None:
+def test_recorded_kafka_histories_get_the_expected_verdict(run: str, says: str) -> None:
     index = json.loads((KAFKA / "index.json").read_text())
     ops = read_history(KAFKA / f"{run}.jsonl.gz")
     verdict = check(ops)

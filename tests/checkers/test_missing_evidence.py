@@ -71,7 +71,9 @@ def logs(dice: Random) -> list[Operation]:
 
 
 @pytest.mark.parametrize(("build", "checker"), [(registers, check_eventual), (logs, judge_log)])
-def test_final_state_needs_every_final_read(build: Callable[[Random], Ops], checker) -> None:
+def test_final_state_is_never_valid_if_final_reads_are_missing(
+    build: Callable[[Random], Ops], checker
+) -> None:
     statuses = set()
     for seed in SEEDS:
         dice = Random(seed)
@@ -90,7 +92,7 @@ def trial(policy: str) -> Record:
 
 
 @pytest.mark.parametrize("policy", ["abd", "cassandra", "dynamo", "crdt"])
-def test_lost_responses_never_confirm_a_level_of_a_trial(policy: str) -> None:
+def test_lost_responses_never_turn_an_unknown_verdict_into_valid(policy: str) -> None:
     record = trial(policy)
     before = check_trial_levels(record)
     assert before["eventual"].status == "valid"
@@ -106,7 +108,7 @@ def test_lost_responses_never_confirm_a_level_of_a_trial(policy: str) -> None:
         assert {verdict.status for verdict in verdicts.values()} == {"unknown"}
 
 
-def test_smaller_budget_only_gives_unknown() -> None:
+def test_smaller_search_budget_changes_a_verdict_only_to_unknown() -> None:
     changed = 0
     for seed in SEEDS[::3]:
         dice = Random(seed)
@@ -149,7 +151,7 @@ def test_repeated_values_do_not_hide_a_session_violation() -> None:
         assert ladder.status_of("read-your-writes") == status
 
 
-def test_program_order_violation_implies_no_weaker_level() -> None:
+def test_no_level_is_reported_valid_after_a_program_order_violation() -> None:
     ops = [operation(0, "write", 0, 1, value=1), operation(0, "read", 1, 2)]
     ops += [operation(2, "write", at, at + 1, "y", value=7) for at in (0, 2)]
     ladder = check_all_levels(ops, MODELS["register"])

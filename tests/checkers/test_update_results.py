@@ -36,12 +36,12 @@ def history(*rows: tuple[str, Any, Any]) -> list[Operation]:
     ]
 
 
-def test_the_table_has_every_model() -> None:
+def test_update_examples_cover_every_data_model() -> None:
     assert MODELS.keys() - UPDATES.keys() == {"unique-ids"}
 
 
 @pytest.mark.parametrize("model", UPDATES)
-def test_an_error_message_as_a_result_is_pointed_out(model: str) -> None:
+def test_update_result_that_looks_like_an_error_message_gets_a_note(model: str) -> None:
     for error in ("READONLY You can't write", "NotLeaderException", {"error": "timeout"}):
         note = capray.check(history((*UPDATES[model], error)), model=model).note
         assert "looks like an error" in note and "type fail" in note
@@ -49,7 +49,7 @@ def test_an_error_message_as_a_result_is_pointed_out(model: str) -> None:
 
 
 @pytest.mark.parametrize("model", sorted(UPDATES.keys() - {"transactions"}))
-def test_a_result_that_the_model_does_not_check_is_pointed_out(model: str) -> None:
+def test_update_result_that_the_data_model_ignores_gets_a_note(model: str) -> None:
     assert "not checked" in capray.check(history((*UPDATES[model], "v17")), model=model).note
 
 
@@ -57,11 +57,13 @@ def test_a_result_that_the_model_does_not_check_is_pointed_out(model: str) -> No
     ("model", "f", "result"),
     [("set", "add", 1), ("set", "remove", True), ("register", "delete", 1), ("counter", "add", 1)],
 )
-def test_a_yes_that_describes_the_state_is_pointed_out(model: str, f: str, result: Any) -> None:
+def test_update_result_that_describes_the_state_gets_a_note(
+    model: str, f: str, result: Any
+) -> None:
     verdict = capray.check(history((f, 6, result), (f, 6, result)), model=model)
     assert verdict.status == "valid" and f"results of {f} operations" in verdict.note
 
 
-def test_a_write_that_answered_false_is_rejected_in_transactions_too() -> None:
+def test_write_that_returned_false_counts_as_failed_in_the_transaction_checker() -> None:
     ops = history(("write", 4, True), ("write", 5, False), ("read", None, 4))
     assert capray.check(ops, "strict-serializable").status == "valid"

@@ -39,7 +39,7 @@ def answer(paused) -> Recommendation:
     return build_recommendation(*paused)
 
 
-def test_it_finds_what_nobody_guesses(answer):
+def test_choose_recommends_a_long_or_short_down_after_but_not_the_middle_value(answer):
     """A patient Sentinel loses nothing, a quick one little; what lies between loses most."""
     assert [line.name for line in answer.lines] == ["5s", "500ms"] and answer.left_out == 1
     assert answer.said.startswith(
@@ -50,7 +50,9 @@ def test_it_finds_what_nobody_guesses(answer):
     assert answer.heads == (LOST.head, NO_WRITE.head) and answer.lines[0].cells[0] == "0"
 
 
-def test_the_plain_run_of_each_line_gives_its_numbers(answer, monkeypatch, capsys):
+def test_printed_run_command_reproduces_the_numbers_of_each_recommendation(
+    answer, monkeypatch, capsys
+):
     for line in answer.lines:
         words = shlex.split(line.command)
         assert words[:2] == ["capray", "run"]
@@ -60,7 +62,7 @@ def test_the_plain_run_of_each_line_gives_its_numbers(answer, monkeypatch, capsy
         assert status == 0 and tuple(cells) == line.cells
 
 
-def test_it_is_printed_with_what_each_gives_up(answer, paused, capsys):
+def test_recommendations_are_printed_with_their_cost_and_run_command(answer, paused, capsys):
     print_answer(answer)
     said = capsys.readouterr().out
     assert " ".join(said.split()).startswith(
@@ -71,7 +73,7 @@ def test_it_is_printed_with_what_each_gives_up(answer, paused, capsys):
     assert "95% CI" in (said := capsys.readouterr().out) and "no better than 5" in said
 
 
-def test_wishes_that_exclude_each_other_are_named_and_what_comes_nearest(paused):
+def test_conflicting_requirements_are_named_with_the_closest_configuration(paused):
     trials, standing = paused
     wishes = tuple(map(parse_constraint, ("lost_writes=0", "gap_write<=2.7s", "availability>=0.5")))
     trials = CandidateTrials(trials.asked._replace(wishes=wishes), trials.settings)
@@ -84,14 +86,14 @@ def test_wishes_that_exclude_each_other_are_named_and_what_comes_nearest(paused)
     assert [trials.settings[one].moved["down_after"] for one in granted.best] == ["5s"]
 
 
-def test_the_page_has_the_figure_every_setting_and_its_run(answer, paused):
+def test_html_report_has_figures_run_commands_and_config_snippets(answer, paused):
     page = choice_page(answer, build_recommendation(*paused, every=True), paused[0])
     assert page.count("<svg") == 2 and page.count("<pre>capray run") == 3
     assert "down-after-milliseconds mymaster 5000</pre>" in page
     assert "writes lost" in page and "<script" not in page
 
 
-def test_a_cluster_in_a_file_says_the_question_too(tmp_path, monkeypatch, capsys):
+def test_choose_reads_its_options_from_the_scenario_file(tmp_path, monkeypatch, capsys):
     file = tmp_path / "mine.toml"
     file.write_text(
         'policy = "redis"\nnodes = 3\n[choose]\nfear = ["pause"]\nmove = ["quorum=1,2"]\n'
@@ -118,7 +120,7 @@ def test_a_cluster_in_a_file_says_the_question_too(tmp_path, monkeypatch, capsys
         (["run", "--fear", "crash", "--partition", "halves"], "no --partition at the same time"),
     ],
 )
-def test_what_cannot_be_asked_is_one_line(words, said, monkeypatch, capsys):
+def test_invalid_arguments_give_a_one_line_error_and_exit_code_2(words, said, monkeypatch, capsys):
     status, out, err = run_cli(monkeypatch, capsys, *words)
     assert status == 2 and said in err and not out and err.count("\n") == 1
 
@@ -126,7 +128,7 @@ def test_what_cannot_be_asked_is_one_line(words, said, monkeypatch, capsys):
 PAUSED = "capray choose redis --nodes 3 --rate 8 --fault pause=3s --vary down_after=500ms,2s,5s"
 
 
-def test_the_page_shows_what_is_answered(answer, capsys):
+def test_documented_output_matches_the_actual_output(answer, capsys):
     print_answer(answer)
     shown = f"<!-- {PAUSED} -->\n{with_output(PAUSED, capsys.readouterr().out)}<!-- end -->"
     assert shown in PAGE.read_text(), "run: python tests/test_docs_tables.py"
@@ -158,7 +160,7 @@ def test_the_page_shows_what_is_answered(answer, capsys):
     ],
     ids=["regions", "sizes"],
 )
-def test_it_advises_on_regions_and_on_sizes(asked, said, monkeypatch, capsys):
+def test_choose_recommends_region_placements_and_cluster_sizes(asked, said, monkeypatch, capsys):
     _, out, _ = run_cli(monkeypatch, capsys, "choose", *shlex.split(asked))
     assert said in " ".join(out.split())
 

@@ -33,7 +33,7 @@ def run_race(*settings: Any) -> tuple[list[Standing], list[tuple[int, int]]]:
     return list(race(len(settings), 7, run, rows, lambda: COUNTS)), ran
 
 
-def test_a_setting_beats_another_that_is_better_on_no_count_and_worse_on_one():
+def test_candidate_wins_only_if_clearly_better_on_a_metric_and_worse_on_none():
     assert beats(candidate_row(0.9), candidate_row(0.8), COUNTS)
     assert not beats(candidate_row(0.9, old=0.2), candidate_row(0.8), COUNTS)
     assert not beats(
@@ -42,7 +42,7 @@ def test_a_setting_beats_another_that_is_better_on_no_count_and_worse_on_one():
     assert not beats(candidate_row(0.9), candidate_row(0.9), COUNTS)
 
 
-def test_five_runs_of_five_are_more_than_chance_and_four_of_five_are_not():
+def test_winning_five_of_five_trials_is_significant_but_four_of_five_is_not():
     better, worse = (
         dict.fromkeys(range(5), candidate_row(0.9)),
         dict.fromkeys(range(5), candidate_row(0.5)),
@@ -52,7 +52,7 @@ def test_five_runs_of_five_are_more_than_chance_and_four_of_five_are_not():
     assert not surely_beats(better, better, COUNTS)
 
 
-def test_who_is_clearly_worse_ends_early_and_trade_offs_stay():
+def test_dominated_candidate_is_eliminated_early_and_trade_offs_remain():
     looks, ran = run_race(
         lambda seed: candidate_row(0.5 + seed / 1000),  # worse than the next on every count
         lambda seed: candidate_row(0.9 - seed / 1000),
@@ -64,7 +64,7 @@ def test_who_is_clearly_worse_ends_early_and_trade_offs_stay():
     assert {seed for _, seed in ran} == set(range(7, 7 + ROUNDS[1]))
 
 
-def test_settings_with_the_same_numbers_in_five_runs_are_one():
+def test_candidates_with_identical_results_in_five_trials_are_merged():
     def same(seed: int) -> Any:
         return candidate_row(0.9 + seed / 1000, record=id(seed))
 
@@ -75,7 +75,7 @@ def test_settings_with_the_same_numbers_in_five_runs_are_one():
     assert len(ran) >= 15
 
 
-def test_an_uncertain_order_gets_all_runs_and_is_said_to_be_uncertain():
+def test_uncertain_ranking_uses_all_rounds_and_is_marked_uncertain():
     looks, _ = run_race(
         lambda seed: candidate_row(0.9 if seed % 2 else 0.5),
         lambda seed: candidate_row(0.5 if seed % 2 else 0.9),
@@ -83,7 +83,7 @@ def test_an_uncertain_order_gets_all_runs_and_is_said_to_be_uncertain():
     assert [look.runs for look in looks] == list(ROUNDS) and not looks[-1].certain
 
 
-def test_what_was_answered_wrongly_is_not_right():
+def test_stale_reads_and_lost_writes_reduce_the_fraction_of_correct_responses():
     assert correct_answer_share(candidate_row(0.9, old=0.2, lost=50)) == 0.9 - 0.1 - 0.05
     cut = {"availability_during_minority": 0.0, "availability_during": 0.6, "operations_during": 10}
     assert (
@@ -93,14 +93,14 @@ def test_what_was_answered_wrongly_is_not_right():
     assert wrong_answer_share({**candidate_row(0.9, old=0.2, lost=5), **cut}) == 0.5
 
 
-def test_a_trial_without_a_value_does_not_win_and_one_that_never_converged_loses():
+def test_null_metric_never_wins_and_a_trial_that_never_converged_loses():
     assert not beats(candidate_row(0.9, lost_writes=None), candidate_row(0.8), COUNTS)
     time = [LOST._replace(column="convergence_us")]
     never = {"convergence_us": None, "convergence_censored": True}
     assert beats({"convergence_us": 9}, never, time) and not beats(never, never, time)
 
 
-def test_waits_for_a_leader_count_only_where_there_is_one():
+def test_write_outage_is_a_criterion_only_for_policies_with_a_leader():
     led, alone = ({"gap_write_us": 9, "leader_changes": changes} for changes in (1, None))
     assert [count.column for count in select_criteria([candidate_row(1) | led])][-2:] == [*led]
     assert "gap_write_us" not in [

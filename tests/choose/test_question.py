@@ -37,7 +37,7 @@ def asked(store: str, fear: str = "crash", **raw: object) -> TuningQuestion:
 
 
 # ---- fears ---------------------------------------------------------------------------------------
-def test_fears_come_one_after_another_and_the_trial_outlasts_them():
+def test_faults_are_scheduled_in_sequence_and_the_trial_outlasts_them():
     raw = apply_fault_profiles(
         {"nodes": 3, "duration": "1s"},
         [parse_fault_profile("crash=4s"), parse_fault_profile("pause")],
@@ -49,7 +49,7 @@ def test_fears_come_one_after_another_and_the_trial_outlasts_them():
 
 
 @pytest.mark.parametrize("name", KINDS)
-def test_every_fear_is_a_scenario(name):
+def test_every_fault_profile_builds_a_valid_scenario(name):
     fear = parse_fault_profile(f"{name}=2s/month")
     assert fear.a_year == 12 and fear.typed == f"{name}=2s" and "2 s" in fear.said(True)
     scenario = from_dict(
@@ -58,7 +58,7 @@ def test_every_fear_is_a_scenario(name):
     assert bool(scenario.faults) != (name == "slow-disk")
 
 
-def test_a_stalling_disk_keeps_the_clients_own_patience():
+def test_slow_disk_fault_keeps_an_explicit_client_deadline():
     raw = apply_fault_profiles(
         {"workload": {"deadline": "9s", "rate": 2}}, [parse_fault_profile("slow-disk=2s")]
     )
@@ -74,7 +74,7 @@ def test_a_stalling_disk_keeps_the_clients_own_patience():
     assert patient.workload.deadline_us == 5_000_000
 
 
-def test_how_often_things_come_weighs_them():
+def test_yearly_cost_weights_each_fault_by_its_frequency():
     fears = [parse_fault_profile("region-cut=10min/year"), parse_fault_profile("pause=10s/month")]
     row = {"availability_during_1": 0.5, "availability_during_2": 1.0}
     row |= {f"availability_during_{i}_read": 1.0 for i in (1, 2)}
@@ -88,13 +88,13 @@ def test_how_often_things_come_weighs_them():
 
 # ---- settings ------------------------------------------------------------------------------------
 @pytest.mark.parametrize("store", [name for name in POLICIES if default_settings_to_vary(name)])
-def test_every_store_that_names_settings_has_some_to_choose_among(store):
+def test_every_tunable_policy_has_several_distinct_candidates(store):
     found = enumerate_candidates(asked(store, nodes=5))
     assert 3 < len(found) <= 18
     assert len({one.scenario.digest() for one in found}) == len(found)
 
 
-def test_what_a_cluster_cannot_have_is_left_out_and_what_is_set_stays():
+def test_candidates_skip_impossible_settings_and_keep_explicit_settings():
     names = {
         name
         for one in enumerate_candidates(asked("cassandra", link="wan-3dc"))
@@ -106,7 +106,7 @@ def test_what_a_cluster_cannot_have_is_left_out_and_what_is_set_stays():
     assert all(one.scenario.policy_settings.min_replicas_to_write == 1 for one in found)
 
 
-def test_only_what_is_named_moves():
+def test_only_the_named_settings_are_varied():
     moves = parse_settings_to_vary(["down-after=1s,3s", "quorum=1,2"])
     found = enumerate_candidates(asked("redis")._replace(moves=moves))
     assert name_candidates(found) == (
@@ -134,12 +134,12 @@ def test_a_comma_in_brackets_or_quotes_belongs_to_its_value(text, values):
 
 @settings(max_examples=60, derandomize=True, database=None)
 @given(st.text("ab=,() '\"\\", max_size=12))
-def test_any_move_is_read_or_refused(text):
+def test_arbitrary_vary_argument_is_parsed_or_raises_input_error(text):
     with suppress(InputError):
         assert all(parse_settings_to_vary([text]))
 
 
-def test_a_value_with_blanks_reaches_the_store_and_the_command():
+def test_value_with_spaces_reaches_the_policy_and_is_quoted_in_the_command():
     moves = parse_settings_to_vary(["synchronous_standby_names=ANY 2 (1, 2),FIRST 1 (2, 1)"])
     question = asked("postgres", settings={"standbys": "1,2"})._replace(moves=moves)
     first, _ = enumerate_candidates(question)
@@ -149,7 +149,7 @@ def test_a_value_with_blanks_reaches_the_store_and_the_command():
     )
 
 
-def test_the_cluster_may_move_and_is_feared_for_what_its_size_is_good_for():
+def test_varying_the_cluster_size_defaults_to_crashing_two_hosts():
     question = fill_question_defaults(
         TuningQuestion(("zookeeper",), {}, moves=parse_settings_to_vary(["nodes=3,7"]))
     )
@@ -169,7 +169,7 @@ def test_the_cluster_may_move_and_is_feared_for_what_its_size_is_good_for():
     ]
 
 
-def test_several_stores_are_told_apart_by_their_names():
+def test_candidates_of_several_databases_are_labelled_with_the_database_name():
     question = asked("etcd")._replace(stores=("etcd", "zookeeper"))
     found = enumerate_candidates(question)
     head, names = name_candidates(found)
@@ -180,7 +180,7 @@ def test_several_stores_are_told_apart_by_their_names():
     )  # also where one store alone is left
 
 
-def test_a_large_cluster_is_asked_less_and_the_command_says_so():
+def test_large_cluster_gets_a_lower_request_rate_shown_in_the_run_command():
     question = fill_question_defaults(asked("cassandra", "region-cut", nodes=9, link="wan-3dc"))
     first, *_ = enumerate_candidates(question)
     typed = format_run_command(question, first, 3)
@@ -188,7 +188,7 @@ def test_a_large_cluster_is_asked_less_and_the_command_says_so():
     assert "--set write_consistency=LOCAL_QUORUM" in typed
 
 
-def test_without_a_fear_a_cut_a_crash_and_a_pause_are_feared():
+def test_default_faults_are_leader_isolation_host_crash_and_pause():
     question = TuningQuestion(("etcd",), {"nodes": 3})
     assert [fear.name for fear in fill_question_defaults(question).fears] == [
         "isolate-leader",
@@ -200,7 +200,7 @@ def test_without_a_fear_a_cut_a_crash_and_a_pause_are_feared():
 
 
 # ---- wishes --------------------------------------------------------------------------------------
-def test_a_wish_is_about_any_measure():
+def test_requirement_can_constrain_any_metric():
     assert parse_constraint("lost_writes=0").granted({"lost_writes": 0.0})
     assert not parse_constraint("availability>=99%").granted({"availability": 0.98})
     gap = parse_constraint("gap_write<=2s")
@@ -208,7 +208,7 @@ def test_a_wish_is_about_any_measure():
     assert parse_constraint("linearizable=valid").granted({"linearizable": 1.0})
 
 
-def test_the_fewest_wishes_that_exclude_each_other_are_found():
+def test_smallest_set_of_conflicting_requirements_is_found():
     wishes = [
         parse_constraint(one) for one in ("messages<=9", "availability>=0.9", "lost_writes=0")
     ]
@@ -263,7 +263,7 @@ def test_the_fewest_wishes_that_exclude_each_other_are_found():
         (lambda: enumerate_candidates(asked("etcd", "region-cut")), "regions"),
     ],
 )
-def test_what_makes_no_sense_is_refused_in_one_line(ask, said):
+def test_invalid_input_raises_a_one_line_error(ask, said):
     with pytest.raises(InputError) as error:
         ask()
     assert said in str(error.value) and "\n" not in str(error.value)

@@ -38,7 +38,7 @@ def answered(question: TuningQuestion, runs: Runs) -> Recommendation:
     return build_recommendation(*raced(question, runs))
 
 
-def test_the_value_that_grants_a_wish_is_named_and_what_all_lines_share():
+def test_recommendation_names_the_setting_that_meets_the_requirement():
     def runs(own: Mapping[str, str]) -> dict[str, Any]:
         quick = own["reconnect_attempts"] == "3"
         return candidate_row(
@@ -51,7 +51,7 @@ def test_the_value_that_grants_a_wish_is_named_and_what_all_lines_share():
     assert "synchronous_standby_names = '*'" in answer.to_copy[0].files["postgresql.conf"]
 
 
-def test_of_settings_that_did_the_same_the_safer_one_is_taken_and_that_is_said():
+def test_tie_between_settings_is_resolved_for_the_safer_value_with_a_remark():
     answer = answered(
         ask("redis", move=("appendonly=no,always,everysec",)), lambda _: candidate_row(0.9)
     )
@@ -63,7 +63,7 @@ def test_of_settings_that_did_the_same_the_safer_one_is_taken_and_that_is_said()
     assert timed.lines[0].name == "9s" and "safer" not in timed.remark
 
 
-def test_nobody_is_said_to_be_least_where_another_has_a_little_less():
+def test_summary_does_not_call_a_value_the_lowest_if_another_is_slightly_lower():
     runs = {
         "1": candidate_row(1.0, 0.2),
         "2": candidate_row(0.8, 0.02),
@@ -76,7 +76,7 @@ def test_nobody_is_said_to_be_least_where_another_has_a_little_less():
     ]
 
 
-def test_files_stand_beside_each_other_and_distances_alone_are_tried_with_jitter(tmp_path):
+def test_scenario_files_with_fixed_latencies_are_also_compared_under_jitter(tmp_path):
     for name, far in (("near", "20ms"), ("far", "70ms")):
         link = f'link = {{ regions = [["0ms", "{far}"], ["{far}", "0ms"]] }}'
         (tmp_path / f"{name}.toml").write_text(f'policy = "zookeeper"\n{link}\n')

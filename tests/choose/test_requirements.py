@@ -46,7 +46,9 @@ QUICK = ("run", "--policy", "abd", "--nodes", "3", "--rate", "2")
         ("boot_write<=1s", {}, MET),
     ],
 )  # fmt: skip
-def test_condition_on_one_trial(condition: str, metrics: dict[str, Any], outcome: str) -> None:
+def test_requirement_is_met_violated_or_unknown_for_a_single_trial(
+    condition: str, metrics: dict[str, Any], outcome: str
+) -> None:
     constraint, trial = parse_constraint(condition), {**HEALTHY, **metrics}
     found = VIOLATED if constraint.is_violated_by(trial) else constraint.why_unknown(trial) or MET
     assert found == outcome
@@ -87,6 +89,8 @@ def margin(record: Any) -> dict[str, int]:
     ("condition", "status"),
     [("margin>=-5", 0), ("margin>=0", 1), ("longest_wait<=1ms", 1), ("margins>=0", 2)],
 )
-def test_condition_on_a_custom_metric(monkeypatch, capsys, condition: str, status: int) -> None:
+def test_requirement_on_a_custom_metric_sets_the_exit_code(
+    monkeypatch, capsys, condition: str, status: int
+) -> None:
     options = ("--measure", f"{__name__}:margin", "--require", condition)
     assert run_cli(monkeypatch, capsys, *QUICK, *options)[0] == status

@@ -66,7 +66,7 @@ def started(near: int = 0, **settings: Any) -> Driver:
     return driver
 
 
-def test_a_keys_replicas_are_asked_in_the_rings_order_unless_they_are_shuffled() -> None:
+def test_replicas_are_tried_in_ring_order_unless_shuffle_replicas_is_set() -> None:
     """TokenAwarePolicy: "If shuffle_replicas is truthy, these replicas will be yielded in a random
     order." """
     assert {started().asks()[0] for _ in range(9)} == {2}
@@ -81,14 +81,14 @@ def test_nodes_of_other_data_centres_are_ignored_by_default(remote: int, then: l
     assert driver._plan("x") == [2, 0, 4, *then]
 
 
-def test_its_data_centre_is_that_of_the_contact_point_that_answers_or_the_one_named() -> None:
+def test_local_data_centre_defaults_to_that_of_the_first_reachable_contact_point() -> None:
     """The same: "If not specified, the driver will choose a local_dc based on the first host among
     Cluster.contact_points having a valid DC." """
     assert started(near=5)._plan("x") == [3, 5, 1]
     assert started(near=5, local=(0, 4))._plan("x") == [0, 4]
 
 
-def test_all_nodes_are_learnt_from_the_first_that_is_reached() -> None:
+def test_driver_discovers_all_peers_from_the_first_reachable_node() -> None:
     """ControlConnection: "SELECT * FROM system.peers" """
     driver = Driver(knows=(4,))
     driver.on_start()
@@ -99,7 +99,7 @@ def test_all_nodes_are_learnt_from_the_first_that_is_reached() -> None:
     assert driver.asks()[0] == 2
 
 
-def test_a_broken_connection_is_passed_on_each_time_and_unavailable_only_at_first() -> None:
+def test_connection_errors_always_retry_on_the_next_host_but_unavailable_only_once() -> None:
     """RetryPolicy.on_request_error: "triggers a retry on the next host in the query plan";
     on_unavailable: "if this is the first retry"."""
     driver = started()
@@ -117,7 +117,7 @@ def test_a_broken_connection_is_passed_on_each_time_and_unavailable_only_at_firs
     assert driver.done(REPLY) == [(number, "fail", None, "UNAVAILABLE")]
 
 
-def test_a_write_that_was_sent_on_a_broken_connection_may_have_happened() -> None:
+def test_write_sent_on_a_broken_connection_is_indeterminate() -> None:
     driver = started()
     driver.asks("write", 1)
     driver.on_disconnected(2)
@@ -126,7 +126,7 @@ def test_a_write_that_was_sent_on_a_broken_connection_may_have_happened() -> Non
     assert driver.done(REPLY)[0][1] == "info"
 
 
-def test_a_server_whose_port_is_closed_is_left_for_the_next_and_has_written_nothing() -> None:
+def test_write_to_a_closed_port_moves_to_the_next_host_and_is_not_indeterminate() -> None:
     driver = started()
     first, number = driver.asks("write", 1)
     driver.on_message(first, Answer(number, "fail", None, REFUSED))
@@ -136,9 +136,7 @@ def test_a_server_whose_port_is_closed_is_left_for_the_next_and_has_written_noth
     assert driver.done(REPLY) == [(number, "fail", None, "UNAVAILABLE")]
 
 
-def test_connections_silent_since_the_last_heartbeat_are_tested_and_closed_without_an_answer() -> (
-    None
-):
+def test_idle_connection_is_closed_if_its_heartbeat_gets_no_response() -> None:
     """Cluster.idle_heartbeat_interval: "It also helps discover bad connections early in low-traffic
     scenarios." """
     driver = started()
@@ -156,7 +154,7 @@ def trial(fault: dict[str, Any], seed: int, **more: Any) -> Any:
 
 
 @pytest.mark.parametrize("seed", [11, 12])
-def test_clients_that_share_a_keys_coordinator_read_what_they_wrote_through_a_cut(
+def test_clients_that_share_a_coordinator_stay_linearizable_during_a_partition(
     seed: int,
 ) -> None:
     cut = {"shape": "1|0,2", "at": "5s", "for": "8s"}
@@ -164,7 +162,7 @@ def test_clients_that_share_a_keys_coordinator_read_what_they_wrote_through_a_cu
     assert found["stale_reads"] == 0 and found["linearizable"] == "valid"
 
 
-def test_clients_come_back_to_a_restarted_node_once_its_gossip_has_settled() -> None:
+def test_driver_stays_available_while_its_only_contact_point_restarts() -> None:
     """Told of one node alone, and learnt the others: nobody notices that it is down."""
     crash = {"kind": "crash-process", "nodes": [2], "at": "5s", "for": "2s"}
     clients = [{"count": 2, "knows": [2]}]

@@ -41,16 +41,16 @@ def told(steps, **setup):
         '1s      ann writes x = "1 for 10s" for 10s',
     ],
 )
-def test_a_step_is_read_as_it_is_written(line):
+def test_client_step_round_trips_through_parsing_and_formatting(line):
     assert format_step_line(read_step(line)) == line
 
 
-def test_a_lock_without_a_name_is_refused():
+def test_lock_step_requires_a_named_client():
     with pytest.raises(InputError, match="NAME locks|an action of a story"):
         read_step("1s lock seat at A")
 
 
-def test_a_condition_without_a_name_is_refused():
+def test_conditional_write_requires_a_named_client():
     with pytest.raises(InputError, match="a named client for a conditional write"):
         read_step("1s write x = 2 if 1 at A")
     cas = {"at": "1s", "node": 0, "f": "cas", "value": [1, 2]}
@@ -58,7 +58,7 @@ def test_a_condition_without_a_name_is_refused():
         from_dict({"policy": "etcd", "requests": [cas]})
 
 
-def test_a_write_for_a_while_needs_a_name():
+def test_write_with_a_ttl_requires_a_named_client():
     with pytest.raises(InputError, match="a named client for a write with a TTL"):
         read_step("1s write x = 2 for 10s at A")
 
@@ -71,13 +71,13 @@ def test_a_write_for_a_while_needs_a_name():
         ("abd", "1s ann adds 1 to x", "'increment' .* read, write$"),
     ],
 )
-def test_what_a_store_does_not_have_is_refused_by_name(policy, step, known):
+def test_operation_that_the_policy_does_not_support_is_rejected(policy, step, known):
     with pytest.raises(InputError, match=known):
         story_from_dict({"policy": policy, "steps": step})
 
 
 @pytest.mark.parametrize("policy", ["etcd", "postgres", "redis", "zookeeper"])
-def test_whoever_adds_is_told_the_new_total(policy):
+def test_increment_returns_the_new_total(policy):
     steps = "3s ann adds 1 to x\n4s bob adds 2 to x\n5s ann reads x"
     story = story_from_dict({"policy": policy, "steps": steps})
     history = simulate(story.scenario(), 0).history
@@ -85,12 +85,12 @@ def test_whoever_adds_is_told_the_new_total(policy):
 
 
 @pytest.mark.parametrize("policy", ["etcd", "postgres", "redis", "zookeeper"])
-def test_nobody_adds_to_a_word(policy):
+def test_increment_of_a_non_numeric_value_is_rejected(policy):
     answers, _ = told("3s ann writes x = bread\n4s bob adds 1 to x\n5s bob reads x", policy=policy)
     assert answers["bob adds 1 to x"].startswith("refused") and answers["bob reads x"] == "bread"
 
 
-def test_others_go_on_asking_beside_who_is_named_by_the_steps():
+def test_background_workload_continues_alongside_scripted_clients():
     load = {"policy": "etcd", "nodes": 3, "workload": {"rate": 10}, "duration": "5s"}
     alone = simulate(story_from_dict(load).scenario(), 0).history
     story = story_from_dict({**load, "steps": "2s ann locks seat"})
@@ -103,7 +103,7 @@ def test_others_go_on_asking_beside_who_is_named_by_the_steps():
     assert asked[0] <= asked[1] and len(asked[0]) > 100
 
 
-def test_of_several_clients_alike_each_has_a_name():
+def test_clients_of_a_group_get_numbered_names():
     alike = {
         "clients": [{"count": 2, "name": "shop"}, {}],
         "steps": "2s shop2 writes x = 1\n3s ann reads x",
@@ -114,7 +114,7 @@ def test_of_several_clients_alike_each_has_a_name():
     assert [op.session for op in history if not op.final] == [1, 3]
 
 
-def test_a_key_that_ends_is_gone_after_its_time_and_a_later_write_stays():
+def test_key_expires_after_its_ttl_unless_overwritten():
     steps = """
     3s   ann writes x = 1 for 5s
     3s   ann writes y = 1 for 5s
@@ -128,7 +128,7 @@ def test_a_key_that_ends_is_gone_after_its_time_and_a_later_write_stays():
         assert answers["bob reads x"] == "nothing" and answers["bob reads y"] == "2"
 
 
-def test_redis_has_locks_and_values_under_the_same_names():
+def test_redis_locks_and_values_share_a_key_space():
     steps = """
     1s  ann writes x = 1
     2s  bob locks x
@@ -141,7 +141,7 @@ def test_redis_has_locks_and_values_under_the_same_names():
     assert answers["ann unlocks seat"].startswith("refused")  # a plain SET took its place
 
 
-def test_one_visitor_is_sent_to_an_older_copy():
+def test_reading_from_a_lagging_standby_violates_monotonic_reads():
     steps = """
     1s  write price = 4 at A
     2s  cut A|B
@@ -153,7 +153,7 @@ def test_one_visitor_is_sent_to_an_older_copy():
     assert told(steps, expect=["not monotonic-reads", "monotonic-writes"], **setup)[1] == [True] * 2
 
 
-def test_a_write_on_a_condition_takes_effect_once():
+def test_conditional_write_succeeds_only_if_its_condition_holds():
     answers, _ = told(
         """
         5s  ann writes x = 1 if nothing
@@ -169,7 +169,7 @@ def test_a_write_on_a_condition_takes_effect_once():
     assert answers["ann reads x"] == "3"
 
 
-def test_clients_of_a_restarted_server_go_to_the_next():
+def test_clients_fail_over_to_the_next_server_during_a_rolling_restart():
     story = {"policy": "zookeeper", "nodes": 3, "workload": {"rate": 10, "keys": 1}}
     steps = "10s  crash A for 10s\n30s  crash B for 10s"
     expect = ["gap_write < 3s", "availability > 0.95"]
@@ -179,7 +179,7 @@ def test_clients_of_a_restarted_server_go_to_the_next():
 
 
 @pytest.mark.parametrize("policy", ["redis", "cassandra"])
-def test_a_lock_that_runs_out_can_be_asked_for_at_one_server(policy):
+def test_lock_with_a_ttl_can_be_requested_at_a_specific_server(policy):
     steps = ["5s ann locks seat at A", "6s ann unlocks seat at A", "7s bob locks seat at A"]
     story = story_from_dict({"policy": policy, "nodes": 3, "steps": steps})
     history = simulate(story.scenario(), story.seed).history
@@ -188,7 +188,7 @@ def test_a_lock_that_runs_out_can_be_asked_for_at_one_server(policy):
 
 @pytest.mark.parametrize("policy", ["cassandra", "etcd", "redis", "zookeeper"])
 @pytest.mark.parametrize("where", ["", " at A"])
-def test_who_unlocks_is_told_so_and_the_next_in_line_has_the_lock(policy, where):
+def test_unlock_is_acknowledged_and_the_next_waiter_acquires_the_lock(policy, where):
     steps = f"""
     5s  ann locks seat{where}
     6s  bob locks seat
@@ -198,12 +198,12 @@ def test_who_unlocks_is_told_so_and_the_next_in_line_has_the_lock(policy, where)
     assert set(answers.values()) == {"ok"}
 
 
-def test_a_copy_that_takes_no_writes_gives_no_lock():
+def test_read_only_redis_replica_rejects_a_lock_request():
     answers, _ = told("5s ann locks seat at B", policy="redis", nodes=3)
     assert answers["ann locks seat at B"].startswith("refused (READONLY")
 
 
-def test_who_waits_for_a_redlock_waits_until_it_is_free():
+def test_redlock_client_waits_until_the_lock_is_released():
     # the answers to what was given back are no votes for the next try
     steps = "2s ann locks seat\n3s bob locks seat\n4s cleo locks seat\n30s ann unlocks seat"
     clients = [{"name": who, "library": "redlock"} for who in ("ann", "bob", "cleo")]
@@ -218,7 +218,7 @@ def test_who_waits_for_a_redlock_waits_until_it_is_free():
 @pytest.mark.parametrize(
     "step", ["5s cut A|B,C for 50s\n40s ann reads x at A", "5s crash A\n6s ann reads x at A"]
 )
-def test_a_cassandra_node_that_was_named_is_the_only_one_asked(step):
+def test_request_pinned_to_a_cassandra_node_does_not_fail_over(step):
     quorum = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
     answers, _ = told(step, policy="cassandra", nodes=3, duration="60s", settings=quorum)
     assert answers["ann reads x at A"] == "refused (NoHostAvailable)"
@@ -234,7 +234,7 @@ ORDERS = """
 """
 
 
-def test_who_polls_without_naming_a_log_reads_the_one_that_was_sent_to():
+def test_kafka_poll_without_a_topic_reads_the_topic_that_the_story_wrote_to():
     people = [{"name": "ann", "beside": 0, "settings": {"acks": 1}}, {"name": "bob"}]
     story = story_from_dict({"policy": "kafka", "nodes": 3, "clients": people, "steps": ORDERS})
     record = simulate(story.scenario(), 0)

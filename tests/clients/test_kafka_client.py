@@ -31,7 +31,7 @@ def cluster(nodes: int = 3, **settings: Any) -> FakeLink:
 
 
 # ---- producers -----------------------------------------------------------------------------------
-def test_a_silent_broker_is_given_up_after_request_timeout_and_the_new_leader_asked() -> None:
+def test_producer_leaves_an_unresponsive_broker_after_the_request_timeout() -> None:
     """NetworkClient.handleTimedOutRequests: for more than that time, or, where the thread woke just in
     time, for twice as long."""
     waited = []
@@ -45,7 +45,7 @@ def test_a_silent_broker_is_given_up_after_request_timeout_and_the_new_leader_as
     assert all(30 * S <= us <= 31 * S or 60 * S <= us <= 61 * S for us in waited), waited
 
 
-def test_who_refuses_names_the_leader_and_the_write_goes_there_at_once() -> None:
+def test_producer_retries_at_once_at_the_leader_named_in_the_error_response() -> None:
     """Metadata.updatePartitionLeadership; ProducerBatch.hasLeaderChangedForTheOngoingRetry."""
     link = cluster()
     producer = link.replica(2).people.producer
@@ -58,7 +58,7 @@ def test_who_refuses_names_the_leader_and_the_write_goes_there_at_once() -> None
     assert producer.leaders["x"] == (0, 0)
 
 
-def test_after_delivery_timeout_nobody_knows() -> None:
+def test_write_is_indeterminate_after_the_delivery_timeout() -> None:
     """Expiring 1 record(s) for ...: 10000 ms has passed since batch creation."""
     link = cluster(request_timeout_us=5 * S, delivery_timeout_us=10 * S)
     link.cut([[0], [1], [2]])
@@ -70,7 +70,7 @@ def test_after_delivery_timeout_nobody_knows() -> None:
     assert link.values("x")[1].count("second") <= 1 and "third" in link.values("x")[1]
 
 
-def test_numbers_begin_anew_in_a_new_epoch() -> None:
+def test_sequence_numbers_restart_in_a_new_producer_epoch() -> None:
     """TransactionManager.startSequencesAtBeginning"""
     line = PartitionQueue()
     line.batches = [ProducerBatch(0), ProducerBatch(0)]
@@ -82,7 +82,7 @@ def test_numbers_begin_anew_in_a_new_epoch() -> None:
     assert (line.epoch, line.batches[0].sequence, line.next) == (1, 0, 2)
 
 
-def test_metadata_are_asked_of_an_idle_connection_before_any_other() -> None:
+def test_least_loaded_node_prefers_open_then_connecting_then_least_recently_tried() -> None:
     """NetworkClient.leastLoadedNode: often the very leader that was deposed. Without one, whoever is
     being dialled; else who was not tried for longest."""
     link = cluster()
@@ -98,7 +98,7 @@ def test_metadata_are_asked_of_an_idle_connection_before_any_other() -> None:
 
 
 # ---- consumers -----------------------------------------------------------------------------------
-def test_a_consumer_goes_back_to_where_the_logs_part() -> None:
+def test_consumer_rewinds_to_the_divergence_point_after_an_unclean_election() -> None:
     """SubscriptionState.maybeCompleteValidation: without an error. What it has seen is gone."""
     link = cluster(
         6,
@@ -121,7 +121,7 @@ def test_a_consumer_goes_back_to_where_the_logs_part() -> None:
     assert found == [[1, "third"]]
 
 
-def test_who_has_no_valid_place_goes_to_the_first_record_or_behind_the_last() -> None:
+def test_consumer_without_a_valid_offset_follows_auto_offset_reset() -> None:
     """auto.offset.reset"""
     for reset, seen in (("earliest", ["first", "second", "third"]), ("latest", ["third"])):
         link = FakeLink(Kafka, 3, KafkaSettings(auto_offset_reset=reset))  # type: ignore[arg-type]
@@ -135,7 +135,7 @@ def test_who_has_no_valid_place_goes_to_the_first_record_or_behind_the_last() ->
         assert [value for _, value in beyond] == (seen if reset == "earliest" else [])
 
 
-def test_producers_and_consumers_on_machines_of_their_own() -> None:
+def test_read_share_makes_a_client_group_only_produce_or_only_consume() -> None:
     """`read_share` makes a group the one or the other."""
     groups = [{"name": "writes", "read_share": 0.0}, {"name": "reads", "read_share": 1.0}]
     scenario = {"policy": "kafka", "nodes": 3, "duration": "5s", "clients": groups}

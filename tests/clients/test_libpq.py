@@ -38,12 +38,12 @@ def longest_gap(history: list[Operation]) -> float:
     return max(b - a for a, b in zip([0, *done], [*done, 50 * S], strict=True)) / S
 
 
-def test_what_a_server_did_not_do_is_known_by_its_own_words() -> None:
+def test_read_only_and_connection_refused_errors_count_as_definite_failures() -> None:
     assert {READ_ONLY, REFUSED} <= set(NOT_DONE)
 
 
 @pytest.mark.parametrize(("patient", "least", "most"), [(False, 5, 9), (True, 30, 50)])
-def test_a_client_finds_the_promoted_standby_unless_it_has_no_time_out(
+def test_client_needs_a_timeout_to_find_the_promoted_standby(
     patient: bool, least: int, most: int
 ) -> None:
     """Hosts "are tried in the given order" (34.1.1.3), each for connect_timeout; who waits for ever on
@@ -54,14 +54,14 @@ def test_a_client_finds_the_promoted_standby_unless_it_has_no_time_out(
     assert least <= longest_gap(history) <= most
 
 
-def test_a_client_beside_a_cut_off_primary_stays_there() -> None:
+def test_client_partitioned_with_the_old_primary_keeps_writing_there() -> None:
     cut = {"shape": "0|1,2", "at": "10s", "for": "39s"}
     history = writes("postgres", cut, {"beside": 0}, standby=1, promote_at="14s")
     during = [op for op in history if op.invoke < 49 * S]
     assert {op.node for op in during} == {0} and longest_gap(during) < 2
 
 
-def test_with_any_a_standby_will_do_for_reads_and_refuses_writes() -> None:
+def test_target_session_attrs_any_connects_to_a_standby_that_rejects_writes() -> None:
     """target_session_attrs=any."""
     cut = {"shape": "0|1,2", "at": "10s", "for": "39s"}
     client = {"knows": [1], "settings": {"target_session_attrs": "any"}}
@@ -79,14 +79,14 @@ def answers(steps: str, **ann: Any) -> dict[str, Any]:
     return {f"{op.f} {op.session}": op.complete and round(op.complete / S, 1) for op in asked}
 
 
-def test_a_row_that_is_selected_for_update_is_written_by_its_holder_alone() -> None:
+def test_select_for_update_blocks_other_writers_until_the_transaction_ends() -> None:
     """Manual 13.3.2: other transactions "that attempt UPDATE, DELETE, SELECT FOR UPDATE ... of these
     rows will be blocked until the current transaction ends"."""
     found = answers("1s ann locks x\n2s ann writes x = 1\n3s bob writes x = 2\n9s ann unlocks x")
     assert found == {"acquire 0": 1.0, "write 0": 2.0, "write 1": 9.0, "release 0": 9.0}
 
 
-def test_a_row_is_locked_by_who_is_gone_until_the_server_ends() -> None:
+def test_row_lock_of_an_unreachable_client_is_held_until_the_server_restarts() -> None:
     """The server asks a silent client after two hours first (tcp_keepalives_idle)."""
     steps = "1s ann locks x\n2s unplug ann\n3s bob writes x = 2\n9s {}bob writes x = 3"
     assert answers(steps.format(""))["write 1"] is None
@@ -96,7 +96,7 @@ def test_a_row_is_locked_by_who_is_gone_until_the_server_ends() -> None:
 @pytest.mark.parametrize(
     ("settings", "least", "most"), [({}, 39, 50), ({"socket_timeout": "3s"}, 13, 14)]
 )
-def test_java_stays_with_a_silent_primary_unless_it_has_a_socket_timeout(settings, least, most):
+def test_jdbc_needs_a_socket_timeout_to_leave_an_unresponsive_primary(settings, least, most):
     """pgjdbc: socketTimeout is none, connectTimeout 10 s."""
     dead = {"kind": "crash-host", "nodes": [0], "at": "10s", "for": "39s"}
     client = {"library": "jdbc", "settings": settings}
@@ -105,7 +105,7 @@ def test_java_stays_with_a_silent_primary_unless_it_has_a_socket_timeout(setting
 
 
 @pytest.mark.parametrize(("recheck", "waits"), [("0s", 13), ("10s", 3)])
-def test_java_leaves_out_a_host_that_would_not_do(recheck, waits):
+def test_jdbc_skips_a_failed_host_until_the_host_recheck_interval_passes(recheck, waits):
     """GlobalHostStatusTracker: its connection to B ends, and dead A is not dialled so soon."""
     story = {
         "policy": "postgres",

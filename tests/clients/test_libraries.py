@@ -20,7 +20,7 @@ def row(policy, fault, seed=1, duration="16s", **more):
     return measure(simulate(from_dict({**usual, **scenario, **more}), seed))
 
 
-def test_etcds_client_never_avoids_a_member_that_is_cut_off():
+def test_etcd_client_keeps_sending_requests_to_partitioned_members():
     # measured: 0.54 to 0.60 answered, though it reaches all five; 0 on the smaller side
     found = row("etcd", CUT)
     assert 0.5 < found["client_availability_during_out"] < 0.63
@@ -39,13 +39,13 @@ BLOCKING = {"arrivals": "blocking", "deadline": "60s"}
         ({"kind": "crash-process", "at": "5s", "for": "10s"}, 0.3, 1.0),  # 0.7 to 0.9 s
     ],
 )
-def test_how_long_a_zookeeper_session_is_without_service(fault, least, most):
+def test_zookeeper_client_write_outage_is_in_the_expected_range_for_each_fault(fault, least, most):
     outside = [{"name": "out", "count": 5}]
     found = row("zookeeper", fault, duration="36s", workload=BLOCKING, clients=outside)
     assert least < found["client_gap_out_write_us"] / 1_000_000 < most
 
 
-def test_kazoos_clients_come_back_in_steps_as_they_dial_one_server_after_another():
+def test_kazoo_reconnect_times_cluster_in_steps_because_servers_are_tried_in_turn():
     # measured: 40 clients were back after 16, 18, 20 or 30 s; its pauses are too short for the
     # election, so that each dials the dead machine before there is a new leader
     clients = [{"count": 10}]
@@ -65,7 +65,7 @@ def test_redis_clients_go_to_the_new_primary():
     assert 3 < found["client_gap_out_write_us"] / 1_000_000 < 12
 
 
-def test_cassandras_driver_passes_on_what_a_coordinator_cannot_do():
+def test_cassandra_driver_retries_on_another_coordinator_after_unavailable():
     quorum = {"write_consistency": "QUORUM", "read_consistency": "QUORUM", "replication_factor": 5}
     longer = {**CUT, "for": "35s"}  # after 20 s the nodes take each other for down: UNAVAILABLE
     found = row("cassandra", longer, duration="41s", settings=quorum)
@@ -73,7 +73,7 @@ def test_cassandras_driver_passes_on_what_a_coordinator_cannot_do():
     assert found["client_availability_during_near"] == 0
 
 
-def test_a_balancer_leaves_out_who_refuses_and_keeps_who_is_cut_off():
+def test_load_balancer_avoids_crashed_servers_but_not_partitioned_servers():
     crash = {"kind": "crash-process", "nodes": [0], "at": "5s", "for": "10s"}
     assert row("abd", crash)["client_availability_during_out"] > 0.97
     assert row("abd", CUT)["client_availability_during_out"] < 0.7

@@ -35,7 +35,7 @@ def back(record: Record, after_s: int, f: str = "write") -> list[float]:
 
 
 @pytest.mark.parametrize("deadline", ["300ms", "1s", "4s"])
-def test_a_client_leaves_a_dead_primary_however_soon_its_user_gives_up(deadline: str) -> None:
+def test_client_leaves_a_dead_primary_even_with_a_short_request_deadline(deadline: str) -> None:
     """connection.py, read_response: a time-out ends in disconnect(); the next command connects
     anew, and asks Sentinel for the address. Commands come every 5 s, once the new primary is there.
     """
@@ -47,7 +47,7 @@ def test_a_client_leaves_a_dead_primary_however_soon_its_user_gives_up(deadline:
     assert [op.type for op in record.history if op.f == "write"] == ["ok", "info", "ok", "ok"]
 
 
-def test_a_sentinel_that_holds_the_primary_for_down_is_passed_over() -> None:
+def test_client_skips_a_sentinel_that_considers_the_primary_down() -> None:
     """check_master_state. The one that is cut off never hears of the new primary."""
     alone = {"shape": "isolate", "nodes": [4], "at": "10s", "for": "45s"}
     record = trial([{**DIES, "for": "45s"}, alone], nodes=5, **clients(8))
@@ -58,7 +58,7 @@ def test_a_sentinel_that_holds_the_primary_for_down_is_passed_over() -> None:
     ("version", "least", "most"),
     [("5", 5, 12), ("7", 36, 60), ("8", 580, 630)],
 )
-def test_what_a_silent_sentinel_costs_the_client_that_had_asked_it(
+def test_outage_from_an_unresponsive_sentinel_depends_on_the_redis_py_version(
     version: str, least: int, most: int
 ) -> None:
     """client.py, Redis.__init__, `retry`. Measured, where a connection stood: 1 s with 5.2.1, 36 to
@@ -69,7 +69,7 @@ def test_what_a_silent_sentinel_costs_the_client_that_had_asked_it(
     assert least < max(back(record, 11)) - 10 < most
 
 
-def test_reads_stay_with_a_replica_while_it_answers_and_leave_one_that_is_down() -> None:
+def test_reads_stick_to_a_replica_until_that_replica_goes_down() -> None:
     """slave_for: one connection; rotate_slaves and filter_slaves at the next."""
     crash = {"kind": "crash-host", "nodes": [2], "at": "20s", "for": "35s"}
     record = trial([crash], **clients(4, reads="replica"))
@@ -80,7 +80,7 @@ def test_reads_stay_with_a_replica_while_it_answers_and_leave_one_that_is_down()
     assert late and set(late) == {("ok", 1)}
 
 
-def test_where_no_replica_is_left_reads_go_to_the_primary() -> None:
+def test_reads_fall_back_to_the_primary_if_no_replica_is_left() -> None:
     """rotate_slaves: "Fallback to the master connection"."""
     crash = {"kind": "crash-process", "nodes": [1], "at": "20s", "for": "30s"}
     record = trial([crash], nodes=2, **clients(2, reads="replica"))

@@ -19,7 +19,7 @@ def story(steps: str, **setup: Any) -> list[Operation]:
     return simulate(told.scenario(), 1).history
 
 
-def test_what_follows_a_refused_write_on_its_session_is_answered() -> None:
+def test_rejected_zookeeper_write_does_not_block_later_requests_of_the_session() -> None:
     """ZooKeeper Programmer's Guide, Consistency Guarantees: updates from a client will be applied in
     the order that they were sent. CommitProcessor holds a session's later requests only until the
     earlier one is committed, an error transaction among them."""
@@ -33,7 +33,7 @@ def test_what_follows_a_refused_write_on_its_session_is_answered() -> None:
     assert history[2].result == 7 and history[3].complete < 8.1 * S
 
 
-def test_a_zookeeper_leader_that_is_cut_off_cannot_refuse_a_condition() -> None:
+def test_conditional_write_at_an_isolated_zookeeper_leader_is_indeterminate() -> None:
     """PrepRequestProcessor, pRequestHelper: a setData with an old version becomes an error
     transaction; ProposalRequestProcessor proposes it as any other. So the client hears nothing until
     the server steps down, and then of a lost connection."""
@@ -47,7 +47,7 @@ def test_a_zookeeper_leader_that_is_cut_off_cannot_refuse_a_condition() -> None:
     assert history[2].error == "connection loss"
 
 
-def test_a_read_that_an_etcd_member_refuses_is_asked_again_at_the_next() -> None:
+def test_etcd_client_retries_a_rejected_read_at_the_next_member() -> None:
     """clientv3, isSafeRetryImmutableRPC: "immutable requests (e.g. Get) should be retried unless
     it's an obvious server-side error"; "request timed out" and "leader changed" are Unavailable."""
     scenario = from_dict(
@@ -68,7 +68,9 @@ def test_a_read_that_an_etcd_member_refuses_is_asked_again_at_the_next() -> None
 
 
 @pytest.mark.parametrize(("knows", "out_for"), [([0], 2), ([0, 1], 10)])
-def test_nginx_never_leaves_out_its_only_server(knows: list[int], out_for: int) -> None:
+def test_nginx_ignores_fail_timeout_for_a_single_upstream_server(
+    knows: list[int], out_for: int
+) -> None:
     """ngx_http_upstream_get_round_robin_peer: a group of one server (`peers->single`) has no
     fail_timeout."""
     scenario = from_dict(
@@ -88,7 +90,7 @@ def test_nginx_never_leaves_out_its_only_server(knows: list[int], out_for: int) 
     assert out_for - 0.1 < back / S - 5 < out_for + 0.6
 
 
-def test_kazoos_pause_goes_on_growing_past_a_minute() -> None:
+def test_kazoo_reconnect_backoff_grows_beyond_a_minute() -> None:
     """kazoo/client.py, _RETRY_COMPAT_DEFAULTS: max_delay 3,600 s; 60 s is KazooRetry's own default,
     which the client does not use."""
     scenario = from_dict(

@@ -31,21 +31,21 @@ def links(cut, beside, nodes=2):
     return [{b for a, b in blocked if a == nodes + client} for client in range(len(beside))]
 
 
-def test_a_cut_is_passed_by_who_stands_outside_and_not_by_who_stands_on_a_side():
+def test_partition_affects_only_clients_placed_on_a_side():
     assert links(resolve("0|1", 2, 0), (0, OUTSIDE)) == [{1}, set()]
 
 
-def test_a_side_can_be_named_by_its_size():
+def test_client_can_be_placed_on_the_minority_or_majority_side():
     sides = SIDES["minority"], SIDES["majority"]
     assert links(resolve("0,4|1,2,3", 5, 0), sides, 5) == [{1, 2, 3}, {0, 4}]
 
 
-def test_an_unplugged_server_is_reached_by_nobody_and_an_unplugged_client_reaches_nobody():
+def test_unplugged_server_or_client_loses_all_of_its_links():
     assert links(resolve("unplug", 3, 1), (0, OUTSIDE), 3) == [{1}, {1}]  # the leader's machine
     assert links(resolve("unplug", 3, 1, (3,)), (0, OUTSIDE), 3) == [{0, 1, 2}, set()]
 
 
-def test_clients_outside_reach_all_servers_and_those_beside_only_their_side():
+def test_outside_clients_succeed_during_a_partition_and_minority_side_clients_fail():
     during = [op for op in simulate(trial(), 1).history if 4_500_000 < op.invoke < 7_900_000]
     asked = {
         name: {op.node for op in during if op.session in who and op.type == "ok"}
@@ -55,12 +55,12 @@ def test_clients_outside_reach_all_servers_and_those_beside_only_their_side():
 
 
 @pytest.mark.parametrize("policy", ["abd", "cassandra", "etcd", "redis", "zookeeper"])
-def test_visitors_leave_the_same_bytes_in_windows(policy):
+def test_remote_clients_give_the_same_digest_with_lookahead_windows(policy):
     scenario = from_dict(trial(policy, workload={"rate": 5}))
     assert simulate(scenario, 3).digest() == simulate_in_windows(scenario, 3).digest()
 
 
-def test_the_nodes_own_clients_are_silent_and_every_node_reads_at_the_end():
+def test_remote_clients_replace_the_node_local_clients_except_for_final_reads():
     history = simulate(trial(), 1).history
     assert {op.session for op in history if not op.final} == {0, 1, 2, 3}
     assert {op.node for op in history if op.final} == {0, 1, 2, 3, 4}
@@ -86,6 +86,6 @@ def test_the_nodes_own_clients_are_silent_and_every_node_reads_at_the_end():
         ({"at": "5s"}, "unknown field 'at.*it takes name, beside, knows"),
     ],
 )
-def test_what_is_refused(client, complaint):
+def test_invalid_client_configuration_is_rejected(client, complaint):
     with pytest.raises(InputError, match=complaint):
         from_dict(trial(clients=[client]))

@@ -42,7 +42,7 @@ def run(*files: str, **options: Any) -> tuple[int, str, str]:
     return check(files, out=out, err=err, **options), out.getvalue(), err.getvalue()
 
 
-def test_one_object_a_history_in_order_and_one_where_any_answer_is_no(tmp_path: Path) -> None:
+def test_json_has_an_object_per_history_and_any_violation_gives_exit_code_1(tmp_path: Path) -> None:
     good = save(tmp_path / "good.jsonl", [write(1, 0, 1), read(1, 2, 3)])
     bad = save(
         tmp_path / "bad.edn.gz",
@@ -69,7 +69,9 @@ def test_one_object_a_history_in_order_and_one_where_any_answer_is_no(tmp_path: 
     assert run(good, json=True)[0] == 0
 
 
-def test_model_and_initial_value_are_given_or_listed_or_inferred_and_said(tmp_path: Path) -> None:
+def test_model_and_initial_value_are_taken_from_options_or_index_or_inferred(
+    tmp_path: Path,
+) -> None:
     file = save(tmp_path / "h.jsonl", [read(5, 0, 1), cas(5, 6, 2, 3), read(6, 4, 5)])
     status, out, _ = run(file, proof=True)
     assert status == 0 and "The model is cas-register (inferred from the history)" in out
@@ -92,7 +94,7 @@ def test_the_model_of_every_kind_of_history_is_inferred(model: str) -> None:
     assert infer_model(ops) == model.removesuffix("-append") or infer_model(ops) == model
 
 
-def test_an_initial_value_is_not_inferred_from_a_lie() -> None:
+def test_initial_value_is_not_inferred_from_contradictory_reads() -> None:
     assert infer_initial([write(1, 0, 1), read(0, 2, 3)], MODELS["register"]) == 0
     assert (
         infer_initial([read(None, 0, 1), write(1, 0, 1), read(9, 2, 3)], MODELS["register"]) is None
@@ -100,7 +102,9 @@ def test_an_initial_value_is_not_inferred_from_a_lie() -> None:
     assert infer_initial([write(1, 0, 5), read(1, 2, 3)], MODELS["register"]) is None
 
 
-def test_only_the_clock_tells_that_a_written_value_was_there_before(tmp_path: Path) -> None:
+def test_only_real_time_checks_infer_an_initial_value_that_is_also_written_later(
+    tmp_path: Path,
+) -> None:
     """Without real time the reader has seen the writes of 3 and 8 the wrong way round."""
     ops = [write(3, 10, 19, process=1), write(8, 20, 29, process=1)]
     ops += [read(8, 0, 9, process=2), read(3, 10, 19, process=2)]
@@ -114,7 +118,7 @@ def test_only_the_clock_tells_that_a_written_value_was_there_before(tmp_path: Pa
     assert run(file, consistency="sequential")[1].count("client 2 reads") == 2
 
 
-def test_what_is_wrong_is_one_line_and_status_two(tmp_path: Path) -> None:
+def test_invalid_option_or_file_gives_an_error_and_exit_code_2(tmp_path: Path) -> None:
     good = save(tmp_path / "good.jsonl", [write(1, 0, 1)])
     file = save(tmp_path / "h.jsonl", [write(1, 0, 1), op("pop", None, 2, 3)])
     for options, says in (
@@ -142,9 +146,7 @@ def test_what_is_wrong_is_one_line_and_status_two(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("name", "text"), [("lost.jsonl", ""), ("lost.jsonl", "\n"), ("lost.edn", "[]")]
 )
-def test_a_history_without_operations_is_nothing_to_check(
-    tmp_path: Path, name: str, text: str
-) -> None:
+def test_empty_history_is_rejected_with_exit_code_2(tmp_path: Path, name: str, text: str) -> None:
     (tmp_path / name).write_text(text)
     assert run(str(tmp_path / name)) == (
         2,
@@ -153,13 +155,13 @@ def test_a_history_without_operations_is_nothing_to_check(
     )
 
 
-def test_a_budget_that_is_spent_is_unknown_and_not_a_yes(tmp_path: Path) -> None:
+def test_exhausted_search_budget_gives_unknown_and_exit_code_1(tmp_path: Path) -> None:
     file = save(tmp_path / "h.jsonl", expensive_history(40))
     status, out, _ = run(file, budget=20)
     assert status == 1 and "unknown" in out and "undecided after" in out
 
 
-def test_the_ladder_prints_every_level(tmp_path: Path) -> None:
+def test_ladder_option_reports_every_consistency_level(tmp_path: Path) -> None:
     file = save(tmp_path / "h.jsonl", [write(1, 0, 1), write(2, 2, 3), read(1, 4, 5)])
     status, out, _ = run(file, consistency="ladder", json=True)
     row = json.loads(out)
@@ -174,7 +176,7 @@ def test_the_ladder_prints_every_level(tmp_path: Path) -> None:
     assert run(file, consistency="read-your-writes")[0] == 0
 
 
-def test_a_witness_in_the_file_is_used(tmp_path: Path) -> None:
+def test_write_timestamps_in_the_file_are_used_as_a_witness_order(tmp_path: Path) -> None:
     ops = [write(1, 0, 1), write(2, 2, 3), read(1, 4, 5)]
     ops[0].ts, ops[1].ts = 1, 2
     checked, _ = check_file(save(tmp_path / "h.jsonl", ops), consistency="sequential", witness=True)
@@ -195,7 +197,7 @@ def _toggle_step(state: Any, call: Call) -> Any:
 toggle = Model("toggle", ("flip", "look"), False, _toggle_step)
 
 
-def test_a_model_of_one_s_own_is_named_on_the_command_line(
+def test_custom_data_model_can_be_named_on_the_command_line(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.syspath_prepend(str(Path(__file__).parents[1]))
@@ -223,7 +225,7 @@ def test_a_model_of_one_s_own_is_named_on_the_command_line(
 # ---- evidence ------------------------------------------------------------------------------------
 
 
-def test_the_window_is_where_it_went_wrong_and_not_before() -> None:
+def test_evidence_window_covers_only_the_offending_operations() -> None:
     quiet = [
         o
         for n in range(50)
@@ -249,7 +251,7 @@ def test_the_window_is_where_it_went_wrong_and_not_before() -> None:
 
 
 @pytest.mark.parametrize("model", KINDS)
-def test_a_window_proves_itself(model: str) -> None:
+def test_history_is_linearizable_until_the_end_of_the_evidence_window(model: str) -> None:
     """The history up to the window's end fails, up to just before it does not; and the window alone
     fails from every state met."""
     m, seen = MODELS[model], 0
@@ -279,7 +281,7 @@ def _pending(o: Operation) -> Operation:
     return operation(o.process, o.f, o.invoke, None, key=o.key, value=o.value, type="info")
 
 
-def test_the_timeline_shows_the_window() -> None:
+def test_timeline_figure_highlights_the_evidence_window() -> None:
     pytest.importorskip("plotly")
     ops = [
         write(1, 0, 1, process=0),
@@ -311,7 +313,7 @@ def test_a_figure_is_written_for_the_first_invalid_history(tmp_path: Path) -> No
 # ---- recorded histories, and speed ---------------------------------------------------------------
 
 
-def test_all_shared_histories_are_right_in_one_command() -> None:
+def test_all_external_reference_histories_get_their_known_verdicts() -> None:
     folder = outside_histories()
     index = json.loads((folder / "index.json").read_text())
     files = [str(folder / f"{name}.jsonl") for name in index]
@@ -328,7 +330,7 @@ def test_all_shared_histories_are_right_in_one_command() -> None:
         ), name
 
 
-def test_recordings_of_real_servers_are_judged_in_one_command() -> None:
+def test_recorded_etcd_history_is_invalid_only_with_serializable_reads() -> None:
     """An independent script counted the stale reads, and one stale read refutes linearizability."""
     index = json.loads((REAL_SERVERS / "index.json").read_text())
     names = ["etcd_leader_cut_D10", "etcd_ser_leader_cut_D10"]
@@ -338,7 +340,9 @@ def test_recordings_of_real_servers_are_judged_in_one_command() -> None:
     assert status == 1
 
 
-def test_the_bench_shows_linear_growth(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_checker_benchmark_time_grows_linearly_with_history_size(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     # it takes longer than the checks, where other tests have left much to look through
     monkeypatch.setattr("gc.collect", lambda: 0)
     rows = bench(most_ops=20_000)
@@ -348,6 +352,6 @@ def test_the_bench_shows_linear_growth(monkeypatch: pytest.MonkeyPatch) -> None:
     assert all(row["ratio"] < 4 for row in rows), rows
 
 
-def test_an_unreadable_file_raises_from_python(tmp_path: Path) -> None:
+def test_check_file_raises_input_error_for_a_missing_file(tmp_path: Path) -> None:
     with pytest.raises(InputError):
         check_file(tmp_path / "none.jsonl")

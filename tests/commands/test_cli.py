@@ -50,7 +50,9 @@ def test_run_prints_one_json_object_with_the_digest_and_the_measurement(monkeypa
     assert run_cli(monkeypatch, capsys, *RUN, "--json")[1] == out
 
 
-def test_run_answers_a_person_on_one_screen_and_all_of_it_with_all(monkeypatch, capsys):
+def test_run_prints_a_short_summary_by_default_and_every_metric_with_the_all_option(
+    monkeypatch, capsys
+):
     status, out, _ = run_cli(monkeypatch, capsys, *RUN)
     lines = out.splitlines()
     assert status == 0 and len(lines) <= 24 and max(map(len, lines)) <= 80
@@ -63,7 +65,7 @@ def test_run_answers_a_person_on_one_screen_and_all_of_it_with_all(monkeypatch, 
     assert all(f" {name} " in every for name, value in measured.items() if value is not None)
 
 
-def test_what_had_not_come_when_the_trial_ended_is_said_and_not_left_out():
+def test_censored_metrics_are_recognized_and_metric_values_are_formatted():
     from capray.commands.terminal.trial_summary import censored, format_measure_value
 
     assert censored({"convergence_us": None, "convergence_censored": True}, "convergence_us")
@@ -79,9 +81,7 @@ def test_what_had_not_come_when_the_trial_ended_is_said_and_not_left_out():
     ] == ["1.5ms", "-", "yes", "0.25", "valid"]
 
 
-def test_trials_that_fail_by_themselves_are_status_1_for_a_run_and_a_sweep(
-    monkeypatch, capsys, tmp_path
-):
+def test_policy_exception_gives_exit_code_1_in_run_and_sweep(monkeypatch, capsys, tmp_path):
     monkeypatch.syspath_prepend(str(Path(__file__).parents[1]))
     status, _, err = run_cli(
         monkeypatch, capsys, "run", "--policy", "support.failing_policy:Failing", "--nodes", "3"
@@ -104,7 +104,7 @@ def test_trials_that_fail_by_themselves_are_status_1_for_a_run_and_a_sweep(
     assert status == 1 and not out and "2 of 2 trials failed" in err.splitlines()[-1]
 
 
-def test_run_reads_a_scenario_and_options_override_it(monkeypatch, capsys, tmp_path):
+def test_command_line_options_override_the_scenario_file(monkeypatch, capsys, tmp_path):
     (tmp_path / "s.toml").write_text(
         'policy = "abd"\nnodes = 3\nlink = "ymmr"\n[workload]\nrate = 3\ndeadline = "500ms"\n'
         '[[faults]]\nshape = "halves"\nat = "1s"\nfor = "1s"\n'
@@ -192,7 +192,7 @@ def tiny(swept, tmp_path):
     return Path(shutil.copytree(swept[0], tmp_path / "copy"))
 
 
-def test_sweep_prints_a_line_a_point_and_then_the_digest_and_goes_on_by_itself(
+def test_sweep_prints_json_per_grid_point_and_resumes_to_the_same_digest(
     monkeypatch, capsys, swept, tiny
 ):
     *points, last = map(json.loads, swept[1].splitlines())
@@ -227,7 +227,9 @@ def test_sweep_prints_a_line_a_point_and_then_the_digest_and_goes_on_by_itself(
     assert json.loads(again.splitlines()[-1])["digest"] == last["digest"]
 
 
-def test_reproduce_and_compare_say_no_with_status_1(monkeypatch, capsys, tiny, tmp_path):
+def test_reproduce_and_compare_exit_with_code_1_if_results_differ(
+    monkeypatch, capsys, tiny, tmp_path
+):
     shutil.copytree(tiny / "out", tmp_path / "a")
     shutil.copytree(tiny / "out", tmp_path / "b")
     assert run_cli(monkeypatch, capsys, "reproduce", tmp_path / "a", "--engine", "local")[0] == 0
@@ -268,7 +270,7 @@ def test_reproduce_and_compare_say_no_with_status_1(monkeypatch, capsys, tiny, t
     )
 
 
-def test_policies_lists_claims_and_settings_with_their_meaning(monkeypatch, capsys):
+def test_policies_command_lists_guarantees_and_documented_settings(monkeypatch, capsys):
     status, out, _ = run_cli(monkeypatch, capsys, "policies", "--json")
     found = {row["policy"]: row for row in map(json.loads, out.splitlines())}
     assert status == 0 and {"rdbms", "zookeeper", "write-all", "cassandra"} <= set(found)
@@ -341,7 +343,9 @@ def test_policies_lists_claims_and_settings_with_their_meaning(monkeypatch, caps
         (["frobnicate"], "'frobnicate'; it takes one of play, run, why, sweep, "),
     ],
 )
-def test_a_wrong_request_is_one_line_and_status_2(monkeypatch, capsys, tmp_path, arguments, named):
+def test_invalid_arguments_give_a_one_line_error_and_exit_code_2(
+    monkeypatch, capsys, tmp_path, arguments, named
+):
     monkeypatch.chdir(tmp_path)
     status, out, err = run_cli(monkeypatch, capsys, *arguments)
     assert status == 2 and out == ""
@@ -357,13 +361,15 @@ def test_a_wrong_request_is_one_line_and_status_2(monkeypatch, capsys, tmp_path,
         ("policy: Mine sends Odd, which is not accepted; add the class to MESSAGES", 2),
     ],
 )
-def test_a_trial_that_failed_by_itself_is_status_1(monkeypatch, capsys, failure, expected):
+def test_failed_trial_prints_its_error_and_sets_the_exit_code(
+    monkeypatch, capsys, failure, expected
+):
     monkeypatch.setattr("capray.commands.run.run", lambda *_: [(0, TrialFailure(failure), 0)])
     status, out, err = run_cli(monkeypatch, capsys, "run", "--policy", "abd")
     assert (status, out) == (expected, "") and failure.splitlines()[-1] in err
 
 
-def test_a_cut_that_ends_after_the_trial_is_refused(monkeypatch, capsys, tmp_path):
+def test_partition_that_ends_after_the_trial_is_rejected(monkeypatch, capsys, tmp_path):
     (tmp_path / "s.toml").write_text(
         'policy = "abd"\nduration = "10s"\n[[faults]]\nshape = "halves"\nat = "5s"\nfor = "10s"\n'
     )
@@ -382,7 +388,9 @@ def test_a_cut_that_ends_after_the_trial_is_refused(monkeypatch, capsys, tmp_pat
         "link = {loss = 2.0}",
     ],
 )
-def test_a_scenario_that_is_not_one_is_refused_in_one_line(monkeypatch, capsys, tmp_path, text):
+def test_malformed_scenario_file_is_rejected_with_a_one_line_error(
+    monkeypatch, capsys, tmp_path, text
+):
     (tmp_path / "s.toml").write_text(text)
     status, _, err = run_cli(monkeypatch, capsys, "run", tmp_path / "s.toml")
     assert status == 2 and len(err.strip().splitlines()) == 1
@@ -404,9 +412,7 @@ def test_a_results_directory_of_another_sweep_is_refused(monkeypatch, capsys, ti
     assert status == 2 and "seeds" in err
 
 
-def test_what_cannot_be_written_is_refused_before_the_trial_is_run_and_nothing_is_written(
-    monkeypatch, capsys, tiny
-):
+def test_unwritable_output_path_is_rejected_before_the_trial_runs(monkeypatch, capsys, tiny):
     monkeypatch.setattr("capray.commands.run.run", lambda *_: pytest.fail("the trial is run"))
     before = sorted(tiny.rglob("*"))
     for option, value, accepted in (
@@ -436,7 +442,7 @@ def test_what_cannot_be_written_is_refused_before_the_trial_is_run_and_nothing_i
     assert sorted(tiny.rglob("*")) == before
 
 
-def test_the_version_is_told(monkeypatch, capsys):
+def test_version_option_prints_the_version(monkeypatch, capsys):
     assert run_cli(monkeypatch, capsys, "--version") == (0, f"capray {capray.__version__}\n", "")
 
 
@@ -466,7 +472,7 @@ def test_help_starts_without_the_heavy_libraries():
         SWEEP.replace('"2s"', '"2 parsecs"'),
     ],
 )
-def test_a_sweep_that_is_not_one_is_refused_in_one_line_and_writes_nothing(
+def test_malformed_sweep_file_gives_a_one_line_error_and_writes_nothing(
     monkeypatch, capsys, tmp_path, spec
 ):
     (tmp_path / "s.toml").write_text(spec)
@@ -496,7 +502,7 @@ def test_a_sweep_that_is_not_one_is_refused_in_one_line_and_writes_nothing(
     ],
 )
 @pytest.mark.parametrize("row", ['{"key": "a"}', "nonsense"])
-def test_a_directory_that_is_not_one_of_results_is_refused_in_one_line(
+def test_malformed_results_directory_is_rejected_with_a_one_line_error(
     monkeypatch, capsys, tmp_path, manifest, row
 ):
     (tmp_path / "manifest.json").write_text(manifest)
@@ -511,7 +517,7 @@ def test_a_directory_that_is_not_one_of_results_is_refused_in_one_line(
         assert status == 2 and not out and err.strip().splitlines()[1:] == [], (command, err)
 
 
-def test_what_ray_prints_from_its_threads_is_no_answer_and_its_idle_warnings_are_not_shown(capsys):
+def test_ray_thread_output_goes_to_stderr_and_harmless_warnings_are_hidden(capsys):
     import contextlib
     import re
     import threading
@@ -542,7 +548,9 @@ def test_what_ray_prints_from_its_threads_is_no_answer_and_its_idle_warnings_are
         ("--engine", "--engine"),
     ],
 )
-def test_what_a_script_does_not_take_is_one_line_that_names_it(monkeypatch, capsys, given, named):
+def test_experiment_script_names_an_invalid_option_in_a_one_line_error(
+    monkeypatch, capsys, given, named
+):
     monkeypatch.setattr(sys, "argv", ["a_script.py", *given.split()])
     with pytest.raises(SystemExit) as ended:
         experiment.main(lambda: int(bool(experiment.parser("What?").parse_args())))

@@ -69,7 +69,7 @@ def record(request: pytest.FixtureRequest) -> Record:
     return traced(scenario(request.param[0], **request.param[1]), "1s,5s")
 
 
-def test_a_hosts_events_are_counted_one_by_one(record: Record) -> None:
+def test_vector_clock_increments_with_each_event_of_a_host(record: Record) -> None:
     seen: Clock = {}
     for _, host, clock in parsed(format_shiviz_log(record)):
         seen[host] = seen.get(host, 0) + 1
@@ -79,7 +79,7 @@ def test_a_hosts_events_are_counted_one_by_one(record: Record) -> None:
     assert set(seen) <= {"n0", "n1", "n2", "faults"} and len(seen) == 4
 
 
-def test_every_message_is_sent_before_it_is_received_and_a_dropped_one_is_received_nowhere(
+def test_sends_happen_before_receives_and_dropped_messages_are_never_received(
     record: Record,
 ) -> None:
     sends: dict[str, list[Clock]] = {}
@@ -107,20 +107,20 @@ def test_every_message_is_sent_before_it_is_received_and_a_dropped_one_is_receiv
     assert sum(", dropped: " in text for text, _, _ in parsed(format_shiviz_log(record))) == dropped
 
 
-def test_what_was_sent_after_an_event_is_not_before_it(record: Record) -> None:
+def test_shiviz_log_order_is_consistent_with_happens_before(record: Record) -> None:
     events = parsed(format_shiviz_log(record))
     for i, (_, _, clock) in enumerate(events[:120]):
         assert not any(before(later, clock) for _, _, later in events[i + 1 : 120])
 
 
-def test_clients_and_faults_stand_in_it(record: Record) -> None:
+def test_shiviz_log_includes_client_operations_and_faults(record: Record) -> None:
     texts = [text for text, _, _ in parsed(format_shiviz_log(record))]
     assert any("2s: partition " in text and text.endswith("begins") for text in texts) and any(
         " invokes write k" in text for text in texts
     )
 
 
-def test_a_trace_changes_no_digest_and_needs_a_window(record: Record) -> None:
+def test_tracing_keeps_the_digest_and_requires_a_valid_time_window(record: Record) -> None:
     plain = scenario("abd")
     assert simulate(plain, 3).digest() == traced(plain, None).digest()
     with pytest.raises(InputError, match="trace"):
@@ -131,7 +131,7 @@ def test_a_trace_changes_no_digest_and_needs_a_window(record: Record) -> None:
             trace_window(text, plain)
 
 
-def test_a_trial_of_a_sweep_comes_out_as_its_row_was_measured(tmp_path: Path) -> None:
+def test_exported_history_of_a_sweep_trial_matches_its_stored_row(tmp_path: Path) -> None:
     spec = {
         "seeds": 2,
         "at": "1s",

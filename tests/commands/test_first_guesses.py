@@ -102,11 +102,11 @@ def test_error_without_a_similar_name_lists_only_a_few(run):
         ),
     ],
 )
-def test_spellings_give_the_same_scenario(scenario_of, guess, spelled_out):
+def test_alternative_option_spellings_give_the_same_scenario(scenario_of, guess, spelled_out):
     assert scenario_of(guess).digest() == scenario_of(spelled_out).digest()
 
 
-def test_bare_crash_says_which_kind_it_took(scenario_of, run):
+def test_fault_named_crash_means_crash_host_and_prints_a_note(scenario_of, run):
     for options, kind in [
         ("--fear crash", "crash-host"),
         ("--fault crash", "crash-host"),
@@ -124,24 +124,24 @@ def test_summary_explains_a_missing_failover(run):
     assert "none took place" not in run(f"run etcd --fault crash-host --for 5s {SMALL}")[1]
 
 
-def test_summary_denies_data_loss_only_if_a_write_succeeded(run):
+def test_summary_claims_no_data_loss_only_if_a_write_succeeded(run):
     _, out, _ = run("run abd --nodes 2 --rate 0.01 --fault crash-two-hosts --at 0s --for 1h")
     assert "no acknowledged write" not in out
 
 
-def test_fault_without_a_leader_is_described_in_words_and_seconds(run):
+def test_summary_explains_a_leader_fault_on_a_leaderless_policy(run):
     _, out, _ = run("run abd --link wan-3dc --fear region-cut=2min --nodes 3 --rate 0.1")
     assert "from 10 s to 130 s" in out and "dc:leader" not in out
     assert "node 0 was taken as the leader, because this policy has no leader" in out
 
 
-def test_page_of_a_slow_disk_does_not_deny_the_fault(run, tmp_path):
+def test_html_report_mentions_the_slow_disk_fault(run, tmp_path):
     assert run(f"run abd --fault slow-disk --nodes 3 --rate 0.1 --out {tmp_path}")[0] == 0
     page = (tmp_path / "report.html").read_text()
     assert "with stalling disks" in page and "without faults" not in page
 
 
-def test_history_of_failed_operations_is_unknown(run, tmp_path):
+def test_history_with_only_failed_operations_gets_the_verdict_unknown(run, tmp_path):
     file = tmp_path / "h.edn"
     file.write_text(
         "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :fail :f :write :value 1}\n"
@@ -151,7 +151,7 @@ def test_history_of_failed_operations_is_unknown(run, tmp_path):
         assert status == 1 and "unknown (linearizable)" in out and " valid" not in out
 
 
-def test_policies_prints_one_line_each(monkeypatch, capsys, run):
+def test_policies_command_prints_a_line_per_policy(monkeypatch, capsys, run):
     lines = run_cli(monkeypatch, capsys, "policies")[1].splitlines()
     assert [line.split()[0] for line in lines[:-2]] == sorted(POLICIES)
     assert "replication = async" in run("policies mysql")[1]
@@ -185,7 +185,7 @@ def test_examples_in_the_help_are_accepted(scenario_of):
         assert scenario_of(example.removeprefix("capray run")).faults
 
 
-def test_help_shows_no_old_option():
+def test_deprecated_options_are_hidden_from_the_help():
     options = {
         option: param.hidden
         for command in cli._commands().commands.values()
@@ -197,7 +197,7 @@ def test_help_shows_no_old_option():
     assert not any(options[new] for new in ("--fault", "--vary", "--failure", "--no-interactive"))
 
 
-def test_choose_table_takes_both_spellings(tmp_path):
+def test_choose_toml_table_accepts_old_and_new_key_names(tmp_path):
     questions = []
     for keys in ('fear = ["crash"]\nmove', 'fault = ["crash-host"]\nvary'):
         (file := tmp_path / "c.toml").write_text(f'[choose]\n{keys} = ["down_after=1s,2s"]')
@@ -206,7 +206,7 @@ def test_choose_table_takes_both_spellings(tmp_path):
     assert questions[0] == questions[1] and questions[0].fears and questions[0].moves
 
 
-def test_why_takes_both_spellings(run):
+def test_why_command_accepts_old_and_new_option_names(run):
     trial = f"why abd {SMALL} --partition isolate --at 0s --for 1s"
     assert run(f"{trial} --end old") == run(f"{trial} --failure stale-reads")
     assert "--failure stale-reads" in run(f"{trial} --end old")[1]
@@ -215,7 +215,7 @@ def test_why_takes_both_spellings(run):
 @pytest.mark.parametrize(
     ("old", "new"), [("cut A|B for 2s", "partition A|B for 2s"), ("crash A", "crash-process A")]
 )
-def test_steps_take_both_spellings_and_show_the_new_one(old, new):
+def test_story_steps_accept_old_and_new_names_and_print_the_new_name(old, new):
     assert read_step(f"1s {old}") == read_step(f"1s {new}")
     assert format_step_action(read_step(f"1s {old}")) == new
 
@@ -230,13 +230,13 @@ def test_steps_take_both_spellings_and_show_the_new_one(old, new):
         ("skew", {"skew"}),
     ],
 )
-def test_search_injects_only_the_named_kind(name, kinds):
+def test_search_injects_only_the_named_fault_kind(name, kinds):
     plan = build_search_space(load("abd"), {"policy": "abd"}, parse_fault_kinds([name]), True)
     schedules = [generate_schedule(Stream(seed, "test"), plan, 6) for seed in range(30)]
     assert {fault["kind"] for schedule in schedules for fault in schedule.raw["faults"]} == kinds
 
 
-def test_new_names_of_claims_are_free_and_resolve():
+def test_new_invariant_names_do_not_collide_and_resolve_to_the_stored_names():
     taken = {*claims.CLAIMS, *(name for it in POLICIES for name in invariants_of(load(it)))}
     assert taken.isdisjoint(vocabulary.CLAIMS.values())
     for old, new in vocabulary.CLAIMS.items():
@@ -244,7 +244,7 @@ def test_new_names_of_claims_are_free_and_resolve():
 
 
 @pytest.mark.parametrize("name", ["keeps-acknowledged", "no-lost-acknowledged-writes"])
-def test_counterexample_keeps_the_name_that_was_asked_for(name, tmp_path, monkeypatch):
+def test_counterexample_uses_the_invariant_name_that_the_user_gave(name, tmp_path, monkeypatch):
     monkeypatch.setitem(claims.CLAIMS, "keeps-acknowledged", lambda ended: "a write is lost")
     monkeypatch.setattr("capray.searching.api.minimize_counterexample", _without_minimizing)
     monkeypatch.setattr("capray.searching.counterexample._draw", lambda *_: False)
@@ -256,7 +256,7 @@ def _without_minimizing(judge, schedule, claim, said, number, in_time):
     return make_counterexample(schedule, claim, said, number)
 
 
-def test_new_names_of_metrics_are_free_and_resolve():
+def test_new_metric_names_resolve_to_the_stored_columns():
     for stored, name in vocabulary.METRICS.items():
         assert definition_of(stored) and find_column(name, [f"{stored}_us"]) == f"{stored}_us"
     shown = {name for it in DEFINITIONS for name in vocabulary.metric_names(it.measure)}
@@ -273,7 +273,7 @@ def test_new_names_of_metrics_work_in_options():
         parse_constraint("gap_writ<=3s")
 
 
-def test_expectations_tell_the_two_fractions_of_stale_reads_apart():
+def test_expectations_distinguish_stale_from_provably_stale_read_fractions():
     seen = MeasuredRecord(None, {"stale_share": 0.1, "stale_share_ordered": 0.3}, [])
     assert judge("stale_read_fraction = 0.3", seen).holds
     assert judge("provably_stale_read_fraction = 0.1", seen).holds

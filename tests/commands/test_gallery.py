@@ -38,7 +38,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return out
 
 
-def test_every_page_is_there_and_asks_nobody(site: Path) -> None:
+def test_all_pages_exist_with_working_links_and_no_external_resources(site: Path) -> None:
     there = {path.name for path in site.iterdir()}
     assert there == {"index.html", "lesson.html", "report.html", "lose.svg", "headline.svg"} | {
         f"{name}.{kind}" for name in FEW for kind in ("html", "film.html", "svg")
@@ -53,7 +53,7 @@ def test_every_page_is_there_and_asks_nobody(site: Path) -> None:
                 assert not file or file in there, (page.name, file)
 
 
-def test_where_the_site_can_be_touched_links_lead_there() -> None:
+def test_interactive_gallery_links_to_the_interactive_pages() -> None:
     told = load_presentation(table.file_of(FEW[0]))
     assert f'href="play.html#story={FEW[0]}"' in incident_page(told, touch=True)
     demo = front_demo.render_front_demo(front_demo.load_demo_story(), touch=True)
@@ -64,7 +64,7 @@ def test_where_the_site_can_be_touched_links_lead_there() -> None:
     assert same_cluster in rest and "own.html#do=notes" in rest
 
 
-def test_the_first_page_says_what_capray_is_and_how_to_install_it(site: Path) -> None:
+def test_index_page_introduces_capray_and_shows_the_install_command(site: Path) -> None:
     head, _, body = (site / "index.html").read_text(encoding="utf-8").partition("<body>")
     assert 'name="description" content="capray is a simulator' in head
     assert body.index("capray is a simulator") < body.index("<h1>")
@@ -77,7 +77,7 @@ def test_a_page_has_one_main_landmark(site: Path, name: str) -> None:
 
 
 @pytest.mark.parametrize("variant", ["", "etcd"])
-def test_the_three_clicks_end_as_the_page_says(variant: str) -> None:
+def test_front_page_demo_story_meets_its_expectations(variant: str) -> None:
     story = read_story(front_demo.FILE, variant)
     record = simulate(story.scenario(), story.seed)
     told = narrate_story(story, record, measure(record))
@@ -85,7 +85,7 @@ def test_the_three_clicks_end_as_the_page_says(variant: str) -> None:
 
 
 @pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine")
-def test_a_visitor_clicks_through_from_a_file(site: Path) -> None:
+def test_gallery_opened_from_disk_can_be_clicked_through_in_a_browser(site: Path) -> None:
     at = "return location.pathname.split('/').at(-1)"
     with open_browser() as browser:
         browser.open((site / "index.html").as_uri())
@@ -130,7 +130,7 @@ def test_a_visitor_clicks_through_from_a_file(site: Path) -> None:
         assert browser.errors() == []
 
 
-def test_a_full_disk_ends_it_at_the_first_file(
+def test_full_disk_aborts_the_gallery_at_the_first_failed_write(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     first = next(iter(table.incidents()))
@@ -148,7 +148,7 @@ def test_a_full_disk_ends_it_at_the_first_file(
         (["--out", "x", "--results", "docs"], "results:"),
     ],
 )
-def test_what_cannot_be_written_or_shown_is_refused_in_a_line(
+def test_invalid_gallery_arguments_give_a_one_line_error_and_exit_code_2(
     words: list[str],
     field: str,
     monkeypatch: pytest.MonkeyPatch,

@@ -25,7 +25,7 @@ TOLD = [
 @pytest.mark.parametrize(
     ("file", "variant"), TOLD, ids=[f"{file.stem} {variant}".strip() for file, variant in TOLD]
 )
-def test_it_comes_as_expected(file: Path, variant: str) -> None:
+def test_every_incident_story_meets_its_expectations(file: Path, variant: str) -> None:
     story = read_story(file, variant)
     assert story.expect or any(step.expect for step in story.steps)
     record = simulate(story.scenario(), story.seed)
@@ -34,7 +34,7 @@ def test_it_comes_as_expected(file: Path, variant: str) -> None:
     assert not told.failed(), told.complaint()
 
 
-def test_each_names_its_source_first_and_stands_in_the_table_by_its_name() -> None:
+def test_every_incident_cites_a_source_and_is_listed_in_the_docs() -> None:
     page = (ROOT / "docs/incidents.md").read_text()
     assert len(FILES) >= 24
     for file in FILES:

@@ -17,7 +17,7 @@ ROWS = [
 ]
 
 
-def test_plain_lines_say_how_far_how_fast_how_long_and_what_failed(monkeypatch, capsys):
+def test_progress_lines_show_trial_count_rate_time_left_and_failures(monkeypatch, capsys):
     clock = iter(range(0, 1000, 5))
     monkeypatch.setattr(
         "capray.commands.sweep_progress_and_report.time.monotonic", lambda: float(next(clock))
@@ -43,7 +43,7 @@ def test_plain_lines_say_how_far_how_fast_how_long_and_what_failed(monkeypatch, 
     )
 
 
-def test_a_plain_line_comes_once_in_a_while_and_at_the_end(monkeypatch, capsys):
+def test_progress_lines_are_rate_limited_but_the_last_is_always_printed(monkeypatch, capsys):
     monkeypatch.setattr("capray.commands.sweep_progress_and_report.time.monotonic", lambda: 100.0)
     progress = Progress()
     for done in range(100):
@@ -55,7 +55,7 @@ def test_a_plain_line_comes_once_in_a_while_and_at_the_end(monkeypatch, capsys):
     ]
 
 
-def test_in_a_terminal_it_is_a_bar_that_is_gone_when_it_is_closed():
+def test_terminal_shows_a_progress_bar_that_is_erased_on_close():
     program = (
         "from capray.commands.sweep_progress_and_report import Progress\np = Progress()\n"
         + "".join(f"p(*{row!r})\n" for row in ROWS)
@@ -80,7 +80,7 @@ def test_in_a_terminal_it_is_a_bar_that_is_gone_when_it_is_closed():
     )
 
 
-def test_times_are_said_as_a_person_does():
+def test_time_left_is_formatted_in_hours_minutes_and_seconds():
     assert [format_time_left(s) for s in (0.4, 59, 61, 3600, 7_500)] == [
         "0 s",
         "59 s",
@@ -90,7 +90,7 @@ def test_times_are_said_as_a_person_does():
     ]
 
 
-def test_the_points_come_one_by_one_from_rows_in_the_order_of_keys():
+def test_grid_point_summaries_are_streamed_from_sorted_rows():
     rows = (
         {
             "key": f"{label}|3|1s|{seed:06d}",
@@ -116,7 +116,7 @@ def test_the_points_come_one_by_one_from_rows_in_the_order_of_keys():
     assert [point["label"] for point in points] == ["b"]
 
 
-def test_the_page_is_begun_once_also_where_more_seeds_follow(capsys, tmp_path):
+def test_live_report_starts_only_once_if_more_seeds_are_added(capsys, tmp_path):
     class Page:
         path, begun = tmp_path / "report.html", 0
 

@@ -27,14 +27,14 @@ def run_python(*arguments):
     return done.stdout.strip()
 
 
-def test_an_old_path_gives_the_same_object_as_the_current_path():
+def test_an_old_module_path_imports_the_same_module_as_the_current_path():
     assert import_module("capray.cluster").__name__ == "capray.engines.interactive_cluster"
     for old, current in MOVED.items():
         assert import_module(old) is import_module(current), old
         assert import_module(old).__name__ == current
 
 
-def test_no_old_path_hides_a_file():
+def test_no_old_module_path_shadows_an_existing_file():
     for old in (*MOVED, *SPLIT):
         path = ROOT.joinpath(*old.split("."))
         assert not path.with_suffix(".py").exists() and not (path / "__init__.py").exists(), old
@@ -47,7 +47,7 @@ def test_a_renamed_definition_is_the_same_object_under_both_names():
             assert getattr(module, old) is getattr(module, current), (path, old)
 
 
-def test_a_module_offers_the_definitions_that_moved_to_other_modules():
+def test_a_module_still_exports_definitions_that_moved_to_other_modules():
     for path, holders in (GIVEN_AWAY | SPLIT).items():
         module = import_module(path)
         for holder in holders:
@@ -57,7 +57,7 @@ def test_a_module_offers_the_definitions_that_moved_to_other_modules():
             _ = module.no_such_name
 
 
-def test_a_removed_constant_has_the_value_that_it_had():
+def test_a_removed_constant_keeps_its_old_value():
     from capray.studies.partial.trials import BETWEEN
 
     assert BETWEEN == " | "
@@ -138,13 +138,13 @@ WAS, ALWAYS, LINES = ("pause",), ("gap_us",), {"gap": "gap_us"}
         ((WAS,), {"always": ALWAYS, "lines": LINES, "unless": "other", "line": "line"}),
     ],
 )
-def test_a_definition_takes_its_arguments_in_the_order_of_any_release(positional, named):
+def test_a_metric_definition_accepts_the_argument_order_of_any_release(positional, named):
     definition = Definition(*FIRST_SIX, *positional, **named)
     assert tuple(definition) == (*FIRST_SIX, ALWAYS, LINES, "other", "line", WAS)
     assert pickle.loads(pickle.dumps(definition)) == definition
 
 
-def test_a_seventh_argument_of_a_definition_is_recognised_by_its_content():
+def test_the_seventh_argument_of_a_metric_definition_is_recognised_by_its_content():
     assert Definition(*FIRST_SIX, ALWAYS) == Definition(*FIRST_SIX, always=ALWAYS)
     assert Definition(*FIRST_SIX, WAS) == Definition(*FIRST_SIX, was=WAS)
 

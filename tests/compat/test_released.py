@@ -35,20 +35,20 @@ def own_policy(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("line", [ast.unparse(one) for one in ast.parse(FILES["imports.py"]).body])
-def test_what_was_imported_is_there(line):
+def test_every_import_of_the_released_version_still_works(line):
     run(line)
 
 
 @pytest.mark.parametrize(
     "text", [text for text in PROGRAMS if text != BY_HAND], ids=lambda text: text.split()[1]
 )
-def test_a_released_program_runs(text, own_policy):
+def test_programs_written_for_the_released_version_still_run(text, own_policy):
     names = run(text)
     if "Cluster" in names:
         assert names["cluster"].data("x") == dict.fromkeys(range(5), 2)
 
 
-def test_the_trial_by_hand_of_today_is_the_released_one_by_its_new_paths():
+def test_the_documented_ray_example_differs_from_the_released_version_only_in_imports():
     (today,) = [
         one.text
         for one in code_blocks(ROOT / "docs" / "ray-cluster.md")

@@ -31,12 +31,12 @@ def op(f, value, at, result=None):
     )
 
 
-def test_a_set_that_forgets_an_add_does_not_keep_read_your_writes():
+def test_the_legacy_set_checker_still_detects_a_read_your_writes_violation():
     ops = [op("add", 1, 0), op("add", 2, 2), op("remove", 2, 4), op("read", None, 6, [])]
     assert removed_levels(ops)["read-your-writes"].status == "invalid"
 
 
-def test_stale_reads_by_order_are_the_trials_own():
+def test_the_legacy_ordered_staleness_function_matches_the_current_metric():
     cut = {"shape": "majority", "at": "1s", "for": "2s"}
     scenario = from_dict({"policy": "zookeeper", "nodes": 3, "faults": [cut], "duration": "4s"})
     record = simulate(scenario, 1)
@@ -45,7 +45,7 @@ def test_stale_reads_by_order_are_the_trials_own():
     assert scenario.wire is scenario.link_used
 
 
-def test_a_story_is_told_by_the_arguments_of_then():
+def test_legacy_animation_functions_still_accept_their_old_arguments():
     told = telling_of(file_of("redis-short-outage"))
     shown = told.sides[0].shown
     film, moments = films_of(shown)[0], moments_of(shown)

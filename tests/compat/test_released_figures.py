@@ -16,7 +16,7 @@ RESULTS = Path(__file__).parents[2] / "results" / "ci-partition-sweep"
 
 
 @pytest.mark.parametrize("name", ["availability", "inconsistency", "heatmap", "allowed"])
-def test_an_earlier_figure_is_drawn(name):
+def test_legacy_plot_functions_still_return_figures(name):
     from capray import plots
 
     rows = list(Results(RESULTS).ordered())
@@ -24,7 +24,7 @@ def test_an_earlier_figure_is_drawn(name):
     assert len(drawn.data) > 3 and drawn.layout.title.text
 
 
-def test_figures_still_has_them_by_name():
+def test_legacy_figures_are_still_available_by_name():
     from capray import plots
 
     drawn = plots.figures(list(Results(RESULTS).ordered()))
@@ -33,7 +33,7 @@ def test_figures_still_has_them_by_name():
         drawn["nonsense"]
 
 
-def test_a_menu_chooses_the_side_whose_clients_are_looked_at():
+def test_the_legacy_sides_figure_has_a_menu_for_majority_and_minority_side():
     from capray.report.figures.sides import sides_figure
 
     rows = [row for row in Results(RESULTS).ordered() if row["nodes"] == 5]
@@ -51,7 +51,7 @@ def test_a_menu_chooses_the_side_whose_clients_are_looked_at():
     ]
 
 
-def test_the_old_paths_lead_there():
+def test_legacy_figure_helpers_still_import_from_their_old_paths():
     import plotly.graph_objects as go
     from capray.report.figures.png import write_pngs
     from capray.report.figures.style import chooser, duration_ticks
@@ -61,7 +61,7 @@ def test_the_old_paths_lead_there():
     assert [one.visible for one in figure.data] == [True, False] and figure.layout.updatemenus
 
 
-def test_the_command_still_draws_pictures_of_a_directory(tmp_path, monkeypatch):
+def test_the_legacy_draw_pngs_function_still_exports_a_results_directory(tmp_path, monkeypatch):
     from capray.commands.report import draw_pngs
 
     kept = shutil.copytree(RESULTS, tmp_path / "kept")
@@ -70,7 +70,7 @@ def test_the_command_still_draws_pictures_of_a_directory(tmp_path, monkeypatch):
     assert not why and "headline.png" in [file.name for file in files]
 
 
-def test_a_story_is_still_drawn_by_its_earlier_name() -> None:
+def test_the_legacy_story_figure_function_still_draws_a_scripted_scenario() -> None:
     story = story_from_dict({"policy": "abd", "nodes": 3, "steps": "1s write x = 1 at A"})
     record = simulate(story.scenario(), 0)
     told = tell(story, record, measure(record))

@@ -45,7 +45,7 @@ CHANGED_SINCE = {
 
 
 @pytest.mark.parametrize("name", CHANGED_SINCE)
-def test_it_ends_as_it_did(name):
+def test_a_released_incident_scenario_still_meets_its_expectations(name):
     story = story_from_dict(CHANGED_SINCE[name])
     record = simulate(story.scenario(), story.seed)
     told = narrate_story(story, record, measure(record))
@@ -53,14 +53,14 @@ def test_it_ends_as_it_did(name):
 
 
 @pytest.mark.parametrize("version", ["06f9115", "437b333", "c73122d", "56f84b6"])
-def test_every_incident_of_a_version_is_kept_as_it_was(version):
+def test_every_released_incident_file_is_archived_unchanged(version):
     left = git_grep(version, ["-h", "-e", ""], [f"{INCIDENTS}/*.toml"])
     for text in sorted(RELEASED.values(), key=len, reverse=True):
         left = left.replace(text, "")
     assert not left
 
 
-def test_the_incidents_of_the_last_release_end_as_they_did():
+def test_incident_scenarios_of_the_last_release_still_meet_their_expectations():
     files = defaultdict(str)
     for line in git_grep("e2e06731", ["-e", ""], [f"{INCIDENTS}/*.toml"]).splitlines():
         _, path, text = line.split(":", 2)

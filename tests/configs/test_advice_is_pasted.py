@@ -69,7 +69,7 @@ def all_lines(config: ClusterConfig) -> str:
 
 
 @pytest.mark.parametrize("name", EDITABLE)
-def test_a_pasted_fix_is_read_back_as_the_cluster_that_was_verified(tmp_path, name):
+def test_pasted_fix_gives_the_configuration_that_was_simulated(tmp_path, name):
     config = capray.read_config(*write(tmp_path / "before", EDITABLE[name]))
     for number, fix in enumerate(candidate_fixes(runner_of(config), config)):
         write(tmp_path / str(number), EDITABLE[name])
@@ -93,7 +93,9 @@ def test_a_pasted_fix_is_read_back_as_the_cluster_that_was_verified(tmp_path, na
         ("cassandra", "basic.request.consistency = QUORUM", "CONSISTENCY"),
     ],
 )
-def test_the_lines_have_an_effect_on_the_existing_cluster(tmp_path, name, expected, useless):
+def test_recommended_lines_use_the_form_that_takes_effect_on_an_existing_cluster(
+    tmp_path, name, expected, useless
+):
     lines = all_lines(capray.read_config(*write(tmp_path / "in", (SAMPLES | NATIVE)[name])))
     assert expected in lines and useless not in lines
 
@@ -106,7 +108,7 @@ def test_the_lines_have_an_effect_on_the_existing_cluster(tmp_path, name, expect
         ("mongodb", "election_timeout", "4s"),
     ],
 )
-def test_a_fix_keeps_a_value_that_already_goes_further(policy, setting, value):
+def test_fix_does_not_override_a_setting_that_is_already_stricter(policy, setting, value):
     config = ClusterConfig(policy=policy, nodes=5, settings={setting: value})
     fixes = candidate_fixes(runner_of(config), config)
     assert fixes and not any(setting in fix for fix in fixes)

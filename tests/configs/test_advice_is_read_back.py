@@ -64,7 +64,7 @@ def is_same(policy: str, setting: str, value: str, read: dict) -> bool:
 
 
 @pytest.mark.parametrize("policy", CONFIGURABLE)
-def test_set_reads_each_key_with_the_value_that_was_written(policy):
+def test_set_option_reads_back_every_recommended_value(policy):
     wrong = []
     for setting, value in values_with_lines(policy):
         [(file, lines)] = render_config_files(policy, {setting: value}).items()
@@ -80,7 +80,7 @@ def test_set_reads_each_key_with_the_value_that_was_written(policy):
 
 
 @pytest.mark.parametrize("policy", CONFIGURABLE)
-def test_config_reads_each_line_with_the_value_that_was_written(policy, tmp_path):
+def test_config_option_reads_back_every_recommended_line(policy, tmp_path):
     wrong = []
     for setting, value in values_with_lines(policy):
         [lines] = write_settings(ClusterConfig(policy=policy, nodes=7), {setting: value}).values()
@@ -97,13 +97,13 @@ def test_config_reads_each_line_with_the_value_that_was_written(policy, tmp_path
     assert wrong == []
 
 
-def test_a_number_of_milliseconds_has_the_same_unit_in_set_and_in_move():
+def test_bare_number_of_milliseconds_means_the_same_in_set_and_vary():
     name = "rpl_semi_sync_source_timeout"
     assert translate_set_options("mysql", [f"{name}=3600000"]) == [f"{name}=3600s"]
     moves = {f"{name} max_connections": ("3600000 9", "2s 10")}
     assert [*translate_moves("mysql", moves).values()] == [("3600s 9", "2s 10")]
 
 
-def test_a_line_that_cannot_hold_the_value_comes_with_a_note():
+def test_value_rounded_to_fit_the_config_syntax_gives_a_warning():
     with pytest.warns(InputWarning, match="min_replicas_max_lag=1500ms is rounded up"):
         write_settings(ClusterConfig(policy="redis", nodes=3), {"min_replicas_max_lag": "1500ms"})

@@ -213,7 +213,7 @@ READ = {name: (SAMPLES[name], EXPECTED[name]) for name in SAMPLES} | RULES
 
 
 @pytest.mark.parametrize(("files", "expected"), READ.values(), ids=list(READ))
-def test_a_deployment_is_read_by_its_own_rules(tmp_path, files, expected):
+def test_deployment_files_give_the_expected_policy_nodes_and_settings(tmp_path, files, expected):
     config = read(tmp_path, files)
     settings = {name: config.settings.get(name) for name in expected[2]}
     assert (config.policy, config.nodes, settings) == expected
@@ -270,7 +270,7 @@ REFUSED = {
 
 
 @pytest.mark.parametrize("reason", REFUSED)
-def test_what_is_not_recognized_is_refused_by_name_even_with_a_policy(tmp_path, reason):
+def test_unrecognized_deployment_is_rejected_even_if_a_policy_is_given(tmp_path, reason):
     files, policy = REFUSED[reason]
     for requested in (None, policy):
         with pytest.raises(InputError, match=reason):

@@ -71,7 +71,7 @@ SETTINGS = [
 
 
 @pytest.mark.parametrize(("files", "unsafe"), UNSAFE)
-def test_what_could_lose_writes_unseen_is_unsafe(tmp_path, files, unsafe):
+def test_input_that_could_hide_data_loss_is_flagged_as_unsafe(tmp_path, files, unsafe):
     assert read(tmp_path, files).unsafe == unsafe
 
 
@@ -80,18 +80,18 @@ def test_a_setting_is_found_in_a_less_usual_form(tmp_path, files, setting, value
     assert read(tmp_path, files).settings.get(setting) == value
 
 
-def test_an_unknown_console_is_not_a_kafka_broker(tmp_path):
+def test_container_with_kafka_in_its_image_name_is_not_assumed_to_be_a_broker(tmp_path):
     assert read(tmp_path, compose(f"apache/kafka, {BROKER}", "acme/kafka-viewer")).nodes == 1
     with pytest.raises(InputError, match="no container"):
         read(tmp_path, compose("acme/kafka-viewer"))
 
 
-def test_a_name_alone_does_not_outrank_a_real_server(tmp_path):
+def test_service_named_patroni_beside_a_postgres_image_requires_an_explicit_policy(tmp_path):
     with pytest.raises(InputError, match="--policy"):
         read(tmp_path, compose("postgres", rest="  watch-patroni: {build: .}"))
 
 
-def test_a_table_without_a_known_key_is_refused_and_a_partial_table_is_stated(tmp_path):
+def test_settings_dump_is_rejected_without_known_keys_and_noted_if_partial(tmp_path):
     with pytest.raises(InputError, match="understood none"):
         read(tmp_path, {"out.txt": "apples|3\npears|4\n"})
     partial = read(tmp_path, {"out.txt": "synchronous_commit|on\n"})

@@ -41,7 +41,7 @@ def run(*command: object) -> subprocess.CompletedProcess[str]:
         *(f"fsync = {value}" for value in ("of", "F", "y", "o", "0")),
     ],
 )
-def test_postgresql_conf_is_read_as_postgres_reads_it(tmp_path, text):
+def test_postgresql_conf_parser_agrees_with_postgres(tmp_path, text):
     (tmp_path / "conf.d").mkdir()
     for name, seconds in {"a.conf": 2, "b.conf": 3, ".z.conf": 4, "z.txt": 5}.items():
         (tmp_path / "conf.d" / name).write_text(f"wal_sender_timeout = {seconds}s")
@@ -56,7 +56,7 @@ def test_postgresql_conf_is_read_as_postgres_reads_it(tmp_path, text):
     assert ours == real
 
 
-def test_my_cnf_is_read_as_my_print_defaults_reads_it(tmp_path):
+def test_my_cnf_parser_agrees_with_my_print_defaults(tmp_path):
     (tmp_path / "conf.d").mkdir()
     (tmp_path / "conf.d/b.cnf").write_text("[mysqld]\nsync_binlog=2\n[client]\nport=1\n")
     (tmp_path / "conf.d/a.cnf").write_text("[server]\nsync_binlog=3\n")

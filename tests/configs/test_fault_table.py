@@ -72,7 +72,7 @@ def simulate(monkeypatch):
 
 
 # ---- no false all-clear --------------------------------------------------------------------------
-def test_an_unmodelled_key_blocks_every_all_clear_until_it_is_accepted():
+def test_unmodelled_unsafe_key_makes_data_loss_unknown_until_accepted():
     table = table_of(harm(outage_s=3), unsafe=["unsafe-no-fsync", "force-new-cluster"])
     assert "no acknowledged write is lost" not in summary(table)
     assert "unknown, because unsafe-no-fsync and force-new-cluster can cause" in summary(table)
@@ -86,13 +86,13 @@ def test_an_unmodelled_key_blocks_every_all_clear_until_it_is_accepted():
     assert describe.headline(accepted).endswith("but no acknowledged write is lost.")
 
 
-def test_accepting_another_key_accepts_nothing():
+def test_accepting_a_key_that_is_not_in_the_config_only_warns():
     config = table_of(unsafe=["unsafe-no-fsync"]).config
     with pytest.warns(InputWarning, match="'all' has no effect"):
         assert accept_unmodelled_keys(config, ["all"]) == config
 
 
-def test_a_trial_without_a_value_is_neither_hidden_nor_passed():
+def test_trial_with_a_null_metric_is_shown_as_unknown_and_fails_the_requirement():
     table = table_of(row({}, {"lost_writes": None}, {"stale_share_ordered": 0.2}))
     assert describe.cells(table.rows[0]) == ("none", "unknown*", "20%")
     assert "1 of 3 trials gave no value" in " ".join(describe.footnotes(table))
@@ -101,7 +101,7 @@ def test_a_trial_without_a_value_is_neither_hidden_nor_passed():
     assert table.violations(NO_LOSS)[0].startswith("lost_writes=0 cannot be confirmed")
 
 
-def test_a_loss_of_everything_meets_no_limit_on_the_loss():
+def test_losing_all_writes_violates_any_limit_on_lost_write_time():
     lost = {"lost_writes": 9, "lost_write_time_us": 9 * SECOND_US}
     limit = [parse_constraint("lost_write_time<=20s")]
     assert table_of(row(lost)).violations(limit) == []
@@ -109,19 +109,19 @@ def test_a_loss_of_everything_meets_no_limit_on_the_loss():
     assert "every earlier write is lost when the leader crashes" in violation
 
 
-def test_a_harmless_table_claims_only_what_was_measured():
+def test_summary_without_failures_mentions_only_measured_metrics():
     assert summary(table_of(row({}))).startswith("None of these faults loses a write, interrupts")
     unmeasured = row({"lost_writes": None, "stale_share_ordered": None})
     assert describe.headline(table_of(unmeasured)) == "None of these faults interrupts writes."
 
 
-def test_a_failed_trial_ends_the_table(simulate, monkeypatch):
+def test_failed_trial_aborts_the_fault_table(simulate, monkeypatch):
     monkeypatch.setattr("capray.policies.mysql.server.Server.recover", lambda *_: 1 / 0)
     with pytest.raises(TrialsFailed, match="the primary crashes failed: ZeroDivisionError"):
         simulate("mysql", {}, "primary crashes", length_s=1)
 
 
-def test_the_opening_sentence_holds_the_nearest_model_and_the_deciding_assumptions():
+def test_headline_states_the_substitute_model_and_the_key_assumptions():
     table = table_of(
         harm(outage_s=3), nearest="X is simulated as Y", deciding=["a holds", "b holds"]
     )
@@ -131,7 +131,7 @@ def test_the_opening_sentence_holds_the_nearest_model_and_the_deciding_assumptio
 
 
 # ---- the rows ------------------------------------------------------------------------------------
-def test_a_short_fault_shows_its_duration_and_an_endless_outage_says_so():
+def test_outage_cell_distinguishes_finished_from_unfinished_outages():
     stalled = {"gap_write_us": 10 * SECOND_US, "writes_resume": False}
     assert describe.cells(row(stalled))[0] == "until it ends"
     assert describe.cells(row(stalled, is_short=True))[0] == "10 s"
@@ -158,14 +158,14 @@ def test_a_gap_between_two_successful_writes_is_no_outage():
     assert metrics["gap_write_us"] > 4 * SECOND_US and not row(metrics).outcome.outage_us
 
 
-def test_a_data_center_is_lost_as_a_whole():
+def test_data_center_fault_crashes_all_nodes_of_the_data_center():
     settings = {"strategy": "network_topology", "datacenters": 2}
     faults = usual_faults(from_dict({"policy": "cassandra", "nodes": 6, "settings": settings}))
     [lost] = [fault.fault for fault in faults if fault.name == "a data center is lost"]
     assert (lost["kind"], lost["nodes"]) == ("crash-host", [0, 2, 4])
 
 
-def test_a_store_outside_the_cluster_never_crashes():
+def test_faults_never_crash_an_external_etcd_node():
     settings = {"standbys": [1], "etcd": [2], "fsync": False}
     faults = usual_faults(from_dict({"policy": "patroni", "nodes": 3, "settings": settings}), [2])
     crashed = [fault.fault["nodes"] for fault in faults if "nodes" in fault.fault]
@@ -190,12 +190,14 @@ def test_disabled_syncs_lose_writes_in_a_power_failure(simulate, policy, safe, l
     assert table.fix.settings.keys() == lazy.keys() and not table.fix.rows[0].outcome.lost_us
 
 
-def test_a_silent_secondary_costs_a_group_seconds_and_not_a_whole_failover(simulate):
+def test_group_replication_secondary_crash_causes_only_a_short_outage(simulate):
     table = simulate("mysql", {"replication": "group"}, "replica crashes", length_s=12)
     assert table.rows[0].outcome.outage_us < 5 * SECOND_US
 
 
-def test_without_failover_the_summary_says_what_a_manual_promotion_loses(simulate, monkeypatch):
+def test_without_failover_the_summary_reports_the_data_loss_of_a_manual_promotion(
+    simulate, monkeypatch
+):
     monkeypatch.setattr("capray.configs.fault_table.find_fix", lambda *_: None)
     table = simulate("mysql", {}, "primary is isolated")
     assert 6 * SECOND_US < table.manual_promotion_loss_us <= 8 * SECOND_US
@@ -221,7 +223,7 @@ def test_without_failover_the_summary_says_what_a_manual_promotion_loses(simulat
         ("mysql", {"replication": "semisync"}, ""),
     ],
 )
-def test_a_table_without_a_loss_names_the_faults_that_it_lacks(policy, settings, risk):
+def test_table_without_data_loss_warns_about_faults_that_were_not_simulated(policy, settings, risk):
     config = ClusterConfig(policy=policy, nodes=3, settings=settings)
     caveats = describe.caveats(FaultTable(from_dict(config.scenario()), [harm()], None, config))
     assert [risk in sentence for sentence in caveats] == ([True] if risk else [])
@@ -249,7 +251,7 @@ def test_a_failover_beside_a_live_primary_is_a_split_brain_that_loses_writes(sim
         (harm(stale=0.4), harm(), harm(outage_s=3), False),
     ],
 )
-def test_a_fix_never_causes_a_worse_harm(before, mended, other, is_fix):
+def test_fix_is_rejected_if_another_fault_gets_a_worse_outcome(before, mended, other, is_fix):
     column = next(at for at, value in enumerate(before.outcome) if value)
     assert mends(before, mended, [mended, other], column) is is_fix
 
@@ -261,7 +263,7 @@ def test_quorum_is_recommended_only_together_with_a_third_replica(simulate):
     assert not any(fix.rows[0].outcome)
 
 
-def test_the_price_names_each_fault_that_a_shorter_timeout_makes_worse():
+def test_cost_of_a_fix_lists_each_fault_that_a_shorter_timeout_makes_worse():
     glitch = {"name": "the leader is isolated for 6 s", "is_short": True}
     fix = Fix({"election_timeout": "1s"}, {}, [harm(outage_s=3), harm(outage_s=12, **glitch)])
     assert describe.fix_prices(

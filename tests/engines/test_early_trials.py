@@ -33,19 +33,19 @@ def dies_at_four(scenario: Scenario, record: Record) -> str:
     return record.digest()
 
 
-def test_what_ends_in_time_is_what_it_is_here() -> None:
+def test_trials_run_during_ray_startup_match_local_results() -> None:
     expected = {key: outcome for key, outcome, _ in run_local(jobs(), digest)}
     ended = list(run_while_ray_starts(jobs(), digest, lambda: time.sleep(1)))
     assert ended and all(outcome == expected[key] for key, outcome, _ in ended)
     assert len({key for key, *_ in ended}) == len(ended)
 
 
-def test_a_child_that_dies_takes_none_but_its_own_later_trials_with_it() -> None:
+def test_dead_child_process_loses_only_its_own_remaining_trials() -> None:
     ended = {key for key, *_ in run_while_ray_starts(jobs(), dies_at_four, lambda: time.sleep(1))}
     assert 4 not in ended and 0 in ended
 
 
-def test_nothing_runs_on_when_the_start_has_failed() -> None:
+def test_no_child_process_survives_a_failed_ray_startup() -> None:
     def fails() -> None:
         raise KeyError
 
@@ -54,13 +54,13 @@ def test_nothing_runs_on_when_the_start_has_failed() -> None:
     assert not multiprocessing.active_children()
 
 
-def test_records_are_not_handed_over_so() -> None:
+def test_no_trials_run_during_ray_startup_if_full_records_are_requested() -> None:
     """They are large; a sweep wants rows."""
     done: list[Any] = []
     assert list(run_while_ray_starts(jobs(), None, lambda: done.append(1))) == [] and done
 
 
-def test_the_first_answers_come_before_the_start() -> None:
+def test_trials_of_the_first_seed_finish_before_ray_is_started() -> None:
     scenario = jobs()[0][1]
     asked = [
         (number, scenario, seed) for seed in (7, 8) for number in range(10 * seed, 10 * seed + 6)

@@ -14,7 +14,7 @@ from capray.scenario.links import Link
 from capray.simulation.nodes.node import newest_held
 
 
-def test_a_write_is_answered_and_everybody_has_it_soon() -> None:
+def test_write_is_acknowledged_and_reaches_all_replicas() -> None:
     cluster = Cluster("abd", nodes=3)
     written = cluster.write(0, "x", "hello")
     assert (
@@ -27,7 +27,7 @@ def test_a_write_is_answered_and_everybody_has_it_soon() -> None:
     assert cluster.read(2, "x").result == "hello" and cluster.read(2, "never").result is None
 
 
-def test_time_moves_only_when_it_is_told_to() -> None:
+def test_simulated_time_moves_on_advance_but_not_on_fault_injection() -> None:
     cluster = Cluster("abd", nodes=3)
     assert cluster.now == 0
     assert cluster.advance("1.5s").now == 1_500_000 == cluster.advance(0).now
@@ -36,7 +36,7 @@ def test_time_moves_only_when_it_is_told_to() -> None:
     assert cluster.now == 1_500_000
 
 
-def test_the_minority_of_a_majority_register_waits_for_its_deadline_in_vain() -> None:
+def test_abd_requests_on_the_minority_side_time_out() -> None:
     cluster = Cluster("abd", deadline="300ms")
     cluster.write(0, "x", 1)
     cluster.partition("0,1|2,3,4")
@@ -48,13 +48,13 @@ def test_the_minority_of_a_majority_register_waits_for_its_deadline_in_vain() ->
     assert [o.type for o in cluster.history] == ["ok", "info", "fail", "ok", "ok"]
 
 
-def test_a_write_before_a_leader_is_elected_takes_as_long_as_it_takes() -> None:
+def test_write_waits_for_the_first_leader_election() -> None:
     cluster = Cluster("zookeeper", nodes=3, deadline="30s")
     assert cluster.write(0, "x", 1).type == "ok" and cluster.now > 0
     assert list(cluster.roles.values()).count("leader") == 1 and "leader: " in repr(cluster)
 
 
-def test_settings_are_the_policies_own() -> None:
+def test_cluster_passes_keyword_settings_to_the_policy() -> None:
     with Cluster(
         "cassandra", nodes=5, replication_factor=5, read_consistency="ONE", write_consistency="ONE"
     ) as cluster:
@@ -66,7 +66,7 @@ def test_settings_are_the_policies_own() -> None:
         assert set(cluster.data("x").values()) == {2}
 
 
-def test_crash_and_restart() -> None:
+def test_crashed_node_refuses_connections_and_recovers_its_data_on_restart() -> None:
     cluster = Cluster("abd", nodes=3)
     cluster.write(0, "x", 1)
     cluster.advance("1s").crash(2)
@@ -83,7 +83,7 @@ def test_crash_and_restart() -> None:
     assert "host down 2" in repr(cluster) and cluster.read(2, "x").error == "host down"
 
 
-def test_pause_and_resume() -> None:
+def test_paused_node_handles_queued_messages_after_resuming() -> None:
     cluster = Cluster("abd", nodes=3, deadline="1s")
     cluster.pause(1)
     assert cluster.read(1, "x").type == "fail" and cluster.write(0, "x", 1).type == "ok"
@@ -92,7 +92,7 @@ def test_pause_and_resume() -> None:
     assert cluster.data("x")[1] == 1
 
 
-def test_cuts_add_up_until_heal() -> None:
+def test_partitions_accumulate_until_healed() -> None:
     cluster = Cluster("abd", nodes=5)
     cluster.partition("0|1,2,3,4").partition("0,1|2,3,4")
     assert (
@@ -109,14 +109,14 @@ def test_cuts_add_up_until_heal() -> None:
     assert repr(cluster).endswith("2 ok, 1 fail>")
 
 
-def test_heal_ends_a_flapping_cut_also_while_it_is_whole() -> None:
+def test_heal_ends_a_flapping_partition_even_between_flaps() -> None:
     cluster = Cluster("abd", nodes=3)
     cluster.partition("flapping").advance("3s")  # whole from 2 s to 4 s
     cluster.heal().advance("2s")
     assert cluster.read(1, "x").type == "ok"
 
 
-def test_any_other_fault_by_its_number() -> None:
+def test_arbitrary_fault_can_be_started_and_ended_by_its_number() -> None:
     cluster = Cluster("abd", nodes=3)
     number = cluster.begin(Fault(kind="slow", nodes=(0,), service_us=20_000, at_us=99, for_us=5))
     slow = cluster.read(0, "x")
@@ -159,7 +159,7 @@ def test_the_same_calls_leave_the_same_record() -> None:
 
 
 @pytest.mark.parametrize("policy", list(POLICIES))
-def test_every_policy_can_be_played_with(policy: str) -> None:
+def test_every_policy_serves_a_write_and_a_read(policy: str) -> None:
     try:
         load(policy)
     except InputError:
@@ -173,7 +173,7 @@ def test_every_policy_can_be_played_with(policy: str) -> None:
         assert cluster.read(1, "x").result == 7 and 7 in cluster.data("x").values()
 
 
-def test_what_a_policy_without_peek_holds_follows_from_what_it_applied(
+def test_node_data_is_derived_from_applied_versions_if_the_policy_has_no_peek(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(load("abd"), "peek", Replica.peek)
@@ -184,7 +184,7 @@ def test_what_a_policy_without_peek_holds_follows_from_what_it_applied(
     assert cluster.data("y") == {0: None, 1: None, 2: None}
 
 
-def test_what_a_replica_holds_follows_from_each_kind_of_announcement() -> None:
+def test_replica_value_is_derived_correctly_from_each_kind_of_version_event() -> None:
     told = [
         Version(0, 0, "x", 1, (1,)),
         Version(1, 0, "x", 2, (2,)),
@@ -199,7 +199,7 @@ def test_what_a_replica_holds_follows_from_each_kind_of_announcement() -> None:
     assert newest_held([*merged, Version(4, 0, "s", None, (4,), "merge", (2,))], "s") == [1, 3]
 
 
-def test_a_link_of_ones_own() -> None:
+def test_custom_link_latency_delays_writes() -> None:
     cluster = Cluster("abd", nodes=3, link=Link(floor_us=50_000))
     assert (cluster.write(0, "x", 1).complete or 0) > 200_000
 
@@ -241,13 +241,13 @@ def test_a_link_of_ones_own() -> None:
         (lambda c: Cluster("abd", scenario={"nodes": 1}), "scenario: 'nodes'"),
     ],
 )
-def test_what_cannot_be_is_one_line(call: object, says: str) -> None:
+def test_invalid_call_raises_a_one_line_error(call: object, says: str) -> None:
     with pytest.raises(InputError) as error:
         call(Cluster("abd", nodes=3))  # type: ignore[operator]
     assert str(error.value).startswith(says) and "\n" not in str(error.value)
 
 
-def test_a_link_and_a_disk_are_tables_as_in_a_scenario() -> None:
+def test_link_and_disk_accept_the_same_dicts_as_a_scenario() -> None:
     slow = {"floor": "7ms", "latency": {"shape": "constant", "value": "1ms"}}
     cluster = Cluster("abd", nodes=3, link=slow, disk={"shape": "constant", "value": "9ms"})
     written = cluster.write(0, "x", 1)
@@ -257,7 +257,7 @@ def test_a_link_and_a_disk_are_tables_as_in_a_scenario() -> None:
         Cluster("abd", link={"latencies": 3})
 
 
-def test_whoever_leads_is_paused_and_goes_on_by_its_number() -> None:
+def test_leader_paused_by_role_can_be_resumed_by_node_number() -> None:
     cluster = Cluster("zookeeper", nodes=3).advance("5s")
     (leader,) = [node for node, role in cluster.roles.items() if role == "leader"]
     cluster.begin(Fault(kind="pause", nodes=("leader",)))
@@ -265,7 +265,7 @@ def test_whoever_leads_is_paused_and_goes_on_by_its_number() -> None:
     assert cluster.resume(leader).advance("9s").write(leader, "x", 2).type == "ok"
 
 
-def test_a_record_stays_as_it_was_when_its_cluster_goes_on() -> None:
+def test_record_is_a_snapshot_unaffected_by_later_simulation() -> None:
     cluster = Cluster("abd", nodes=3)
     cluster.begin(Fault(shape="isolate", period_us=300_000))
     before = cluster.advance("1s").record()

@@ -60,7 +60,7 @@ def scenario(tmp_path, monkeypatch):
     load.cache_clear()
 
 
-def test_another_process_runs_it_to_the_same_bytes_without_its_file(scenario):
+def test_pickled_policy_gives_the_same_digest_in_a_process_without_its_source(scenario):
     there = subprocess.run(
         [sys.executable, "-c", ELSEWHERE],
         input=pickle.dumps(scenario),
@@ -70,24 +70,24 @@ def test_another_process_runs_it_to_the_same_bytes_without_its_file(scenario):
     assert there.stdout.decode().strip() == simulate(scenario, 1).digest()
 
 
-def test_what_travelled_once_travels_on(scenario):
+def test_unpickled_policy_can_be_pickled_again(scenario):
     here = pickle.loads(pickle.dumps(scenario))
     assert here == scenario
     assert pack(here.policy_class) == pack(scenario.policy_class) != b""
 
 
-def test_caprays_own_policies_go_by_their_names():
+def test_built_in_policies_are_pickled_by_name():
     assert pack(load("etcd")) == b"" and len(pickle.dumps(Scenario(policy="etcd"))) < 1_000
 
 
-def test_what_cannot_travel_is_said_in_one_line(scenario):
+def test_unpicklable_policy_raises_a_one_line_error(scenario):
     scenario.policy_class.door = (line for line in "ab")
     with pytest.raises(InputError, match="'beside:Gossip' cannot go to another process") as caught:
         pickle.dumps(scenario)
     assert "\n" not in str(caught.value)
 
 
-def test_a_class_that_a_cell_defines_once_more_is_the_new_one(monkeypatch):
+def test_policy_class_redefined_in_a_notebook_replaces_the_old_class(monkeypatch):
     main = sys.modules["__main__"]
     for _ in range(2):
         mine = type("Mine", (load("abd"),), {"__module__": "__main__"})
@@ -95,7 +95,7 @@ def test_a_class_that_a_cell_defines_once_more_is_the_new_one(monkeypatch):
         assert Scenario(policy="__main__:Mine").policy_class is mine
 
 
-def test_a_struct_is_whole_again():
+def test_msgspec_struct_keeps_its_fields_and_constraints_after_pickling():
     class Told(msgspec.Struct, frozen=True, kw_only=True):
         at_us: Annotated[int, msgspec.Meta(ge=0, description="when")]
         what: tuple[str, ...] = ()

@@ -41,7 +41,7 @@ class FakeRay:
         self.cluster = ""
 
 
-def test_who_leaves_goes_on_at_once_and_who_starts_again_has_a_cluster_of_its_own(
+def test_shutdown_does_not_block_and_a_restart_gets_a_new_ray_cluster(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     fake = FakeRay(monkeypatch)
@@ -53,7 +53,7 @@ def test_who_leaves_goes_on_at_once_and_who_starts_again_has_a_cluster_of_its_ow
     assert fake.cluster == "127.0.0.1:2"
 
 
-def test_a_cluster_that_the_users_program_joined_is_not_left(
+def test_ray_cluster_started_by_the_users_program_is_not_shut_down(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     fake = FakeRay(monkeypatch)
@@ -73,7 +73,7 @@ def test_a_cluster_that_the_users_program_joined_is_not_left(
         ("no memory", "engine: Ray does not start on this machine (no memory); "),
     ],
 )
-def test_a_machine_without_ray_names_the_engine_that_needs_none(monkeypatch, raised, said):
+def test_failed_ray_startup_suggests_the_local_engine(monkeypatch, raised, said):
     def refuse(**_):
         raise OSError(raised.format(home="/home/ada"))
 
@@ -114,7 +114,9 @@ def test_a_start_that_times_out_is_retried_and_only_its_own_processes_are_killed
     assert capsys.readouterr().err.count("Ray did not start in time") == 2
 
 
-def test_patience_has_an_end(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ray_startup_gives_up_after_the_maximum_number_of_attempts(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     tries = []
 
     def init(**_: object) -> None:

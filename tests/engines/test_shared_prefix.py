@@ -86,7 +86,9 @@ def assert_shared_like_separate(jobs: list[Job], monkeypatch: pytest.MonkeyPatch
 
 
 @pytest.mark.parametrize("policy", POLICIES)
-def test_every_policy_has_the_same_records(policy: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sharing_a_prefix_keeps_the_records_of_every_policy(
+    policy: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     lengths = (45_000, 1_000, 12_000, 31_000) if os.environ.get("CAPRAY_FULL") else (1500, 900)
     assert_shared_like_separate(family(lengths, policy=policy, workload={"rate": 5}), monkeypatch)
 
@@ -100,7 +102,7 @@ def test_every_policy_has_the_same_records(policy: str, monkeypatch: pytest.Monk
         {"policy": "redis", "clients": [{"name": "eve"}]},
     ],
 )
-def test_unusual_scenarios_have_the_same_records(
+def test_sharing_a_prefix_keeps_the_records_of_unusual_scenarios(
     fields: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert_shared_like_separate(family(**fields), monkeypatch)
@@ -113,7 +115,7 @@ def test_a_request_that_is_due_after_the_shorter_trials_load_is_not_sent() -> No
     assert run_in_batch(jobs)[0] == separate
 
 
-def test_only_trials_that_differ_in_the_duration_alone_form_a_family() -> None:
+def test_only_trials_that_differ_just_in_partition_duration_share_a_prefix() -> None:
     usual = partitioned(400)
     strangers = [
         partitioned(400, after_ms=700),
@@ -137,7 +139,7 @@ class FailsAfterTwoSeconds(Abd):
         super().on_request(request)
 
 
-def test_an_error_fails_only_the_trials_that_reach_it() -> None:
+def test_error_after_the_shared_prefix_fails_only_the_longer_trials() -> None:
     jobs = family((3000, 300, 1200), policy=f"{__name__}:FailsAfterTwoSeconds")
     forked = run_forked(jobs)
     for outcomes in (forked, run_in_batch(jobs)[0]):
@@ -158,7 +160,7 @@ def test_on_actors_a_trial_with_wrongly_predicted_arrivals_starts_again() -> Non
     assert run_in_batch(jobs)[0] == {key: one for key, one, _ in run_local(jobs, digest)}
 
 
-def test_the_first_trials_of_a_sweep_share_their_beginning(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_trials_run_during_ray_startup_share_their_prefix(monkeypatch: pytest.MonkeyPatch) -> None:
     jobs = family(tuple(range(100, 900, 100)))
     monkeypatch.delattr(shared_prefix, "attempt_trial")
     monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 1})
@@ -175,7 +177,7 @@ def record_prediction(job: Job) -> tuple[str, Prediction]:
 
 
 @pytest.mark.parametrize("policy", POLICIES if os.environ.get("CAPRAY_FULL") else ["etcd", "abd"])
-def test_a_prediction_holds_through_every_kind_of_fault(
+def test_predicted_message_arrivals_hold_under_every_kind_of_fault(
     policy: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(arrival_recorder, "WINDOW_ARRIVALS", 100)
@@ -189,7 +191,7 @@ def test_a_prediction_holds_through_every_kind_of_fault(
 
 
 @pytest.mark.parametrize("error", ["late", "missing", "body"])
-def test_one_wrong_arrival_is_noticed_and_does_not_change_the_result(error: str) -> None:
+def test_wrongly_predicted_arrival_is_detected_and_does_not_change_the_result(error: str) -> None:
     [job] = family((300,))
     expected, [window] = record_prediction(job)
     *earlier, last = msgspec.msgpack.decode(window.arrivals[0])

@@ -52,7 +52,9 @@ def run(fake: FakeRay, seeds: list[int]) -> list[tuple[int, str]]:
     return ended
 
 
-def test_a_task_has_as_many_trials_as_it_has_time_for(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_short_trials_are_batched_into_a_task_by_their_running_time(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     short = FakeRay(monkeypatch)
     assert dict(run(short, [50] * 400)) == dict.fromkeys(range(400), "seed 50")
     sizes = [len(seeds) for seeds in short.given]
@@ -63,7 +65,7 @@ def test_a_task_has_as_many_trials_as_it_has_time_for(monkeypatch: pytest.Monkey
     assert max(map(len, long.given)) <= 2
 
 
-def test_a_trial_that_kills_processes_takes_no_other_with_it(
+def test_trial_that_kills_its_worker_is_retried_alone_and_fails_alone(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     fake = FakeRay(monkeypatch)

@@ -37,24 +37,24 @@ def impatient(monkeypatch):
 @pytest.mark.parametrize(
     "policy", ["support.failing_policy:Endless", "support.failing_policy:Storm"]
 )
-def test_a_handler_that_loops_and_timers_that_are_due_at_once_end_their_trial_with_a_reason(policy):
+def test_infinite_loop_or_zero_delay_timer_storm_fails_the_trial_with_a_reason(policy):
     outcome = attempt_trial(scenario(policy), 0)
     assert isinstance(outcome, TrialFailure) and outcome.reason.startswith(ENDED)
 
 
-def test_so_it_is_where_the_system_does_not_tell_a_threads_time(monkeypatch):
+def test_infinite_loop_is_stopped_without_a_per_thread_cpu_clock(monkeypatch):
     monkeypatch.delattr(time, "pthread_getcpuclockid")  # as on macOS
     outcome = attempt_trial(scenario("support.failing_policy:Endless"), 0)
     assert isinstance(outcome, TrialFailure) and outcome.reason.startswith(ENDED)
 
 
-def test_the_trials_after_it_go_on():
+def test_later_trials_still_run_after_an_endless_trial():
     jobs = [(0, scenario("support.failing_policy:Endless"), 0), (1, scenario("abd"), 0)]
     outcomes = {key: outcome for key, outcome, _ in run_local(jobs)}
     assert isinstance(outcomes[0], TrialFailure) and isinstance(outcomes[1], Record)
 
 
-def test_a_long_trial_whose_time_passes_is_left_alone(monkeypatch):
+def test_long_trial_is_not_stopped_while_simulated_time_advances(monkeypatch):
     """It takes several times the limit; how long that is in seconds is the engine's speed and no
     matter of the watchdog's."""
     monkeypatch.setattr(watchdog, "LIMIT_S", 0.05)
@@ -74,7 +74,7 @@ def test_a_long_trial_whose_time_passes_is_left_alone(monkeypatch):
     assert isinstance(outcome, Record) and time.thread_time() - started > 4 * watchdog.LIMIT_S
 
 
-def test_what_has_ended_is_not_interrupted_afterwards():
+def test_watchdog_does_not_interrupt_code_after_the_watched_section():
     dog = Watchdog(0.05)
     dog.begin()
     dog.end()
@@ -88,7 +88,7 @@ def test_what_has_ended_is_not_interrupted_afterwards():
     dog.close()
 
 
-def test_the_next_trial_of_a_process_is_watched_by_its_own_progress_and_limit(monkeypatch):
+def test_reused_watchdog_takes_the_next_trials_progress_function_and_limit(monkeypatch):
     monkeypatch.setattr(watchdog, "_idle_watchdogs", [])
     with watch_for_stall(lambda: None):
         pass
@@ -104,7 +104,7 @@ def test_the_next_trial_of_a_process_is_watched_by_its_own_progress_and_limit(mo
             pass
 
 
-def test_a_second_trial_of_one_round_that_never_ends_is_ended_too():
+def test_watchdog_interrupts_several_infinite_loops_in_a_row():
     dog = Watchdog(0.05)
     dog.begin()
     for _ in range(3):
@@ -115,7 +115,7 @@ def test_a_second_trial_of_one_round_that_never_ends_is_ended_too():
     dog.close()
 
 
-def test_in_one_round_of_a_node_s_host_every_endless_trial_ends_and_the_sound_one_goes_on():
+def test_node_actor_stops_every_endless_trial_of_a_batch_and_runs_the_healthy_trial():
     from capray.engines.actors.node_actor import NodeActor
     from capray.simulation.windowed import WindowedTrial, decode_reports, encode
 

@@ -27,7 +27,7 @@ def test_repair_by_the_final_reads_is_not_convergence():
     assert (row["convergence_us"], row["convergence_censored"]) == (None, True)
 
 
-def test_a_primary_has_not_converged_while_it_shows_writes_that_a_later_failover_discards():
+def test_primary_showing_writes_that_a_later_failover_discards_has_not_converged():
     partition = {"shape": "leader-minority", "at": "5s", "for": "27s"}
     scenario = {"policy": "redis", "nodes": 5, "duration": "55s", "faults": [partition]}
     row = measure(simulate({**scenario, "workload": {"rate": 3}}, 0))
@@ -56,7 +56,7 @@ def test_a_trial_in_which_nothing_succeeded_is_not_called_linearizable():
     assert (row["availability"], row["linearizable"]) == (0, "unknown")
 
 
-def test_every_flag_of_an_event_that_never_happened_belongs_to_a_time():
+def test_every_censored_flag_belongs_to_a_time_metric():
     partition = {"shape": "0|1,2", "at": "1s", "for": "1s"}
     row = measure(simulate({"policy": "abd", "nodes": 3, "duration": "3s", "faults": [partition]}))
     flags = {censoring.flag for censoring in map(censoring_of, row) if censoring}

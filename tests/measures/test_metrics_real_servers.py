@@ -53,7 +53,7 @@ def run(name: str) -> tuple[Record, Measurement]:
 
 
 @runs
-def test_stale_reads_and_ages_are_those_of_the_index(name: str) -> None:
+def test_stale_read_counts_and_ages_match_the_reference_values(name: str) -> None:
     measured, row = INDEX[name]["measured"], run(name)[1]
     for theirs, ours in COUNTS.items():
         assert row[ours] == measured[theirs], ours
@@ -65,7 +65,7 @@ def test_stale_reads_and_ages_are_those_of_the_index(name: str) -> None:
 
 
 @runs
-def test_availability_failover_gap_and_recovery_are_those_of_the_index(name: str) -> None:
+def test_availability_failover_outage_and_recovery_match_the_reference_values(name: str) -> None:
     measured, row = INDEX[name]["measured"], run(name)[1]
     for theirs, ours in SHARES.items():
         assert row[ours] == pytest.approx(measured[theirs], abs=0.00006), ours
@@ -74,7 +74,7 @@ def test_availability_failover_gap_and_recovery_are_those_of_the_index(name: str
 
 
 @runs
-def test_before_differs_by_what_was_under_way_when_the_cut_came(name: str) -> None:
+def test_availability_before_the_partition_includes_requests_still_in_flight(name: str) -> None:
     """The index counts as `before` only what was over by then; capray counts by when an operation
     was due, so that every one has its phase."""
     record, row = run(name)
@@ -91,7 +91,7 @@ def test_before_differs_by_what_was_under_way_when_the_cut_came(name: str) -> No
 
 
 @runs
-def test_healthy_latency_is_that_of_the_index_but_for_the_kind_of_quantile(name: str) -> None:
+def test_latency_before_the_partition_approximates_the_reference_values(name: str) -> None:
     """capray's quantiles are values that were measured (nearest rank); the index's p50 lie up to
     0.03 ms beside them."""
     measured, row = INDEX[name]["measured"], run(name)[1]
@@ -105,7 +105,7 @@ def test_healthy_latency_is_that_of_the_index_but_for_the_kind_of_quantile(name:
 
 
 @runs
-def test_verdicts_and_what_a_history_alone_cannot_tell(name: str) -> None:
+def test_recorded_runs_get_the_expected_verdict_and_null_version_metrics(name: str) -> None:
     """Every stale read breaks linearizability. ALL / ONE has none and breaks it all the same: it
     reads values of writes that never succeeded. Versions are not known, so lost writes are null;
     Redis lost 194, none of which its history proves: later writes may have taken their place."""
@@ -131,7 +131,7 @@ def test_verdicts_and_what_a_history_alone_cannot_tell(name: str) -> None:
     "name",
     [name for name in INDEX if "stale_ts" in INDEX[name]["measured"]],
 )
-def test_stale_reads_by_the_stores_own_timestamps_are_those_of_the_index(name: str) -> None:
+def test_stale_reads_by_cassandra_timestamps_match_the_reference_values(name: str) -> None:
     """Cassandra's clients set the timestamps, so the history has the store's order: a few more
     reads are stale by it than by the history alone."""
     record, measured = run(name)[0], INDEX[name]["measured"]
@@ -153,7 +153,7 @@ def test_stale_reads_by_the_stores_own_timestamps_are_those_of_the_index(name: s
     assert len(ages) >= run(name)[1]["stale_reads"]
 
 
-def test_placement_and_sides_come_from_the_index() -> None:
+def test_replica_placement_and_partition_sides_are_read_from_the_index_file() -> None:
     record, row = run("cassandra_rf3_one_minority2_D10")
     assert record.placement["k3"] == (3, 4, 0) and record.faults[0].groups == ((0, 1), (2, 3, 4))
     assert row["operations"] == INDEX["cassandra_rf3_one_minority2_D10"]["measured"]["ops"]
@@ -163,6 +163,6 @@ def test_placement_and_sides_come_from_the_index() -> None:
         real_server_record("oracle", REAL_SERVERS)
 
 
-def test_a_folder_without_an_index_is_one_line(tmp_path: Path) -> None:
+def test_folder_without_an_index_file_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(InputError, match=r"index\.json: cannot be read"):
         real_server_record("etcd", tmp_path)

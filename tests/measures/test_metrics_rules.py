@@ -19,14 +19,14 @@ from capray.record.record import FaultWindow, Operation
 @pytest.mark.parametrize(
     ("replicas", "counts"), [(3, (0, 1, 1, 2, 3, 2, 2, 3, 2)), (5, (0, 1, 1, 2, 3, 3, 3, 5, 3))]
 )
-def test_each_level_needs_as_many_replicas_as_the_manual_says(
+def test_each_consistency_level_requires_the_documented_number_of_replicas(
     replicas: int, counts: tuple[int, ...]
 ) -> None:
     levels = ("ANY", "ONE", "LOCAL_ONE", "TWO", "THREE", "QUORUM", "LOCAL_QUORUM", "ALL", "SERIAL")
     assert tuple(needed_replicas(level, replicas) for level in levels) == counts
 
 
-def test_a_recorded_cut_that_names_its_sides_blocks_what_is_between_them() -> None:
+def test_partition_recorded_only_as_groups_blocks_the_links_between_them() -> None:
     """A foreign record has groups, and no list of links."""
     named = FaultWindow(
         kind="partition",
@@ -42,7 +42,7 @@ def test_a_recorded_cut_that_names_its_sides_blocks_what_is_between_them() -> No
     )
 
 
-def test_the_serving_side_is_that_of_the_fault_that_came_first() -> None:
+def test_serving_side_is_determined_by_the_earliest_fault() -> None:
     faults = [
         partition_window(9 * S, 12 * S, (0, 1, 2), (3, 4)),
         partition_window(2 * S, 4 * S, (0, 1), (2, 3, 4)),
@@ -52,7 +52,7 @@ def test_the_serving_side_is_that_of_the_fault_that_came_first() -> None:
     assert FaultTimeline(faults[2:], 5).serving_side() == {0, 1, 2, 3}
 
 
-def test_a_cluster_is_as_large_as_history_and_faults_together_say() -> None:
+def test_node_count_includes_nodes_named_only_by_faults() -> None:
     """A real store's history may name no node that only a fault touched."""
     history = [write(1, 1, 0, 10)]
     assert count_nodes(history, []) == 2
@@ -63,7 +63,7 @@ def test_a_cluster_is_as_large_as_history_and_faults_together_say() -> None:
     )
 
 
-def test_a_pause_is_no_restart_and_crashes_count_from_the_last() -> None:
+def test_restart_times_are_listed_newest_first_and_exclude_pauses() -> None:
     pause = FaultWindow(kind="pause", at=S, until=2 * S, nodes=(0,))
     assert restarts_of(
         record(
@@ -79,7 +79,7 @@ def test_a_pause_is_no_restart_and_crashes_count_from_the_last() -> None:
     ) == {0: [8 * S, 3 * S]}
 
 
-def test_what_merges_has_its_grace_too() -> None:
+def test_divergence_grace_period_also_applies_to_merged_updates() -> None:
     """METRICS, divergence: "leaving out writes younger than a stated grace": an increment on its
     way is no difference yet."""
     story = [write(1, 0, S - 10, S)]
@@ -110,7 +110,7 @@ def operation(
 
 
 @pytest.mark.parametrize(("ended", "begun", "lost"), [(30, 31, 1), (30, 30, 0), (30, 29, 0)])
-def test_a_write_that_a_last_read_may_have_come_before_is_not_provably_lost(
+def test_write_concurrent_with_the_final_read_is_not_provably_lost(
     ended: int, begun: int, lost: int
 ) -> None:
     """Jepsen: a write is lost where a read that began after it was over, as the last one, does not
@@ -123,7 +123,7 @@ def test_a_write_that_a_last_read_may_have_come_before_is_not_provably_lost(
     assert lost_writes_provable(story) == lost
 
 
-def test_last_reads_begin_after_all_writes_were_over() -> None:
+def test_unmarked_read_counts_as_final_only_after_all_writes_have_completed() -> None:
     """Where a history marks none: one that began as a write ended may have missed it."""
     story = [operation("write", 1, 0, 5), operation("write", 2, 10, 30)]
     assert lost_writes_provable([*story, operation("read", 1, 30, 35)]) is None

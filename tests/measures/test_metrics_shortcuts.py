@@ -51,7 +51,7 @@ def history(seed: int) -> list[Operation]:
     return sorted(ops, key=lambda op: op.invoke)
 
 
-def test_a_linearizable_history_has_nothing_stale_or_lost_and_its_sessions_are_in_order() -> None:
+def test_linearizable_history_has_no_stale_reads_lost_writes_or_session_violations() -> None:
     valid = sound = 0
     for seed in range(1_500 * TIMES):
         ops = history(seed)
@@ -66,7 +66,7 @@ def test_a_linearizable_history_has_nothing_stale_or_lost_and_its_sessions_are_i
     assert valid > 250 and sound > 125
 
 
-def test_ties_can_break_a_sessions_order_in_a_linearizable_history() -> None:
+def test_timestamp_ties_allow_session_violations_in_a_linearizable_history() -> None:
     """So the shortcut must look at them."""
     assert any(
         linearizable_register(ops).status == "valid"
@@ -75,7 +75,7 @@ def test_ties_can_break_a_sessions_order_in_a_linearizable_history() -> None:
     )
 
 
-def test_the_row_is_that_of_the_long_way() -> None:
+def test_fast_path_gives_the_same_inconsistency_metrics_as_the_slow_path() -> None:
     calendar = FaultTimeline((), 3)
     for seed in range(500 * TIMES):
         ops = history(seed)
@@ -89,7 +89,7 @@ def test_the_row_is_that_of_the_long_way() -> None:
         assert {name: row[name] for name in long} == long, seed
 
 
-def test_where_each_write_is_first_applied_in_sight_of_all_earlier_ones_none_conflict(
+def test_fast_path_for_serial_writes_gives_the_same_conflict_count(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     short = conflicts = 0
@@ -125,7 +125,9 @@ def told(hat: Stream) -> list[Version]:
     return versions
 
 
-def test_the_common_version_is_taken_in_as_any_other(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fast_path_for_version_tracking_matches_the_slow_path(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     short = 0
     for seed in range(150 * TIMES):
         hat = Stream(seed, "told")

@@ -22,7 +22,7 @@ def renamed(monkeypatch: pytest.MonkeyPatch) -> Record:
     return simulate(from_dict({**trial, "workload": {"rate": 5}}), 1)
 
 
-def test_a_script_and_a_story_find_a_column_by_any_of_its_names(renamed: Record) -> None:
+def test_renamed_column_is_found_by_its_old_and_new_names(renamed: Record) -> None:
     row = table.measure(renamed)
     gap = row["gap_write_us"]
     assert gap > 0 and gap == row["silence_write_us"] == row.get("pause_write_us")
@@ -31,7 +31,7 @@ def test_a_script_and_a_story_find_a_column_by_any_of_its_names(renamed: Record)
     assert judge("silence_write > 1us", MeasuredRecord(renamed, row, ("a", "b", "c"))).holds
 
 
-def test_results_are_read_by_todays_names_and_compared_by_those_that_they_have(
+def test_column_names_convert_between_old_and_current_results(
     renamed: Record,
 ) -> None:
     now = table.measure(renamed)

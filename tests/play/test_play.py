@@ -42,7 +42,7 @@ LEADERLESS = "has no leader{}: to choose one it needs one other machine, and can
 STEPS = ["1s write x = 1 at A", "2s cut A|B,C", "3s write x = 2 at A", "4s write x = 3 at C"]
 
 
-def test_what_was_done_by_hand_runs_again_from_its_file(tmp_path: Path) -> None:
+def test_saved_interactive_session_replays_with_the_same_digest(tmp_path: Path) -> None:
     stage = build_session_from_file(None, [], [], {})
     steps = [*STEPS, "15.5s heal", "16s read x at A"]
     saved, shown = stage.save(steps, 40 * S), stage.show(steps, 40 * S)
@@ -59,7 +59,7 @@ def test_what_was_done_by_hand_runs_again_from_its_file(tmp_path: Path) -> None:
         ]
 
 
-def test_time_goes_back_and_on_to_the_same_films() -> None:
+def test_editing_the_steps_gives_the_same_animation_as_a_fresh_session() -> None:
     """What a camera takes over from the one before is what it would have seen itself."""
     stage = build_session_from_file(None, ["etcd"], [], {})
     for steps, until in (
@@ -74,14 +74,14 @@ def test_time_goes_back_and_on_to_the_same_films() -> None:
         assert msgspec.json.encode(stage.show(steps, until)) == msgspec.json.encode(fresh)
 
 
-def test_nobody_asks_unseen() -> None:
+def test_session_sends_no_requests_beyond_its_steps() -> None:
     """Nor does the past change when somebody does ask."""
     stage = build_session_from_file(None, ["etcd"], [], {})
     for steps, asked in (["1s cut A|B,C"], 0), (["1s cut A|B,C", "2s read x at A"], 1):
         assert len(stage.show(steps).stores[0]["film"].asked) == asked
 
 
-def test_a_log_gets_an_empty_cluster_in_place_of_the_lesson() -> None:
+def test_kafka_session_starts_with_an_empty_cluster_instead_of_the_lesson() -> None:
     stage = build_session_from_file(None, ["kafka"], [], {})
     assert not stage.show().scenes
     [sent] = stage.show(["9s write x = ann at A"]).stores[0]["film"].asked
@@ -89,7 +89,7 @@ def test_a_log_gets_an_empty_cluster_in_place_of_the_lesson() -> None:
 
 
 @pytest.mark.parametrize("policy", [one for one in POLICIES if not load(one).keeps_logs(None)])
-def test_every_policy_can_be_shown(policy: str) -> None:
+def test_lesson_can_be_animated_with_every_policy(policy: str) -> None:
     shown = build_session_from_file(None, [policy], [], {}).show()
     film = shown.stores[0]["film"]
     assert len(film.asked) == 5 and all(op.ended is not None for op in film.asked)
@@ -97,7 +97,7 @@ def test_every_policy_can_be_shown(policy: str) -> None:
     assert film.judged.linearizable in ("valid", "invalid")
 
 
-def test_a_film_says_why_a_client_was_refused_and_who_cannot_be_reached() -> None:
+def test_animation_explains_a_write_rejected_for_lack_of_a_leader() -> None:
     film = build_session_from_file(None, ["zookeeper"], [], {}).show().stores[0]["film"]
     refused = next(op for op in film.asked if op.value == "ann")
     assert (refused.type, refused.side) == ("fail", "0")
@@ -105,7 +105,7 @@ def test_a_film_says_why_a_client_was_refused_and_who_cannot_be_reached() -> Non
     assert refused.then.startswith("had no leader, so it refused writes and reads: to choose one")
 
 
-def test_each_policy_says_in_plain_words_why_the_cut_off_client_is_refused() -> None:
+def test_each_policy_explains_why_the_isolated_clients_write_fails() -> None:
     """Of the policies that ask others, what A's client and C's were told for a reason."""
     alone, enough = (
         "needs one other machine to agree, and can reach " + who for who in ("none", "B")
@@ -137,7 +137,9 @@ def test_each_policy_says_in_plain_words_why_the_cut_off_client_is_refused() -> 
         (Doing("votes", needs=3, lacks="has no leader"), "B", "has no leader: to choose one it needs 2 other machines, and can reach only B"),
     ],
 )  # fmt: skip
-def test_who_cannot_get_enough_to_agree_says_so(doing: Doing, reached: str, told: str) -> None:
+def test_missing_quorum_is_explained_by_the_reachable_nodes(
+    doing: Doing, reached: str, told: str
+) -> None:
     assert explain_missing_quorum(doing, list(reached)) == told
 
 
@@ -154,7 +156,9 @@ def test_who_cannot_get_enough_to_agree_says_so(doing: Doing, reached: str, told
         (Doing("answers alone, and copies later"), "write", "", "answers alone, and copies later"),
     ],
 )  # fmt: skip
-def test_who_answered_says_whom_it_needed(doing: Doing, f: str, reached: str, told: str) -> None:
+def test_success_explanation_names_the_nodes_that_were_needed(
+    doing: Doing, f: str, reached: str, told: str
+) -> None:
     assert explain_success(doing.says, doing, f, list(reached)) == told
 
 
@@ -167,11 +171,13 @@ def test_who_answered_says_whom_it_needed(doing: Doing, f: str, reached: str, to
         (Doing("has no leader: its clients wait until there is one"), "B", "has no leader: its clients wait until there is one"),
     ],
 )  # fmt: skip
-def test_who_did_not_answer_says_why(doing: Doing, reached: str, told: str) -> None:
+def test_failure_explanation_gives_the_reason_for_the_failed_write(
+    doing: Doing, reached: str, told: str
+) -> None:
     assert explain_failure(doing.says, doing, "write", "ABCD", list(reached)) == told
 
 
-def test_the_lesson_shows_the_theorem() -> None:
+def test_lesson_demonstrates_the_cap_theorem() -> None:
     """The minority's write is refused by one store, and overwritten in the other."""
     zookeeper, cassandra = (
         store["film"] for store in build_session_from_file(None, [], [], {}).show().stores
@@ -197,7 +203,7 @@ def test_the_lesson_shows_the_theorem() -> None:
     assert (cassandra.asked[proof].result, cassandra.judged.broken.instead) == ("ann", ["bob"])
 
 
-def test_one_copy_may_answer_a_read_in_more_than_one_way() -> None:
+def test_read_concurrent_with_a_write_has_two_linearizable_results() -> None:
     """What is under way when a client reads may be there already, and may not."""
     writes = [
         operation(i, "write", at, end, value=value)
@@ -207,7 +213,7 @@ def test_one_copy_may_answer_a_read_in_more_than_one_way() -> None:
     assert linearizable_read_values([*writes, read], read) == ["bob", "cleo"]
 
 
-def test_stores_side_by_side_are_what_the_command_line_named() -> None:
+def test_compared_databases_use_the_policies_and_settings_of_the_command_line() -> None:
     stage = build_session_from_file(
         None,
         ["cassandra", "cassandra", "zookeeper"],
@@ -220,7 +226,7 @@ def test_stores_side_by_side_are_what_the_command_line_named() -> None:
     assert not stage.lines and len(stage.show().stores[0]["film"].names) == 5
 
 
-def test_a_story_with_variants_is_shown_with_them(tmp_path: Path) -> None:
+def test_story_variants_are_shown_side_by_side(tmp_path: Path) -> None:
     file = tmp_path / "story.toml"
     file.write_text(
         'names = ["Oslo", "Lima"]\npolicy = "write-all"\nsteps = """\n# They are far apart.\n'
@@ -248,7 +254,7 @@ def test_a_story_with_variants_is_shown_with_them(tmp_path: Path) -> None:
         ((None, [], [], {"nodes": 99}), "nodes: 99 is not accepted"),
     ],
 )
-def test_what_cannot_be_shown_is_one_line(given: Any, says: str) -> None:
+def test_invalid_session_arguments_raise_a_one_line_error(given: Any, says: str) -> None:
     with pytest.raises(InputError) as error:
         build_session_from_file(*given)
     assert str(error.value).startswith(says) and "\n" not in str(error.value)
@@ -263,7 +269,7 @@ def test_what_cannot_be_shown_is_one_line(given: Any, says: str) -> None:
         ("workload = 3\n", "scenario.workload: 3 is not accepted"),
     ],
 )
-def test_a_file_that_is_no_story_is_refused_in_one_line(
+def test_file_that_is_not_a_story_is_rejected_with_a_one_line_error(
     text: str, says: str, tmp_path: Path
 ) -> None:
     (tmp_path / "other.toml").write_text(text)
@@ -272,7 +278,7 @@ def test_a_file_that_is_no_story_is_refused_in_one_line(
     assert str(error.value).startswith(says) and "\n" not in str(error.value)
 
 
-def test_a_page_is_one_file_that_asks_nobody() -> None:
+def test_player_page_is_self_contained_and_makes_no_network_requests() -> None:
     text = render_player_page(build_session_from_file(None, [], [], {}).show())
     assert "$" not in re.sub(r"\$[({\"]|\$\{", "", text.split("<script")[0])
     addresses = set(re.findall(r"https?://[^\s\"'`]+", text))
@@ -281,7 +287,7 @@ def test_a_page_is_one_file_that_asks_nobody() -> None:
     assert not re.search(r"^\s*(import|export)\b", text, re.MULTILINE)
 
 
-def test_what_a_story_says_cannot_end_the_script() -> None:
+def test_story_text_cannot_inject_a_script_into_the_page() -> None:
     stage = build_session_from_file(None, ["abd"], [], {})
     text = render_player_page(
         stage.show(['1s write x = "</script><script>alert(1)</script>" at A'])
@@ -319,7 +325,7 @@ def ask(
     return answer.status, text
 
 
-def test_the_server_answers_its_own_page_alone() -> None:
+def test_server_rejects_foreign_host_and_origin_headers() -> None:
     with served(build_session_from_file(None, ["abd"], [], {})) as server:
         assert server.server_address[0] == "127.0.0.1"
         here, steps = f"127.0.0.1:{server.server_port}", {"steps": STEPS}
@@ -334,7 +340,7 @@ def test_the_server_answers_its_own_page_alone() -> None:
         assert ask(server, "GET", "/elsewhere")[0] == 404
 
 
-def test_a_page_may_say_steps_and_nothing_else() -> None:
+def test_server_accepts_only_valid_steps_in_a_request() -> None:
     with served(build_session_from_file(None, ["abd"], [], {})) as server:
         status, text = ask(server, "POST", "/films", {"steps": STEPS, "policy": "etcd"})
         assert status == 400 and "policy" in text
@@ -354,7 +360,7 @@ def test_a_page_may_say_steps_and_nothing_else() -> None:
         ]
 
 
-def test_a_camera_sees_what_happens_without_the_nodes() -> None:
+def test_animation_shows_a_partition_that_the_node_has_not_yet_detected() -> None:
     """A cut changes what a node can hope for, though the node does not know."""
     story = build_session_from_file(None, ["zookeeper"], [], {}).stores[0].story
     camera = AnimationRecorder(story)
@@ -366,7 +372,7 @@ def test_a_camera_sees_what_happens_without_the_nodes() -> None:
     assert after.doing == before.doing + ", until it notices that C cannot be reached"
 
 
-def test_who_has_lost_its_leader_stops_serving_once_it_notices() -> None:
+def test_zookeeper_follower_serves_reads_until_detecting_the_loss_of_its_leader() -> None:
     """Reads too: so no request's need to agree is the reason."""
     steps = ["1s write x = 1 at A", "3s cut A|B,C", "4s read x at A", "16s read x at A"]
     film = build_session_from_file(None, ["zookeeper"], [], {}).show(steps).stores[0]["film"]
@@ -392,11 +398,11 @@ def test_who_has_lost_its_leader_stops_serving_once_it_notices() -> None:
         ("juggles", "juggles"),
     ],
 )  # fmt: skip
-def test_what_is_over_is_told_as_past(says: str, told: str) -> None:
+def test_explanations_are_converted_to_the_past_tense(says: str, told: str) -> None:
     assert to_past_tense(says) == told
 
 
-def test_what_is_told_beside_the_steps_is_saved_with_them(tmp_path: Path) -> None:
+def test_step_comments_are_saved_with_the_story(tmp_path: Path) -> None:
     stage = build_session_from_file(None, [], [], {})
     (tmp_path / "lesson.toml").write_text(stage.save(stage.lines).toml)
     again, first = (
@@ -413,7 +419,7 @@ def lesson_again(stage: PlayerSession, file: Path) -> str:
     return build_session_from_file(file, [], [], {}).save(stage.lines).toml
 
 
-def test_a_variant_with_steps_of_its_own_stands_alone(tmp_path: Path) -> None:
+def test_variant_with_its_own_steps_is_not_shown_side_by_side(tmp_path: Path) -> None:
     file = tmp_path / "story.toml"
     file.write_text(
         'policy = "abd"\nnodes = 3\nsteps = "1s read x at A"\n'
@@ -428,7 +434,7 @@ def test_a_variant_with_steps_of_its_own_stands_alone(tmp_path: Path) -> None:
     assert [scene.at for scene in alone.show().scenes] == [9 * S]
 
 
-def test_who_does_something_else_expects_nothing(tmp_path: Path) -> None:
+def test_changing_the_steps_drops_the_expectations_from_the_saved_story(tmp_path: Path) -> None:
     file = tmp_path / "story.toml"
     file.write_text(
         'policy = "abd"\nnodes = 3\nsteps = "1s write x = 1 at A, expect ok"\nexpect = "linearizable"\n'
@@ -441,7 +447,7 @@ def test_who_does_something_else_expects_nothing(tmp_path: Path) -> None:
     assert "expect" not in saved and "write x = 1 at A\n" in saved
 
 
-def test_every_part_of_the_page_is_in_it() -> None:
+def test_page_bundles_every_javascript_module() -> None:
     there = {path.stem for path in (Path(page_module.__file__).parent / "web").glob("*.js")}
     assert there == {
         *page_module.MODULES,
@@ -451,7 +457,7 @@ def test_every_part_of_the_page_is_in_it() -> None:
     }  # types.js is for those who read the others
 
 
-def test_a_policy_of_ones_own_that_raises_is_told_of_in_a_line(capsys: Any) -> None:
+def test_exception_in_a_custom_policy_gives_status_500_and_a_one_line_error(capsys: Any) -> None:
     steps = [f"{second}s read x at A" for second in (1, 2, 3)]
     stage = build_session_from_file(None, ["support.failing_policy:Failing"], [], {"nodes": 4})
     with served(stage) as server:
@@ -462,7 +468,7 @@ def test_a_policy_of_ones_own_that_raises_is_told_of_in_a_line(capsys: Any) -> N
         assert ask(server, "POST", "/films", {"steps": steps[:1]})[0] == 200
 
 
-def test_a_port_that_is_taken_is_one_line() -> None:
+def test_occupied_or_invalid_port_is_rejected() -> None:
     stage = build_session_from_file(None, ["abd"], [], {})
     with Server(stage) as server, pytest.raises(InputError, match=f"port: {server.server_port}"):
         Server(stage, server.server_port)
@@ -470,7 +476,7 @@ def test_a_port_that_is_taken_is_one_line() -> None:
         Server(stage, 99_999)
 
 
-def test_a_film_looks_again_whenever_the_network_changes_who_reaches_whom() -> None:
+def test_animation_updates_at_every_change_of_a_flapping_partition() -> None:
     """By the names that the network's agenda has for it."""
     assert set(CUTTING) <= NETWORK_EVENT_HANDLERS.keys()
     raw = {"policy": "abd", "nodes": 3, "steps": "1s cut flapping for 6s"}
@@ -479,7 +485,7 @@ def test_a_film_looks_again_whenever_the_network_changes_who_reaches_whom() -> N
     assert camera.turns > 4  # it comes and goes
 
 
-def test_a_story_saved_from_the_player_lasts_as_long_as_its_film() -> None:
+def test_saved_story_lasts_as_long_as_the_animation() -> None:
     stage = build_session_from_file(None, [], [], {})
     question = json.dumps({"steps": STEPS[:1], "until": 50 * S}).encode()
     saved = json.loads(handle_page_request(stage, "/story", question).body)

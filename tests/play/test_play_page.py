@@ -78,7 +78,9 @@ def figures(browser: Browser) -> list[list[str]]:
     )
 
 
-def test_the_lesson_tells_the_theorem_step_by_step(browser: Browser, server: Server) -> None:
+def test_lesson_walks_through_the_cap_theorem_step_by_step(
+    browser: Browser, server: Server
+) -> None:
     browser.open(server.url)
     assert "Watch what they do" in browser.js("return document.querySelector('#said').textContent")
     button(browser, "Begin")
@@ -126,7 +128,9 @@ def test_the_lesson_tells_the_theorem_step_by_step(browser: Browser, server: Ser
     assert not browser.errors()
 
 
-def test_each_step_says_why_and_its_clock_shows_when(browser: Browser, server: Server) -> None:
+def test_each_lesson_step_shows_its_explanation_and_its_time(
+    browser: Browser, server: Server
+) -> None:
     """The lesson by keyboard alone; one step at the speed of a visitor."""
     browser.open(server.url)
     assert browser.js("return [...document.querySelectorAll('details')].every((one) => !one.open)")
@@ -169,7 +173,7 @@ def test_each_step_says_why_and_its_clock_shows_when(browser: Browser, server: S
 
 
 @pytest.mark.parametrize("policies", [[], ["etcd", "dynamo"], ["redis", "rdbms"]])
-def test_the_figures_are_true_of_the_picture_at_every_moment(
+def test_displayed_counters_match_the_drawn_cluster_at_every_moment(
     browser: Browser, tmp_path: Path, policies: list[str]
 ) -> None:
     """Who was answered, and whether the copies are alike, counted from what is drawn."""
@@ -204,7 +208,7 @@ def test_the_figures_are_true_of_the_picture_at_every_moment(
     assert wrong == []
 
 
-def test_large_films_stand_packed_in_their_page(
+def test_large_animation_is_embedded_compressed_and_still_loads(
     browser: Browser, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("capray.play.player_page.LARGEST_PLAIN", 0)
@@ -216,7 +220,9 @@ def test_large_films_stand_packed_in_their_page(
     assert "Watch what they do" not in file.read_text() and not browser.errors()
 
 
-def test_a_cut_stops_messages_in_every_store(browser: Browser, server: Server) -> None:
+def test_partition_shows_blocked_messages_for_every_database(
+    browser: Browser, server: Server
+) -> None:
     browser.open(server.url)
     stopped = (
         "return [...document.querySelectorAll('.ring')].map((ring) => "
@@ -231,7 +237,9 @@ def test_a_cut_stops_messages_in_every_store(browser: Browser, server: Server) -
     assert browser.js(stopped) == [False, False]
 
 
-def test_who_should_wait_for_the_copies_is_told_so(browser: Browser, server: Server) -> None:
+def test_caption_reports_replicas_that_have_not_yet_converged(
+    browser: Browser, server: Server
+) -> None:
     browser.open(server.url)
     browser.js("page.go(page.shown.scenes[5].at - 1)")
     button(browser, "Next")
@@ -243,7 +251,7 @@ def test_who_should_wait_for_the_copies_is_told_so(browser: Browser, server: Ser
     assert browser.js(came).endswith(f"{EAGER}: the copies still differ")
 
 
-def test_what_a_machine_is_called_is_explained_and_the_leader_has_a_star(
+def test_node_tooltip_explains_its_role_and_the_leader_has_a_star(
     browser: Browser, tmp_path: Path
 ) -> None:
     file = tmp_path / "zookeeper.html"
@@ -263,7 +271,9 @@ def test_what_a_machine_is_called_is_explained_and_the_leader_has_a_star(
     )
 
 
-def test_clicks_and_a_line_meet_both_stores(browser: Browser, server: Server) -> None:
+def test_clicked_writes_and_a_drawn_partition_apply_to_both_databases(
+    browser: Browser, server: Server
+) -> None:
     browser.open(server.url)
     click(browser, NODE.format(0, 1))
     button(browser, "Write")
@@ -286,7 +296,7 @@ def test_clicks_and_a_line_meet_both_stores(browser: Browser, server: Server) ->
     assert browser.js(LINES)[3] == "heal" and not browser.errors()
 
 
-def test_a_single_link_is_cut_and_mended(browser: Browser, server: Server) -> None:
+def test_clicking_a_link_breaks_and_heals_only_that_link(browser: Browser, server: Server) -> None:
     browser.open(server.url)
     link = "document.querySelector('[data-link=\"0,2\"]')"
     click(browser, link)
@@ -301,7 +311,9 @@ def test_a_single_link_is_cut_and_mended(browser: Browser, server: Server) -> No
     )
 
 
-def test_by_keyboard_and_back_in_time(browser: Browser, server: Server) -> None:
+def test_keyboard_can_issue_a_write_and_rewind_the_animation(
+    browser: Browser, server: Server
+) -> None:
     browser.open(server.url)
     browser.js(NODE.format(0, 2) + ".focus()")
     browser.press("Enter")
@@ -326,7 +338,7 @@ def test_by_keyboard_and_back_in_time(browser: Browser, server: Server) -> None:
     assert not browser.errors()
 
 
-def test_a_step_back_takes_less_than_a_fifth_of_a_second(browser: Browser, server: Server) -> None:
+def test_stepping_back_sends_no_request_to_the_server(browser: Browser, server: Server) -> None:
     """No server is asked: the films are there. Counted, not timed."""
     browser.open(server.url)
     browser.js(
@@ -383,7 +395,9 @@ def test_a_saved_page_plays_without_a_server(browser: Browser, tmp_path: Path) -
     assert not browser.errors()
 
 
-def test_who_took_two_values_kept_no_one_truth(browser: Browser, tmp_path: Path) -> None:
+def test_discarded_write_is_reported_as_inconsistent_even_without_a_stale_read(
+    browser: Browser, tmp_path: Path
+) -> None:
     """Even where no client's answer proves it: here A's reader is refused."""
     file = tmp_path / "cassandra.html"
     file.write_text(
@@ -398,7 +412,7 @@ def test_who_took_two_values_kept_no_one_truth(browser: Browser, tmp_path: Path)
     assert moral.endswith("Not everybody was served, and people were not told one truth.")
 
 
-def test_a_write_without_an_answer_may_have_happened(browser: Browser, tmp_path: Path) -> None:
+def test_page_explains_that_a_timed_out_write_took_effect(browser: Browser, tmp_path: Path) -> None:
     """The page says so where it did, and what it replaced."""
     file = tmp_path / "rdbms.html"
     file.write_text(render_player_page(build_session_from_file(None, ["rdbms"], [], {}).show()))
@@ -412,7 +426,7 @@ def test_a_write_without_an_answer_may_have_happened(browser: Browser, tmp_path:
     ]
 
 
-def test_the_banner_of_a_free_cluster_leads_to_a_lost_write(browser: Browser) -> None:
+def test_hints_on_an_empty_cluster_guide_the_user_to_a_lost_write(browser: Browser) -> None:
     stage = build_session_from_file(None, ["redis"], ["down_after=2s"], {"nodes": 4})
     with Server(stage) as server:
         thread = Thread(target=server.serve_forever, kwargs={"poll_interval": 0.02})
@@ -444,7 +458,7 @@ def test_the_banner_of_a_free_cluster_leads_to_a_lost_write(browser: Browser) ->
     assert not browser.errors()
 
 
-def test_on_a_phone_the_caption_says_that_both_were_told_yes(
+def test_phone_caption_mentions_that_both_writes_were_acknowledged(
     browser: Browser, server: Server
 ) -> None:
     browser.size(390, 800)
@@ -454,7 +468,7 @@ def test_on_a_phone_the_caption_says_that_both_were_told_yes(
 
 
 @pytest.mark.parametrize(("nodes", "cut"), [(5, "C|A,B,D,E"), (7, "A,B|C,D,E,F,G")])
-def test_the_sides_of_a_partition_do_not_touch_and_nodes_are_named_by_their_text(
+def test_partition_sides_are_drawn_apart_and_nodes_have_aria_labels(
     browser: Browser, tmp_path: Path, nodes: int, cut: str
 ) -> None:
     steps = f"1s cut {cut}\n2s read x at A"

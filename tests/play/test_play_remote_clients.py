@@ -61,13 +61,13 @@ def opened(browser: Browser, story: Path, folder: Path) -> None:
                "{textContent: '.person { transition: none }'}))")  # fmt: skip
 
 
-def test_the_incidents_have_people() -> None:
+def test_at_least_nine_incidents_have_remote_clients() -> None:
     assert len(WITH_PEOPLE) >= 9
 
 
 @needs_chromium
 @pytest.mark.parametrize("file", WITH_PEOPLE, ids=lambda file: file.stem)
-def test_the_page_tells_who_asked_whom_and_what_they_were_told(
+def test_page_shows_each_clients_server_and_result(
     browser: Browser, tmp_path: Path, file: Path
 ) -> None:
     """Held beside what the same story leaves when it is run."""
@@ -99,7 +99,7 @@ def holding(browser: Browser) -> list[list[str]]:
 
 
 @needs_chromium
-def test_two_who_hold_one_lock_are_told_of(browser: Browser, tmp_path: Path) -> None:
+def test_page_reports_two_simultaneous_lock_holders(browser: Browser, tmp_path: Path) -> None:
     opened(browser, INCIDENTS / "redis-lock-on-both-sides.toml", tmp_path)
     browser.js(f"page.go({10 * S})")
     assert holding(browser) == [["holds seat"], []]
@@ -117,7 +117,9 @@ def test_two_who_hold_one_lock_are_told_of(browser: Browser, tmp_path: Path) -> 
 
 
 @needs_chromium
-def test_who_waits_for_a_lock_is_told_who_has_it(browser: Browser, tmp_path: Path) -> None:
+def test_client_waiting_for_a_lock_is_shown_the_current_holder(
+    browser: Browser, tmp_path: Path
+) -> None:
     opened(browser, INCIDENTS / "postgres-lock-of-a-client-that-is-gone.toml", tmp_path)
     browser.js(f"page.go({13 * S})")
     assert browser.js("return document.querySelector('.doing').textContent") == (
@@ -126,7 +128,7 @@ def test_who_waits_for_a_lock_is_told_who_has_it(browser: Browser, tmp_path: Pat
     assert "is unplugged" in browser.js("return document.querySelector('.person').textContent")
 
 
-def test_a_lease_that_is_kept_alive_takes_nobody_anywhere() -> None:
+def test_lease_keepalives_are_not_shown_as_the_client_changing_servers() -> None:
     """etcd's client renews its lease at one member after the other."""
     shown = build_session_from_file(
         INCIDENTS / "lock-holder-stands-still.toml", ["etcd"], [], {}
@@ -159,7 +161,9 @@ def choose(browser: Browser, node: int, text: str, scenes: int) -> None:
 
 
 @needs_chromium
-def test_by_hand_people_write_on_a_condition_and_lock(browser: Browser, server: Server) -> None:
+def test_node_menu_issues_conditional_writes_and_lock_requests(
+    browser: Browser, server: Server
+) -> None:
     browser.open(server.url)
     choose(browser, 0, "Write", 1)
     choose(browser, 1, "Write if it is", 2)
@@ -191,7 +195,7 @@ def test_by_hand_people_write_on_a_condition_and_lock(browser: Browser, server: 
         (["etcd", "dynamo"], [], []),
     ],
 )
-def test_a_menu_has_only_what_every_store_has(
+def test_node_menu_offers_only_operations_that_every_database_supports(
     policies: list[str], answers: list[str], levels: list[str]
 ) -> None:
     shown = build_session_from_file(None, policies, [], {}).show()

@@ -36,32 +36,34 @@ def people(**settings: Any) -> list[dict[str, Any]]:
     return [{"name": name, "settings": settings, "knows": [0, 1]} for name in ("ann", "bob")]
 
 
-def test_a_long_session_lives_between_its_pings() -> None:
+def test_a_zookeeper_session_with_a_long_timeout_stays_alive_between_pings() -> None:
     record = told("zookeeper", LOCKS, duration="45s", clients=people(session_timeout="36s"))
     assert bob_has_the_lock_at(record) is None
 
 
 @pytest.mark.parametrize(("asks", "granted"), [("1s", 4), ("6s", 6), ("24s", 24), ("90s", 40)])
-def test_each_session_has_its_own_time_out_within_2_to_20_ticks(asks: str, granted: int) -> None:
+def test_each_zookeeper_session_timeout_is_clamped_to_2_to_20_ticks(
+    asks: str, granted: int
+) -> None:
     """processConnectRequest. It runs from the last ping, and is rounded up to a tick."""
     clients = people(session_timeout=asks)
     record = told("zookeeper", LOCKS + "5s unplug ann", duration="55s", clients=clients)
     assert granted - 2 <= bob_has_the_lock_at(record) - 5 <= granted + 3
 
 
-def test_a_new_leader_knows_the_time_out_of_each_session() -> None:
+def test_a_new_zookeeper_leader_keeps_each_sessions_timeout() -> None:
     steps = LOCKS + "5s unplug ann\n5s crash C"
     record = told("zookeeper", steps, duration="40s", clients=people(session_timeout="24s"))
     assert 24 <= bob_has_the_lock_at(record) - 5 <= 28
 
 
-def test_who_names_no_time_out_has_the_policys() -> None:
+def test_a_zookeeper_client_without_a_session_timeout_uses_the_policy_setting() -> None:
     more = {"duration": "30s", "clients": people(), "settings": {"session_timeout": "16s"}}
     assert 14 <= bob_has_the_lock_at(told("zookeeper", LOCKS + "5s unplug ann", **more)) - 5 <= 19
 
 
 @pytest.mark.parametrize(("pause", "ends"), [(2, False), (8, True)])
-def test_a_leader_that_stood_still_ends_sessions_before_it_hears_of_them(pause, ends) -> None:
+def test_a_zookeeper_leader_expires_live_sessions_after_a_long_pause(pause, ends) -> None:
     """SessionTrackerImpl.run. Real servers: after 7 s none of six sessions of 4 s lived on."""
     steps = f"3s ann locks seat\n10s pause C for {pause}s"
     record = told("zookeeper", steps, duration="25s", clients=people(session_timeout="5s"))
@@ -69,7 +71,7 @@ def test_a_leader_that_stood_still_ends_sessions_before_it_hears_of_them(pause, 
     assert lost == ([10 + pause] if ends else [])
 
 
-def test_a_lock_that_is_let_go_while_the_session_is_suspended_is_not_regained() -> None:
+def test_a_zookeeper_lock_released_during_a_suspended_session_is_not_reacquired() -> None:
     steps = LOCKS + "6s unplug ann for 7s\n12900ms ann unlocks seat"
     more = {"duration": "25s", "workload": {"deadline": "9s"}}
     record = told("zookeeper", steps, clients=people(session_timeout="9s"), **more)
@@ -79,7 +81,9 @@ def test_a_lock_that_is_let_go_while_the_session_is_suspended_is_not_regained() 
 
 # ---- etcd ----------------------------------------------------------------------------------------
 @pytest.mark.parametrize(("version", "revoked"), [("3.4", True), ("3.5", False)])
-def test_a_leader_whose_disk_stalled_revokes_what_its_successor_renewed(version, revoked) -> None:
+def test_an_etcd_leader_with_a_stalled_disk_revokes_a_renewed_lease_in_affected_versions(
+    version, revoked
+) -> None:
     """etcd-io/etcd, issue 15247: ann lives, and renews her lease at the new leader."""
     stalls = {"kind": "slow", "at": "10s", "for": "1s", "factor": 12_000, "service": "1us"}
     more = {"duration": "36s", "disk": "fsync-2ms", "settings": {"version": version}}
@@ -96,14 +100,14 @@ def test_a_leader_whose_disk_stalled_revokes_what_its_successor_renewed(version,
 
 # ---- Kafka 4.1 -----------------------------------------------------------------------------------
 @pytest.mark.parametrize("replicas", [1, 2])
-def test_no_more_need_be_in_sync_than_there_are_replicas(replicas: int) -> None:
+def test_kafka_caps_min_insync_replicas_at_the_replication_factor(replicas: int) -> None:
     """Partition.scala, effectiveMinIsr."""
     settings = {"default_replication_factor": replicas, "min_insync_replicas": 3, "acks": "all"}
     (sent,) = asked(told("kafka", "2s send x 1 at A", settings=settings), "append")
     assert sent.type == "ok"
 
 
-def test_brokers_that_fell_silent_together_are_fenced_together() -> None:
+def test_kafka_fences_brokers_that_crashed_together_at_the_same_time() -> None:
     """PeriodicTask, immediatePeriodNs: the write waits for both followers to be out of sync."""
     more = {"nodes": 5, "duration": "20s", "workload": {"deadline": "15s"}}
     more["settings"] = {"broker_heartbeat_interval": "100ms"}
@@ -116,7 +120,9 @@ def test_brokers_that_fell_silent_together_are_fenced_together() -> None:
 
 # ---- Dynamo --------------------------------------------------------------------------------------
 @pytest.mark.parametrize(("at", "within_us"), [("5010ms", 450_000), ("15s", 10_000)])
-def test_a_write_needs_w_nodes_though_its_context_cannot_be_read_from_r(at, within_us) -> None:
+def test_a_dynamo_write_succeeds_with_w_nodes_even_if_fewer_than_r_are_reachable(
+    at, within_us
+) -> None:
     """Before the silent nodes are suspected, and after."""
     steps = f"2s write k = 1 at A\n5s cut A,B|C,D\n{at} write k = 2 at A\n20s heal\n40s read k at D"
     settings = {"n": 4, "w": 2, "r": 3, "sloppy_quorum": False}
@@ -137,30 +143,34 @@ def leaders(duration: str, steps: str = "", **settings: Any) -> list[tuple[int, 
 @pytest.mark.parametrize(
     "more", [{}, {"version": "3.0.2"}, {"version": "3.0.2", "use_pg_rewind": True}]
 )
-def test_a_primary_that_does_not_start_gives_way_after_primary_start_timeout(more) -> None:
+def test_patroni_fails_over_if_the_primary_does_not_start_within_primary_start_timeout(
+    more,
+) -> None:
     """Dynamic configuration: "loop_wait + primary_start_timeout + loop_wait" at worst."""
     ((at, node),) = leaders("55s", start="5min", primary_start_timeout="25s", **more)
     assert node != 0 and 25 <= at - 5 <= 46
 
 
-def test_with_a_start_timeout_of_0_it_gives_way_at_its_next_turn() -> None:
+def test_patroni_fails_over_in_the_next_loop_if_primary_start_timeout_is_0() -> None:
     ((at, node),) = leaders("25s", primary_start_timeout="0s")
     assert node != 0 and at - 5 <= 11
 
 
-def test_it_keeps_the_key_where_nobody_else_could_lead() -> None:
+def test_a_slow_starting_patroni_primary_keeps_the_leader_key_if_no_standby_is_up() -> None:
     more = {"etcd": [0], "start": "30s", "primary_start_timeout": "5s"}
     ((at, node),) = leaders("55s", "2s crash B\n2s crash C", **more)
     assert node == 0 and at - 5 >= 30
 
 
-def test_a_primary_that_loses_the_key_while_it_starts_comes_up_as_a_standby() -> None:
+def test_a_patroni_primary_that_loses_the_leader_key_during_startup_becomes_a_standby() -> None:
     ((_, node),) = leaders("110s", "16s cut A|B,C\n65s heal", start="80s")
     assert node != 0
 
 
 @pytest.mark.parametrize(("version", "timeline"), [("4.1.5", 0), ("3.0.2", 1)])
-def test_a_killed_primary_keeps_its_timeline_since_version_4(version: str, timeline: int) -> None:
+def test_a_killed_patroni_primary_keeps_its_timeline_since_version_4(
+    version: str, timeline: int
+) -> None:
     """ha.py, recover: "starting primary after failure"."""
     steps = "1s write x = 1 at A\n25s write x = 2 at A"
     record = told("patroni", steps, settings={"kill_at": "5s", "version": version})
@@ -168,7 +178,7 @@ def test_a_killed_primary_keeps_its_timeline_since_version_4(version: str, timel
     assert second[0] - first[0] == timeline
 
 
-def test_a_standby_that_is_ahead_of_its_new_leader_is_rewound() -> None:
+def test_a_patroni_standby_ahead_of_the_new_primary_is_rewound() -> None:
     """ha.py, follow: trigger_check_diverged_lsn where primary_conninfo changes."""
     steps = "3s cut A-B for 2s\n4s write x = 1 at A\n4500ms crash-host A\n5s cut C|rest for 45s"
     more = {"nodes": 4, "duration": "85s"}
@@ -177,7 +187,7 @@ def test_a_standby_that_is_ahead_of_its_new_leader_is_rewound() -> None:
     assert [one.kind for one in record.versions if one.node == 2] == ["apply", "discard"]
 
 
-def test_a_member_writes_its_key_again_however_short_its_retry_timeout() -> None:
+def test_a_patroni_member_recreates_its_expired_key_despite_a_short_retry_timeout() -> None:
     """The key ends with its lease during the cut; who has none is not chosen to confirm."""
     steps = "1s cut B|rest for 25s\n60s write x = 1 at A"
     settings = {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s", "standbys": [1]}

@@ -43,9 +43,7 @@ def read(result: Any, invoke: int, complete: int) -> Operation:
 
 
 # ---- what clients ask ----------------------------------------------------------------------------
-def test_deletes_come_in_their_share_of_what_is_not_a_read_and_without_them_nothing_changes() -> (
-    None
-):
+def test_delete_share_sets_the_fraction_of_non_read_requests_that_are_deletes() -> None:
     def asked(**share: float) -> list[tuple[str, str, Any]]:
         client = Client(Workload(read_share=0.5, **share), 1, 3, 7)
         return [client.next_request() for _ in range(4000)]
@@ -56,9 +54,7 @@ def test_deletes_come_in_their_share_of_what_is_not_a_read_and_without_them_noth
     assert asked() == asked(delete_share=0) and "delete" not in {f for f, _, _ in asked()}
 
 
-def test_a_sets_client_removes_what_its_last_read_of_that_key_found_and_adds_where_it_found_nothing() -> (
-    None
-):
+def test_a_set_client_removes_only_elements_from_its_last_read_and_otherwise_adds() -> None:
     client = Client(Workload(read_share=0, delete_share=1, keys=1), 0, 1, 3, "remove")
     assert client.next_request() == ("write", "k0", 1)
     request = client.begin(0, "read", "k0", None)
@@ -66,7 +62,7 @@ def test_a_sets_client_removes_what_its_last_read_of_that_key_found_and_adds_whe
     assert {client.next_request() for _ in range(40)} == {("remove", "k0", 7), ("remove", "k0", 8)}
 
 
-def test_a_counters_clients_write_amounts_below_0_all_different() -> None:
+def test_a_counter_client_deletes_by_writing_unique_negative_amounts() -> None:
     client = Client(Workload(read_share=0, delete_share=0.5, keys=1), 1, 3, 3, "subtract")
     asked = [client.next_request() for _ in range(100)]
     assert {f for f, _, _ in asked} == {"write"} and [abs(value) for _, _, value in asked] == [
@@ -84,7 +80,7 @@ DELETE = {
 
 
 @pytest.mark.parametrize("policy", POLICIES)
-def test_who_cannot_delete_says_so(policy: str) -> None:
+def test_a_policy_without_deletes_rejects_delete_share(policy: str) -> None:
     """The paper of dynamo has get and put, abd and write-all are registers, and a client of
     zookeeper's here sets znodes that are there."""
     if policy in (
@@ -121,7 +117,7 @@ def test_who_cannot_delete_says_so(policy: str) -> None:
         ("cassandra", {"read_consistency": "SERIAL", "write_consistency": "SERIAL"}),
     ],
 )
-def test_a_key_that_was_deleted_has_no_value_until_it_is_written_again(
+def test_a_deleted_key_reads_as_none_and_histories_stay_linearizable(
     policy: str, settings: dict[str, Any]
 ) -> None:
     record = simulate(from_dict({**DELETE, "policy": policy, "settings": settings, "nodes": 3}), 1)
@@ -146,7 +142,7 @@ def test_a_key_that_was_deleted_has_no_value_until_it_is_written_again(
     assert row["stale_reads_ordered"] == 0
 
 
-def test_by_hand_a_key_is_deleted_and_an_element_removed() -> None:
+def test_an_interactive_cluster_deletes_keys_and_removes_set_elements() -> None:
     cluster = Cluster("etcd", nodes=3)
     cluster.advance("5s")
     assert (
@@ -165,7 +161,7 @@ def test_by_hand_a_key_is_deleted_and_an_element_removed() -> None:
 
 
 # ---- what a history of them means ----------------------------------------------------------------
-def test_a_delete_is_a_write_of_null() -> None:
+def test_the_linearizability_checker_treats_a_delete_as_a_write_of_null() -> None:
     """On random histories: the verdict is that of the same history with writes of null."""
     verdicts = []
     for seed in range(150):
@@ -189,7 +185,7 @@ def test_a_delete_is_a_write_of_null() -> None:
 
 
 @pytest.mark.parametrize("name", ["h.jsonl", "h.edn"])
-def test_it_goes_through_a_file_and_back(name: str, tmp_path: Path) -> None:
+def test_a_history_with_deletes_round_trips_through_a_file(name: str, tmp_path: Path) -> None:
     ops = [write(1, 0, 10), delete(20, 30), delete(40, None), read(None, 50, 60)]
     write_history(tmp_path / name, ops)
     assert read_history(tmp_path / name) == ops
@@ -231,7 +227,7 @@ def by_definition(ops: list[Operation]) -> dict[int, int]:
     return ages
 
 
-def test_a_read_that_finds_nothing_is_stale_if_it_is_whatever_delete_it_is_of() -> None:
+def test_stale_read_detection_with_deletes_matches_the_brute_force_definition() -> None:
     positive = 0
     for seed in range(300):
         stream, ops = Stream(seed, "deletes"), []
@@ -272,7 +268,7 @@ def test_a_read_that_finds_nothing_is_stale_if_it_is_whatever_delete_it_is_of() 
     assert positive > 50
 
 
-def test_a_delete_is_provably_lost_where_what_it_deleted_is_read_at_last() -> None:
+def test_a_delete_is_provably_lost_if_the_last_read_returns_the_deleted_value() -> None:
     story = [write(1, 0, 10), delete(20, 30)]
     assert lost_writes_provable([*story, read(1, 50, 60)]) == 1
     assert lost_writes_provable([*story, read(None, 50, 60)]) == 0
@@ -296,7 +292,7 @@ def tombstone(at: int, node: int, order: int, *replaced: int, kind: Any = "apply
     return Version(at, node, "x", None, (order,), kind, replaced)
 
 
-def test_who_missed_a_delete_differs_and_what_was_deleted_is_not_lost() -> None:
+def test_a_missed_delete_counts_as_divergence_and_a_deleted_value_is_not_a_lost_write() -> None:
     story = [told(1, 0, 0, 10)]
     deleted = [tombstone(2 * S, node, 2, 1) for node in (0, 1)]
     row = measure(record(story, [*applied_everywhere(5, 1, 1), *deleted]))
@@ -307,7 +303,7 @@ def test_who_missed_a_delete_differs_and_what_was_deleted_is_not_lost() -> None:
     assert row["divergence_final"] == 0 and row["conflicts"] == 0
 
 
-def test_a_write_replaces_the_tombstone_that_was_newest() -> None:
+def test_a_write_supersedes_the_latest_tombstone() -> None:
     """Two versions that stand side by side would be siblings, and the order partial."""
     story = [told(1, 0, 0, 10), told(3, 0, 3 * S, 3 * S + 10)]
     rewritten = [Version(3 * S + 5, node, "x", 3, (3,), "apply", (None,)) for node in range(3)]
@@ -325,7 +321,7 @@ def test_a_write_replaces_the_tombstone_that_was_newest() -> None:
     assert not measure(record(story, rewritten + applied_everywhere(5, 1, 1)))["lost_writes"]
 
 
-def test_a_purged_tombstone_leaves_nothing_and_what_comes_back_differs_again() -> None:
+def test_a_value_resurrected_after_a_tombstone_purge_counts_as_divergence() -> None:
     story, faults = [told(1, 0, 0, 10)], [partition_window(1 * S, 2 * S, (0, 1), (2,))]
     deleted = [tombstone(3 * S, node, 2, 1) for node in range(3)]
     purged = [tombstone(6 * S, node, 2, kind="purge") for node in range(3)]

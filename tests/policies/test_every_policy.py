@@ -81,13 +81,13 @@ CASES = (
 )
 
 
-def test_no_policy_is_left_out() -> None:
+def test_the_fault_search_cases_cover_every_register_policy() -> None:
     logs = {name for name in POLICIES if load(name).keeps_logs(None)}  # a search writes registers
     assert {case.policy for case in CASES} == set(POLICIES) - logs
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
-def test_a_policy_keeps_its_promises_whatever_goes_wrong(case: Case) -> None:
+def test_each_policy_keeps_its_guarantees_under_random_faults(case: Case) -> None:
     settings = {**(RUNG[case.name].settings if case.name in RUNG else {}), **(case.settings or {})}
     withstands(
         case.policy,

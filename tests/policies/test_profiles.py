@@ -49,19 +49,19 @@ def simulate_with_notes(policy, **fields):
     return capray.simulate(scenario, 1).history, [str(note.message) for note in notes]
 
 
-def test_a_subclass_that_names_its_parent_has_the_same_history():
+def test_a_subclass_that_sets_database_profile_has_the_same_history_as_its_parent():
     assert simulate_with_notes(Inheriting) == simulate_with_notes("redis")
 
 
 @pytest.mark.parametrize("policy", [Same, Renamed])
-def test_another_subclass_keeps_the_load_balancer_and_is_told(policy):
+def test_a_subclass_without_database_profile_uses_the_load_balancer_and_gets_a_warning(policy):
     history, [note] = simulate_with_notes(policy)
     assert (history, []) == simulate_with_notes(policy, clients=[{"library": "balancer"}])
     assert history != simulate_with_notes("redis")[0]
     assert note.endswith('set database_profile = "redis" in the class')
 
 
-def test_a_worker_that_cannot_load_the_subclass_by_name_still_uses_its_library():
+def test_a_worker_that_cannot_import_the_subclass_still_uses_its_client_library():
     scenario = capray.Scenario(policy="no_such_module:Inheriting", clients=(ClientGroup(),))
     scenario.__dict__["policy_class"] = Inheriting  # This is how a Ray worker receives the class.
     assert scenario.visitors[0].library.name == "redis"
@@ -72,7 +72,7 @@ def test_every_subclass_gets_the_notes_on_unused_settings():
     assert notes == ["min_replicas_max_lag has no effect here, because min_replicas_to_write is 0"]
 
 
-def test_a_search_uses_the_guarantees_of_the_parent_or_says_why_not():
+def test_a_search_uses_the_parent_policys_guarantees_or_warns_about_the_missing_profile():
     with warnings.catch_warnings():
         warnings.simplefilter("error", InputWarning)
         assert Promises(Same, {}).line == Promises(Inheriting, {}).line == "redis"
@@ -80,24 +80,24 @@ def test_a_search_uses_the_guarantees_of_the_parent_or_says_why_not():
         assert Promises(Renamed, {}).claims[""].level == "linearizable"
 
 
-def test_only_a_subclass_that_names_its_parent_gets_the_real_servers():
+def test_the_real_engine_accepts_a_subclass_only_with_database_profile():
     assert find_database(f"{__name__}:Inheriting") is find_database("redis")
     with pytest.raises(InputError, match="database_profile"):
         find_database(f"{__name__}:Same")
 
 
-def test_a_borrowed_profile_does_not_lend_its_display_name():
+def test_a_subclass_does_not_inherit_the_display_name_of_its_database_profile():
     assert policy_name(f"{__name__}:Inheriting", 3) == f"{__name__}:Inheriting"
 
 
-def test_an_extended_profile_inherits_the_parts():
+def test_a_profile_subclass_inherits_the_parts_of_its_base_profile():
     assert (
         ExtendedProfile().part("guarantees") is profile_of("redis").part("guarantees") is not None
     )
     assert ExtendedProfile().part("no_such_part") is None
 
 
-def test_a_name_from_stored_results_imports_nothing(tmp_path, monkeypatch):
+def test_looking_up_a_policy_name_from_stored_results_imports_no_module(tmp_path, monkeypatch):
     (tmp_path / "stored_policy.py").write_text("")
     monkeypatch.syspath_prepend(tmp_path)
     assert registered_profile("stored_policy:Policy") is NO_PROFILE
@@ -105,7 +105,7 @@ def test_a_name_from_stored_results_imports_nothing(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("place", ["reddis", "no_such_module:Profile", "json:JSONDecoder"])
-def test_a_wrong_profile_is_refused(place):
+def test_an_invalid_database_profile_is_rejected(place):
     with pytest.raises(InputError, match=f"database_profile: '{place}' is not accepted"):
         profile_of(type("Wrong", (Redis,), {"database_profile": place}))
 

@@ -44,12 +44,12 @@ def outputs(directory):
     return {name: output for name, (_, output) in results.items()}
 
 
-def test_run_uses_the_display_name_and_the_rules_for_notes(outputs):
+def test_the_run_command_shows_the_display_name_and_warns_about_unused_settings(outputs):
     assert "TinyKV with local reads" in outputs["run"]
     assert "max_lag has no effect here, because reads is not local" in outputs["note"]
 
 
-def test_remote_clients_use_the_package_library(outputs):
+def test_remote_clients_default_to_the_client_library_of_the_database_package(outputs):
     default, own, balancer = (
         re.search(r'"messages": ?\d+', outputs[name])[0]
         for name in ("default client", "own client", "balancer")
@@ -61,7 +61,7 @@ def test_the_configuration_file_is_read(outputs):
     assert "reads=local, max_lag=2s" in outputs["config"]
 
 
-def test_a_sweep_reports_the_database_by_its_profile(outputs, directory):
+def test_a_sweep_report_uses_the_name_and_description_from_the_database_profile(outputs, directory):
     report = (directory / "swept" / "report.html").read_text()
     assert "TinyKV" in outputs["sweep"] and "a write needs the primary" in report
 
@@ -72,7 +72,7 @@ def test_a_search_checks_the_guarantees_and_the_invariants(outputs):
     assert "log-is-a-prefix" in outputs["search"]
 
 
-def test_choose_recommends_lines_of_the_configuration_file(outputs):
+def test_the_choose_command_recommends_configuration_file_lines(outputs):
     assert "# tinykv.conf reads = " in outputs["choose"]
 
 

@@ -72,7 +72,7 @@ def doing(cluster: Cluster, node: int) -> Doing:
 
 
 @pytest.mark.parametrize("policy", list(POLICIES))
-def test_every_policy_says_what_it_is_doing(policy: str) -> None:
+def test_every_policy_reports_a_status_text_before_and_during_a_partition(policy: str) -> None:
     cluster = Cluster(policy, nodes=3, deadline="100ms")
     cluster.advance("1s")
     cluster.write(0, "x", 1)
@@ -91,7 +91,7 @@ def test_every_policy_says_what_it_is_doing(policy: str) -> None:
         assert node not in said.awaits and (said.alive is None or node in said.alive)
 
 
-def test_who_is_alive_is_what_the_node_thinks() -> None:
+def test_the_status_lists_live_peers_according_to_the_nodes_own_failure_detector() -> None:
     cluster = Cluster("cassandra", nodes=3)
     cluster.advance("5s").partition("0|1,2")
     assert doing(cluster, 0).alive == (0, 1, 2)  # nobody has told it
@@ -99,5 +99,5 @@ def test_who_is_alive_is_what_the_node_thinks() -> None:
     assert [doing(cluster, node).alive for node in range(3)] == [(0,), (1, 2), (1, 2)]
 
 
-def test_a_policy_need_not_say_anything() -> None:
+def test_the_default_replica_has_no_status_text() -> None:
     assert Replica(0, 1, None, Stream(0, "replica")).doing() is None

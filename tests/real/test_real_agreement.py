@@ -30,7 +30,9 @@ from capray.scenario.scenario import from_dict
         (9, [None, None], None),
     ],
 )
-def test_a_value_agrees_within_its_precision_of_the_simulated_range(real, simulated, agrees):
+def test_a_real_value_agrees_if_within_its_precision_of_the_simulated_range(
+    real, simulated, agrees
+):
     assert judge_agreement(real, simulated, precision=0.5).agrees is agrees
 
 
@@ -44,11 +46,13 @@ def test_a_value_agrees_within_its_precision_of_the_simulated_range(real, simula
         (150, [160, 210], True),
     ],
 )
-def test_a_loss_is_compared_by_size_and_never_agrees_with_no_loss(real, simulated, agrees):
+def test_lost_write_counts_agree_by_magnitude_and_a_loss_never_agrees_with_zero(
+    real, simulated, agrees
+):
     assert judge_agreement(real, simulated, precision=12, is_loss=True).agrees is agrees
 
 
-def test_the_precision_of_a_real_trial_is_one_request_timeout():
+def test_the_precision_of_a_real_trial_is_derived_from_the_request_timeout():
     fault = {"shape": "majority", "at": "10s", "for": "40s"}
     workload = {"rate": 4, "read_share": 0.25, "deadline": "2s"}
     scenario = from_dict(
@@ -65,7 +69,7 @@ def test_the_precision_of_a_real_trial_is_one_request_timeout():
     assert {column: precision_of(column, scenario) for column in expected} == expected
 
 
-def test_a_failover_that_never_happened_differs_and_trials_without_a_value_are_counted():
+def test_a_real_failover_that_never_happened_differs_from_a_simulated_failover():
     real = {"failover_write_us": None, "failover_write_censored": True, "linearizable": "unknown"}
     simulated = [{"failover_write_us": 2_000_000, "linearizable": "unknown"}, {}]
     failover, verdict = compare_with_simulation(real, simulated)

@@ -31,7 +31,9 @@ def servers(tmp_path, monkeypatch):
     return state
 
 
-def test_each_real_value_stands_beside_the_simulated_one(servers, monkeypatch, capsys):
+def test_the_output_and_report_compare_real_values_with_simulated_values(
+    servers, monkeypatch, capsys
+):
     code, out, _ = run_cli(monkeypatch, capsys, *COMMAND, "--out", "table")
     text = " ".join(out.split())
     assert code == 0 and "real Mock 1.2 servers. 3 of 3 real values agree" in text
@@ -40,7 +42,7 @@ def test_each_real_value_stands_beside_the_simulated_one(servers, monkeypatch, c
     assert len(list(Path("table/records").iterdir())) == servers.trials == 1
 
 
-def test_a_loss_that_only_real_servers_have_differs_and_fails_a_requirement(
+def test_writes_lost_only_on_real_servers_fail_a_requirement_with_exit_code_1(
     servers, monkeypatch, capsys
 ):
     def with_quick_failover(scenario):

@@ -29,7 +29,7 @@ def servers(tmp_path, monkeypatch):
     return replace_sandbox(tmp_path, monkeypatch)
 
 
-def test_real_servers_can_run_every_drawn_schedule_and_all_kinds_of_fault_occur():
+def test_random_schedules_are_supported_on_real_servers_and_cover_four_fault_kinds():
     sweep = build_sweep(list(SETTINGS), range(10))
     scenarios = [scenario_of(sweep, point, 0) for point in points(sweep)]
     assert len({require_supported(scenario) for scenario in scenarios}) == 8
@@ -64,7 +64,7 @@ def test_a_trial_on_a_busy_machine_is_undecided(servers, monkeypatch, capsys):
     assert code == 1 and "zookeeper-1: the machine was too busy" in out
 
 
-def test_the_simulated_seeds_have_the_leader_of_the_real_trial(monkeypatch):
+def test_simulated_seeds_are_chosen_to_elect_the_same_leader_as_the_real_trial(monkeypatch):
     monkeypatch.setattr(judge, "SIMULATED_SEEDS", 3)
     fault = {"kind": "pause", "nodes": [0], "at": "2s", "for": "1s"}
     scenario = from_dict({"policy": "etcd", "nodes": 3, "duration": "3s", "faults": [fault]})

@@ -67,7 +67,7 @@ def plan_or_skip(policy, **fields):
 
 
 @pytest.mark.parametrize("name", CONFIGURATIONS)
-def test_the_servers_suffer_and_survive_a_pause_a_partition_and_crashes(name, tmp_path):
+def test_real_servers_recover_from_a_pause_a_partition_and_crashes(name, tmp_path):
     load = {"workload": {"rate": 3, "keys": 3}, "duration": "90s", "quiet": "2s"}
     plan = plan_or_skip(name.split("-")[0], settings=CONFIGURATIONS[name], faults=FAULTS, **load)
     record, logs = run_plan(plan, logs=tmp_path)

@@ -19,20 +19,20 @@ def path_with(link=None, **effects):
     return path
 
 
-def test_a_partition_drops_packets_in_one_direction_only():
+def test_an_asymmetric_partition_drops_packets_only_in_the_blocked_direction():
     path = path_with(loss=1.0)
     assert path.arrivals_us(FORWARD, 100, 0) == [] and path.is_blocked(FORWARD)
     assert path.arrivals_us(BACKWARD, 100, 0) == [1000] and not path.is_blocked(BACKWARD)
     assert path.rules[0].counts == {"dropped": 1}
 
 
-def test_packets_take_the_distance_between_their_regions_and_stay_in_order():
+def test_packets_are_delayed_by_the_inter_region_latency_and_stay_in_order():
     path = path_with("wan-3dc")
     arrivals = [path.arrivals_us((0, 2), 100, now_us)[0] for now_us in range(50)]
     assert 53_950 < arrivals[0] < 56_000 and arrivals == sorted(set(arrivals))
 
 
-def test_a_narrow_link_queues_packets():
+def test_a_bandwidth_limited_link_queues_packets():
     path = path_with(bandwidth=10_000, delay_us=5000)
     assert [path.arrivals_us(FORWARD, 500, 0) for _ in range(2)] == [[56_000], [106_000]]
 
@@ -66,7 +66,7 @@ def test_a_growing_log_applies_each_write_once():
     ]
 
 
-def test_a_resynchronized_replica_discards_its_own_branch():
+def test_a_resynchronized_replica_discards_its_divergent_writes():
     shared = ("x", "7", 1)
     assert versions_after([shared, ("x", "8", 1), ("y", "9", 1)], [shared, ("x", "5", 2)])[3:] == [
         (1, "discard", 9, (1, 2), ()),
@@ -79,7 +79,7 @@ def test_a_replica_that_restarts_empty_discards_everything():
     assert versions_after([("x", "7")], [])[1:] == [(1, "discard", 7, (0, 0), ())]
 
 
-def test_the_pool_reuses_only_healthy_connections_and_rejects_if_it_cannot_connect():
+def test_the_pool_reuses_only_healthy_connections_and_rejects_if_connecting_fails():
     available, closed, broken = ["second", "first"], [], set()
 
     async def connect(host, port):

@@ -39,7 +39,7 @@ async def send(node, function, value=None):
     return node.client.history[-1]
 
 
-def test_a_dead_old_primary_does_not_keep_its_writes_alive(node_of):
+def test_a_write_held_only_by_a_dead_former_primary_counts_as_lost(node_of):
     old, new = node_of(0), node_of(1)
     new.origin_s = old.origin_s
 
@@ -63,7 +63,9 @@ def test_a_dead_old_primary_does_not_keep_its_writes_alive(node_of):
 @pytest.mark.parametrize(
     ("state", "error"), [("healthy", ""), ("crashed", ""), ("paused", "paused"), ("dead", "gone")]
 )
-def test_an_unreadable_replica_makes_the_versions_unknown_unless_it_crashed(node_of, state, error):
+def test_an_unreadable_replica_that_has_not_crashed_makes_the_versions_unknown(
+    node_of, state, error
+):
     healthy, other = node_of(0), node_of(1)
     other.outage = "connection refused" if state == "crashed" else ""
     other.database.error = OSError("gone") if state == "dead" else None
@@ -83,19 +85,19 @@ def test_every_node_with_a_replica_of_any_key_is_observed(node_of):
     assert all(asyncio.run(node.finish()).is_log_current for node in nodes)
 
 
-def test_keys_that_are_logs_get_appends_and_polls(node_of):
+def test_log_keys_use_append_and_poll_instead_of_write_and_read(node_of):
     node = node_of(database=InMemoryLog)
     operations = [asyncio.run(send(node, *request)) for request in (("write", 7), ("read",))]
     assert [(op.f, op.result) for op in operations] == [("append", 0), ("poll", [[0, 7]])]
 
 
-def test_a_class_without_poll_is_refused_for_keys_that_are_logs(monkeypatch):
+def test_a_database_class_without_poll_is_rejected_for_log_keys(monkeypatch):
     monkeypatch.setattr(InMemory, "policy", "kafka")
     with pytest.raises(InputError, match="keys that are logs .*LogDatabase"):
         require_supported(from_dict({"policy": "kafka"}), ["support.stub_servers:InMemory"])
 
 
-def test_a_log_says_when_time_0_was_and_how_much_was_cut(node_of, monkeypatch):
+def test_a_server_log_states_the_trial_start_time_and_the_bytes_truncated(node_of, monkeypatch):
     monkeypatch.setattr(server_processes, "MAX_LOG_BYTES", 4)
     node = node_of()
     node.servers.log_path.write_text("first last")
@@ -112,9 +114,7 @@ def test_a_log_says_when_time_0_was_and_how_much_was_cut(node_of, monkeypatch):
 
 
 @pytest.mark.parametrize(("is_connected", "outcome"), [(False, "fail"), (True, "info")])
-def test_a_write_that_times_out_has_failed_only_if_it_was_never_sent(
-    node_of, is_connected, outcome
-):
+def test_a_timed_out_write_counts_as_failed_only_if_never_sent(node_of, is_connected, outcome):
     async def connect(host):
         return host if is_connected else await asyncio.Future()
 
@@ -131,7 +131,7 @@ async def do_nothing(connection):
     return False
 
 
-def test_the_search_for_the_primary_skips_read_only_hosts_and_resumes_after_a_silent_one():
+def test_primary_discovery_skips_read_only_hosts_and_resumes_after_a_timeout():
     tried = []
 
     async def connect(host):
@@ -152,7 +152,7 @@ def test_the_search_for_the_primary_skips_read_only_hosts_and_resumes_after_a_si
     assert tried == hosts
 
 
-def test_an_unseen_write_survives_only_below_a_higher_timestamp():
+def test_an_unobserved_write_counts_as_overwritten_only_by_a_higher_timestamp():
     fields = {"process": 0, "f": "write", "key": "x", "result": None, "invoke": 0, "complete": 1}
     history = [Operation(value=ts, ts=ts, type="ok", **fields) for ts in (20, 10, 30, 40)]
     versions = add_overwritten_writes([Version(5, 0, "x", 30, (30, 0), "apply", ())], history)

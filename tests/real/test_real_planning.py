@@ -47,7 +47,7 @@ def fault(kind, **fields):
         ({"policy": "abd"}, "policy: 'abd' .* zookeeper, .*redis"),
     ],
 )
-def test_an_unsupported_part_is_refused_by_name(fields, name):
+def test_an_unsupported_scenario_feature_is_rejected_by_name(fields, name):
     with pytest.raises(InputError, match=name):
         require_supported(etcd(**fields))
 
@@ -77,7 +77,7 @@ def test_the_supported_settings_exist_and_the_manual_lists_them(database):
     assert f"| `{database.policy}` | {names} |" in (ROOT / "docs/real-servers.md").read_text()
 
 
-def test_the_first_leader_is_the_one_that_the_simulated_fault_hits():
+def test_the_predicted_first_leader_is_the_node_that_the_simulated_fault_hits():
     scenario = etcd(duration="6s", workload={"rate": 0}, **fault("crash-process"))
     leaders = [simulate_first_leader(scenario, seed) for seed in range(5)]
     assert leaders == [simulate(scenario, seed).faults[0].nodes[0] for seed in range(5)]
@@ -91,13 +91,13 @@ def write_program(directory, name):
     return str(directory / name)
 
 
-def test_a_missing_server_gets_the_command_that_installs_it(tmp_path, monkeypatch):
+def test_the_error_for_a_missing_server_gives_the_install_command(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(InputError, match="apt-get install etcd-server.*conda.*--server-path"):
         requirements.find_programs(Etcd, [])
 
 
-def test_a_named_directory_comes_before_path_and_the_newest_version_wins(tmp_path, monkeypatch):
+def test_server_path_takes_precedence_over_path_and_the_newest_version_wins(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path / "path"))
     monkeypatch.setattr(Postgres, "program_directories", (f"{tmp_path}/pg/*/bin",))
     write_program(tmp_path / "path", "postgres")
@@ -109,7 +109,7 @@ def test_a_named_directory_comes_before_path_and_the_newest_version_wins(tmp_pat
     assert requirements.find_programs(Postgres, [str(tmp_path / "named")]) == expected
 
 
-def test_jars_are_found_in_apaches_layout_or_explained(tmp_path):
+def test_cassandra_jars_are_found_in_lib_or_the_error_explains_how_to_install_them(tmp_path):
     cassandra = find_database("cassandra")
     write_program(tmp_path, "java")
     with pytest.raises(InputError, match="unpack Cassandra 5.0 from .*--server-path"):
@@ -118,7 +118,7 @@ def test_jars_are_found_in_apaches_layout_or_explained(tmp_path):
     assert requirements.find_programs(cassandra, [str(tmp_path)])["jars"] == str(tmp_path / "lib")
 
 
-def test_a_mysql_of_another_release_is_refused():
+def test_an_unsupported_mysql_version_is_rejected():
     with pytest.raises(InputError, match="need MySQL 8.4, but /bin/mysqld is version 10.11.6"):
         find_database("mysql")(0, 3, None, {"mysqld": "/bin/mysqld"}).check_version("10.11.6", {})
 
@@ -136,12 +136,14 @@ def answer_commands_with(monkeypatch, exit_code, output):
         ("postgres (PostgreSQL) 16.2 (Debian 16.2-1)", "16.2"),
     ],
 )
-def test_the_version_is_the_first_dotted_number(monkeypatch, output, version):
+def test_the_server_version_is_parsed_from_the_first_dotted_number_in_its_output(
+    monkeypatch, output, version
+):
     answer_commands_with(monkeypatch, 0, output)
     assert requirements.read_version(Etcd(0, 1, None, {"etcd": "etcd"})) == version
 
 
-def test_an_etcd_of_another_release_than_the_setting_is_refused():
+def test_an_installed_etcd_that_differs_from_the_version_setting_is_rejected():
     scenario = etcd(settings={"version": "3.6"})
     member = Etcd(0, 3, scenario.policy_settings, {})
     member.check_version("3.6.1", scenario.given_settings)
@@ -149,7 +151,7 @@ def test_an_etcd_of_another_release_than_the_setting_is_refused():
         member.check_version("3.5.16", scenario.given_settings)
 
 
-def test_disabled_namespaces_and_other_systems_are_explained(monkeypatch):
+def test_errors_suggest_a_fix_for_disabled_namespaces_and_non_linux_systems(monkeypatch):
     answer_commands_with(monkeypatch, 1, "unshare failed: Operation not permitted\n")
     monkeypatch.setattr(requirements.shutil, "which", lambda program, path: program)
     with pytest.raises(InputError, match=r"disabled here \(unshare failed.*sysctl.*Docker"):
@@ -159,12 +161,14 @@ def test_disabled_namespaces_and_other_systems_are_explained(monkeypatch):
         requirements.require_linux()
 
 
-def test_a_server_does_not_inherit_the_location_of_the_users_own_data(monkeypatch):
+def test_a_server_does_not_inherit_pgdata_from_the_environment(monkeypatch):
     monkeypatch.setenv("PGDATA", "/srv/production")
     assert "PGDATA" not in requirements.server_environment()
 
 
-def test_a_custom_database_replaces_a_built_in_one_and_must_be_complete(tmp_path, monkeypatch):
+def test_a_custom_database_class_overrides_the_built_in_class_and_must_be_complete(
+    tmp_path, monkeypatch
+):
     (tmp_path / "forks.py").write_text(
         "from capray.real import Database\n"
         "from capray.policies.redis.integration.real_server import Redis\n"
@@ -186,7 +190,7 @@ def test_a_custom_database_replaces_a_built_in_one_and_must_be_complete(tmp_path
         ("sweep --scale ci --engine real", "policy: |engine: "),
     ],
 )
-def test_a_refused_command_prints_one_line_and_writes_nothing(
+def test_a_rejected_command_prints_a_single_line_error_and_writes_no_files(
     arguments, message, tmp_path, monkeypatch, capsys
 ):
     monkeypatch.chdir(tmp_path)

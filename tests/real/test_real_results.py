@@ -40,7 +40,7 @@ def capray_command(monkeypatch, capsys):
     return lambda arguments: run_cli(monkeypatch, capsys, *arguments.split())
 
 
-def test_a_value_is_outside_only_if_both_sides_know_it():
+def test_a_metric_is_out_of_range_only_if_real_and_simulated_values_are_both_known():
     simulated = [
         {"availability": 0.5, "lost_writes": 3, "leader_changes": 1, "linearizable": "valid"},
         {"availability": 0.7, "lost_writes": 4, "leader_changes": 1, "linearizable": "valid"},
@@ -59,12 +59,12 @@ def test_a_value_is_outside_only_if_both_sides_know_it():
     ]
 
 
-def test_saturated_cores_flag_a_trial_even_if_its_timers_were_punctual():
+def test_high_cpu_usage_marks_the_machine_as_busy_even_if_timers_fired_on_time():
     punctual = {"server": "Mock 1.2", "network": "relay", "max_lag_us": 9, "lag_limit_us": 10}
     assert [RealRun(**punctual, cpu_usage=usage).was_busy for usage in (0.6, 0.97)] == [False, True]
 
 
-def test_a_stored_record_comes_back_equal_and_a_damaged_one_is_refused(tmp_path):
+def test_a_saved_record_round_trips_and_a_truncated_record_is_rejected(tmp_path):
     scenario = {"policy": "rdbms", "nodes": 2, "duration": "1s"}
     record = mock_real_record(scenario, 5)
     store_record(tmp_path, record)
@@ -78,7 +78,7 @@ def test_a_stored_record_comes_back_equal_and_a_damaged_one_is_refused(tmp_path)
         load_record(tmp_path, record.digest())
 
 
-def test_lost_records_are_unknown_if_no_final_poll_reads_a_real_log():
+def test_lost_writes_are_unknown_if_a_real_kafka_key_has_no_final_poll():
     scenario = {"policy": "kafka", "nodes": 3, "duration": "1s", "workload": {"keys": 2}}
     record = msgspec.structs.replace(mock_real_record(scenario, 0), versions=None)
     assert capray.measure(record)["lost_writes"] == 0
@@ -101,7 +101,7 @@ def test_run_prints_the_comparison_and_flags_a_busy_machine(servers, capray_comm
     assert not any(metric["is_outside"] for metric in answer["comparison"])
 
 
-def test_a_failed_start_keeps_its_logs_and_can_be_repeated(servers, capray_command):
+def test_a_failed_server_start_keeps_its_logs_and_can_be_retried(servers, capray_command):
     failure = engine.RealFailure("Mock on node 0 exited")
     failure.server_logs = ["bad option"]
     servers.failures, servers.unread = [failure], ((1, "timeout"),)

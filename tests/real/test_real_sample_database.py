@@ -8,7 +8,7 @@ from support.sample_database import install_sample, run_commands
 
 
 @pytest.mark.skipif(not os.environ.get("CAPRAY_REAL"), reason="run `.ci/run real`")
-def test_a_package_runs_its_own_servers(tmp_path):
+def test_a_third_party_package_can_run_its_own_database_on_real_servers(tmp_path):
     install_sample(tmp_path)
     cut = "--nodes 3 --rate 4 --partition leader-minority --for 5s"
     command = f"run --policy tinykv {cut} --engine real --json"

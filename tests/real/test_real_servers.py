@@ -59,7 +59,7 @@ def records():
 
 
 @pytest.mark.parametrize("policy", SETTINGS)
-def test_a_real_trial_sends_the_requests_of_the_simulation(records, policy):
+def test_a_real_trial_sends_the_same_requests_as_the_simulation(records, policy):
     def requests(record):
         return sorted((op.intended, op.node, op.key, op.f, op.value) for op in record.history)
 
@@ -79,7 +79,7 @@ def test_a_partition_is_applied_and_measured(records, policy):
 
 
 @pytest.mark.parametrize("policy", ["etcd", "zookeeper"])
-def test_a_minority_acknowledges_no_write(records, policy):
+def test_the_minority_side_acknowledges_no_writes(records, policy):
     record = records[policy]
     [window] = record.faults
     writers = {op.node for op in successes_within(record, window) if op.f == "write"}
@@ -108,7 +108,7 @@ def test_the_relay_delays_packets_and_a_stopped_server_does_not_respond(records)
     assert any(op.invoke > outages[-1].until for op in remote)
 
 
-def test_a_pause_and_a_crash_reach_a_server_that_has_detached_itself(records):
+def test_pause_and_crash_faults_affect_a_daemonized_server(records):
     record = records["detached"]
     assert [successes_within(record, window) for window in record.faults] == [[], []]
     assert any(op.type == "ok" and op.invoke > record.faults[-1].until for op in record.history)
@@ -122,7 +122,7 @@ def test_a_failed_start_shows_the_last_errors_and_keeps_the_logs(tmp_path):
     assert any("formatted\nerror 1\nerror 2" in log.read_text() for log in tmp_path.iterdir())
 
 
-def test_the_manuals_own_database_runs_and_has_null_for_unknown_metrics(tmp_path):
+def test_the_manuals_custom_database_example_runs_and_reports_unknown_metrics_as_null(tmp_path):
     [example] = [block for block in code_blocks(ROOT / "docs/real-servers.md") if block.file]
     (tmp_path / example.file).write_text(example.text)
     (tmp_path / "short.toml").write_text('duration = "4s"\nquiet = "0s"')

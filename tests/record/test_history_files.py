@@ -54,7 +54,9 @@ def refusal(path: Path) -> str:
 
 @pytest.mark.parametrize("name", FORMS)
 @pytest.mark.parametrize("model", KINDS)
-def test_every_form_gives_every_history_back(tmp_path: Path, name: str, model: str) -> None:
+def test_random_histories_round_trip_through_every_format(
+    tmp_path: Path, name: str, model: str
+) -> None:
     for seed in range(2 if name.endswith(".gz") else 30 if FULL else 12):
         ops = random_history(MODELS[model], seed, keys=1 + seed % 3)
         write_history(tmp_path / name, ops)
@@ -66,7 +68,7 @@ def test_every_form_gives_every_history_back(tmp_path: Path, name: str, model: s
 
 
 @pytest.mark.parametrize("name", FORMS)
-def test_every_field_and_odd_value_survives(tmp_path: Path, name: str) -> None:
+def test_every_field_and_unusual_value_round_trips(tmp_path: Path, name: str) -> None:
     ops = [
         operation(
             0,
@@ -110,7 +112,9 @@ def test_every_field_and_odd_value_survives(tmp_path: Path, name: str) -> None:
 
 
 @pytest.mark.parametrize("name", ["h.edn", "h.jsonl"])
-def test_pairs_that_look_like_independent_tuples_are_told_apart(tmp_path: Path, name: str) -> None:
+def test_list_values_are_not_confused_with_jepsen_independent_key_tuples(
+    tmp_path: Path, name: str
+) -> None:
     for ops in (
         [operation(0, "write", 0, 1, key=None, value=[1, 2])],
         [operation(0, "write", 0, 1, key="1", value=2)],
@@ -123,7 +127,7 @@ def test_pairs_that_look_like_independent_tuples_are_told_apart(tmp_path: Path, 
         assert read_history(tmp_path / name) == ops
 
 
-def test_writing_twice_gives_the_same_bytes(tmp_path: Path) -> None:
+def test_writing_a_history_is_deterministic(tmp_path: Path) -> None:
     ops = register_history(50, keys=3)
     for name in FORMS:
         write_history(tmp_path / name, ops)
@@ -143,7 +147,7 @@ def test_json_lines_have_the_fields_in_the_documented_order(tmp_path: Path) -> N
     )
 
 
-def test_the_shared_histories_go_through_edn_and_back(tmp_path: Path) -> None:
+def test_the_sample_histories_round_trip_through_edn(tmp_path: Path) -> None:
     files = sorted(outside_histories().glob("*.jsonl"))[::19]
     assert files
     for file in files:
@@ -202,7 +206,7 @@ def test_rounding_nanoseconds_never_makes_a_completion_tie_with_a_later_invocati
     assert ops[0].invoke == ops[1].invoke == 1000, "invocations may tie: they are concurrent anyway"
 
 
-def test_one_vector_of_maps_is_a_history_too_and_without_times_the_order_counts(
+def test_an_edn_vector_of_events_without_timestamps_is_read_in_file_order(
     tmp_path: Path,
 ) -> None:
     text = (
@@ -244,7 +248,7 @@ def test_one_vector_of_maps_is_a_history_too_and_without_times_the_order_counts(
         ),
     ],
 )
-def test_malformed_json_lines_are_refused_by_line(
+def test_malformed_json_lines_are_rejected_with_the_line_number(
     tmp_path: Path, rows: list[Any], place: int, says: str
 ) -> None:
     message = refusal(lines(tmp_path / "bad.jsonl", *rows))
@@ -283,13 +287,15 @@ def test_malformed_json_lines_are_refused_by_line(
         ("{:process 0 :type :invoke :f :read :time :noon}", 1, "time: ':noon' is not accepted"),
     ],
 )
-def test_malformed_edn_is_refused_by_line(tmp_path: Path, text: str, place: int, says: str) -> None:
+def test_malformed_edn_is_rejected_with_the_line_number(
+    tmp_path: Path, text: str, place: int, says: str
+) -> None:
     (tmp_path / "bad.edn").write_text(text)
     message = refusal(tmp_path / "bad.edn")
     assert message.startswith(f"{tmp_path / 'bad.edn'}:{place}: ") and says in message
 
 
-def test_files_that_cannot_be_read_say_so(tmp_path: Path) -> None:
+def test_missing_corrupt_and_non_utf8_files_are_rejected_with_the_cause(tmp_path: Path) -> None:
     assert "No such file" in refusal(tmp_path / "none.jsonl")
     (tmp_path / "cut.jsonl.gz").write_bytes(gzip.compress(b"x" * 1000)[:-9])
     assert "truncated or damaged" in refusal(tmp_path / "cut.jsonl.gz")
@@ -299,7 +305,7 @@ def test_files_that_cannot_be_read_say_so(tmp_path: Path) -> None:
     assert "UTF-8" in refusal(tmp_path / "latin.edn")
 
 
-def test_an_info_ends_its_process_turn(tmp_path: Path) -> None:
+def test_a_process_may_continue_after_an_indeterminate_operation(tmp_path: Path) -> None:
     path = lines(
         tmp_path / "h.jsonl",
         row(complete=None, type="info"),
@@ -309,7 +315,7 @@ def test_an_info_ends_its_process_turn(tmp_path: Path) -> None:
     assert len(read_history(path)) == 3
 
 
-def test_an_info_that_ended_has_a_deadline(tmp_path: Path) -> None:
+def test_the_end_time_of_an_indeterminate_operation_becomes_its_deadline(tmp_path: Path) -> None:
     """Who gives up tells when."""
     [op] = read_history(lines(tmp_path / "h.jsonl", row(complete=9, type="info")))
     assert (op.complete, op.deadline, op.type) == (None, 9, "info")

@@ -33,12 +33,12 @@ def scenario(policy: str, **fault: Any) -> Scenario:
         ("0>2", False),
     ],
 )
-def test_a_cut_written_out_may_be_placed_by_the_leader(shape: str, so: bool) -> None:
+def test_partition_shapes_that_depend_on_the_leader_are_recognized(shape: str, so: bool) -> None:
     assert placed_by_leader(shape) is so
 
 
 @pytest.mark.parametrize("shape", ["leader-minority", "leader|rest", "leader>2"])
-def test_a_cut_around_a_leader_says_that_there_is_none(shape: str) -> None:
+def test_a_leader_relative_partition_warns_if_the_database_has_no_leader(shape: str) -> None:
     without, led = scenario("cassandra", shape=shape), scenario("etcd", shape=shape)
     [note] = fault_notes(without, simulate(without, 0))
     assert note.endswith(f"partition at 1s: {NOBODY}")
@@ -46,7 +46,7 @@ def test_a_cut_around_a_leader_says_that_there_is_none(shape: str) -> None:
 
 
 @pytest.mark.parametrize(("policy", "role"), [("etcd", "doomed"), ("cassandra", "leader")])
-def test_a_fault_whose_role_nobody_takes_is_said_to_have_never_begun(
+def test_a_fault_triggered_by_a_role_that_no_node_takes_is_reported_as_never_started(
     policy: str, role: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     asked = scenario(policy, kind="crash-host", on_role=role)
@@ -59,7 +59,7 @@ def test_a_fault_whose_role_nobody_takes_is_said_to_have_never_begun(
     assert said in " ".join(capsys.readouterr().out.split())
 
 
-def test_a_fault_that_came_with_its_role_is_not() -> None:
+def test_a_role_triggered_fault_that_started_gets_no_warning() -> None:
     asked = scenario("etcd", kind="pause", on_role="leader", at="0s")
     record = simulate(asked, 0)
     assert len(record.faults) == 1

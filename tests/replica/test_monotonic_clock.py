@@ -33,7 +33,7 @@ class Sleeper(Replica):
         self.reply(request, "ok")
 
 
-def test_a_timer_calls_the_method_that_it_names():
+def test_a_timer_calls_the_named_method_unless_cancelled():
     link = FakeLink(Sleeper, nodes=1)
     first, second = link.request(0, "read", "x"), link.request(0, "read", "y")
     link.request(0, "write", "x", first)
@@ -42,7 +42,7 @@ def test_a_timer_calls_the_method_that_it_names():
 
 
 @pytest.mark.parametrize("set_by", [20 * S, -20 * S])
-def test_a_clock_that_is_set_moves_now_and_not_elapsed(set_by):
+def test_clock_skew_moves_the_wall_clock_but_not_the_monotonic_clock(set_by):
     link = FakeLink(Sleeper, nodes=1)
     link.run_for(3 * S)
     link.request(0, "read", "x")
@@ -51,7 +51,7 @@ def test_a_clock_that_is_set_moves_now_and_not_elapsed(set_by):
     assert link.replica(0).told == [("x", 4 * S + set_by, 4 * S)]
 
 
-def test_both_clocks_drift():
+def test_drift_affects_both_the_wall_clock_and_the_monotonic_clock():
     link = FakeLink(Sleeper, nodes=1)
     machine = link.trial.nodes[0]
     machine.drift_ppm, machine.has_exact_clock = 100_000, False
@@ -61,7 +61,7 @@ def test_both_clocks_drift():
     assert link.replica(0).told == [("x", S, S)]
 
 
-def test_an_older_policy_keeps_its_own_things_of_these_names():
+def test_a_policy_may_still_define_its_own_elapsed_never_and_later_attributes():
     class Older(Replica):
         def on_start(self) -> None:
             self.elapsed = "mine"
@@ -80,11 +80,11 @@ def test_an_older_policy_keeps_its_own_things_of_these_names():
     assert link.wait(link.request(0, "read", "x")).result == ["mine", 3, 7]
 
 
-def test_a_majority_is_more_than_half_and_one_less_is_not():
+def test_majority_is_the_smallest_count_above_half():
     for n in range(1, 12):
         assert 2 * majority(n) > n >= 2 * (majority(n) - 1)
 
 
-def test_the_ends_of_time_are_beyond_every_clock():
+def test_the_long_ago_and_never_sentinels_are_centuries_from_time_zero():
     century = 100 * 365 * 86_400 * S
     assert LONG_AGO_US + century < -century < century < NEVER_US - century

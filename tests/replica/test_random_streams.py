@@ -16,7 +16,7 @@ def splitmix64(state: int) -> tuple[int, int]:
     return state, z ^ (z >> 31)
 
 
-def test_it_is_splitmix64_with_its_published_outputs() -> None:
+def test_a_stream_matches_the_published_splitmix64_outputs() -> None:
     stream = Stream(0, "any")
     stream.state = 1234567
     assert [stream.bits() for _ in range(5)] == [
@@ -28,14 +28,14 @@ def test_it_is_splitmix64_with_its_published_outputs() -> None:
     ]
 
 
-def test_output_k_is_a_function_of_the_start_and_k_alone() -> None:
+def test_the_kth_output_depends_only_on_the_initial_state_and_k() -> None:
     stream = Stream(3, "link", 1, 2)
     start = stream.state
     drawn = [stream.bits() for _ in range(100)]
     assert [splitmix64((start + k * GAMMA) & MASK)[1] for k in range(100)] == drawn
 
 
-def test_the_start_is_the_hash_of_the_name() -> None:
+def test_the_initial_state_is_the_hash_of_the_stream_name() -> None:
     assert Stream(7, "node", 3).state & MASK == int.from_bytes(
         hashlib.blake2b(b"7/node/3", digest_size=8).digest(), "little"
     )
@@ -53,7 +53,7 @@ def test_streams_of_different_names_differ_and_of_the_same_name_agree() -> None:
     assert Stream(5, "client", 2).bits() == Stream(5, "client", 2).bits()
 
 
-def test_one_streams_use_does_not_move_another() -> None:
+def test_drawing_from_a_stream_does_not_affect_other_streams() -> None:
     alone = [Stream(1, "node", 0).bits()]
     one, other = Stream(1, "node", 0), Stream(1, "node", 1)
     for _ in range(10):
@@ -61,7 +61,7 @@ def test_one_streams_use_does_not_move_another() -> None:
     assert [one.bits()] == alone
 
 
-def test_below_is_even_and_within_bounds() -> None:
+def test_below_draws_uniformly_within_its_bounds() -> None:
     stream, counts = Stream(9, "die"), [0] * 6
     for _ in range(60_000):
         counts[stream.below(6)] += 1
@@ -69,7 +69,7 @@ def test_below_is_even_and_within_bounds() -> None:
     assert chi2 < 20.5  # 0.1 % with 5 degrees of freedom
 
 
-def test_between_includes_both_ends_and_chance_its_extremes() -> None:
+def test_between_includes_both_bounds_and_chance_matches_its_probability() -> None:
     stream = Stream(2, "ends")
     assert {stream.between(-1, 1) for _ in range(200)} == {-1, 0, 1}
     assert stream.between(5, 5) == 5

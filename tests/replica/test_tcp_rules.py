@@ -75,7 +75,9 @@ def partition(length: str) -> list[Any]:
 
 
 @pytest.mark.parametrize(("round_trip_us", "timeout_ms"), [(0, 204), (450, 204), (30 * MS, 232)])
-def test_the_first_timeout_adds_the_round_trip(round_trip_us: int, timeout_ms: int) -> None:
+def test_the_first_retransmission_timeout_includes_the_round_trip_time(
+    round_trip_us: int, timeout_ms: int
+) -> None:
     assert first_timeout_us(round_trip_us) == timeout_ms * MS
 
 
@@ -94,7 +96,7 @@ def test_a_distant_peer_gets_its_retransmission_after_the_longer_timeout() -> No
     assert 240 * MS <= arrived - 20 * MS - S <= 248 * MS
 
 
-def test_the_seventh_retransmission_of_a_stream_comes_before_or_after_28_seconds() -> None:
+def test_the_seventh_retransmission_falls_on_either_side_of_28_seconds_by_seed() -> None:
     script = [(S + step * 50 * MS, 0, "send") for step in range(1, 4)]
     trials = [run(script, partition("20s"), seed=seed) for seed in range(30)]
     times = [next(at for at, _, what, _ in events if what == "received") - S for events in trials]
@@ -110,7 +112,7 @@ def test_a_closed_socket_retransmits_its_data_for_102_seconds(length: str, seen:
     assert [what for _, node, what, _ in events if node == 1] == seen
 
 
-def test_data_of_a_closed_connection_never_arrives_on_a_newer_one() -> None:
+def test_data_of_a_closed_connection_never_arrives_after_a_reconnect() -> None:
     delivered_after_close = 0
     for seed in range(300):
         draw = random.Random(seed)

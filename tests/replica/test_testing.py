@@ -96,7 +96,7 @@ def act(link: FakeLink, node: int, effect: str, *arguments: Any) -> None:
     link.trial.nodes[node].apply_effects(link.now, replica.effects)
 
 
-def test_a_transcript_tells_the_story_and_is_the_same_every_time() -> None:
+def test_the_transcript_lists_every_event_and_is_deterministic() -> None:
     def story() -> str:
         link = FakeLink(Mirror, nodes=2)
         link.wait(link.request(0, "write", "x", "a"))
@@ -123,7 +123,7 @@ def test_a_transcript_tells_the_story_and_is_the_same_every_time() -> None:
     )
 
 
-def test_a_story_by_hand_is_the_one_that_a_scenario_tells() -> None:
+def test_the_fake_link_produces_the_same_versions_as_the_equivalent_scenario() -> None:
     """The same network, disks, timers and connections, to the microsecond."""
     record = simulate(
         {
@@ -162,7 +162,7 @@ def test_a_story_by_hand_is_the_one_that_a_scenario_tells() -> None:
     assert link.versions == record.versions and len(link.versions) == 11
 
 
-def test_what_follows_a_synced_record_waits_for_the_disk_and_dies_with_the_process() -> None:
+def test_effects_after_a_synced_write_wait_for_the_disk_and_are_lost_in_a_crash() -> None:
     link = FakeLink(Mirror, nodes=2, sync_us=5_000)
     write = link.request(0, "write", "x", "a")
     link.run_for(4_999)
@@ -174,7 +174,7 @@ def test_what_follows_a_synced_record_waits_for_the_disk_and_dies_with_the_proce
     assert link.journal(0) == [("x", "a")], "a process crash keeps what was written"
 
 
-def test_concurrent_syncs_share_one_flush() -> None:
+def test_concurrent_syncs_share_a_single_disk_flush() -> None:
     link = FakeLink(Mirror, nodes=2, sync_us=1_000)
     first = link.request(0, "write", "x", "a")
     link.run_for(100)
@@ -183,7 +183,7 @@ def test_concurrent_syncs_share_one_flush() -> None:
     assert [link.wait(each).at for each in later] == [2_500] * 3
 
 
-def test_a_host_crash_keeps_what_was_synced_and_only_that() -> None:
+def test_a_host_crash_keeps_only_synced_writes() -> None:
     link = FakeLink(Mirror, nodes=2, sync_us=1_000)
     link.wait(link.request(0, "write", "x", "a"))
     link.request(0, "write", "x", "b")
@@ -207,7 +207,7 @@ def test_a_host_crash_keeps_what_was_synced_and_only_that() -> None:
         (Datagrams, "hold", True),
     ],
 )
-def test_a_cut_holds_or_drops_what_is_sent_into_it(
+def test_a_partition_holds_or_drops_messages_depending_on_its_mode(
     policy: type[Mirror], mode: Any, arrives: bool
 ) -> None:
     link = FakeLink(policy, nodes=3)
@@ -220,7 +220,7 @@ def test_a_cut_holds_or_drops_what_is_sent_into_it(
     assert (write in link.replies) == arrives
 
 
-def test_after_heal_nothing_is_lost_to_the_cut() -> None:
+def test_a_message_dropped_after_the_heal_is_not_attributed_to_the_partition() -> None:
     link = FakeLink(Datagrams, nodes=2)
     link.cut([[0], [1]])
     link.heal()
@@ -230,7 +230,7 @@ def test_after_heal_nothing_is_lost_to_the_cut() -> None:
 
 
 @pytest.mark.parametrize(("mode", "arrives"), [("hold", True), ("drop", False)])
-def test_a_cut_meets_what_is_in_flight(mode: Any, arrives: bool) -> None:
+def test_a_partition_affects_messages_already_in_flight(mode: Any, arrives: bool) -> None:
     link = FakeLink(Mirror, nodes=2, sync_us=0)
     link.request(0, "write", "x", "a")
     link.run_for(100)
@@ -242,7 +242,7 @@ def test_a_cut_meets_what_is_in_flight(mode: Any, arrives: bool) -> None:
     assert link.replica(1).seen == (["a"] if arrives else [])
 
 
-def test_a_one_way_cut_stops_one_direction() -> None:
+def test_an_asymmetric_partition_blocks_only_the_given_direction() -> None:
     link = FakeLink(Mirror, nodes=2)
     link.cut_one_way(1, 0)
     write = link.request(0, "write", "x", "a")
@@ -250,7 +250,7 @@ def test_a_one_way_cut_stops_one_direction() -> None:
     assert link.replica(1).seen == ["a"] and write not in link.replies
 
 
-def test_closing_loses_only_incoming_data_and_sending_dials_again() -> None:
+def test_closing_a_connection_loses_only_incoming_data_and_sending_reconnects() -> None:
     link = FakeLink(Mirror, nodes=2)
     link.cut([[0], [1]])
     act(link, 0, "send", 1, Answer("still sent"))
@@ -268,7 +268,7 @@ def test_closing_loses_only_incoming_data_and_sending_dials_again() -> None:
     assert "    1.000ms 1 -x 0 Answer(value='lost') closed" in link.log
 
 
-def test_a_dial_in_a_cut_waits_for_heal_and_what_was_queued_follows_it() -> None:
+def test_connecting_during_a_partition_waits_for_the_heal_then_sends_queued_messages() -> None:
     link = FakeLink(Mirror, nodes=2)
     act(link, 0, "close", 1)
     link.cut([[0], [1]])
@@ -279,7 +279,7 @@ def test_a_dial_in_a_cut_waits_for_heal_and_what_was_queued_follows_it() -> None
     assert link.wait(write).outcome == "ok"
 
 
-def test_a_dial_is_refused_where_no_process_listens_and_unanswered_where_the_host_is_down() -> None:
+def test_connecting_is_refused_after_a_process_crash_and_hangs_after_a_host_crash() -> None:
     for host, seen in ((False, [("disconnected", 1)] * 2), (True, [])):
         link = FakeLink(Mirror, nodes=2)
         link.crash(1, host=host)
@@ -296,7 +296,7 @@ def test_a_dial_is_refused_where_no_process_listens_and_unanswered_where_the_hos
         )
 
 
-def test_a_restarted_process_has_its_journal_no_timers_and_no_connections() -> None:
+def test_a_restarted_process_keeps_its_journal_but_loses_timers_and_connections() -> None:
     link = FakeLink(Mirror, nodes=2)
     link.wait(link.request(0, "write", "x", "a"))
     act(link, 0, "set_timer", "alarm", 1_000)
@@ -322,7 +322,7 @@ def test_timers_fire_once_at_their_time_and_can_be_replaced_and_cancelled() -> N
     assert link.now == 5_000
 
 
-def test_a_cut_is_written_as_elsewhere_and_names_nodes_that_there_are() -> None:
+def test_a_partition_accepts_scenario_syntax_and_rejects_invalid_groups() -> None:
     link = FakeLink(Mirror, nodes=3)
     link.cut("0|1,2")
     assert link.log[-1] == "    0.000ms cut 0 | 1 2"
@@ -331,7 +331,7 @@ def test_a_cut_is_written_as_elsewhere_and_names_nodes_that_there_are() -> None:
             link.cut(groups)
 
 
-def test_an_outcome_that_there_is_not_is_refused() -> None:
+def test_a_reply_with_an_unknown_outcome_is_rejected() -> None:
     link = FakeLink(Mirror, nodes=2)
     link.request(0, "write", "x", "a")
     with pytest.raises(
@@ -357,7 +357,7 @@ def test_order_is_kept_on_tcp_and_not_on_datagrams() -> None:
     assert arrivals(Datagrams) == ["fast", "slow"]
 
 
-def test_the_history_holds_what_clients_asked_and_got() -> None:
+def test_the_history_records_client_requests_and_their_outcomes() -> None:
     link = FakeLink(Mirror, nodes=2)
     link.wait(link.request(0, "write", "x", "a"))
     link.cut([[0], [1]])
@@ -375,7 +375,7 @@ def test_the_history_holds_what_clients_asked_and_got() -> None:
     ]
 
 
-def test_a_policy_that_breaks_the_contract_is_told_so() -> None:
+def test_a_policy_that_breaks_the_replica_contract_raises_contract_error() -> None:
     link = FakeLink(Mirror, nodes=2)
     write = link.request(0, "write", "x", "a")
     link.wait(write)
@@ -394,7 +394,7 @@ def test_a_policy_that_breaks_the_contract_is_told_so() -> None:
 @pytest.mark.parametrize(
     "bad", [{"nodes": 0}, {"nodes": 2, "latency_us": 0}, {"nodes": 2, "sync_us": -1}]
 )
-def test_bad_input_is_named(bad: dict[str, Any]) -> None:
+def test_an_invalid_fake_link_argument_is_named_in_the_error(bad: dict[str, Any]) -> None:
     with pytest.raises(InputError, match=list(bad)[-1].removesuffix("_us") + ": "):
         FakeLink(Mirror, **bad)
 
@@ -412,6 +412,6 @@ def test_bad_input_is_named(bad: dict[str, Any]) -> None:
     ],
 )
 @pytest.mark.parametrize("node", [-1, 2])
-def test_a_node_that_is_not_there_is_named(call: Any, node: int) -> None:
+def test_an_out_of_range_node_number_is_rejected(call: Any, node: int) -> None:
     with pytest.raises(InputError, match=f"node: {node} is not accepted; it takes a number from 0"):
         call(FakeLink(Mirror, nodes=2), node)

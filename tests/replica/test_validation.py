@@ -49,7 +49,7 @@ def scenario() -> Any:
 UNNAMED = "policy: Talks sends Forgotten, which is not accepted; add the class to MESSAGES, which now lists Said"
 
 
-def test_a_message_that_is_not_named_is_told_in_the_same_line_on_every_engine(
+def test_an_undeclared_message_type_gives_the_same_error_on_every_engine(
     scenario: Any,
 ) -> None:
     assert attempt_trial(scenario, 1) == UNNAMED
@@ -62,7 +62,7 @@ def test_a_message_that_is_not_named_is_told_in_the_same_line_on_every_engine(
     assert trial.failure == UNNAMED
 
 
-def test_the_command_line_says_so_too(
+def test_the_command_line_reports_an_undeclared_message_type_with_exit_code_2(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     from support.command_line import run_cli
@@ -86,7 +86,7 @@ def test_the_command_line_says_so_too(
         ((Odd,), "MESSAGES: a message cannot be encoded (name 'Nowhere' is not defined)"),
     ],
 )
-def test_messages_that_are_none(messages: Any, says: str) -> None:
+def test_an_invalid_messages_declaration_is_rejected(messages: Any, says: str) -> None:
     with pytest.raises(InputError) as refused:
         check("mine", type("Mine", (Replica,), {"MESSAGES": messages}))
     assert str(refused.value).startswith(
@@ -136,13 +136,13 @@ class Number(Settings, frozen=True):
         ),
     ],
 )
-def test_settings_whose_defaults_do_not_fit(settings: Any, says: str) -> None:
+def test_a_setting_with_an_invalid_default_is_rejected(settings: Any, says: str) -> None:
     with pytest.raises(InputError) as refused:
         check("mine", type("Mine", (Replica,), {"Settings": settings}))
     assert str(refused.value) == f"policy: 'mine' is not accepted; {says}"
 
 
-def test_every_policy_of_the_package_is_sound() -> None:
+def test_every_built_in_policy_passes_validation() -> None:
     for name in POLICIES:
         check(name, load(name))
 
@@ -166,7 +166,7 @@ class Unharmed(Replica):
         self.role("leader")
 
 
-def test_an_attribute_that_hides_a_method_that_is_called_is_refused_by_name():
+def test_an_attribute_that_shadows_a_called_replica_method_is_rejected():
     with pytest.raises(InputError) as refused:
         check("mine:Counting", Counting)
     assert str(refused.value) == (
@@ -193,7 +193,7 @@ class Inner(Message, frozen=True):
         (Any, ""),
     ],
 )
-def test_a_field_that_can_be_changed_after_sending_is_named(kind, what, monkeypatch):
+def test_a_mutable_message_field_produces_a_warning(kind, what, monkeypatch):
     notes = []
     monkeypatch.setattr("capray.replica.validation.warn_input", notes.append)
     fields = [("id", int), ("items", kind)]

@@ -41,7 +41,7 @@ def test_a_server_setting_does_not_reach_a_client_setting_of_the_same_name() -> 
     assert client.tcp_user_timeout_us == 0
 
 
-def test_a_group_that_hides_a_set_option_produces_a_note(tmp_path: Path) -> None:
+def test_a_client_group_that_overrides_a_set_option_produces_a_note(tmp_path: Path) -> None:
     file = tmp_path / "shop.toml"
     file.write_text(
         'policy = "kafka"\nclients = [{ name = "shop", settings = { linger = "2ms" } }]'
@@ -50,7 +50,7 @@ def test_a_group_that_hides_a_set_option_produces_a_note(tmp_path: Path) -> None
         trial_from_options(file, "", None, FaultOptions(), None, ["linger=9ms"])
 
 
-def test_a_group_that_hides_the_rate_option_produces_a_note(tmp_path: Path) -> None:
+def test_a_client_group_that_overrides_the_rate_option_produces_a_note(tmp_path: Path) -> None:
     file = tmp_path / "shop.toml"
     file.write_text('policy = "etcd"\nclients = [{ name = "shop", rate = 2 }]')
     with pytest.warns(InputWarning, match="--rate has no effect on the client group 'shop'"):
@@ -61,7 +61,7 @@ def test_a_group_that_hides_the_rate_option_produces_a_note(tmp_path: Path) -> N
     ("policy", "name", "value"),
     [("redis", "query_timeout", "3s"), ("zookeeper", "sessions", "shared")],
 )
-def test_a_setting_of_the_clients_on_the_nodes_produces_a_note(
+def test_a_setting_that_does_not_apply_to_named_clients_produces_a_note(
     policy: str, name: str, value: str
 ) -> None:
     with pytest.warns(InputWarning, match=f"{name} has no effect on the named clients"):
@@ -75,7 +75,7 @@ def test_a_setting_of_the_clients_on_the_nodes_produces_a_note(
         ({"policy": "rdbms"}, "isolation", "no client runs transactions"),
     ],
 )
-def test_choose_says_if_a_varied_setting_does_not_reach_the_trials(
+def test_the_choose_command_warns_if_a_varied_setting_has_no_effect(
     raw: dict[str, Any], name: str, note: str
 ) -> None:
     with pytest.warns(InputWarning, match=note):
@@ -92,7 +92,7 @@ def test_choose_says_if_a_varied_setting_does_not_reach_the_trials(
         ("rdbms", "transactions.in_order", ["false", "true"]),
     ],
 )
-def test_choose_tries_all_values_of_a_boolean_or_a_short_list(
+def test_the_choose_command_tries_every_value_of_a_boolean_or_enum_setting(
     policy: str, name: str, values: list[str]
 ) -> None:
     question = TuningQuestion((policy,), {"policy": policy}, moves={name: ()})

@@ -57,7 +57,7 @@ def variable_fields(struct: type[msgspec.Struct]) -> Iterator[str]:
             yield name.removesuffix("_us")
 
 
-def test_every_setting_has_a_witness() -> None:
+def test_every_setting_has_a_scenario_that_demonstrates_its_effect() -> None:
     structs = {
         **{("settings", name): load(name).Settings for name in POLICIES},
         **{("clients", name): load_library(name).Settings for name in all_libraries()},
@@ -67,7 +67,7 @@ def test_every_setting_has_a_witness() -> None:
     assert sorted(settings - set(listed_settings("changes"))) == []
 
 
-def test_every_setting_that_a_note_can_name_has_a_witness_for_the_note() -> None:
+def test_every_no_effect_note_has_a_scenario_that_demonstrates_the_note() -> None:
     rules = {
         **{("settings", name): policy_rules(profile_of(name)) for name in POLICIES},
         **{("clients", name): library_rules(name, NO_PROFILE) for name in all_libraries()},

@@ -25,7 +25,9 @@ def reach(cut: ResolvedPartition, nodes: int, node: int) -> set[int]:
 
 @pytest.mark.parametrize("shape", CUTTING)
 @pytest.mark.parametrize("nodes", SIZES)
-def test_every_shape_is_sound_for_every_leader(shape: str, nodes: int) -> None:
+def test_every_partition_shape_gives_valid_groups_and_links_for_every_leader(
+    shape: str, nodes: int
+) -> None:
     for leader in range(nodes if nodes >= NAMED[shape].least else 0):
         cut = resolve(shape, nodes, leader)
         # each node on exactly one side
@@ -36,7 +38,7 @@ def test_every_shape_is_sound_for_every_leader(shape: str, nodes: int) -> None:
 
 
 @pytest.mark.parametrize("nodes", SIZES)
-def test_majority_leaves_the_leader_with_the_majority_and_leader_minority_does_not(
+def test_the_majority_and_leader_minority_shapes_put_the_leader_on_opposite_sides(
     nodes: int,
 ) -> None:
     for leader in range(nodes):
@@ -46,14 +48,14 @@ def test_majority_leaves_the_leader_with_the_majority_and_leader_minority_does_n
         assert len(small) == max(1, (nodes - 1) // 2) and leader in small
 
 
-def test_isolating_the_leader_or_another() -> None:
+def test_the_isolate_shapes_select_the_leader_a_follower_or_a_given_node() -> None:
     assert resolve("isolate-leader", 5, 3).groups == ((3,), (0, 1, 2, 4))
     assert resolve("isolate", 5, 3).groups == ((2,), (0, 1, 3, 4))
     assert resolve("isolate", 5, 3, (4,)).groups == ((4,), (0, 1, 2, 3))
 
 
 @pytest.mark.parametrize("nodes", SIZES)
-def test_halves_differ_by_at_most_one(nodes: int) -> None:
+def test_the_halves_shape_gives_sides_that_differ_by_at_most_1_node(nodes: int) -> None:
     left, right = resolve("halves", nodes, 0).groups
     assert len(right) - len(left) in (0, 1) and len(resolve("halves", nodes, 0).blocked) == 2 * len(
         left
@@ -61,14 +63,14 @@ def test_halves_differ_by_at_most_one(nodes: int) -> None:
 
 
 @pytest.mark.parametrize("nodes", SIZES)
-def test_one_way_cuts_one_direction_only(nodes: int) -> None:
+def test_an_asymmetric_partition_blocks_only_a_single_direction(nodes: int) -> None:
     cut = resolve("one-way", nodes, 0)
     assert cut.blocked and not {(b, a) for a, b in cut.blocked} & set(cut.blocked)
     assert set(cut.blocked) == {(a, b) for a in cut.groups[0] for b in cut.groups[1]}
 
 
 @pytest.mark.parametrize("nodes", range(3, 10))
-def test_in_a_ring_of_majorities_every_node_reaches_a_majority_and_no_two_the_same(
+def test_the_ring_shape_gives_every_node_a_different_reachable_majority(
     nodes: int,
 ) -> None:
     cut = resolve("ring", nodes, 0)
@@ -79,7 +81,7 @@ def test_in_a_ring_of_majorities_every_node_reaches_a_majority_and_no_two_the_sa
 
 
 @pytest.mark.parametrize("nodes", range(3, 10))
-def test_over_a_bridge_the_halves_meet_in_one_node_only(nodes: int) -> None:
+def test_in_the_bridge_shape_only_the_middle_node_reaches_both_halves(nodes: int) -> None:
     cut = resolve("bridge", nodes, 0)
     middle = nodes // 2
     assert reach(cut, nodes, middle) == set(range(nodes))
@@ -88,11 +90,11 @@ def test_over_a_bridge_the_halves_meet_in_one_node_only(nodes: int) -> None:
         assert node == middle or reach(cut, nodes, node) == side | {middle}
 
 
-def test_none_cuts_nothing() -> None:
+def test_the_none_shape_blocks_no_links() -> None:
     assert resolve("none", 5, 2) == ResolvedPartition((), ())
 
 
-def test_groups_written_out_and_the_nodes_they_leave_out() -> None:
+def test_explicit_groups_are_parsed_and_unlisted_nodes_form_another_group() -> None:
     assert (
         parse_groups("0,1|2,3,4") == ((0, 1), (2, 3, 4))
         and parse_groups("halves") is None
@@ -156,13 +158,15 @@ def test_groups_written_out_and_the_nodes_they_leave_out() -> None:
         (Fault(kind="skew", offset_us=5), 3, "fault.nodes: [] is not accepted"),
     ],
 )
-def test_what_a_fault_cannot_be_is_one_line(fault: Fault, nodes: int, complaint: str) -> None:
+def test_an_invalid_fault_is_rejected_with_a_single_line_error(
+    fault: Fault, nodes: int, complaint: str
+) -> None:
     problems = fault.problems(nodes)
     assert problems and problems[0].startswith(complaint) and "\n" not in problems[0]
 
 
 @pytest.mark.parametrize("shape", CUTTING)
-def test_every_shape_is_accepted_from_its_least_number_of_nodes_on(shape: str) -> None:
+def test_every_partition_shape_enforces_its_minimum_cluster_size(shape: str) -> None:
     least = NAMED[shape].least
     assert Fault(shape=shape).problems(least) == [] and Fault(shape="none").problems(1) == []
     if least > 2:
@@ -172,7 +176,7 @@ def test_every_shape_is_accepted_from_its_least_number_of_nodes_on(shape: str) -
         assert Fault(shape=shape).problems(least - 1) == [complaint]
 
 
-def test_durations_from_the_field() -> None:
+def test_sampled_fault_durations_match_published_production_measurements() -> None:
     software = sorted(draw_duration("cenic-software", seed) for seed in range(1000))
     assert software[500] == pytest.approx(2.7 * 60e6, rel=0.12) and software[950] == pytest.approx(
         19.9 * 60e6, rel=0.2
@@ -188,7 +192,7 @@ def test_durations_from_the_field() -> None:
         draw_duration("lunch", 1)
 
 
-def test_a_fault_in_words() -> None:
+def test_a_fault_description_gives_its_kind_nodes_and_duration() -> None:
     assert describe(Fault(shape="halves", for_us=10_000_000)) == "halves for 10s"
     assert (
         describe(Fault(kind="crash-host", nodes=(1, 2))) == "crash-host 1,2"

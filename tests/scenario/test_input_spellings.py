@@ -20,7 +20,9 @@ SQUARE = "rtt,oslo,lima,cairo\noslo,,190ms,80ms\nlima,190ms,,240ms\ncairo,80ms,2
 
 
 @pytest.mark.parametrize("text", [COLUMNS, UNITS, SQUARE, UNITS.replace("190 ms", "190ms")])
-def test_distances_are_read_with_units_and_names_of_any_kind(tmp_path: Path, text: str) -> None:
+def test_region_latency_tables_are_read_in_various_layouts_and_units(
+    tmp_path: Path, text: str
+) -> None:
     (tmp_path / "far.csv").write_text(text)
     link = read_regions(str(tmp_path / "far.csv"), "link.regions")
     assert link["names"] == ["oslo", "lima", "cairo"]
@@ -28,7 +30,7 @@ def test_distances_are_read_with_units_and_names_of_any_kind(tmp_path: Path, tex
 
 
 @pytest.mark.parametrize("text", ["from,to,rtt_ms\n", "rtt_ms,oslo,lima\n"])
-def test_an_empty_table_is_no_distance(tmp_path: Path, text: str) -> None:
+def test_an_empty_region_latency_table_is_rejected(tmp_path: Path, text: str) -> None:
     (tmp_path / "far.csv").write_text(text)
     with pytest.raises(
         InputError, match=r"far.csv' is not accepted; it takes a file with at least"
@@ -37,7 +39,7 @@ def test_an_empty_table_is_no_distance(tmp_path: Path, text: str) -> None:
 
 
 @pytest.mark.parametrize("clock", ["elapsed_s", "time", "Uptime (s)", "timestamp"])
-def test_a_clock_is_no_latency(tmp_path: Path, clock: str) -> None:
+def test_a_timestamp_column_is_not_mistaken_for_latency(tmp_path: Path, clock: str) -> None:
     (tmp_path / "rtt.csv").write_text(f"{clock},trip_ms\n1,0.4\n2,2\n3,0.4\n")
     with pytest.warns(InputWarning, match="trip_ms is read as the measured time"):
         assert read_samples(Samples(file=str(tmp_path / "rtt.csv")), "x").times_us == (400, 2000)
@@ -47,18 +49,18 @@ def test_a_clock_is_no_latency(tmp_path: Path, clock: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["0.4 ms\n2 ms\n", "trip\n0.4 ms\n2 ms\n"])
-def test_a_time_may_have_its_unit_beside_it(tmp_path: Path, text: str) -> None:
+def test_a_latency_sample_may_be_followed_by_its_unit(tmp_path: Path, text: str) -> None:
     (tmp_path / "rtt.txt").write_text(text)
     assert read_samples(Samples(file=str(tmp_path / "rtt.txt")), "x").times_us == (400, 2000)
 
 
-def test_counted_times_are_no_list_of_times(tmp_path: Path) -> None:
+def test_a_sample_file_with_a_count_column_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "rtt.csv").write_text("rtt_ms,count\n0.4,900\n2,100\n")
     with pytest.raises(InputError, match="a line for each measured time, without 'count'"):
         read_samples(Samples(file=str(tmp_path / "rtt.csv")), "x")
 
 
-def test_a_comma_between_two_numbers_is_not_guessed_at(tmp_path: Path) -> None:
+def test_an_ambiguous_comma_in_a_file_without_a_header_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "rtt.txt").write_text("0,4 ms\n2,0 ms\n")
     with pytest.raises(InputError, match="a first line that names the columns"):
         read_samples(Samples(file=str(tmp_path / "rtt.txt")), "x")
@@ -67,7 +69,7 @@ def test_a_comma_between_two_numbers_is_not_guessed_at(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "word", ["Zeit=4ms", "temps=4 ms", "\u0432\u0440\u0435\u043c\u044f=4\u043c\u0441"]
 )
-def test_windows_pings_in_any_language(tmp_path: Path, word: str) -> None:
+def test_windows_ping_output_is_read_in_any_language(tmp_path: Path, word: str) -> None:
     (tmp_path / "log").write_text(f"10.0.0.2: 32 {word} TTL=57\nMinimum = 4ms, Maximum = 9ms\n")
     assert read_samples(Samples(file=str(tmp_path / "log")), "x").times_us == (2000,)
 
@@ -93,7 +95,7 @@ def test_windows_pings_in_any_language(tmp_path: Path, word: str) -> None:
         ("s.xlsx", "PK\x03\x04", "spreadsheet; save a spreadsheet as CSV"),
     ],
 )
-def test_a_file_that_is_no_toml_says_how_it_would_be(
+def test_a_toml_syntax_error_suggests_the_correction(
     tmp_path: Path, name: str, text: str, says: str
 ) -> None:
     (tmp_path / name).write_text(text)
@@ -102,17 +104,17 @@ def test_a_file_that_is_no_toml_says_how_it_would_be(
     assert says in str(error.value) and "\n" not in str(error.value)
 
 
-def test_one_fault_has_two_brackets_too() -> None:
+def test_a_faults_table_with_single_brackets_gets_a_hint_to_use_double_brackets() -> None:
     with pytest.raises(InputError, match=r"\[\[faults\]\], with two brackets"):
         from_dict({"policy": "abd", "faults": {"shape": "halves"}})
 
 
-def test_a_rate_in_bits_is_an_eighth_of_one_in_bytes() -> None:
+def test_bandwidth_is_parsed_in_bits_or_bytes_per_second() -> None:
     rates = {"10Mbit": 1_250_000, "1MB/s": 1_000_000, "500 kbit/s": 62_500, "8bit": 1}
     assert {rate: parse_bandwidth(rate, "x") for rate in rates} == rates
 
 
-def test_deletes_and_updates_may_have_any_shares() -> None:
+def test_delete_share_and_update_share_may_sum_to_more_than_1() -> None:
     """An update's is of what is neither a read nor a delete."""
     for deletes, updates in ((0.8, 0.2), (0.9, 0.1), (0.5, 1.0)):
         load = {"delete_share": deletes, "update_share": updates}
@@ -130,10 +132,10 @@ def test_deletes_and_updates_may_have_any_shares() -> None:
         ("1s ann writes x = 1 if 2 at A with ONE", "ann writes x = 1 if 2 at A with ONE"),
     ],
 )
-def test_a_condition_may_stand_behind_the_place(line: str, words: str) -> None:
+def test_a_scripted_step_may_give_its_condition_after_the_node(line: str, words: str) -> None:
     assert format_step_action(read_step(line)) == words
 
 
-def test_a_condition_without_a_name_asks_for_one() -> None:
+def test_a_conditional_write_requires_a_named_client() -> None:
     with pytest.raises(InputError, match="a named client for a conditional write"):
         read_step("1s write x = 1 at A if nothing")

@@ -28,14 +28,14 @@ def sample(link: Link, kind: int, src: int = 0, dst: int = 1, count: int = 20_00
     return sorted(link.distance_us(src, dst) + times.draw(stream.bits()) for _ in range(count))
 
 
-def test_lan_has_the_mean_round_trip_of_one_zone() -> None:
+def test_the_lan_preset_has_a_mean_round_trip_of_550_us() -> None:
     assert 2 * statistics.mean(sample(LINKS["lan"], WRITE)) == pytest.approx(550, rel=0.02)
 
 
 @pytest.mark.parametrize(
     "a, b, round_trip_ms", [(0, 1, 82.9), (0, 2, 107.9), (1, 2, 170.6), (3, 4, 82.9), (0, 3, 0.55)]
 )
-def test_three_data_centres_are_as_far_apart_as_measured(
+def test_the_wan_3dc_preset_matches_the_measured_round_trip_times(
     a: int, b: int, round_trip_ms: float
 ) -> None:
     assert 2 * statistics.mean(sample(LINKS["wan-3dc"], READ, a, b)) == pytest.approx(
@@ -55,14 +55,14 @@ def test_three_data_centres_are_as_far_apart_as_measured(
         ("wan", READ, 75.235, 75.33),
     ],
 )
-def test_the_production_fits_differ_by_message_class(
+def test_production_latency_presets_have_the_expected_median_per_message_class(
     name: str, kind: int, low_ms: float, high_ms: float
 ) -> None:
     """The scale of each Pareto body bounds its median from below."""
     assert low_ms <= sample(LINKS[name], kind)[10_000] / 1000 <= high_ms
 
 
-def test_a_class_without_a_distribution_of_its_own_takes_the_general_one() -> None:
+def test_a_message_class_without_its_own_distribution_uses_the_default_latency() -> None:
     link = Link(latency=Constant(5), by_class={"write": Constant(9)})
     assert (link.of_kind(WRITE), link.of_kind(CONTROL)) == (Constant(9), Constant(5))
 
@@ -91,7 +91,7 @@ def test_a_class_without_a_distribution_of_its_own_takes_the_general_one() -> No
         (Link(floor_us=7), 1, 1007),
     ],
 )
-def test_the_lookahead_is_the_least_a_link_can_give(link: Link, nodes: int, expected: int) -> None:
+def test_the_lookahead_is_the_minimum_link_latency(link: Link, nodes: int, expected: int) -> None:
     assert link.lookahead_us(nodes) == expected
 
 
@@ -120,27 +120,27 @@ def test_no_message_is_faster_than_the_lookahead(name: str) -> None:
         (Link(regions=((0, -1), (1, 0))), "link.regions"),
     ],
 )
-def test_what_a_link_cannot_be_is_named(link: Link, names: str) -> None:
+def test_an_invalid_link_field_is_named_in_the_error(link: Link, names: str) -> None:
     (problem,) = link.problems()
     assert problem.startswith(names) and "\n" not in problem
 
 
 @pytest.mark.parametrize("name", list(LINKS))
-def test_presets_have_no_problems(name: str) -> None:
+def test_every_link_preset_is_valid(name: str) -> None:
     assert LINKS[name].problems() == [] and link_preset(name) is LINKS[name]
 
 
 @pytest.mark.parametrize(
     "name, median", [("memory", 0), ("ssd", 800), ("disk", 10_000), ("fsync-2ms", 2_000)]
 )
-def test_disks(name: str, median: int) -> None:
+def test_disk_presets_have_the_expected_median_latency(name: str, median: int) -> None:
     assert (
         inverse_cdf_table(disk_preset(name)).draw(1 << 63) == median
         and DISKS[name].problems() == []
     )
 
 
-def test_unknown_presets_name_the_known_ones() -> None:
+def test_the_error_for_an_unknown_preset_lists_the_known_presets() -> None:
     with pytest.raises(
         InputError, match="link: 'lann' is not accepted; it takes one of lan, wan-3dc"
     ):
@@ -151,7 +151,7 @@ def test_unknown_presets_name_the_known_ones() -> None:
         disk_preset("tape")
 
 
-def test_files_of_quantiles_are_read_wherever_they_stand(tmp_path: Path) -> None:
+def test_quantile_files_are_loaded_at_top_level_and_inside_mixtures(tmp_path: Path) -> None:
     (tmp_path / "q.csv").write_text("0,1\n1,3\n")
     file, read = Empirical(file=str(tmp_path / "q.csv")), Empirical(points=((0, 1), (1, 3)))
     assert load_files(file, "disk") == read

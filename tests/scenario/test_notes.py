@@ -24,7 +24,7 @@ def notes(raw: dict[str, Any]) -> list[str]:
     return [str(one.message) for one in said if issubclass(one.category, InputWarning)]
 
 
-def test_a_setting_without_a_unit_is_read_as_ever_and_said() -> None:
+def test_a_duration_setting_without_a_unit_is_read_as_microseconds_with_a_warning() -> None:
     settings = {"election_timeout": "1000", "heartbeat_interval": 100}
     with pytest.warns(InputWarning):
         scenario = from_dict({"policy": "etcd", "settings": settings})
@@ -43,12 +43,14 @@ def test_a_setting_without_a_unit_is_read_as_ever_and_said() -> None:
         ({"faults": [{"at": 5_000_000, "for": "5s"}]}, "faults.at"),
     ],
 )
-def test_so_is_every_duration(raw: dict[str, Any], field: str) -> None:
+def test_any_scenario_duration_without_a_unit_produces_a_warning(
+    raw: dict[str, Any], field: str
+) -> None:
     (said,) = notes(raw)
     assert said.startswith(field) and "microseconds" in said
 
 
-def test_a_sweeps_own_durations_are_said_too() -> None:
+def test_a_sweep_duration_without_a_unit_produces_a_warning_or_an_error() -> None:
     sweep: dict[str, Any] = {
         "variants": [{"label": "a", "policy": "abd"}],
         "grids": [{"nodes": [3], "durations": ["1s"]}],
@@ -63,7 +65,7 @@ def test_a_sweeps_own_durations_are_said_too() -> None:
         sweep_from_dict(sweep, "x")
 
 
-def test_so_are_those_of_recorded_runs(tmp_path: Path) -> None:
+def test_an_imported_runs_duration_without_a_unit_produces_a_warning(tmp_path: Path) -> None:
     op = {"f": "write", "value": 1, "node": 0, "invoke": 0, "complete": 9, "type": "ok"}
     (tmp_path / "h.jsonl").write_text(json.dumps({"process": 0, "key": "x", **op}) + "\n")
     run = '[[runs]]\nhistory = "h.jsonl"\nlabel = "a"\nduration = 5000000\n'
@@ -84,11 +86,11 @@ def test_so_are_those_of_recorded_runs(tmp_path: Path) -> None:
         {"faults": [{"kind": "crash-host", "nodes": [1], "at": "1s", "for": "1s"}]},
     ],
 )
-def test_what_is_written_with_its_unit_needs_no_word(raw: dict[str, Any]) -> None:
+def test_a_duration_with_an_explicit_unit_produces_no_warning(raw: dict[str, Any]) -> None:
     assert notes(raw) == []
 
 
-def test_points_and_regions_take_units_and_without_them_are_said(tmp_path: Path) -> None:
+def test_quantile_points_and_region_latencies_warn_only_if_they_lack_units(tmp_path: Path) -> None:
     def scenario(times: tuple[str, ...], far: str) -> tuple[Any, list[str]]:
         points = ", ".join(f"[{share}, {time}]" for share, time in zip((0, 0.5, 1), times))
         (tmp_path / "a.toml").write_text(
@@ -149,12 +151,12 @@ def test_points_and_regions_take_units_and_without_them_are_said(tmp_path: Path)
         ),
     ],
 )
-def test_what_cannot_both_be_meant_is_said(raw: dict[str, Any], says: str) -> None:
+def test_contradictory_settings_produce_a_warning(raw: dict[str, Any], says: str) -> None:
     (said,) = notes(raw)
     assert says in said
 
 
-def test_what_a_sweep_says_in_its_own_words_is_idle_in_its_base() -> None:
+def test_base_fields_that_the_sweep_overrides_produce_warnings() -> None:
     sweep = {
         "variants": [{"label": "a", "policy": "etcd", "base": {"policy": "abd"}}],
         "grids": [{"nodes": [3], "durations": ["1s"]}],
@@ -167,7 +169,7 @@ def test_what_a_sweep_says_in_its_own_words_is_idle_in_its_base() -> None:
     assert idle == ["base.settings", "base.duration", "base.policy"]
 
 
-def test_a_command_says_each_note_once_and_its_results_say_it_again(
+def test_a_repeated_note_is_printed_and_recorded_only_once(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(errors, "NOTED", [])

@@ -32,12 +32,12 @@ def reach(cut: ResolvedPartition, nodes: int) -> list[str]:
 
 
 # ---- links written out ---------------------------------------------------------------------------
-def test_links_are_cut_both_ways_or_one_way() -> None:
+def test_a_link_can_be_blocked_in_both_directions_or_asymmetrically() -> None:
     assert resolve("0-3, 1>2", 5, 0).blocked == ((0, 3), (1, 2), (3, 0))
     assert resolve("1>2", 3, 0).blocked == ((1, 2),)
 
 
-def test_who_reaches_the_same_nodes_stands_on_one_side() -> None:
+def test_nodes_with_the_same_reachability_are_grouped_on_the_same_side() -> None:
     """So a link's ends are apart from each other and from all others, and groups stay groups."""
     assert resolve("0-3", 5, 0).groups == ((0,), (1, 2, 4), (3,))
     assert resolve("0-2,0-3,1-2,1-3", 4, 0).groups == ((0, 1), (2, 3))
@@ -49,7 +49,7 @@ def written(**fault: Any) -> Scenario:
     return from_dict({**raw, "duration": "4s", "link": fault.pop("link", "lan")})
 
 
-def test_a_faults_links_are_its_shape_and_its_digest() -> None:
+def test_a_links_list_and_the_equivalent_shape_string_give_the_same_digest() -> None:
     listed, text = written(links=["0-3", "1>2"]), written(shape="0-3, 1>2")
     assert listed.faults == text.faults and listed.digest() == text.digest()
     window = simulate(listed, 0).faults[0]
@@ -78,14 +78,16 @@ def test_a_faults_links_are_its_shape_and_its_digest() -> None:
         ({"shape": "dc:0|rest"}, "partition: 'dc:0|rest' is not accepted; it takes node numbers"),
     ],
 )
-def test_what_cannot_be_cut_is_one_line(fault: dict[str, Any], complaint: str) -> None:
+def test_invalid_links_are_rejected_with_a_single_line_error(
+    fault: dict[str, Any], complaint: str
+) -> None:
     with pytest.raises(InputError) as raised:
         written(**fault)
     assert str(raised.value).startswith(complaint) and "\n" not in str(raised.value)
 
 
 # ---- regions -------------------------------------------------------------------------------------
-def test_a_region_is_cut_off_by_its_number_or_name() -> None:
+def test_a_region_can_be_partitioned_by_number_or_name() -> None:
     """Node i stands in region i mod their number."""
     base = {"policy": "abd", "nodes": 7, "link": "wan-3dc", "duration": "4s"}
     for shape in ("dc:1|rest", "region:Oregon|rest", "dc:oregon | dc:0, dc:ireland"):
@@ -97,7 +99,7 @@ def test_a_region_is_cut_off_by_its_number_or_name() -> None:
     assert complaint.endswith("from 0 to 6, or dc:virginia, dc:oregon, dc:ireland")
 
 
-def test_an_interactive_cluster_is_cut_in_the_same_words() -> None:
+def test_an_interactive_cluster_accepts_region_and_link_partition_syntax() -> None:
     cluster = Cluster("abd", nodes=3, link="wan-3dc")
     cluster.write(0, "x", 1)
     cluster.partition("dc:virginia|rest")
@@ -133,7 +135,7 @@ def test_groups_and_links_may_name_the_leader() -> None:
     ] == leader
 
 
-def test_a_bridge_has_the_leader_in_the_middle_or_at_an_end() -> None:
+def test_the_bridge_shapes_put_the_leader_in_the_middle_or_at_an_end() -> None:
     for leader in range(5):
         middle = reach(resolve("bridge-leader-middle", 5, leader), 5)
         assert len(middle[leader]) == 4 and sorted(map(len, middle)) == [2, 2, 2, 2, 4]
@@ -151,14 +153,16 @@ def test_a_bridge_has_the_leader_in_the_middle_or_at_an_end() -> None:
         ("hanging-followers", 5, ["124", "023", "01", "1", "0"]),
     ],
 )
-def test_whom_each_reaches_where_node_0_leads(shape: str, nodes: int, reached: list[str]) -> None:
+def test_leader_relative_shapes_give_the_expected_reachability(
+    shape: str, nodes: int, reached: list[str]
+) -> None:
     assert reach(resolve(shape, nodes, 0), nodes) == reached
     turned = reach(resolve(shape, nodes, 2), nodes)  # the same about another leader
     assert [len(one) for one in turned[2:] + turned[:2]] == [len(one) for one in reached]
     assert NAMED[shape].by_leader
 
 
-def test_a_constrained_elections_hub_loses_the_leader_first() -> None:
+def test_the_constrained_election_shape_first_separates_the_hub_from_the_leader() -> None:
     """So its log is behind when the other links go: half an election time-out, as in the
     artifact."""
     cut = resolve("constrained-election", 5, 3)
@@ -174,7 +178,7 @@ def test_a_constrained_elections_hub_loses_the_leader_first() -> None:
     assert set(applied) == set(range(5)) - {(leader + 1) % 5}
 
 
-def test_what_a_cut_allows_is_not_told_of_one_that_comes_in_parts() -> None:
+def test_no_availability_bound_is_reported_for_a_partition_that_starts_in_stages() -> None:
     """What was measured before all links were cut could lie above it."""
     raw = {"policy": "abd", "duration": "4s", "workload": {"rate": 2}}
     for shape, known in (("constrained-election", False), ("quorum-loss", True)):

@@ -53,6 +53,6 @@ def test_numpy_numbers_are_accepted():
 
 
 @pytest.mark.parametrize("word, value", [("on", True), ("OFF", False), ("true", True)])
-def test_a_boolean_setting_takes_the_words_of_configuration_files(word, value):
+def test_a_boolean_setting_accepts_on_off_and_true(word, value):
     scenario = Scenario(policy="patroni", settings={"synchronous_mode": word}).resolved()
     assert scenario.policy_settings.synchronous_mode is value

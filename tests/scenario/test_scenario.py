@@ -116,7 +116,7 @@ def test_every_duration_may_carry_its_unit() -> None:
     assert found.policy_settings == Knobs(patience_us=2_000_000, level="ALL", copies=2, eager=False)
 
 
-def test_a_scenario_says_when_things_are() -> None:
+def test_load_final_read_and_end_times_are_derived_from_duration_and_faults() -> None:
     plain = toml("")
     assert (plain.load_us, plain.final_us, plain.end_us) == (30_000_000, 35_000_000, 36_000_000)
     cut = toml('[[faults]]\nat = "10s"\nfor = "43s"\n')
@@ -124,7 +124,7 @@ def test_a_scenario_says_when_things_are() -> None:
     assert toml('duration = "12s"').load_us == 12_000_000
 
 
-def test_tcp_is_what_a_policy_speaks_unless_the_link_says_otherwise() -> None:
+def test_the_transport_defaults_to_the_policys_unless_the_link_overrides_the_default() -> None:
     assert (toml("").transport, toml("").effective_cut_mode) == ("tcp", "tcp")
     datagram = toml('[link]\ntransport = "datagram"\n')
     assert (datagram.transport, datagram.effective_cut_mode) == ("datagram", "drop")
@@ -256,14 +256,14 @@ def test_tcp_is_what_a_policy_speaks_unless_the_link_says_otherwise() -> None:
         ("settings = { copies = 9 }", "copies: 9 is not accepted; it takes at most 5"),
     ],
 )
-def test_a_wrong_scenario_is_one_line(text: str, says: str) -> None:
+def test_an_invalid_scenario_is_rejected_with_a_single_line_error(text: str, says: str) -> None:
     with pytest.raises(InputError) as error:
         toml(text)
     assert str(error.value).startswith(says), str(error.value)
     assert "\n" not in str(error.value)
 
 
-def test_a_measured_file_stands_beside_the_scenario(tmp_path: Path) -> None:
+def test_a_sample_file_path_is_relative_to_the_scenario_file(tmp_path: Path) -> None:
     (tmp_path / "rtt.txt").write_text("0.4\n2\n")
     link = '[link]\nlatency = { shape = "samples", file = "rtt.txt", unit = "ms" }\n'
     (tmp_path / "mine.toml").write_text('\ufeffpolicy = "rdbms"\n' + link)
@@ -271,7 +271,7 @@ def test_a_measured_file_stands_beside_the_scenario(tmp_path: Path) -> None:
     assert latency == Samples(times_us=(400, 2000), counts=(1, 1))
 
 
-def test_files_that_are_no_scenario(tmp_path: Path) -> None:
+def test_malformed_binary_and_missing_scenario_files_are_rejected(tmp_path: Path) -> None:
     (tmp_path / "broken.toml").write_text("nodes = = 3")
     (tmp_path / "binary.toml").write_bytes(b"\xff\x00")
     for name, says in (
@@ -301,11 +301,11 @@ SAME: list[tuple[str, str]] = [
 
 
 @pytest.mark.parametrize("one, other", SAME)
-def test_a_default_that_is_written_out_changes_nothing(one: str, other: str) -> None:
+def test_writing_out_a_default_does_not_change_the_digest(one: str, other: str) -> None:
     assert toml(one).digest() == toml(other).digest()
 
 
-def test_everything_else_changes_it() -> None:
+def test_any_non_default_value_changes_the_digest() -> None:
     texts = [
         "",
         "nodes = 3",
@@ -325,14 +325,14 @@ def test_everything_else_changes_it() -> None:
     assert len({toml(text).digest() for text in texts}) == len(texts)
 
 
-def test_resolving_twice_is_resolving_once_and_the_wire_keeps_it() -> None:
+def test_resolving_is_idempotent_and_survives_messagepack_serialization() -> None:
     once = toml(WHOLE)
     assert once.resolved() == once and once.resolved().digest() == once.digest()
     there = msgspec.msgpack.decode(msgspec.msgpack.encode(once), type=Scenario)
     assert there == once and there.digest() == once.digest()
 
 
-def test_an_unnamed_preset_is_the_link_itself() -> None:
+def test_the_link_and_disk_default_to_the_lan_and_ssd_presets() -> None:
     assert toml("").link == LINKS["lan"] and toml("").disk == DISKS["ssd"]
 
 
@@ -371,7 +371,7 @@ def test_settings_take_units_or_microseconds(given: dict[str, Any], expected: in
         ),
     ],
 )
-def test_a_setting_that_does_not_fit_is_told_in_words(
+def test_an_invalid_setting_value_is_rejected_with_the_accepted_values(
     policy: str, settings: dict, named: str
 ) -> None:
     with pytest.raises(InputError) as caught:
@@ -379,7 +379,7 @@ def test_a_setting_that_does_not_fit_is_told_in_words(
     assert str(caught.value) == named
 
 
-def test_settings_as_typed_on_a_command_line() -> None:
+def test_settings_are_parsed_from_command_line_strings() -> None:
     given = from_dict(
         {
             "policy": "redis",

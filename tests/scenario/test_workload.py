@@ -42,14 +42,12 @@ def test_even_arrivals_are_evenly_spaced_and_the_nodes_take_turns() -> None:
     assert Client(Workload(rate=10, arrivals="even"), 1, 2, 1).first_request_time() == 100_000
 
 
-def test_a_rate_of_zero_asks_nothing() -> None:
+def test_a_rate_of_zero_sends_no_requests() -> None:
     for kind in ("poisson", "even"):
         assert Client(Workload(rate=0, arrivals=kind), 0, 3, 1).first_request_time() == NEVER_US  # type: ignore[arg-type]
 
 
-def test_reads_and_writes_come_in_the_share_asked_for_and_written_values_are_distinct_and_tell_their_writer() -> (
-    None
-):
+def test_requests_follow_the_read_share_and_written_values_are_unique() -> None:
     asked = {
         node: [Client(Workload(read_share=0.8), node, 3, 7).next_request() for _ in range(1)]
         for node in range(3)
@@ -67,12 +65,14 @@ def test_reads_and_writes_come_in_the_share_asked_for_and_written_values_are_dis
 
 
 @pytest.mark.parametrize("share, kinds", [(0.0, {"write"}), (1.0, {"read"})])
-def test_only_reads_or_only_writes(share: float, kinds: set[str]) -> None:
+def test_a_read_share_of_0_or_1_gives_only_writes_or_only_reads(
+    share: float, kinds: set[str]
+) -> None:
     client = Client(Workload(read_share=share), 0, 1, 1)
     assert {client.next_request()[0] for _ in range(1000)} == kinds
 
 
-def test_uniform_and_zipfian_keys() -> None:
+def test_keys_follow_the_uniform_or_zipfian_distribution() -> None:
     uniform, zipfian = (
         Client(Workload(keys=4), 0, 1, 2),
         Client(Workload(keys=4, key_distribution="zipfian", zipf_exponent=1.0), 0, 1, 2),
@@ -93,7 +93,7 @@ def test_zipf_weights_do_not_depend_on_the_callers_decimal_context() -> None:
     assert honest[-1] in (2**32, 2**32 - 1)
 
 
-def test_requests_do_not_depend_on_duration_or_policy_but_on_seed_and_node() -> None:
+def test_the_request_sequence_is_determined_by_seed_and_node() -> None:
     def first(seed: int, node: int) -> list[tuple[int, tuple[str, str, object]]]:
         client = Client(Workload(), node, 3, seed)
         return [(client.sample_gap(), client.next_request()) for _ in range(20)]
@@ -102,7 +102,7 @@ def test_requests_do_not_depend_on_duration_or_policy_but_on_seed_and_node() -> 
 
 
 # ---- ok, fail or info ----------------------------------------------------------------------------
-def test_a_request_takes_a_free_process_or_a_new_one() -> None:
+def test_a_request_reuses_an_idle_client_process_or_starts_another() -> None:
     client = Client(Workload(), 1, 5, 1)
     first, second = client.begin(0, "read", "k0", None), client.begin(1, "read", "k0", None)
     assert [client.open[request].process for request in (first, second)] == [1, 6]
@@ -120,7 +120,7 @@ def test_a_request_takes_a_free_process_or_a_new_one() -> None:
         ("read", "info", "fail", 5, None),
     ],
 )
-def test_what_an_answer_means(
+def test_a_reply_determines_the_operations_type_completion_time_and_result(
     f: str, outcome: str, kind: str, complete: int | None, result: object
 ) -> None:
     client = Client(Workload(), 0, 1, 1)
@@ -135,7 +135,7 @@ def test_what_an_answer_means(
     assert bool(client.idle_processes) == (kind != "info")
 
 
-def test_expiry_takes_what_is_due_and_leaves_the_rest() -> None:
+def test_only_requests_past_their_deadline_time_out() -> None:
     client = Client(Workload(deadline_us=100), 0, 1, 1)
     early, late = client.begin(0, "write", "k0", 1), client.begin(50, "write", "k0", 2)
     client.expire(100)
@@ -147,7 +147,7 @@ def test_expiry_takes_what_is_due_and_leaves_the_rest() -> None:
     ] * 2 and client.oldest_deadline() is None
 
 
-def test_the_unfinished_are_shown_and_stay_open() -> None:
+def test_listing_unfinished_operations_leaves_them_open() -> None:
     client = Client(Workload(), 0, 1, 1)
     write, read = client.begin(0, "write", "k0", 1), client.begin(1, "read", "k0", None)
     assert [(o.f, o.type, o.complete) for o in client.unfinished(9)] == [
@@ -170,13 +170,15 @@ def test_the_unfinished_are_shown_and_stay_open() -> None:
         (Workload(deadline_us=0), "workload.deadline: 0"),
     ],
 )
-def test_what_a_workload_cannot_be_is_named(workload: Workload, names: str) -> None:
+def test_an_invalid_workload_field_is_named_in_the_error(workload: Workload, names: str) -> None:
     (problem,) = workload.problems()
     assert problem.startswith(names) and "\n" not in problem
 
 
 @pytest.mark.skipif(COMPILED, reason="compiled classes stay as they are")
-def test_a_subclass_of_client_asks_what_it_likes(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_client_subclass_can_override_the_generated_requests(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     class Patient(Client):
         def next_request(self) -> tuple[str, str, object]:
             return "read", "mine", None

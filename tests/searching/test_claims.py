@@ -66,7 +66,9 @@ class NeverComesBack(Abd):
         (NeverComesBack, "crash", "answers", "fails all its final reads"),
     ],
 )
-def test_a_mistake_is_noticed(policy: Any, faults: str, claim: str, complaint: str) -> None:
+def test_each_injected_bug_violates_the_corresponding_property(
+    policy: Any, faults: str, claim: str, complaint: str
+) -> None:
     with pytest.raises(ClaimViolation, match=complaint) as broken:
         withstands(policy, [claim], faults=[faults], schedules=60, disk="disk")
     assert len(broken.value.find.scenario["faults"]) <= 2
@@ -92,7 +94,7 @@ def test_a_mistake_is_noticed(policy: Any, faults: str, claim: str, complaint: s
         ),
     ],
 )
-def test_an_incident_breaks_its_claim_and_what_mends_it_keeps_it(
+def test_a_known_incident_violates_its_property_and_the_fixed_variant_does_not(
     incident: str, claim: str, complaint: str, mended: str
 ) -> None:
     def said(variant: str) -> str:

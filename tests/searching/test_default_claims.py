@@ -48,7 +48,7 @@ mysql replication=group group_replication_consistency=BEFORE | power | lineariza
 
 
 @pytest.mark.parametrize("case", CASES.strip().splitlines())
-def test_claims_go_by_the_settings(case: str) -> None:
+def test_the_default_properties_depend_on_the_settings_and_faults(case: str) -> None:
     (policy, *pairs), (fault,), claims = map(str.split, case.split("|"))
     settings = dict(pair.split("=") for pair in pairs)
     scenario = parse_scenario_quietly(
@@ -77,14 +77,14 @@ def patroni_says(steps: str, rewinds: bool) -> tuple[str, str]:
     )
 
 
-def test_patroni_is_excused_where_two_promotions_get_one_timelines_number() -> None:
+def test_patroni_may_diverge_if_two_promotions_get_the_same_timeline_number() -> None:
     """rewind.py, _check_timeline_and_lsn: `local_timeline == primary_timeline` needs no rewind. After
     its restart A is promoted to timeline 2, and so is B, which has not heard of that."""
     named, promised = patroni_says("1s crash A for 1s", rewinds=True)
     assert "x is 1 on node 0, nothing on node 1" in named and not promised
 
 
-def test_patroni_is_excused_from_nothing_else() -> None:
+def test_any_other_patroni_divergence_is_a_violation() -> None:
     assert patroni_says("", rewinds=True) == ("", "")
     named, promised = patroni_says("", rewinds=False)
     assert "replicas do not converge" in named and promised == named
@@ -99,7 +99,7 @@ def mysql_says(policy: str, steps: str) -> tuple[str, str]:
     return run_and_check_claim(*asked), run_and_check_claim(*asked, promises)
 
 
-def test_a_stopped_mysql_group_is_excused_if_only_its_expelled_primary_lacks_a_write() -> None:
+def test_a_stopped_mysql_group_is_exempt_if_only_its_expelled_primary_lacks_a_write() -> None:
     steps = """
         1s   pause A for 12s
         10s  write x = 1 at B, expect ok
@@ -110,7 +110,7 @@ def test_a_stopped_mysql_group_is_excused_if_only_its_expelled_primary_lacks_a_w
     assert "is lost: x = 1" in named and not promised
 
 
-def test_a_mysql_group_is_not_excused_if_its_primary_has_a_majority() -> None:
+def test_a_lost_mysql_write_is_a_violation_if_the_primary_has_a_majority() -> None:
     steps = """
         1s   cut A|B,C for 20s
         2s   write x = 1 at A, expect ok

@@ -22,7 +22,7 @@ from capray.searching.story_conversion import story_of
 
 
 @pytest.mark.parametrize("policy", ["etcd", "crdt", "rdbms"])
-def test_what_is_drawn_or_varied_is_a_scenario_and_a_story(policy: str) -> None:
+def test_generated_and_mutated_schedules_are_valid_as_scenarios_and_as_scripts(policy: str) -> None:
     kinds = [kind for kind in FAULTS if policy == "etcd" or kind != "members"]
     plan = build_search_space(load(policy), {"policy": policy, "settings": {}}, kinds)
     for number in range(60):
@@ -50,7 +50,7 @@ def _strikes(scenario: Scenario) -> list[tuple[object, ...]]:
     )
 
 
-def test_schedules_reach_what_a_usual_load_and_long_time_outs_hide() -> None:
+def test_schedules_vary_cluster_size_timeouts_and_workload_to_expose_hidden_bugs() -> None:
     base = {"policy": "redis", "settings": {"failover_timeout": "7s"}}
     plan = build_search_space(load("redis"), base, ("cut", "crash"), locks=4)
     assert plan.short is not None and plan.short.takeover_ms < 5_000 and plan.takeover_ms > 30_000
@@ -76,7 +76,7 @@ def test_only_the_faults_that_were_asked_for_are_drawn() -> None:
     assert {raw["nodes"] for raw in drawn} == {4}
 
 
-def test_over_slow_links_a_policys_own_driver_waits_as_long_as_clients_do() -> None:
+def test_slow_schedules_raise_driver_timeouts_unless_the_user_has_set_them() -> None:
     """But for what the user has set; and a find that needs no slow link is told without."""
     plan = build_search_space(
         load("rdbms"), {"policy": "rdbms", "settings": {"query_timeout_us": 5}}, ("cut",)

@@ -101,27 +101,27 @@ def test_every_invariant_of_every_policy_has_a_broken_policy() -> None:
     assert violated == {name: set(invariants_of(load(name))) for name in POLICIES}
 
 
-def test_a_violation_of_one_microsecond_is_found_with_a_check_for_each_change() -> None:
+def test_a_momentary_violation_is_found_by_checking_after_each_state_change() -> None:
     CounterNeverDecreases.checks = 0
     violation = run_and_check_claim(scenario_of(Checked), 0, "counter-never-decreases")
     assert violation == "node 1 lowers its counter from 1 to 0, at 1s"
     assert CounterNeverDecreases.checks == 4  # Three starts and one change.
 
 
-def test_a_trial_outside_a_search_checks_nothing() -> None:
+def test_a_trial_outside_a_search_checks_no_invariants() -> None:
     CounterNeverDecreases.checks = 0
     simulate(scenario_of(Checked))
     assert CounterNeverDecreases.checks == 0
 
 
-def test_checking_does_not_change_a_trial() -> None:
+def test_checking_invariants_does_not_change_a_trial() -> None:
     crash = {"kind": "crash-host", "nodes": ["leader"], "at": "1s", "for": "500ms"}
     scenario = scenario_of("etcd", faults=[crash], clients=[{"count": 1}])
     ended = run(scenario, 1, invariants_of(Etcd))
     assert not ended.noticed and ended.trial.record() == simulate(scenario, 1)
 
 
-def test_an_invariant_that_raises_an_error_does_not_hold() -> None:
+def test_an_invariant_that_raises_an_error_counts_as_violated() -> None:
     violation = run_and_check_claim(scenario_of(BadlyChecked), 0, "counter-never-decreases")
     assert "could not be checked: AttributeError" in violation
 
@@ -144,7 +144,7 @@ def test_settings_and_faults_can_void_an_invariant() -> None:
     assert durable not in promised_invariants(scenario_of("mongodb", faults=[wipe]))
 
 
-def test_wrong_names_and_entries_are_rejected() -> None:
+def test_unknown_invariant_names_and_non_invariant_entries_are_rejected() -> None:
     with pytest.raises(InputError, match=r"claim: 'log-matching' .* tags-are-unique"):
         search("abd", "log-matching", schedules=1)
     with pytest.raises(InputError, match=r"INVARIANTS: 'len' .* subclasses of capray.replica"):

@@ -66,7 +66,7 @@ def test_some_schedules_have_torn_writes_and_other_settings() -> None:
     )
 
 
-def test_what_the_user_has_set_or_claimed_is_not_varied() -> None:
+def test_settings_are_not_varied_if_the_user_gives_them_or_names_a_property() -> None:
     given = {"replication": "delta", "fanout": 2, "delta_buffer": 1000}
     for raw in first_batch("crdt", settings=given, torn_writes=False):
         assert raw["settings"] == given and not raw["torn_writes"]
@@ -74,7 +74,9 @@ def test_what_the_user_has_set_or_claimed_is_not_varied() -> None:
 
 
 @pytest.mark.parametrize("policy", POLICIES)
-def test_a_harmless_setting_changes_something_and_weakens_no_guarantee(policy: str) -> None:
+def test_a_setting_varied_by_the_search_differs_from_the_default_and_keeps_guarantees(
+    policy: str,
+) -> None:
     cut, power_loss = {"shape": "isolate"}, {"kind": "crash-host", "nodes": [0]}
     for variant in harmless_settings(load(policy)):
         for fault in (cut, power_loss):
@@ -93,7 +95,7 @@ def test_minimizing_removes_the_variations_that_a_violation_does_not_need() -> N
     assert shrink(varied, lambda schedule: "torn_writes" in schedule.raw).raw["torn_writes"]
 
 
-def test_a_schedule_that_voids_the_claims_about_lost_writes_is_sampled_again() -> None:
+def test_a_schedule_that_disables_the_lost_write_checks_is_resampled() -> None:
     promises = Promises(load("abd"), {})
     plan = build_search_space(load("abd"), {"policy": "abd", "settings": {}}, promises.kinds)
 

@@ -45,7 +45,9 @@ class Stumbles(Abd):
     transport = "tcp"
 
 
-def test_a_find_is_a_story_of_a_few_lines_that_shows_it_again(tmp_path: Path) -> None:
+def test_a_counterexample_is_saved_as_a_short_script_that_reproduces_the_violation(
+    tmp_path: Path,
+) -> None:
     [find] = capray.search(AnswersAlone, ["linearizable"], schedules=40, out=tmp_path)
     assert find.complaint.startswith("not linearizable: ") and " node " in find.complaint
     story = read_story(find.story)
@@ -64,14 +66,16 @@ class CountsTwice(Abd):
         self.signature = (0, 0)
 
 
-def test_a_find_fails_its_run_whatever_its_claim(run_in_folder: Typed, tmp_path: Path) -> None:
+def test_running_a_saved_counterexample_exits_with_1_unless_the_policy_is_correct(
+    run_in_folder: Typed, tmp_path: Path
+) -> None:
     [find] = capray.search(CountsTwice, ["one-order"], schedules=20, out=tmp_path, nodes=3)
     status, err = run_in_folder(tmp_path, "run", find.story)
     assert status == 1 and read_story(find.story).story in err
     assert run_in_folder(tmp_path, "run", find.story, "--policy", "abd")[0] == 0
 
 
-def test_a_find_is_written_first_and_made_small_while_there_is_time(
+def test_a_counterexample_is_saved_unminimized_if_the_time_budget_runs_out(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The clock runs out as soon as there is a file."""
@@ -82,7 +86,7 @@ def test_a_find_is_written_first_and_made_small_while_there_is_time(
     assert list(recheck_counterexamples(tmp_path)) == [(Path(find.story), "still fails.")]
 
 
-def test_a_given_story_keeps_its_requests() -> None:
+def test_a_search_from_a_scripted_scenario_keeps_its_requests() -> None:
     steps = ["1s ann locks door at B", "2s write y = 7 at leader", "3s ann writes y = 8 if 7"]
     story = story_from_dict({"policy": "etcd", "nodes": 3, "steps": steps})
     plan = build_search_space(load("etcd"), search_base_from_story(story), ["cut"])
@@ -95,14 +99,14 @@ def test_a_given_story_keeps_its_requests() -> None:
     assert (again.requests, again.load_us) == (story.scenario().requests, 4_000_000)
 
 
-def test_a_claim_whose_measure_no_trial_has_is_refused() -> None:
+def test_a_property_on_an_unknown_or_unmeasured_metric_is_rejected() -> None:
     with pytest.raises(InputError, match="claim: 'lost_wrytes' is not accepted; it takes a metr"):
         capray.search("abd", ["lost_wrytes = 0"], schedules=1, duration="1s")
     with pytest.raises(InputError, match="'leader_changes < 2' is not accepted"):
         capray.search("abd", ["leader_changes < 2"], schedules=1, duration="1s")
 
 
-def test_earlier_finds_still_break_or_are_mended(tmp_path: Path) -> None:
+def test_rechecking_reports_whether_saved_counterexamples_still_fail(tmp_path: Path) -> None:
     [find] = capray.search(AnswersAlone, ["linearizable"], schedules=40, out=tmp_path)
     file = Path(find.story)
     assert list(recheck_counterexamples(tmp_path)) == [(file, "still fails.")]
@@ -110,12 +114,12 @@ def test_earlier_finds_still_break_or_are_mended(tmp_path: Path) -> None:
     assert list(recheck_counterexamples(tmp_path)) == [(file, "now passes.")]
 
 
-def test_the_same_seed_makes_the_same_finds() -> None:
+def test_the_same_seed_finds_the_same_counterexamples() -> None:
     first, second = (capray.search(AnswersAlone, ["regular"], schedules=20) for _ in "ab")
     assert first == second and first
 
 
-def test_an_error_of_the_policy_is_a_find(tmp_path: Path) -> None:
+def test_an_exception_in_the_policy_is_reported_as_a_counterexample(tmp_path: Path) -> None:
     finds = capray.search(Stumbles, faults=["crash"], schedules=10, out=tmp_path)
     assert [find.claim for find in finds] == ["runs"]
     assert finds[0].complaint.startswith("KeyError: ")
@@ -123,12 +127,12 @@ def test_an_error_of_the_policy_is_a_find(tmp_path: Path) -> None:
         simulate(read_story(finds[0].story).scenario(), finds[0].seed)
 
 
-def test_what_another_version_breaks_too_is_no_find() -> None:
+def test_a_violation_shared_with_the_baseline_policy_is_not_reported() -> None:
     other = f"{__name__}:AnswersAlone"
     assert not capray.search(AnswersAlone, ["linearizable"], against=other, schedules=8)
 
 
-def test_a_test_fails_with_the_smallest_schedule() -> None:
+def test_the_withstands_helper_fails_with_the_minimized_schedule() -> None:
     withstands("abd", schedules=3, duration="5s", quiet="1s")
     with pytest.raises(AssertionError, match="not linearizable: .*\n.*\nThe smallest schedule"):
         withstands(AnswersAlone, ["linearizable"], schedules=20)
@@ -142,7 +146,7 @@ def somebody_holds_x(replicas: Sequence[Any]) -> str:
     return "x is there" if any(one and one.peek("k0") for one in replicas) else ""
 
 
-def test_claims_may_be_functions_of_ones_own_and_what_stories_expect() -> None:
+def test_a_property_may_be_a_custom_function_or_a_metric_expression() -> None:
     names = [f"{__name__}:no_operations", f"{__name__}:somebody_holds_x", "messages < 10"]
     finds = capray.search("abd", names, schedules=40, duration="3s", quiet="1s")
     assert [find.claim for find in finds] == names
@@ -166,7 +170,7 @@ def test_claims_may_be_functions_of_ones_own_and_what_stories_expect() -> None:
         (["--schedules", "-1"], "schedules: -1 is not accepted"),
     ],
 )
-def test_bad_input_is_one_line(
+def test_bad_input_gives_a_single_line_error_and_exit_code_2(
     run_in_folder: Typed, tmp_path: Path, words: list[str], said: str
 ) -> None:
     status, err = run_in_folder(tmp_path, "search", "--policy", "abd", *words)

@@ -9,7 +9,7 @@ import capray
 from capray.errors import InputWarning
 
 
-def test_an_unused_setting_gets_one_note_in_python():
+def test_an_unused_setting_is_warned_about_once_in_the_python_api():
     settings = {"hinted_handoff": False, "max_hint_window": "7s"}
     with pytest.warns(InputWarning) as notes:
         capray.search("cassandra", schedules=1, settings=settings)

@@ -33,7 +33,7 @@ def undecided(ended: FinishedTrial) -> set[str]:
     return {name for name, result in results.items() if isinstance(result, Undecided)}
 
 
-def test_each_claim_needs_its_evidence() -> None:
+def test_a_property_is_undecided_without_the_evidence_needed_for_its_check() -> None:
     history, untested = finished().record.history, undecided(finished())
     assert untested == {"one-holder", "fenced", "keeps-the-money", "isolated", "clocks-end-nothing"}
     assert undecided(finished(history=[], versions=None)) == set(CLAIMS)
@@ -74,18 +74,20 @@ def judged(steps: str, **fields: object) -> ExpectationResult:
         (WRITE + "2s read x at B\n", "staleness_max < 1s", True, "0us"),
     ],
 )  # fmt: skip
-def test_expectation(steps: str, sentence: str, holds: bool, found: str) -> None:
+def test_an_expectation_holds_only_if_the_trial_has_supporting_evidence(
+    steps: str, sentence: str, holds: bool, found: str
+) -> None:
     result = judged(steps, expect=[sentence])
     assert (result.holds, result.found) == (holds, found)
 
 
-def test_story_fails_if_its_claim_is_unknown() -> None:
+def test_a_scripted_scenario_fails_if_its_property_is_undecided() -> None:
     assert judged(WRITE + READS, claim="eventual").holds
     result = judged(WRITE, claim="eventual")
     assert not result.holds and result.found.startswith("unknown, because no node answered")
 
 
-def test_story_passes_if_the_corrected_policy_refuses_the_write() -> None:
+def test_the_durability_property_holds_if_no_write_was_acknowledged() -> None:
     result = judged(NO_QUORUM, claim="keeps-acknowledged")
     assert result.holds and result.found == "kept, because no write was acknowledged"
 

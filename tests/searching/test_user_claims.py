@@ -39,17 +39,17 @@ class NodeLimit:
         {"claims": NodeLimit()},
     ],
 )
-def test_the_violated_claim_is_found(given):
+def test_the_violated_property_is_found_among_several_custom_properties(given):
     (counterexample,) = capray.search("abd", **given, **SMALL)
     assert counterexample.complaint == "more than 1 nodes"
 
 
-def test_a_single_name_is_a_list_of_one_and_both_policies_may_be_classes():
+def test_search_accepts_a_single_property_and_policies_given_as_classes():
     assert capray.search(Abd, "regular", faults="crash", **SMALL) == []
     assert capray.search(Abd, nodes_at_most(1), against=Abd, **SMALL) == []
 
 
-def test_a_claim_that_is_no_function_is_refused():
+def test_a_property_that_is_neither_a_name_nor_a_function_is_rejected():
     with pytest.raises(capray.InputError, match="claim: 7 is not accepted; it takes a name or"):
         capray.search("abd", [7], **SMALL)
 
@@ -62,7 +62,7 @@ def test_a_violation_survives_pickling():
 
 
 @pytest.mark.ray
-def test_ray_workers_get_claims_that_they_cannot_import(shared_ray):
+def test_ray_workers_can_check_properties_that_are_not_importable(shared_ray):
     given = [lambda record: "", partial(limit_nodes, limit=1)]
     (counterexample,) = capray.search("abd", given, where="tasks", **SMALL)
     assert counterexample.complaint == "more than 1 nodes"

@@ -60,7 +60,7 @@ def drawn(
     ],
     ids=["lan", "no floor", "nothing", "slow"],
 )
-def test_drawn_ahead_or_one_by_one_a_lane_has_the_same_latencies(link: Link) -> None:
+def test_batched_and_unbatched_sampling_give_the_same_link_latencies(link: Link) -> None:
     # blocks of these end in every way: some with a draw whose tail would lie outside
     for seed in range(12):
         for interruptions in (0.0, 0.004):
@@ -79,20 +79,20 @@ def test_drawn_ahead_or_one_by_one_a_lane_has_the_same_latencies(link: Link) -> 
         Workload(rate=20, ttl_us=5),
     ],
 )
-def test_drawn_ahead_or_one_by_one_a_client_asks_the_same(workload: Workload) -> None:
+def test_batched_and_unbatched_sampling_give_the_same_client_requests(workload: Workload) -> None:
     first, requests = request_schedule(Client(workload, 2, 5, 7), 7)
     singly = Client(workload, 2, 5, 7)
     assert first == singly.first()
     assert list(islice(requests, 20_000)) == list(islice(singly.requests(), 20_000))
 
 
-def test_drawn_ahead_or_one_by_one_a_disk_takes_the_same_times() -> None:
+def test_batched_and_unbatched_sampling_give_the_same_disk_latencies() -> None:
     times, stream = inverse_cdf_table(Pareto(300, 1.1)), Stream(7, "disk", 2)
     singly = [times.draw(stream.bits()) for _ in range(3000)]
     assert list(islice(sync_times(times, 7, 2), 3000)) == singly
 
 
-def test_links_with_a_latency_for_each_class_of_message_draw_one_by_one() -> None:
+def test_links_with_per_class_latencies_are_not_sampled_in_batches() -> None:
     link = Link(latency=Constant(5), by_class={"write": Constant(9)})
     assert (
         Network(Scenario(policy="abd", nodes=3, link=link).resolved(), 1, []).presampler.sampler
@@ -101,7 +101,7 @@ def test_links_with_a_latency_for_each_class_of_message_draw_one_by_one() -> Non
 
 
 @pytest.mark.skipif(COMPILED, reason="compiled, nothing is drawn ahead")
-def test_what_is_kept_for_other_trials_is_bounded_and_can_be_forgotten(
+def test_the_sample_cache_is_bounded_and_eviction_does_not_change_results(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     link = Link(floor_us=200, latency=Exponential(75))

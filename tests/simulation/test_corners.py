@@ -140,7 +140,9 @@ def words_at(trial: Trial, node: int) -> list[int]:
 
 
 @pytest.mark.parametrize("other", [(2, 5), (3, 5), (0.5, 4.5)])
-def test_a_disk_is_full_as_long_as_one_fault_fills_it(other: tuple[float, float]) -> None:
+def test_a_disk_stays_full_until_the_last_overlapping_fault_ends(
+    other: tuple[float, float],
+) -> None:
     run = trial(Writer, lasting("disk-full", 1, 3), lasting("disk-full", *other))
     run.advance(4 * S)
     run.nodes[0].call(4 * S, "write", "x", 1)
@@ -157,19 +159,19 @@ def test_a_pause_may_begin_as_a_crash_ends() -> None:
 
 
 @pytest.mark.parametrize("policy", [Talker, Dialler])
-def test_a_process_that_dies_as_its_pause_ends_dials_nobody(policy: type[Caller]) -> None:
+def test_a_process_that_crashes_as_its_pause_ends_does_not_reconnect(policy: type[Caller]) -> None:
     run = trial(policy, lasting("pause", 2, 3), lasting("crash-process", 3, 5))
     run.advance(4 * S)
     assert news(run, 1)[-1][1] == "disconnected"
 
 
-def test_a_newcomer_has_no_connection_to_lose() -> None:
+def test_a_joining_node_gets_no_disconnect_event() -> None:
     run = trial(Joiner, {"kind": "add", "nodes": [2], "at": "1s"}, nodes=3)
     run.advance(5 * S)
     assert {what for _, what in news(run, 2)} == {"connected"}
 
 
-def test_who_dials_anew_meets_a_peer_that_does_not_know_yet() -> None:
+def test_a_peer_unaware_of_a_reconnect_sends_on_and_closes_the_old_connection() -> None:
     """What the peer sends meanwhile goes to the old connection; and that is what it closes."""
     link = FakeLink(Caller, nodes=2, latency_us=MS)
     call_on_node(link, 0, 1, "close")
@@ -184,14 +186,14 @@ def test_who_dials_anew_meets_a_peer_that_does_not_know_yet() -> None:
     assert [what for _, what, *_ in link.replica(0).heard] == ["connected", "into the new one"]
 
 
-def test_what_is_sent_to_a_host_that_has_just_dialled_anew_is_lost() -> None:
+def test_data_sent_at_the_instant_a_restarted_host_reconnects_is_lost() -> None:
     """Its peer, which sends at that instant, takes the connection of before the crash for open."""
     run = trial(Talker, lasting("crash-host", 1, 2.1))
     run.advance(3 * S)
     assert words_at(run, 0)[0] > 2_100 * MS + EVERY
 
 
-def test_who_dies_before_it_hears_of_a_new_connection_ends_that_too() -> None:
+def test_a_crash_during_a_reconnect_also_closes_the_new_connection() -> None:
     link = FakeLink(Caller, nodes=2, latency_us=MS)
     call_on_node(link, 0, 1, "close")
     call_on_node(link, 0, 1, "connect")
@@ -201,7 +203,7 @@ def test_who_dies_before_it_hears_of_a_new_connection_ends_that_too() -> None:
     assert link.replica(0).heard[-1][1] == "disconnected"
 
 
-def test_a_dial_is_refused_once_also_where_a_message_waits_for_it() -> None:
+def test_a_connection_attempt_with_a_queued_message_is_refused_only_once() -> None:
     link = FakeLink(Caller, nodes=2, latency_us=MS)
     link.crash(1)
     link.run_for(9 * MS)
@@ -211,7 +213,7 @@ def test_a_dial_is_refused_once_also_where_a_message_waits_for_it() -> None:
     assert [what for _, what, *_ in link.replica(0).heard] == ["disconnected"]
 
 
-def test_a_dial_ends_though_a_cut_meets_its_refusal() -> None:
+def test_a_connection_attempt_still_fails_if_a_partition_delays_the_refusal() -> None:
     link = FakeLink(Caller, nodes=2, latency_us=100 * MS)
     link.crash(1)
     link.run_for(S)
@@ -225,7 +227,7 @@ def test_a_dial_ends_though_a_cut_meets_its_refusal() -> None:
     assert [what for _, what, *_ in link.replica(0).heard] == ["disconnected"]
 
 
-def test_a_connection_that_closes_is_looked_at_though_another_was_odd_before() -> None:
+def test_sending_to_a_peer_that_closed_reconnects_despite_another_closed_connection() -> None:
     """What is sent to a peer that has closed its end dials anew, and arrives."""
     run = trial(Leaver, nodes=3)
     run.advance(5 * S)
@@ -234,7 +236,7 @@ def test_a_connection_that_closes_is_looked_at_though_another_was_odd_before() -
 
 @pytest.mark.parametrize("policy", [Talker, Monologue])
 @pytest.mark.parametrize("service", ["0ms", "1ms"])
-def test_a_process_that_was_paused_writes_to_a_connection_that_has_ended(
+def test_a_resumed_process_loses_messages_sent_on_a_dead_connection(
     service: str, policy: type[Caller]
 ) -> None:
     """Until it hears of that. Its peer's process has died and come back meanwhile."""
@@ -245,25 +247,25 @@ def test_a_process_that_was_paused_writes_to_a_connection_that_has_ended(
     assert [at for at in words if at < 5 * S + EVERY] == [] and words
 
 
-def test_a_client_has_another_connection_and_is_heard_at_once() -> None:
+def test_a_resumed_client_uses_a_separate_connection_and_loses_no_messages() -> None:
     run = trial(Asker, lasting("pause", 2.5, 5), lasting("crash-process", 3, 4, nodes=[1]))
     run.advance(6 * S)
     assert words_at(run, 1)[0] < 5 * S + EVERY
 
 
-def test_not_so_on_a_connection_of_its_own_that_has_ended() -> None:
+def test_a_resumed_client_loses_messages_sent_on_a_dead_named_connection() -> None:
     run = trial(NamedAsker, lasting("pause", 2.5, 5), lasting("crash-process", 3, 4, nodes=[1]))
     run.advance(6 * S)
     assert words_at(run, 1)[0] >= 5 * S + EVERY
 
 
-def test_what_it_closes_is_the_connection_that_has_ended() -> None:
+def test_a_close_by_a_resumed_process_affects_only_the_dead_connection() -> None:
     run = trial(Closer, lasting("pause", 2.5, 5), lasting("crash-process", 3, 4, nodes=[1]))
     run.advance(9 * S)
     assert news(run, 1)[-1][1] == "connected"
 
 
-def test_the_process_after_it_takes_no_connection_for_open() -> None:
+def test_a_process_restarted_after_a_pause_does_not_inherit_stale_connections() -> None:
     died = lasting("crash-process", 3, 4, nodes=[1])
     run = trial(
         Monologue,
@@ -276,7 +278,7 @@ def test_the_process_after_it_takes_no_connection_for_open() -> None:
     assert words_at(run, 1)
 
 
-def test_no_reset_passes_a_cut_of_its_own_direction() -> None:
+def test_a_tcp_reset_is_blocked_by_an_asymmetric_partition_in_its_direction() -> None:
     cut = {"links": ["1>0"], "at": "1950ms", "for": "8s"}
     run = trial(Talker, cut, lasting("crash-process", 2, 3, nodes=[1]))
     run.advance(10 * S)
@@ -285,7 +287,7 @@ def test_no_reset_passes_a_cut_of_its_own_direction() -> None:
     assert news(run, 0)
 
 
-def test_a_process_that_dies_behind_a_cut_changes_no_time_out() -> None:
+def test_a_peer_crash_behind_a_partition_does_not_change_the_connection_timeout() -> None:
     cut = {"shape": "0|1", "at": "1s", "for": "20s"}
     for more in (), (lasting("crash-process", 5, 6, nodes=[1]),):
         run = trial(Impatient, cut, *more)
@@ -293,7 +295,7 @@ def test_a_process_that_dies_behind_a_cut_changes_no_time_out() -> None:
         assert [(round(at), what) for at, what in news(run, 0)][:1] == [(6, "disconnected")]
 
 
-def test_a_paused_process_serves_nobody() -> None:
+def test_a_paused_process_handles_no_messages_until_resumed() -> None:
     run = trial(Caller, lasting("pause", 1, 2), service="50ms")
     run.advance(S - 1)
     for number in range(20):

@@ -20,7 +20,7 @@ from capray.simulation import events as heap
         (heapq.heappush, heap.AS_WRITTEN[1]),
     ],
 )
-def test_whatever_goes_in_comes_out_in_order_of_time_then_of_the_rest(push, pop):
+def test_events_are_popped_in_order_of_time_then_tie_breakers(push, pop):
     """Also where one half is heapq's: who looks at the queue from outside, as a fault does, may use
     either."""
     chance = Random(1)
@@ -44,6 +44,6 @@ def test_whatever_goes_in_comes_out_in_order_of_time_then_of_the_rest(push, pop)
         assert [pop(queue) for _ in range(len(queue))] == sorted(there)
 
 
-def test_nothing_comes_out_of_an_empty_queue():
+def test_popping_an_empty_heap_raises_index_error():
     with pytest.raises(IndexError):
         heap.pop([])

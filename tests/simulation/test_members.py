@@ -88,7 +88,7 @@ def said(record: Record, what: str) -> list[tuple[float, int, Any]]:
     )
 
 
-def test_a_node_that_is_added_later_is_no_member_before() -> None:
+def test_a_node_is_not_a_member_until_added() -> None:
     record = trial("1s write x = 1 at D", "2s add D", "3s write x = 2 at D")
     assert said(record, "counts")[:3] == [(0.0, node, (0, 1, 2)) for node in range(3)]
     assert said(record, "counts")[3:] == [(2.0, node, (0, 1, 2, 3)) for node in range(4)]
@@ -103,7 +103,7 @@ def test_a_node_that_is_added_later_is_no_member_before() -> None:
     )
 
 
-def test_clients_are_where_members_are() -> None:
+def test_clients_send_requests_only_to_current_members() -> None:
     """The load of a node that is no member yet, or no more, is nobody's: it would count as refused."""
     load = {"rate": 20, "keys": 1}
     record = trial("2s add D", "4s remove A", duration="6s", workload=load, quiet="1s")
@@ -112,24 +112,24 @@ def test_clients_are_where_members_are() -> None:
     assert all(op.type == "ok" for op in record.history)
 
 
-def test_a_change_is_asked_of_a_member_that_runs() -> None:
+def test_a_membership_change_is_sent_to_a_running_member() -> None:
     record = trial("1s crash A", "2s add D", "3s remove A")
     assert said(record, "taken") == [(2.0, 1, ""), (3.0, 1, "")]
     assert said(record, "counts")[-3:] == [(3.0, node, (1, 2, 3)) for node in (1, 2, 3)]
 
 
-def test_where_nobody_runs_a_change_says_so() -> None:
+def test_a_membership_change_with_no_running_member_adds_a_note() -> None:
     record = trial("1s crash A", "1s crash B", "2s add C", nodes=3)
     assert record.faults[-1].note == "no member runs that could be asked"
 
 
-def test_a_refusal_is_the_faults_note() -> None:
+def test_a_rejected_membership_change_records_the_reason_in_its_note() -> None:
     record = trial("1s remove B", "2s remove A", nodes=2)
     assert [fault.note for fault in record.faults] == ["", "the last one stays"]
     assert [fault.touched for fault in record.faults] == [{"taken": 1}, {"refused": 1}]
 
 
-def test_a_newcomer_that_is_down_starts_when_its_host_does() -> None:
+def test_a_node_added_while_down_is_a_member_at_once_and_starts_with_its_host() -> None:
     """`member add` first, and the server later: the members count it from the first moment."""
     record = trial("1s crash-host D", "2s add D", "5s restart D")
     counts = said(record, "counts")
@@ -137,13 +137,13 @@ def test_a_newcomer_that_is_down_starts_when_its_host_does() -> None:
     assert min(at for at, node, _ in counts if node == 3) >= 5, "what A told it waited in TCP"
 
 
-def test_a_removed_node_may_come_again_with_an_empty_disk() -> None:
+def test_a_removed_node_can_rejoin_with_an_empty_disk() -> None:
     record = trial("1s remove B", "2s add B", "3s read x at B", nodes=3)
     assert said(record, "exits") == [(1.0, 1, "removed")]
     assert said(record, "received") == [(2.0, 1, 1000)] and record.history[-1].type == "ok"
 
 
-def test_a_wiped_disk_is_empty_under_the_old_name() -> None:
+def test_a_wiped_node_restarts_with_an_empty_disk_and_its_old_identity() -> None:
     record = trial("1s remove C", "2s wipe B for 1s", "2500ms read x at B", "4s read x at B")
     assert record.faults[-1].until == 3 * S
     assert [op.error or op.type for op in record.history] == ["connection refused", "fail"]
@@ -151,7 +151,7 @@ def test_a_wiped_disk_is_empty_under_the_old_name() -> None:
     assert crashed.faults[-1].until == 2 * S and crashed.history[-1].type == "fail"
 
 
-def test_a_replacement_and_a_cluster_of_one() -> None:
+def test_replace_and_force_new_cluster_update_the_membership() -> None:
     record = trial("1s replace B by D", "2s force-new-cluster at C")
     assert (1.0, 3, (0, 2, 3)) in said(record, "counts")
     assert (2.0, 2, (2,)) in said(record, "counts")
@@ -161,7 +161,7 @@ def test_a_replacement_and_a_cluster_of_one() -> None:
 @pytest.mark.parametrize(
     "line", ["add D", "remove B", "replace B by D", "wipe B for 5s", "force-new-cluster at A"]
 )
-def test_a_step_is_written_as_it_is_read(line: str) -> None:
+def test_membership_steps_round_trip_through_parsing_and_formatting(line: str) -> None:
     assert format_step_line(read_step(f"3s {line}")) == f"3s      {line}"
 
 
@@ -174,12 +174,14 @@ def test_a_step_is_written_as_it_is_read(line: str) -> None:
         ({"kind": "remove", "nodes": [1], "for": "5s"}, "remove is permanent"),
     ],
 )
-def test_what_a_change_takes(fault: dict[str, Any], says: str) -> None:
+def test_a_membership_change_with_invalid_nodes_is_rejected(
+    fault: dict[str, Any], says: str
+) -> None:
     with pytest.raises(InputError, match=says):
         from_dict({"policy": f"{__name__}:Club", "nodes": 4, "faults": [{"at": "1s", **fault}]})
 
 
-def test_a_policy_without_such_changes_refuses_them_by_name() -> None:
+def test_a_policy_rejects_membership_changes_that_are_unsupported() -> None:
     fault = {"kind": "add", "at": "1s", "nodes": [2]}
     with pytest.raises(InputError, match="'add' is not accepted.*that write-all supports: wipe"):
         from_dict({"policy": "write-all", "nodes": 3, "faults": [fault]})

@@ -19,7 +19,7 @@ from capray.simulation.trial import simulate
         ("cassandra", 5, "6s replace B by E", (0, 4, 2)),
     ],
 )
-def test_who_holds_a_key_in_the_end(
+def test_placement_lists_the_replicas_of_a_key_after_membership_changes(
     policy: str, nodes: int, step: str, holders: tuple[int, ...]
 ) -> None:
     settings = {"partitioner": "key_number", "ring_delay": "1s"} if policy == "cassandra" else {}

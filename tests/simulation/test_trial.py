@@ -36,7 +36,7 @@ def record() -> Record:
     return simulate(cut(), 1)
 
 
-def test_a_majority_register_loses_its_minority_and_nothing_else(record: Record) -> None:
+def test_a_quorum_register_is_unavailable_only_on_the_minority_side(record: Record) -> None:
     during = [o for o in record.history if 5 * S <= o.invoke and o.invoke + S < 10 * S]
     assert {o.type for o in during if o.node in (2, 3, 4)} == {"ok"}
     assert {o.type for o in during if o.node in (0, 1)} == {"info", "fail"}
@@ -54,7 +54,7 @@ def test_every_operation_is_in_the_history_once_in_order(record: Record) -> None
         assert all(end is not None and end <= start for (_, end), (start, _) in pairwise(spans))
 
 
-def test_it_ends_with_every_node_reading_every_key(record: Record) -> None:
+def test_a_trial_ends_with_every_node_reading_every_key(record: Record) -> None:
     final = [o for o in record.history if o.final]
     assert Counter((o.node, o.key) for o in final) == {
         (node, f"k{k}"): 1 for node in range(5) for k in range(5)
@@ -65,7 +65,9 @@ def test_it_ends_with_every_node_reading_every_key(record: Record) -> None:
     assert max(o.invoke for o in record.history if not o.final) < 15 * S
 
 
-def test_it_has_the_fault_as_it_happened_and_what_it_touched(record: Record) -> None:
+def test_the_record_has_the_partitions_times_groups_and_delayed_message_count(
+    record: Record,
+) -> None:
     (window,) = record.faults
     assert (window.kind, window.at, window.until, window.groups) == (
         "partition",
@@ -79,7 +81,9 @@ def test_it_has_the_fault_as_it_happened_and_what_it_touched(record: Record) -> 
     )
 
 
-def test_versions_are_in_order_and_of_written_values(record: Record) -> None:
+def test_recorded_versions_are_in_time_order_and_contain_only_written_values(
+    record: Record,
+) -> None:
     assert record.versions and [v.at for v in record.versions] == sorted(
         v.at for v in record.versions
     )
@@ -88,13 +92,13 @@ def test_versions_are_in_order_and_of_written_values(record: Record) -> None:
     assert record.placement == {f"k{k}": (0, 1, 2, 3, 4) for k in range(5)}
 
 
-def test_the_record_survives_its_file_form(record: Record) -> None:
+def test_the_record_round_trips_through_messagepack(record: Record) -> None:
     there = msgspec.msgpack.decode(msgspec.msgpack.encode(record), type=Record)
     assert there.digest() == record.digest()
 
 
 @pytest.mark.parametrize("cut_mode", ["tcp", "drop"])
-def test_the_trace_shows_and_decides_nothing(cut_mode: str) -> None:
+def test_tracing_records_messages_without_changing_the_trial(cut_mode: str) -> None:
     plain, traced = (
         simulate(cut(cut_mode=cut_mode), 1),
         simulate(cut(cut_mode=cut_mode, trace_us=(4_900_000, 5_200_000)), 1),
@@ -111,7 +115,7 @@ def test_the_trace_shows_and_decides_nothing(cut_mode: str) -> None:
     )
 
 
-def test_stopping_on_the_way_and_looking_changes_nothing(record: Record) -> None:
+def test_taking_intermediate_snapshots_does_not_change_the_digest(record: Record) -> None:
     trial = Trial(cut(), 1)
     for until in (1, 4 * S, 5 * S, 5 * S + 1, 9_999_999, 12 * S):
         trial.advance(until)
@@ -121,7 +125,7 @@ def test_stopping_on_the_way_and_looking_changes_nothing(record: Record) -> None
     assert trial.record().digest() == record.digest()
 
 
-def test_running_event_by_event_changes_nothing(record: Record) -> None:
+def test_stepping_event_by_event_does_not_change_the_digest(record: Record) -> None:
     trial, end = Trial(cut(), 1), cut().end_us
     while (due := trial.next_event_time()) is not None and due <= end:
         event = trial.pop_event()
@@ -133,7 +137,7 @@ def test_running_event_by_event_changes_nothing(record: Record) -> None:
     assert trial.record().digest() == record.digest()
 
 
-def test_a_run_that_a_policy_ended_can_be_gone_on_with(record: Record) -> None:
+def test_a_leftover_stop_event_does_not_end_a_resumed_trial(record: Record) -> None:
     """The error leaves the end of that run among the events to come; it ends no later run."""
     trial = Trial(cut(), 1)
     trial.advance(S)
@@ -149,7 +153,7 @@ def begun(scenario: Scenario, seed: int) -> Record:
     return trial.record(5 * S)
 
 
-def test_under_one_seed_policies_and_durations_meet_the_same_requests() -> None:
+def test_the_same_seed_gives_the_same_requests_across_policies_faults_and_links() -> None:
     def asked(scenario: Scenario) -> list[tuple[object, ...]]:
         return [
             (o.invoke, o.node, o.f, o.key, o.value)
@@ -169,7 +173,7 @@ def test_under_one_seed_policies_and_durations_meet_the_same_requests() -> None:
     ]
 
 
-def test_a_larger_cluster_asks_the_same_of_the_nodes_that_both_have() -> None:
+def test_a_nodes_requests_do_not_depend_on_the_cluster_size() -> None:
     def asked(nodes: int) -> list[tuple[object, ...]]:
         return [
             (o.invoke, o.f, o.key)
@@ -190,7 +194,7 @@ def test_without_requests_there_are_only_the_final_reads() -> None:
     assert [(o.f, o.final, o.result) for o in record.history] == [("read", True, None)] * 10
 
 
-def test_a_cut_that_nobody_spoke_across_says_that_it_touched_nothing() -> None:
+def test_a_partition_without_traffic_is_marked_as_having_no_effect() -> None:
     record = simulate(cut(workload=Workload(rate=0)), 1)
     assert record.faults[0].touched_nothing and record.counters["messages_cut"] == 0
 
@@ -204,7 +208,7 @@ class Forgetful(Rdbms):
 
 
 @pytest.mark.parametrize(("policy", "keeps"), [("rdbms", True), ("test_trial:Forgetful", False)])
-def test_what_is_gone_with_the_whole_journal_is_lost_though_nothing_was_announced(
+def test_writes_lost_with_an_entire_journal_are_counted_without_discard_events(
     policy: str, keeps: bool
 ) -> None:
     left = simulate(
@@ -220,7 +224,7 @@ def test_what_is_gone_with_the_whole_journal_is_lost_though_nothing_was_announce
     assert acknowledged > 20 and measure(left)["lost_writes"] == (0 if keeps else acknowledged)
 
 
-def test_servers_limit_their_connections_among_themselves_and_not_those_with_clients() -> None:
+def test_the_internode_tcp_user_timeout_does_not_apply_to_client_connections() -> None:
     """Cassandra sets TCP_USER_TIMEOUT in SocketFactory, for internode connections alone."""
     record = simulate(
         {
@@ -238,7 +242,7 @@ def test_servers_limit_their_connections_among_themselves_and_not_those_with_cli
     assert len(silent) > 30 and set(silent) == {"timeout"}
 
 
-def test_a_node_takes_the_short_way_only_while_nothing_is_wrong_with_it() -> None:
+def test_a_node_uses_the_fast_path_only_while_healthy() -> None:
     faults = [
         {"kind": "pause", "nodes": [0], "at": "200ms", "for": "200ms"},
         {"kind": "slow", "nodes": [1], "at": "200ms", "for": "200ms", "service": "5ms"},

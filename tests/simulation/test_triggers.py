@@ -41,9 +41,7 @@ def run(scenario: Scenario) -> Record:
 
 
 @pytest.mark.parametrize(("nth", "node"), [(1, None), (7, None), (2, 1)])
-def test_the_nth_message_of_a_class_sets_it_off_while_that_is_on_its_way(
-    nth: int, node: int | None
-) -> None:
+def test_the_nth_message_of_a_type_triggers_the_fault(nth: int, node: int | None) -> None:
     record = run(trial(on="message:Store", nth=nth, **({} if node is None else {"on_node": node})))
     sent = [
         message.sent
@@ -58,7 +56,7 @@ def test_the_nth_message_of_a_class_sets_it_off_while_that_is_on_its_way(
     assert after.network.fault_windows and after.network.message_observer is None
 
 
-def test_a_disk_that_has_something_sets_it_off() -> None:
+def test_the_nth_disk_sync_on_a_node_triggers_the_fault() -> None:
     plain = run(trial(at="2900ms", **{"for": "1ms"}))
     record = run(trial(on="persisted", nth=2, on_node=2))
     held = [one.at for one in plain.versions if one.node == 2 and one.at >= 1000 * MS]
@@ -66,7 +64,7 @@ def test_a_disk_that_has_something_sets_it_off() -> None:
     assert record.faults[0].at == held[1] + MS + LATENCY
 
 
-def test_a_role_sets_it_off_by_either_name() -> None:
+def test_both_spellings_of_a_role_trigger_give_the_same_trial() -> None:
     raw = {"policy": "etcd", "nodes": 3, "duration": "3s", "workload": {"rate": 5.0}}
     one, other = (
         run(from_dict({**raw, "faults": [{"kind": "pause", "for": "50ms", **how}]}))
@@ -101,13 +99,15 @@ def test_a_role_sets_it_off_by_either_name() -> None:
         ),
     ],
 )
-def test_an_event_that_cannot_be_is_one_line(fault: dict[str, Any], says: str) -> None:
+def test_an_invalid_trigger_is_rejected_with_a_single_line_error(
+    fault: dict[str, Any], says: str
+) -> None:
     with pytest.raises(InputError) as refused:
         trial(**fault)
     assert str(refused.value).startswith(says) and "\n" not in str(refused.value)
 
 
-def test_an_event_that_did_not_come_often_enough_is_said() -> None:
+def test_a_trigger_that_never_reached_its_count_produces_a_note() -> None:
     asked = trial(on="persisted", nth=5000, on_node=1)
     [said] = fault_notes(asked, run(asked))
     assert said.endswith(

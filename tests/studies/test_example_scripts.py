@@ -59,7 +59,7 @@ def test_an_example_uses_only_the_public_api(name):
     assert not any(isinstance(node, ast.ImportFrom) and "capray" in node.module for node in nodes)
 
 
-def test_without_repair_mechanisms_nothing_else_makes_the_replicas_converge():
+def test_cassandra_replicas_converge_with_hinted_handoff_but_not_without_any_repair():
     script = runpy.run_path(str(EXPERIMENTS / "cassandra_repair.py"))
     sweep = script["build_sweep"](False)
     converged = {}

@@ -44,7 +44,7 @@ def stored() -> list[OutcomeCell]:
     return build_outcome_cells(Results(STORED).rows())
 
 
-def test_every_cell_has_a_rule_and_is_as_published_but_for_one_that_the_page_explains() -> None:
+def test_every_outcome_has_a_rule_and_matches_the_papers_except_zab_in_a_chain() -> None:
     every = {(policy.name, shape.name) for policy in POLICIES for shape in SHAPES}
     assert every == set(RULES) == {(cell.policy, cell.shape) for cell in stored()}
     (other,) = (cell for cell in stored() if cell.within is False)
@@ -52,7 +52,7 @@ def test_every_cell_has_a_rule_and_is_as_published_but_for_one_that_the_page_exp
     assert sum(cell.within is True for cell in stored()) >= 15
 
 
-def test_omnipaxos_survives_all_of_them() -> None:
+def test_omnipaxos_stays_available_under_every_partial_partition() -> None:
     own = [cell for cell in stored() if cell.policy in (OMNI, PAPER)]
     assert len(own) == 2 * len(SHAPES) and {cell.outcome for cell in own} == {SERVES.name}
 
@@ -66,7 +66,9 @@ def test_omnipaxos_survives_all_of_them() -> None:
         (RAFT, "hanging-followers", CHANGES),
     ],
 )
-def test_a_trial_comes_to_what_the_rule_says(policy: str, shape: str, outcome: Any) -> None:
+def test_a_trial_with_a_new_seed_has_the_expected_outcome(
+    policy: str, shape: str, outcome: Any
+) -> None:
     """With another seed than the stored one."""
     _, sweep, _ = parse_request("partial_partitions", ["--policy", policy, "--shape", shape])
     (variant,) = sweep.variants
@@ -76,7 +78,7 @@ def test_a_trial_comes_to_what_the_rule_says(policy: str, shape: str, outcome: A
     assert row_of(scenario, simulate(scenario, 7))["outcome"] == outcome.name
 
 
-def test_what_counts_as_serving() -> None:
+def test_outcomes_are_classified_by_nodes_served_leader_changes_and_lost_writes() -> None:
     row = {"nodes_served": 5, "changes": 1, "lost_writes": 0}
     for changed, outcome in (
         ({}, SERVES),
@@ -89,7 +91,7 @@ def test_what_counts_as_serving() -> None:
         assert outcome_of({**row, **changed}, 5, CUT_US) == outcome
 
 
-def test_the_page_is_drawn_from_the_stored_rows(tmp_path: Path) -> None:
+def test_the_report_is_rendered_from_the_stored_trials(tmp_path: Path) -> None:
     for name in ("manifest.json", "trials.jsonl"):
         (tmp_path / name).write_bytes((STORED / name).read_bytes())
     text = draw(tmp_path).read_text()
@@ -100,7 +102,7 @@ def test_the_page_is_drawn_from_the_stored_rows(tmp_path: Path) -> None:
     )
 
 
-def test_an_unknown_policy_or_shape_is_refused_in_one_line() -> None:
+def test_an_unknown_policy_or_shape_is_rejected() -> None:
     with pytest.raises(InputError, match="policy: 'raft' is not accepted; it takes one of Omni-P"):
         parse_request("partial_partitions", ["--policy", "raft"])
     with pytest.raises(InputError, match="shape: 'star' is not accepted; it takes one of quorum"):

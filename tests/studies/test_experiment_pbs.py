@@ -74,7 +74,7 @@ FULL = bool(os.environ.get("CAPRAY_FULL"))
 
 
 @pytest.mark.parametrize("fit, n, r, w, at", TABLE_4 if FULL else TABLE_4[:3])
-def test_table_4_comes_out_of_the_cassandra_policy(fit, n, r, w, at):
+def test_the_cassandra_policy_reproduces_table_4_of_the_pbs_paper(fit, n, r, w, at):
     lines = measured(fit, n, r, w, 2_000, seed=1)
     assert lines[f"p_fresh_t@{at:g}"]["published"] == 0.999
     judged = [line for line in lines.values() if line["published"] is not None]
@@ -83,7 +83,7 @@ def test_table_4_comes_out_of_the_cassandra_policy(fit, n, r, w, at):
 
 
 @pytest.mark.parametrize("fit, n, p", BEGINNINGS if FULL else BEGINNINGS[:2])
-def test_the_curves_begin_where_the_paper_says(fit, n, p):
+def test_the_probability_of_a_fresh_read_at_commit_time_matches_the_paper(fit, n, p):
     line = measured(fit, n, 1, 1, 2_000)["p_fresh_0"]
     assert line["published"] == p and line["within"]
     assert abs(line["simulated"] - p) < 0.04
@@ -94,7 +94,7 @@ def test_strict_quorums_are_never_stale():
     assert row["p_fresh_0"] == 1 and row["unanswered"] == 0
 
 
-def test_a_row_that_nobody_published_has_null_and_no_verdict():
+def test_a_configuration_without_published_values_gets_no_verdict():
     lines = measured("lan", 3, 1, 1, 200, asked=[3_000])
     assert {line["published"] for line in lines.values()} == {None} and {
         line["within"] for line in lines.values()
@@ -102,7 +102,7 @@ def test_a_row_that_nobody_published_has_null_and_no_verdict():
     assert "p_fresh_t@3" in lines and "p_fresh_curve@5" in lines
 
 
-def test_a_wrong_store_is_found_out():
+def test_a_misconfigured_read_path_disagrees_with_the_published_latency():
     """Reads sent to one replica only (Cassandra's own way) are no Dynamo: their latency is not the
     fastest of three's."""
     setup = Setup(fit="lnkd-disk", t_us=(45_500,))
@@ -144,7 +144,7 @@ def test_each_key_is_written_once_and_read_at_the_commit_and_once_later():
     assert record.placement["k1"] in {(0, 1, 2), (1, 2, 0), (2, 0, 1)}
 
 
-def test_on_the_wan_one_replica_is_local_drawn_apart_for_write_and_read():
+def test_the_wan_setup_picks_the_local_replica_independently_for_writes_and_reads():
     setup = Setup(fit="wan")
     assert writers(setup) == readers(setup) == [3, 4, 5]
     link = scenario_of(setup).link_used
@@ -174,7 +174,7 @@ def by_counting(k: int, n: int, r: int, w: int) -> float:
     return (sum(not read & set(one) for one in sets) / len(sets)) ** k
 
 
-def test_the_closed_form_is_what_counting_gives():
+def test_the_closed_form_miss_probability_matches_brute_force_counting():
     for n in range(1, 6):
         for r in range(1, n + 1):
             for w in range(1, n + 1):
@@ -182,12 +182,12 @@ def test_the_closed_form_is_what_counting_gives():
 
 
 @pytest.mark.parametrize("k, published", [(2, 0.556), (3, 0.704), (5, 0.868), (10, 0.983)])
-def test_the_closed_form_gives_the_published_shares(k, published):
+def test_the_closed_form_gives_the_published_k_staleness_probabilities(k, published):
     assert 1 - miss_probability(k, 3, 1, 1) == pytest.approx(published, abs=0.0005)
 
 
 @pytest.mark.parametrize("n, r, w", [(3, 1, 1), (5, 2, 2), (3, 2, 1)][: 3 if FULL else 2])
-def test_a_simulated_run_is_as_many_versions_behind_as_the_closed_form_says(n, r, w):
+def test_simulated_k_staleness_matches_the_closed_form(n, r, w):
     lines = pool_answers_as_json(
         PooledBatches([batch_row(Setup(fit="k-staleness", n=n, r=r, w=w), 600, 0)]), []
     )
@@ -198,14 +198,14 @@ def test_a_simulated_run_is_as_many_versions_behind_as_the_closed_form_says(n, r
 # ---- counting and pooling ------------------------------------------------------------------------
 
 
-def test_buckets_follow_each_other_without_gap_and_hold_their_latencies():
+def test_latency_buckets_are_contiguous_and_contain_their_values():
     for latency in [*range(3_000), 10**6, 10**9 + 7]:
         low, high = bucket_bounds_us(latency_bucket(latency))
         assert low <= latency < high and (high - low) <= max(1, latency / 128)
         assert latency_bucket(high) == latency_bucket(latency) + 1
 
 
-def test_a_quantile_of_buckets_is_that_of_the_values():
+def test_bucketed_quantiles_match_the_exact_quantiles():
     values = [int(300 * math.exp(i / 500)) for i in range(2_000)]
     counts: dict[int, int] = {}
     for value in values:
@@ -216,7 +216,7 @@ def test_a_quantile_of_buckets_is_that_of_the_values():
         )
 
 
-def test_batches_are_the_same_bytes_again_and_share_the_samples():
+def test_batches_are_deterministic_and_split_the_samples_evenly():
     setup = Setup(fit="lnkd-ssd", t_us=(1_850,))
     assert batch_row(setup, 50, 7) == batch_row(setup, 50, 7) != batch_row(setup, 50, 8)
     study = Study(
@@ -240,9 +240,7 @@ def small(samples: int = 40) -> tuple[Study, list[PublishedValue]]:
     ), anchors
 
 
-def test_a_study_goes_on_where_it_was_killed_and_can_be_reproduced_compared_and_drawn(
-    tmp_path, capsys
-):
+def test_a_killed_study_resumes_and_can_be_reproduced_compared_and_rendered(tmp_path, capsys):
     study, anchors = small()
     whole, rows = run_study(study, anchors, tmp_path / "whole", "local")
 
@@ -272,14 +270,14 @@ def test_a_study_goes_on_where_it_was_killed_and_can_be_reproduced_compared_and_
         run_study(small(60)[0], anchors, tmp_path / "whole", "local")
 
 
-def test_pools_keep_the_setups_apart():
+def test_batches_are_pooled_separately_for_each_configuration():
     study, _ = small(20)
     found = pool_batches([batch_row(*job) for job in study.jobs()])
     assert [pool.label for pool in found] == ["lnkd-ssd N=3 R=1 W=1", "k-staleness N=3 R=1 W=1"]
     assert [pool.samples for pool in found] == [20, 10]
 
 
-def test_a_study_leaves_out_the_versions_where_they_would_take_too_many_coordinators(capsys):
+def test_k_staleness_is_skipped_if_too_many_coordinators_would_be_needed(capsys):
     alone = Setup(fit="lnkd-ssd", n=10, r=3, w=3)
     fits = [setup.fit for setup in script.setups(alone, script.published_values())]
     assert fits == ["lnkd-ssd"] and "k-staleness" in capsys.readouterr().err
@@ -298,15 +296,13 @@ def test_a_study_leaves_out_the_versions_where_they_would_take_too_many_coordina
         (Setup(fit="k-staleness", n=10, r=3, w=3), "n"),
     ],
 )
-def test_what_cannot_be_run_is_refused(setup, named):
+def test_an_invalid_configuration_is_rejected_by_field_name(setup, named):
     with pytest.raises(InputError, match=f"^{named}: .* is not accepted; it takes"):
         scenario_of(setup)
 
 
 @pytest.mark.parametrize("n, bounded", [(3000, False), (10_000, True)])
-def test_a_quantiles_sure_interval_goes_by_exact_ranks_and_is_open_where_no_sample_need_lie_above(
-    n: int, bounded: bool
-) -> None:
+def test_a_quantiles_confidence_interval_uses_exact_binomial_ranks(n: int, bounded: bool) -> None:
     """The 40 largest samples are powers of two, so that a value tells its rank; how many lie above
     the 99.9th percentile is binomial. So the interval covers the true value 99.9 % of the time or
     more (6,000 times 3,000 exponential latencies: 99.98 %); with normal ranks, which end at the
@@ -323,7 +319,7 @@ def test_a_quantiles_sure_interval_goes_by_exact_ranks_and_is_open_where_no_samp
         assert binom.cdf(rank - 1, n, 0.001) <= 0.0005 < binom.cdf(rank, n, 0.001)
 
 
-def test_one_setup_has_a_name_in_any_case_and_more_samples():
+def test_selecting_a_single_fit_ignores_case_and_raises_the_default_sample_count():
     """The paper writes LNKD-SSD; a row alone is worth more samples than one of forty."""
     studies = []
     for words in ("", "--fit LNKD-SSD", "--fit lnkd-ssd", "--fit lnkd-ssd --samples 500"):

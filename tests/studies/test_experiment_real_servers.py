@@ -56,7 +56,7 @@ def published(*arguments: str) -> dict[Any, Any]:
 
 
 # ---- what was measured ---------------------------------------------------------------------------
-def test_the_published_values_are_those_of_the_index() -> None:
+def test_the_studys_reference_values_match_the_index_of_real_runs() -> None:
     known = published()
     assert len(known) == len(INDEX)
     for run in INDEX.values():
@@ -70,7 +70,7 @@ def test_the_published_values_are_those_of_the_index() -> None:
 
 
 @pytest.mark.parametrize("name", list(INDEX))
-def test_what_the_script_measures_beside_the_columns_is_what_the_index_has(name: str) -> None:
+def test_metrics_computed_from_real_histories_match_the_index(name: str) -> None:
     found, measured = (
         script.script_measures(real_server_record(name, REAL_SERVERS)),
         INDEX[name]["measured"],
@@ -82,7 +82,7 @@ def test_what_the_script_measures_beside_the_columns_is_what_the_index_has(name:
     assert found["info_applied"] is None  # a history alone does not tell what was applied
 
 
-def test_the_sides_are_those_of_the_measured_runs() -> None:
+def test_the_minority_sides_match_those_of_the_real_runs() -> None:
     """The leader and the next node, or the two after the leader; Cassandra's n1 and n2."""
     for run in INDEX.values():
         leader = int(run["leader"][1:]) - 1 if "leader" in run else 0
@@ -111,7 +111,7 @@ SURE = {
 
 
 @pytest.mark.parametrize("run", SURE)
-def test_what_was_measured_comes_out(run: tuple[str, str]) -> None:
+def test_simulated_metrics_match_the_real_server_measurements(run: tuple[str, str]) -> None:
     found = answers("--system", run[0], "--variant", run[1], seeds=2)
     for name in SURE[run].split():
         # The rule needs the range of 16 trials, so these two trials get a margin for chance.
@@ -120,14 +120,14 @@ def test_what_was_measured_comes_out(run: tuple[str, str]) -> None:
         assert found[name].simulated == pytest.approx(real, abs=margin), found[name]
 
 
-def test_redis_loses_about_as_many_writes_as_the_real_one() -> None:
+def test_simulated_redis_loses_about_as_many_writes_as_real_redis() -> None:
     """192 to 204 of 400 were lost: all that two clients wrote in 10 s. Two seeds of a Poisson
     process: within 15 %."""
     found = answers("--system", "redis", "--variant", "leader_cut", seeds=2)["lost_acked"]
     assert found["simulated"] == pytest.approx(194, rel=0.15)
 
 
-def test_redis_loses_what_the_deposed_primary_took_also_where_a_replica_still_follows_it() -> None:
+def test_redis_loses_the_old_primarys_writes_after_a_30_second_partition() -> None:
     """A cut of 30 s, our own runs of Redis 7.0.15 in network namespaces: 603 to 687 lost, 2 x 10 a
     second for 30 s and the 1 to 3 s until the minority's Sentinels heard; 20 s after heal one
     replica still followed the old primary in each of the runs, its parallel-sync slot being taken.
@@ -136,7 +136,7 @@ def test_redis_loses_what_the_deposed_primary_took_also_where_a_replica_still_fo
     assert found["lost_acked"]["simulated"] == pytest.approx(644, rel=0.12)
 
 
-def test_etcd_applies_few_of_the_writes_that_its_clients_gave_up() -> None:
+def test_etcd_applies_few_of_the_writes_that_timed_out() -> None:
     """16 to 42 of about 280 were applied, those under way when a leader was lost: the gateway
     withdraws what its client gave up. All of the minority's would be 200."""
     found = answers("--system", "etcd", "--variant", "leader_cut", seeds=2)["info_applied"]
@@ -146,7 +146,7 @@ def test_etcd_applies_few_of_the_writes_that_its_clients_gave_up() -> None:
 @pytest.mark.parametrize(
     ("system", "variant", "most"), [("redis", "follower_cut", 4), ("postgres", "leader_cut", 8)]
 )
-def test_what_a_client_had_sent_when_it_gave_up_still_lands_after_heal(
+def test_some_timed_out_writes_are_applied_after_the_partition_heals(
     system: str, variant: str, most: int
 ) -> None:
     """The kernel goes on sending what a closed connection held: recorded 1 to 2 (redis), 1
@@ -180,7 +180,7 @@ class Again(Client):
         return then.f, str(then.key), then.value
 
 
-def test_asked_what_the_measured_clients_asked_stale_reads_and_their_ages_are_the_measured_ones(
+def test_replaying_real_cassandra_requests_reproduces_stale_read_count_and_age(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The oldest stale read, and how many there are, hang on who wrote which key when: over other
@@ -206,7 +206,7 @@ def test_asked_what_the_measured_clients_asked_stale_reads_and_their_ages_are_th
     )
 
 
-def test_a_length_or_a_setting_that_nobody_measured_has_rows_and_nothing_published() -> None:
+def test_an_unmeasured_duration_or_setting_has_results_but_no_reference_values() -> None:
     for more in (("--for", "1s"), ("--set", "query_timeout=2s")):
         found = answers("--system", "postgres", "--variant", "leader_cut", *more, seeds=1)
         assert {(row["published"], row["within"]) for row in found.values()} == {(None, None)}
@@ -233,11 +233,13 @@ def judge_redis(measure: str, values: list[int | None]) -> Answer:
         ("p50_r", [700], None),
     ],
 )
-def test_tolerances(measure: str, values: list[int | None], agrees: bool | None) -> None:
+def test_agreement_with_real_redis_is_judged_within_per_metric_tolerances(
+    measure: str, values: list[int | None], agrees: bool | None
+) -> None:
     assert judge_redis(measure, values).within is agrees
 
 
-def test_further_runs_are_told_beside_the_published_ones_and_judged_by_their_median_alone() -> None:
+def test_additional_real_runs_are_compared_by_their_median_only() -> None:
     def verdict(simulated: list[float | None], variant: str, comparable: bool = True) -> Any:
         fields = script.repeat_run_columns("etcd", variant, "rec_first_ok_w", simulated, comparable)
         return fields["again_within"]
@@ -250,7 +252,7 @@ def test_further_runs_are_told_beside_the_published_ones_and_judged_by_their_med
 
 
 @pytest.mark.parametrize("measure", ["av_dur_min_r", "av_dur_maj_r"])
-def test_the_reads_at_one_told_together_are_those_of_the_recorded_runs_of_three_levels_of_writes(
+def test_cassandra_read_availability_is_pooled_over_three_write_consistency_levels(
     measure: str,
 ) -> None:
     """Up to three runs are all known from their median, least and most."""
@@ -266,7 +268,7 @@ def test_the_reads_at_one_told_together_are_those_of_the_recorded_runs_of_three_
 
 
 @pytest.mark.parametrize("count", [1, 2, 5, 6, 8, 9, 12, 40])
-def test_the_interval_of_a_median_covers_95_in_100(count: int) -> None:
+def test_the_median_confidence_interval_has_95_percent_coverage(count: int) -> None:
     """Of n values the median lies below the rank-th with probability sum C(n, i) / 2^n; the next
     narrower pair of ranks covers less than 95 %."""
     low, high = script.median_interval([float(i) for i in range(count)])
@@ -279,7 +281,7 @@ def test_the_interval_of_a_median_covers_95_in_100(count: int) -> None:
 
 
 @pytest.mark.parametrize(("more", "service_us"), [(["--service", "2ms"], 2_000), ([], 0)])
-def test_nothing_is_published_of_servers_whose_processors_are_simulated(
+def test_real_measurements_are_not_compared_if_a_service_time_is_set(
     more: list[str], service_us: int
 ) -> None:
     """The measured runs tell nothing of them. What a message takes is a field of the scenario."""
@@ -290,7 +292,7 @@ def test_nothing_is_published_of_servers_whose_processors_are_simulated(
 
 
 # ---- the first retransmission --------------------------------------------------------------------
-def test_the_first_retransmission_time_out_is_a_field_of_the_link() -> None:
+def test_the_initial_retransmission_timeout_is_configurable_with_link_rto() -> None:
     """What is sent into a 10 s cut at its beginning goes out again after 13.1 s with 200 ms, after
     19.2 s with 300 ms."""
     assert retransmission_at(0, 10_000_000) == 13_056_000
@@ -309,7 +311,7 @@ def test_the_first_retransmission_time_out_is_a_field_of_the_link() -> None:
 
 
 # ---- the command line ----------------------------------------------------------------------------
-def test_rows_as_json_and_a_directory_with_a_figure(
+def test_the_study_prints_json_rows_and_writes_a_report_and_figure(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     options = "--system postgres --variant leader_cut --for 2s --seeds 1 --engine local --json"
@@ -340,7 +342,9 @@ def test_rows_as_json_and_a_directory_with_a_figure(
         ("--system postgres --service slow", "service: 'slow' is not accepted"),
     ],
 )
-def test_a_wrong_request_is_one_line(arguments: str, complaint: str) -> None:
+def test_an_invalid_option_is_rejected_with_a_single_line_error(
+    arguments: str, complaint: str
+) -> None:
     with pytest.raises(InputError) as error:
         parse_request("real_servers", arguments.split())
     assert complaint in str(error.value) and "\n" not in str(error.value)

@@ -26,7 +26,7 @@ def lines(tmp_path_factory):
     return {(one["label"], one.measure): one for one in script.answers(sweep, rows)}
 
 
-def test_all_eight_combinations_and_every_window_are_swept():
+def test_all_eight_repair_combinations_and_every_hint_window_are_swept():
     _, sweep, _ = parse_request(
         "repair_ablation", ["--cut", "20s", "--window", "5s", "--window", "3h"]
     )
@@ -44,31 +44,31 @@ def test_all_eight_combinations_and_every_window_are_swept():
     ]
 
 
-def test_without_hints_read_repair_and_anti_entropy_what_a_replica_missed_it_misses_for_good(lines):
+def test_replicas_never_converge_without_hints_read_repair_or_anti_entropy(lines):
     assert lines["nothing", "converged_share"]["simulated"] == 0
     assert lines["nothing", "convergence_s"]["simulated"] is None
     assert lines["nothing", "divergence_final"]["simulated"] > 0.02
 
 
-def test_no_bound_is_below_what_a_measure_can_be(lines):
+def test_confidence_intervals_are_clipped_at_zero(lines):
     assert all(line["low"] is None or line["low"] >= 0 for line in lines.values())
     # a t interval of two seeds reaches below
     assert any(line["low"] == 0 < line["simulated"] for line in lines.values())
 
 
-def test_hints_alone_bring_everything_together_within_seconds(lines):
+def test_hinted_handoff_alone_converges_within_35_seconds(lines):
     """A hint is flushed within 10 s and dispatched within 10 s more."""
     assert lines["hints", "converged_share"]["simulated"] == 1
     assert lines["hints", "divergence_final"]["simulated"] == 0
     assert 0 < lines["hints", "convergence_s"]["simulated"] < 35
 
 
-def test_anti_entropy_alone_takes_about_its_interval(lines):
+def test_anti_entropy_alone_converges_in_about_its_interval(lines):
     assert lines["anti-entropy", "converged_share"]["simulated"] == 1
     assert 0 < lines["anti-entropy", "convergence_s"]["simulated"] < 45
 
 
-def test_read_repair_alone_mends_what_is_read_and_leaves_cold_keys_apart(lines):
+def test_read_repair_alone_reduces_divergence_but_does_not_converge(lines):
     assert lines["read repair", "converged_share"]["simulated"] == 0
     assert (
         0
@@ -86,7 +86,7 @@ def test_writes_after_the_hint_window_are_not_hinted_and_never_arrive(lines):
     )
 
 
-def test_convergence_by_the_last_reads_does_not_count():
+def test_convergence_caused_by_the_final_reads_does_not_count():
     row = {"convergence_us": script.AFTER_US + script.QUIET_US + 1, "divergence_final": 0.0}
     assert (
         script.value_of(row, "converged_share") is False
@@ -115,6 +115,6 @@ def test_the_figures_name_every_combination(lines):
         (["--repair-every", "0s"], "repair_every"),
     ],
 )
-def test_lengths_that_make_no_sense_are_refused(words, named):
+def test_invalid_durations_are_rejected(words, named):
     with pytest.raises(InputError, match=named):
         parse_request("repair_ablation", words)

@@ -44,7 +44,9 @@ def answers(*arguments: str, seeds: int = 1) -> dict[tuple[str, str, str], Answe
 @pytest.mark.parametrize(
     ("tick", "limit", "cut"), [("1s", 2, "15s"), ("1s", 5, "18s"), ("500ms", 5, "14s")]
 )
-def test_sync_limit_times_tick_time_rules_both_sides(tick: str, limit: int, cut: str) -> None:
+def test_sync_limit_times_tick_time_bounds_minority_reads_and_majority_failover(
+    tick: str, limit: int, cut: str
+) -> None:
     """A follower falls silent after the limit (its last read and the leader's last ping came a
     little earlier: half a tick at most); a leader up to two ticks after it; a majority elects a
     leader within a second after it (finalise wait 0.2 s, notifications, synchronisation, the next
@@ -67,7 +69,7 @@ def test_sync_limit_times_tick_time_rules_both_sides(tick: str, limit: int, cut:
     assert all(row["published"] is None and row["within"] is None for row in found.values())
 
 
-def test_the_measured_cuts_of_10_s_and_longer_ones_come_out() -> None:
+def test_simulated_partitions_match_the_real_zookeeper_measurements() -> None:
     """A follower's 10.0 s and a cut leader's 10.5 s within 0.5 s or 20 % (the instant within a tick
     moves the leader's by up to 2 s)."""
     found = answers(
@@ -84,7 +86,7 @@ def test_the_measured_cuts_of_10_s_and_longer_ones_come_out() -> None:
         assert row["within"] is True, row
 
 
-def test_the_published_values_are_those_of_the_index() -> None:
+def test_the_studys_reference_values_match_the_index_of_real_runs() -> None:
     index = json.loads((REAL_SERVERS / "index.json").read_text())
     names = {
         "serves": "min_last_ok_r",
@@ -115,7 +117,9 @@ def test_the_published_values_are_those_of_the_index() -> None:
         (("--sync-limit", "0"), "sync-limit: 0 is not accepted"),
     ],
 )
-def test_a_wrong_request_is_one_line(arguments: tuple[str, ...], complaint: str) -> None:
+def test_an_invalid_option_is_rejected_with_a_single_line_error(
+    arguments: tuple[str, ...], complaint: str
+) -> None:
     with pytest.raises(InputError) as error:
         parse_request("zookeeper_minority", list(arguments))
     assert complaint in str(error.value) and "\n" not in str(error.value)

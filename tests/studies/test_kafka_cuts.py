@@ -21,7 +21,7 @@ HEADS |= {"news_out": "consumer_gap_out", "news_min": "consumer_gap_min"}
 EXACT = 0.051  # they are written with one digit
 
 
-def test_the_facts_are_the_medians_of_the_real_runs() -> None:
+def test_the_reference_values_are_the_medians_and_ranges_of_the_real_runs() -> None:
     runs: dict[tuple[str, str], list[dict[str, str]]] = defaultdict(list)
     with gzip.open(KAFKA / "runs.csv.gz", "rt") as file:
         for row in csv.DictReader(file):
@@ -35,7 +35,7 @@ def test_the_facts_are_the_medians_of_the_real_runs() -> None:
             assert found == pytest.approx((typical, least, most), abs=EXACT), (real.name, measure)
 
 
-def test_a_cut_off_leader_loses_with_acks_1_what_it_loses_in_the_real_runs() -> None:
+def test_an_isolated_leader_with_acks_1_loses_as_many_writes_as_real_kafka() -> None:
     """One trial, and the numbers of the study's own table."""
     _, sweep, _ = parse_request("kafka_cuts", ["--only", "leader_10", "--seeds", "1"])
     point = next(one for one in points(sweep) if one.variant.about["setting"] == "acks1")
@@ -47,7 +47,7 @@ def test_a_cut_off_leader_loses_with_acks_1_what_it_loses_in_the_real_runs() -> 
     assert set(found) == set(real.ranges) and found["lost"].published == real.ranges["lost"][0]
 
 
-def test_a_median_is_met_where_it_lies_among_the_trials() -> None:
+def test_a_real_median_agrees_if_within_the_range_of_the_simulated_trials() -> None:
     real: RealMeasurement = next(
         one for one in REAL if (one.event, one.setting) == ("leader_10", "acks1")
     )
@@ -58,6 +58,6 @@ def test_a_median_is_met_where_it_lies_among_the_trials() -> None:
         assert answers(None, rows)[0].within is within
 
 
-def test_every_fault_and_setting_has_a_number() -> None:
+def test_every_fault_and_setting_has_a_real_measurement() -> None:
     assert set(EVENTS) == {real.event for real in REAL}
     assert set(SETTINGS) == {real.setting for real in REAL}

@@ -31,7 +31,9 @@ def rows() -> dict[str, dict[str, Any]]:
     return measured
 
 
-def test_who_waits_loses_nothing_and_who_goes_on_answers_more(rows: dict[str, Any]) -> None:
+def test_unclean_leader_election_delivers_more_messages_but_loses_some(
+    rows: dict[str, Any],
+) -> None:
     assert all(round(sum(row[fate] for fate in FATES), 9) == 1 for row in rows.values())
     waits = rows["acks=all, unclean.leader.election.enable=false"]
     goes_on = rows["acks=all, unclean.leader.election.enable=true"]

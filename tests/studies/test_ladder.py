@@ -74,7 +74,7 @@ def table(tmp_path_factory):
 
 
 @pytest.mark.parametrize("place", KNOWN, ids=" under ".join)
-def test_a_policy_reaches_the_level_that_the_literature_names(table, place):
+def test_each_policy_reaches_its_published_consistency_level(table, place):
     level, loses = KNOWN[place]
     cell = table[0][place]
     assert cell.within is True
@@ -82,7 +82,7 @@ def test_a_policy_reaches_the_level_that_the_literature_names(table, place):
     assert bool(cell.loses or cell.reorders) == loses
 
 
-def test_every_broken_level_comes_with_a_trial_and_a_reason(table):
+def test_a_violated_consistency_level_is_reported_with_a_reason(table):
     told = table[0]["etcd lease reads", "pause + cut"].as_json()
     assert told["published"] == "sequential" and told["within"] is True
     assert (
@@ -91,7 +91,7 @@ def test_every_broken_level_comes_with_a_trial_and_a_reason(table):
     )
 
 
-def test_the_page_has_the_window_and_the_command_that_replays_it(table):
+def test_the_report_shows_the_violation_and_its_replay_command(table):
     page = " ".join(table[1].split())
     assert (
         "longest linearizable prefix" in page
@@ -100,20 +100,20 @@ def test_the_page_has_the_window_and_the_command_that_replays_it(table):
     )
 
 
-def test_an_unknown_line_or_column_is_refused():
+def test_an_unknown_policy_or_fault_is_rejected():
     for words in (["--policy", "mysql"], ["--fault", "flood"]):
         with pytest.raises(InputError, match=f"{words[0][2:]}: '{words[1]}' is not accepted"):
             parse_request("ladder", words)
 
 
-def test_every_pair_has_a_claim_at_a_known_level_with_a_source():
+def test_every_policy_and_fault_pair_has_an_expected_level_with_a_source():
     for rung, fault in product(RUNGS, FAULTS):
         claim = rung.claim(fault)
         assert claim.level in (*LEVELS, ladder.NONE) and claim.source
         assert set(rung.claims) <= {"", *(f.name for f in FAULTS), *(f.group for f in FAULTS)}
 
 
-def test_every_line_says_why_it_looks_as_it_does():
+def test_every_configuration_has_an_explanation():
     assert list(WHY) == [rung.name for rung in RUNGS]
 
 
@@ -127,7 +127,7 @@ def row(seed=0, lost=0, label="etcd | none", **broken):
     return {**place, **writes, **held, **why}
 
 
-def test_one_trial_that_breaks_a_level_breaks_it_for_the_cell():
+def test_a_single_violating_trial_lowers_the_reported_consistency_level():
     [cell] = build_ladder_cells([row(0), row(1, linearizable="invalid", regular="invalid"), row(2)])
     assert (cell.level, cell.within, cell.verdict) == ("sequential", False, "VIOLATED")
     assert cell.as_json()["low"] == "sequential" and cell.as_json()["high"] == "linearizable"
@@ -138,14 +138,14 @@ def test_one_trial_that_breaks_a_level_breaks_it_for_the_cell():
     assert "1 of 3" in cell_label(cell)
 
 
-def test_what_one_trial_left_open_is_never_called_valid():
+def test_a_level_with_an_unknown_verdict_is_never_reported_as_valid():
     [cell] = build_ladder_cells([row(0), row(1, linearizable="unknown")])
     assert (cell.level, cell_label(cell)) == ("at least sequential, regular", "≥SEQ<br>REG")
     assert cell.within is None
     assert "budget" in cell.verdict
 
 
-def test_a_lost_write_breaks_the_promise_though_every_level_holds():
+def test_a_lost_write_is_a_violation_even_if_every_consistency_level_holds():
     [cell] = build_ladder_cells([row(0, lost=2)])
     assert (cell.level, cell.within) == ("linearizable", False)
     assert cell.verdict.startswith("acknowledged writes LOST")
@@ -177,7 +177,7 @@ def judged(history, versions=()):
     return {name: verdict.status for name, verdict in check_trial_levels(record).items()}
 
 
-def test_siblings_are_no_register_but_may_be_causal():
+def test_sibling_reads_are_not_linearizable_but_may_be_causally_consistent():
     first = op(0, "write", 1, 0, 1)
     found = judged([first, op(1, "write", 2, 0, 1), op(2, "read", [1, 2], 5, 6)])
     assert [found[name] for name in ("linearizable", "sequential", "regular")] == ["invalid"] * 3
@@ -187,7 +187,7 @@ def test_siblings_are_no_register_but_may_be_causal():
     assert found["causal-consistency"] == "invalid"
 
 
-def test_acknowledged_and_overwritten_by_the_past():
+def test_an_acknowledged_write_that_loses_to_an_earlier_write_counts_as_reordered():
     def count(*versions):
         history = [op(0, "write", 1, 0, 1), op(1, "write", 2, 2, 3)]
         return ladder.count_reordered_writes(record_of(history, versions))
@@ -211,7 +211,7 @@ def final(process, value):
         ([[1, 2], 2], "invalid"),
     ],
 )
-def test_eventual_is_that_the_last_reads_agree(answers, status):
+def test_eventual_consistency_requires_the_final_reads_to_agree(answers, status):
     writes = [op(0, "write", 1, 0, 1), op(1, "write", 2, 0, 1)]
     found = judged([*writes, *(final(i, answer) for i, answer in enumerate(answers))])
     assert found["eventual"] == status
@@ -231,7 +231,9 @@ def test_eventual_is_that_the_last_reads_agree(answers, status):
         ([[1, 2, 3], [1, 2, 3]], "invalid"),
     ],
 )
-def test_counters_and_sets_agree_on_all_that_was_acknowledged_and_nothing_else(answers, status):
+def test_counters_and_sets_must_converge_on_all_acknowledged_updates_and_no_phantoms(
+    answers, status
+):
     """1 and 2 were acknowledged, 4 may have happened."""
     history = [
         op(0, "write", 1, 0, 1),
@@ -296,7 +298,7 @@ def test_pram_agrees_with_its_definition_on_every_small_history():
     assert min(counts.values()) > 30
 
 
-def test_pram_without_causal_memory():
+def test_a_history_can_satisfy_pram_without_being_causally_consistent():
     """Ahamad et al. 1995, figure 3's kind: a reader sees the effect without its cause."""
     history = [
         op(0, "write", 1, 0, 1, "x"),

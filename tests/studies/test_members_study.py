@@ -50,7 +50,9 @@ def table(store: str) -> dict[str, Answer]:
         ("ZooKeeper, restarts", "stops"),
     ],
 )
-def test_the_order_decides(store: str, added_first: str) -> None:
+def test_adding_a_member_before_removing_is_rejected_or_causes_an_outage(
+    store: str, added_first: str
+) -> None:
     """As measured on etcd 3.4.23: refused, or nothing is answered until the new server runs; removed
     first, no gap."""
     found = table(store)
@@ -59,7 +61,7 @@ def test_the_order_decides(store: str, added_first: str) -> None:
     assert line in DOCS.read_text(encoding="utf-8")
 
 
-def test_the_page_says_which_order_is_safe() -> None:
+def test_the_report_explains_the_quorum_loss_from_adding_a_member_first() -> None:
     _, sweep, _ = parse_request("members", ["--scale", "ci", "--store", "etcd, unchecked"])
     case = {"duration": "0s", "beside_refused": "", "spare_members": 0, "beside_end": 9}
     rows = [

@@ -24,7 +24,7 @@ def rows_of(only, seeds, labels=None):
     ]
 
 
-def test_the_page_answers_with_what_the_trials_lost():
+def test_the_report_shows_writes_lost_by_the_weakest_setting_but_not_the_strictest():
     alone, *_, strict = (choice.name for choice in CHOICES)
     sweep, rows = rows_of(["question"], 1, (alone, strict))
     told = [(row["lost_writes"] > 0, row["linearizable"]) for row in rows]
@@ -33,7 +33,7 @@ def test_the_page_answers_with_what_the_trials_lost():
     assert f"<td>0 of 1 trials</td><td>{rows[0]['lost_writes']}</td>" in shown.drawn
 
 
-def test_real_values_lie_among_the_trials_or_say_why_not():
+def test_at_least_85_percent_of_real_values_agree_with_the_simulation():
     few = (["real-rock"], 16, ["real-rock: primary killed for 20 s"])
     sweep, rows = rows_of(list(SOURCES), 16) if FULL else rows_of(*few)
     found = answers(sweep, rows)
@@ -41,7 +41,7 @@ def test_real_values_lie_among_the_trials_or_say_why_not():
     assert sum(one.within for one in found) >= 0.85 * len(found) > 0
 
 
-def test_every_row_has_a_name_of_its_own_and_an_unknown_part_is_refused():
+def test_real_runs_have_unique_names_and_an_unknown_only_option_is_rejected():
     assert len({real.name for real in REAL}) == len(REAL)
     with pytest.raises(InputError, match="only: 'theirs' is not accepted"):
         sweep_of(Namespace(only=["theirs"], scale="ci"))

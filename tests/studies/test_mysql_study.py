@@ -22,12 +22,12 @@ def run_trial(label: str) -> Row:
     return {"label": label, **STUDY.row_of(scenario, simulate(scenario, 0))}
 
 
-def test_every_real_run_has_a_name_of_its_own_and_known_metrics() -> None:
+def test_every_real_run_has_a_unique_name_and_known_metrics() -> None:
     assert len({run.name for run in REAL}) == len(REAL)
     assert {metric for run in REAL for metric in run.medians} == set(METRICS)
 
 
-def test_semisync_stalls_and_then_loses_writes_whereas_a_group_is_down_longer() -> None:
+def test_semisync_loses_writes_while_group_replication_has_a_longer_outage() -> None:
     semisync, group = run_trial("Semisynchronous"), run_trial("Group Replication")
     assert 10 < semisync["write_gap_s"] < 11 and 150 < semisync["lost"] < semisync["errant"]
     assert 21 < group["write_gap_s"] < 23 and group["lost"] == 0 < group["stalest_s"]
@@ -35,7 +35,7 @@ def test_semisync_stalls_and_then_loses_writes_whereas_a_group_is_down_longer() 
     assert "Group Replication" in build_page(SWEEP, rows, collect_answers(SWEEP, rows)).drawn
 
 
-def test_a_median_agrees_only_if_it_lies_in_the_range_of_the_trials() -> None:
+def test_a_real_median_agrees_only_within_the_range_of_the_simulated_trials() -> None:
     row = run_trial("lock holder partitioned for 20 s; wait_timeout=10s")
     assert [answer.within for answer in collect_answers(SWEEP, [row])] == [True]
     late = {**row, "freed_s": row["freed_s"] + 2}
@@ -43,6 +43,6 @@ def test_a_median_agrees_only_if_it_lies_in_the_range_of_the_trials() -> None:
     assert (answer.within, answer["why"]) == (False, None)
 
 
-def test_an_unknown_part_is_rejected() -> None:
+def test_an_unknown_value_of_the_only_option_is_rejected() -> None:
     with pytest.raises(InputError, match="modes, innodb, replicas, group"):
         build_sweep(Namespace(only=["galera"], scale="ci"))

@@ -34,7 +34,7 @@ def done(tmp_path_factory):
     return list(rows), (directory / "report.html").read_text()
 
 
-def test_every_slope_is_the_number_of_messages_in_a_row(done):
+def test_latency_grows_with_link_delay_by_the_number_of_sequential_messages(done):
     lines = pacelc.slopes(done[0])
     assert {line.pattern.name for line in lines} == set(NAMES)
     assert [line for line in lines if not line.within] == []
@@ -44,7 +44,7 @@ def test_every_slope_is_the_number_of_messages_in_a_row(done):
     assert ("cassandra ONE", "read", "leader") not in found  # nobody leads
 
 
-def test_who_is_below_the_bound_of_lipton_and_sandberg_is_not_linearizable(done):
+def test_configurations_below_the_lipton_sandberg_bound_are_not_linearizable(done):
     places = {place.pattern.name: place for place in pacelc.build_pacelc_points(done[0])}
     below = {name for name, place in places.items() if place.below_bound}
     assert below == {"cassandra ONE", "crdt"} and all(places[name].broken for name in below)
@@ -52,12 +52,12 @@ def test_who_is_below_the_bound_of_lipton_and_sandberg_is_not_linearizable(done)
     assert classes == {"etcd": "PC/EC", "cassandra ONE": "PA/EL", "crdt": "PA/EL"}
 
 
-def test_the_page_opens_with_what_waiting_costs_and_who_does_not_wait(done):
+def test_the_report_states_the_added_latency_and_the_configurations_that_never_wait(done):
     assert "adds <b>20 to 60 ms</b>" in done[1]
     assert "With <b>cassandra ONE</b> and <b>crdt</b>, no request waits" in done[1]
 
 
-def test_that_no_healthy_trial_broke_a_promise_does_not_contradict_a_published_l(done):
+def test_seeing_no_violation_does_not_contradict_a_published_pa_el_class(done):
     place = next(
         place
         for place in pacelc.build_pacelc_points(done[0])
@@ -67,7 +67,7 @@ def test_that_no_healthy_trial_broke_a_promise_does_not_contradict_a_published_l
     assert place._replace(worst=place.worst._replace(mean=0.5)).within is False
 
 
-def test_bounds_stay_where_the_measure_can_be(done):
+def test_confidence_intervals_stay_within_the_valid_range_of_the_metric(done):
     bad = {"stale_share_during": 0.9, "lost_writes": 4, "availability_worst_node_during": 0.5}
     rows = [*done[0], *({**row, **bad, "seed": 9} for row in done[0])]
     for place in pacelc.build_pacelc_points(rows):
@@ -76,7 +76,7 @@ def test_bounds_stay_where_the_measure_can_be(done):
         assert place.lost.low == 0 and place.lost.high > 4
 
 
-def test_the_page_and_its_figures(done):
+def test_the_report_has_its_figures_and_the_json_has_the_published_values(done):
     rows, page = done
     assert all(f"data-{name}" in page for name in ("slopes", "delay", "plane"))
     assert "Lipton and Sandberg" in page and "data-plane" in page
@@ -86,14 +86,14 @@ def test_the_page_and_its_figures(done):
     assert told["cassandra SERIAL", "slope_write_other"]["published"] == 6
 
 
-def test_a_fit_is_least_squares():
+def test_line_fitting_uses_least_squares():
     assert pacelc.fit_line([(1, 3), (2, 5), (4, 9)]) == (2.0, 1.0)
     slope, base = pacelc.fit_line([(0, 0), (1, 1), (2, 1)])
     assert (round(slope, 6), round(base, 6)) == (0.5, 0.166667)
     assert pacelc.fit_line([(1, 3), (1, 4)]) is None
 
 
-def test_a_quantile_counts_from_the_intended_time_and_only_what_was_answered():
+def test_latency_quantiles_count_successful_requests_from_their_intended_start():
     def op(latency, kind="ok"):
         times = {"invoke": 5, "complete": latency, "intended": 0}
         read = {"process": 0, "node": 0, "f": "read", "key": "x", "value": None, "result": None}
@@ -113,6 +113,6 @@ def test_a_quantile_counts_from_the_intended_time_and_only_what_was_answered():
         (None, ["1", "x"], "delay"),
     ],
 )
-def test_what_cannot_be_run_is_refused(policies, delays, named):
+def test_an_unknown_policy_or_invalid_delays_are_rejected(policies, delays, named):
     with pytest.raises(InputError, match=named):
         sweep(policies, delays)

@@ -46,13 +46,15 @@ def trial(label: str, *options: str, seed: int = 1) -> Row:
         ("Patroni, synchronous_mode", (22, 38), False),
     ],
 )
-def test_what_a_failover_costs(label: str, silent: tuple[int, int], loses: bool) -> None:
+def test_each_failover_configuration_has_the_expected_outage_and_write_loss(
+    label: str, silent: tuple[int, int], loses: bool
+) -> None:
     row = trial(label, "--cut", "120s", "--real", "not")
     assert silent[0] <= row["gap_majority"] <= silent[1] and (row["lost"] > 0) == loses
 
 
 @pytest.mark.parametrize("real", TRIED, ids=lambda real: real.name)
-def test_a_trial_is_like_the_measured_runs_but_for_chance(real: RealMeasurement) -> None:
+def test_a_simulated_failover_matches_the_real_runs_within_a_margin(real: RealMeasurement) -> None:
     """The study itself compares the ranges of 16 trials."""
     row = trial(MEASURED + real.name, "--real", "alone")
     for measure in ("old_last", "promoted", "gap_majority"):
@@ -63,6 +65,6 @@ def test_a_trial_is_like_the_measured_runs_but_for_chance(real: RealMeasurement)
         assert row["lost"] == 0
 
 
-def test_a_cut_as_long_as_the_measured_ones_leaves_no_system_out() -> None:
+def test_a_60_second_partition_sweep_includes_every_configuration() -> None:
     _, sweep, _ = parse_request("postgres_failover", ["--cut", "60s", "--real", "beside"])
     assert {point.variant.label for point in points(sweep)} == {one.label for one in sweep.variants}

@@ -69,7 +69,7 @@ def election(trial: Trial) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("name", study.PUBLISHED)
-def test_figure_16(name: str) -> None:
+def test_election_times_match_figure_16_of_the_raft_paper(name: str) -> None:
     """ATC 2014, figure 16: mean and median within 7 %, 10th and 99th percentile within 15 %, 90th
     within 20 %, as far as so many elections can tell."""
     rows = elections(["--range", name], ELECTIONS)[name]
@@ -77,7 +77,7 @@ def test_figure_16(name: str) -> None:
         assert found["within"], found
 
 
-def test_the_broadcast_time_is_the_papers() -> None:
+def test_the_broadcast_time_matches_the_papers_15_ms() -> None:
     """5.6: the average time to send RPCs in parallel to every server and receive their responses;
     with five servers the slowest of four."""
     for servers, slowest in ((5, 1 + 1 / 2 + 1 / 3 + 1 / 4), (3, 1.5)):
@@ -87,7 +87,7 @@ def test_the_broadcast_time_is_the_papers() -> None:
         ] == pytest.approx(15_000, abs=2)
 
 
-def test_a_constant_time_to_persist_a_vote_lets_no_election_be_short() -> None:
+def test_a_constant_vote_persist_time_misses_the_papers_fastest_elections() -> None:
     """12 - 6 ms until somebody stands, 12 of its round, 2 until it is heard, 20 at least: a tenth
     were published to be over by 19.7."""
     rows = elections(["--range", "12-24", "--persist-ms", "8"], 200)["12-24"]
@@ -96,7 +96,7 @@ def test_a_constant_time_to_persist_a_vote_lets_no_election_be_short() -> None:
     assert not found["p10"]["within"]
 
 
-def test_wider_ranges_split_fewer_votes() -> None:
+def test_wider_election_timeout_ranges_shorten_the_time_without_a_leader() -> None:
     """9.3: "a small amount of randomization in the election timeout is enough to avoid split votes
     in elections."
     """
@@ -117,7 +117,7 @@ def test_split_votes_follow_the_closed_form() -> None:
         assert study.answer_for_split_vote(share, own)["within"]
 
 
-def test_the_page_has_the_split_votes(tmp_path: Path) -> None:
+def test_the_report_plots_split_vote_rates_against_the_closed_form(tmp_path: Path) -> None:
     """Each share with what was counted and the closed form, in the figure and in the table."""
     words = ["--range", "12-24", "--splits", "0.1", "0.2", "--trials", "4"]
     run_sweep(parse_request("raft_elections", words)[1], tmp_path, "local")
@@ -128,7 +128,7 @@ def test_the_page_has_the_split_votes(tmp_path: Path) -> None:
     assert all(f"<td>latency {share} of the range</td>" in page for share in (0.1, 0.2))
 
 
-def test_split_votes_of_other_sizes_follow_the_closed_form_too() -> None:
+def test_split_votes_follow_the_closed_form_for_4_and_7_servers() -> None:
     """c = s - floor(n / 2) + 1 candidates within one latency split the vote: 3 of 4 of 5 servers, 2
     of 3 of 4, 4 of 6 of 7. The form is exact: of s uniform timeouts the c-th lies within l of the
     first where c - 1 or more of s are below l (both are Beta(c - 1, s - c + 2))."""
@@ -140,7 +140,7 @@ def test_split_votes_of_other_sizes_follow_the_closed_form_too() -> None:
         assert found["within"] and found["published"] == pytest.approx(exact, abs=1e-5)
 
 
-def test_the_first_timeout_is_a_share_of_the_range() -> None:
+def test_the_first_of_four_timeouts_fires_a_fifth_into_the_range_on_average() -> None:
     """Ongaro's thesis, 9.2: the first of s uniform timeouts comes after 1 / (s + 1) of the range in
     the mean. With a constant latency it is heard of four latencies later (the heartbeat, the
     request, the vote, the new leader's append), but where the vote was split."""
@@ -153,7 +153,7 @@ def test_the_first_timeout_is_a_share_of_the_range() -> None:
     )
 
 
-def test_elections_that_cannot_end_are_tried_a_few_times(
+def test_a_timeout_range_that_never_elects_a_leader_stops_after_the_pilot_trials(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Members whose timeouts do not differ stand together for ever: no more than a pilot is run of
@@ -182,7 +182,7 @@ def test_no_election_outlasts_2500_timeouts() -> None:
     assert stops == [{0, 7_500_000}, {0}]
 
 
-def test_nothing_is_published_of_another_set_up() -> None:
+def test_published_values_apply_only_to_the_papers_configuration() -> None:
     """Figure 16 is of 5 servers, U(2, 3) ms, a broadcast time of 15 ms and heartbeats every half of
     the smallest timeout."""
     others = ("--servers 7", "--latency-ms 2 4", "--broadcast-ms 20", "--heartbeat-ms 20")
@@ -190,7 +190,7 @@ def test_nothing_is_published_of_another_set_up() -> None:
     assert not any(study.is_published_setup(given(*words.split())) for words in others)
 
 
-def test_another_latency_keeps_what_a_vote_takes() -> None:
+def test_changing_the_link_latency_does_not_change_the_vote_reply_time() -> None:
     """The interval in which the leader dies begins when its last heartbeats are heard, in the mean;
     a vote is persisted as fast as at the paper's latency."""
     plain = study.make_election_variant("150-300", given())
@@ -203,14 +203,14 @@ def test_another_latency_keeps_what_a_vote_takes() -> None:
     "words",
     ["--heartbeat-ms 151", "--splits 0", "--splits 1.5", "--servers 2", "--latency-ms 3 3"],
 )
-def test_what_is_wrong_is_refused(words: str) -> None:
+def test_invalid_options_are_rejected(words: str) -> None:
     with pytest.raises(InputError, match=words.split()[0].strip("-")):
         parse_request("raft_elections", ["--range", "150-300", *words.split()])
     with pytest.raises(InputError, match="trials"):
         parse_request("raft_elections", ["--trials", "1"])
 
 
-def test_the_script_prints_one_object_a_measure(
+def test_the_script_prints_a_json_object_for_each_metric(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = str(ROOT / "experiments" / "raft_elections.py")
@@ -247,7 +247,7 @@ MEASURES = {
 
 
 @pytest.mark.parametrize("run", RUNS)
-def test_as_a_real_etcd_did(run: str) -> None:
+def test_simulated_etcd_matches_real_etcd_under_a_partition(run: str) -> None:
     """Median of 3 seeds (with CAPRAY_FULL, 15) beside 2 or 3 real runs: inside their spread, or
     within 3 points, 20 % or 0.5 s of their median. Recovery is a second election with the
     minority's high terms in play, won by whom the others' timers let: 1.0 to 8.4 s in 100 simulated
@@ -289,7 +289,9 @@ def test_elections_that_never_end_count_as_longer_than_all_others() -> None:
     assert {answer["unfinished"] for answer in found.values()} == {2}
 
 
-def test_results_of_an_earlier_version_open_and_go_on(tmp_path: Path) -> None:
+def test_results_of_an_earlier_version_can_be_rendered_reproduced_and_resumed(
+    tmp_path: Path,
+) -> None:
     """They were of a kind of their own, which had all seeds from the start."""
     _, sweep, _ = parse_request("raft_elections", ["--range", "12-24", "--trials", "40"])
     digest, rows = run_sweep(sweep, tmp_path, "local")

@@ -57,7 +57,7 @@ def compare(metric, simulated):
         ("p50", [4], None),
     ],
 )
-def test_the_stored_precision_and_kind_of_metric_decide(metric, simulated, agrees):
+def test_agreement_depends_on_the_metrics_kind_and_stored_precision(metric, simulated, agrees):
     assert compare(metric, simulated).within is agrees
 
 
@@ -67,14 +67,14 @@ def test_an_unknown_verdict_is_counted_but_a_metric_that_is_not_judged_is_not():
     assert "For 1 of them, no simulated trial has a value" in describe_real_agreement(answers)
 
 
-def test_only_a_difference_shows_a_cause():
+def test_a_cause_is_shown_only_for_values_that_differ():
     answers = [compare("elected", [10]), compare("elected", [5]), compare("lost", [9])]
     assert [answer["why"] for answer in answers] == [None, "The real disk was slow.", None]
     section = build_mismatch_section("real servers", answers, STORED.titles, lambda _: "")
     assert section.text.count("disk was slow") == section.text.count("cause is not known") == 1
 
 
-def test_readers_see_the_title_and_json_keeps_the_key(capsys):
+def test_text_output_uses_the_metric_title_and_json_uses_its_key(capsys):
     answers = [compare("back", [5, None])]
     print_answers(answers, (), as_json=False)
     assert "time until the return" in capsys.readouterr().out

@@ -37,7 +37,7 @@ def answers(tmp_path_factory: pytest.TempPathFactory) -> list[Answer]:
     return found.answers
 
 
-def test_the_loss_is_what_the_arithmetic_says(answers: list[Answer]) -> None:
+def test_lost_writes_match_jepsens_split_brain_formula(answers: list[Answer]) -> None:
     """The arithmetic of Jepsen's split brain (experiments/redis_failover.py): r x 2 D beside, r x
     (2 D + 3 T) outside; with min-replicas-to-write, max-lag + 1 s in place of D."""
     long = [one for one in answers if one["cut"] == "14s"]
@@ -46,7 +46,7 @@ def test_the_loss_is_what_the_arithmetic_says(answers: list[Answer]) -> None:
     assert expected["beside", 0] == 2 * 2 * 14 and expected["beside", 2] == 2 * 2 * 11
 
 
-def test_a_cut_shorter_than_the_failover_loses_nothing_and_claims_nothing(
+def test_a_partition_shorter_than_the_failover_loses_no_writes(
     answers: list[Answer],
 ) -> None:
     short = [one for one in answers if one["cut"] == "4s"]
@@ -57,7 +57,7 @@ def test_a_cut_shorter_than_the_failover_loses_nothing_and_claims_nothing(
 @pytest.mark.parametrize(
     ("option", "value", "field"), [("--cut", "soon", "cut"), ("--quorum", "9", "quorum")]
 )
-def test_a_wrong_option_is_refused_before_anything_is_written(
+def test_an_invalid_option_is_rejected_before_anything_is_written(
     option: str, value: str, field: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     words = ["--engine", "local", option, value, "--out", str(tmp_path / "out")]
@@ -67,7 +67,7 @@ def test_a_wrong_option_is_refused_before_anything_is_written(
     assert not (tmp_path / "out").exists()
 
 
-def test_a_wrong_option_is_one_line(tmp_path: Path) -> None:
+def test_an_invalid_option_gives_a_single_line_error_and_exit_code_2(tmp_path: Path) -> None:
     command = [
         sys.executable,
         str(SCRIPT),
@@ -90,7 +90,7 @@ def test_a_wrong_option_is_one_line(tmp_path: Path) -> None:
     ), done.stderr
 
 
-def test_real_servers_lost_as_many(tmp_path: Path) -> None:
+def test_simulated_lost_writes_match_real_redis_within_8_percent(tmp_path: Path) -> None:
     """Redis 7.0.15, cut for 20 s: 368 to 432 with clients beside their nodes (5 runs), 607 with
     clients outside of the cut."""
     found = studied(tmp_path, "--cut", "20s", "--min-replicas", "0", "--seeds", "2")

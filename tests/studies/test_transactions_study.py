@@ -29,7 +29,7 @@ def trial(label: str, seed: int = 0) -> Row:
     return {"label": label, **STUDY.row_of(scenario, simulate(scenario, seed))}
 
 
-def test_each_setting_has_its_numbers() -> None:
+def test_every_configuration_and_metric_has_real_measurements() -> None:
     assert MEDIANS.keys() == CONFIGURATIONS.keys()
     assert {measure for row in MEDIANS.values() for measure in row} == MEASURES.keys()
 
@@ -37,7 +37,7 @@ def test_each_setting_has_its_numbers() -> None:
 @pytest.mark.parametrize(
     "label", [name for name, one in CONFIGURATIONS.items() if one.part == "silence"]
 )
-def test_a_silent_client_holds_its_rows_as_long_as_a_real_one(label: str) -> None:
+def test_an_unresponsive_client_holds_row_locks_as_long_as_on_real_servers(label: str) -> None:
     """To the grain of the kernel's timers."""
     row = trial(label)
     for measure, real in MEDIANS[label].items():
@@ -54,13 +54,13 @@ def test_a_silent_client_holds_its_rows_as_long_as_a_real_one(label: str) -> Non
         ("cut 20 s; idle 10 s", "client_hears", 20.25, 20.55),
     ],
 )
-def test_a_server_sends_again_when_a_real_one_did(
+def test_tcp_retransmission_timing_matches_the_real_server(
     label: str, measure: str, least: float, most: float
 ) -> None:
     assert all(least < trial(label, seed)[measure] < most for seed in range(4))
 
 
-def test_a_commit_that_waits_at_the_old_primary_to_the_end_is_unknown() -> None:
+def test_a_commit_still_waiting_at_the_old_primary_has_an_unknown_outcome() -> None:
     scenario = scenario_of(SWEEP, POINTS["failover, synchronous"], 0)
     record = simulate(replace(scenario, duration_us=8_000_000))
     unknown = [one.session for one in record.history if one.type == "info"]
@@ -83,16 +83,18 @@ def test_a_commit_that_waits_at_the_old_primary_to_the_end_is_unknown() -> None:
         * FULL,
     ],
 )
-def test_a_share_is_near_the_real_one(label: str, measure: str, slack: float) -> None:
+def test_simulated_transaction_metrics_are_close_to_the_real_values(
+    label: str, measure: str, slack: float
+) -> None:
     assert trial(label, 0)[measure] == pytest.approx(float(MEDIANS[label][measure]), abs=slack)
 
 
-def test_about_half_of_the_commits_that_are_cut_halfway_are_paid_twice() -> None:
+def test_about_half_of_the_payments_interrupted_during_commit_are_made_twice() -> None:
     shares = [trial("cut halfway", seed)["paid_twice"] for seed in range(3)]
     assert sum(shares) / 3 == pytest.approx(float(MEDIANS["cut halfway"]["paid_twice"]), abs=15)
 
 
-def test_the_page_says_what_differs_and_why() -> None:
+def test_the_report_explains_differences_from_the_real_values() -> None:
     rows = [trial("killed"), trial("cut for good")]
     assert STUDY.answers is not None
     page = STUDY.page(SWEEP, rows, STUDY.answers(SWEEP, rows))

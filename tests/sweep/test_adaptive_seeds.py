@@ -54,7 +54,7 @@ def width(rows):
     return interval.high - interval.low
 
 
-def test_each_point_stops_at_the_first_look_at_which_its_interval_is_narrow_or_at_the_limit(done):
+def test_each_point_stops_adding_seeds_once_its_interval_is_narrow_or_at_the_limit(done):
     looks = [5, 7, 10, 15]  # half as many again each time
     points = by_label(done[2])
     for rows in points.values():
@@ -64,7 +64,7 @@ def test_each_point_stops_at_the_first_look_at_which_its_interval_is_narrow_or_a
     assert len({len(rows) for rows in points.values()}) > 1  # they differ: the test shows something
 
 
-def test_a_kill_in_between_changes_neither_seeds_nor_digest(done, tmp_path):
+def test_killing_and_resuming_changes_neither_seeds_nor_digest(done, tmp_path):
     class Killed(Exception):
         pass
 
@@ -81,7 +81,7 @@ def test_a_kill_in_between_changes_neither_seeds_nor_digest(done, tmp_path):
     assert run_sweep(WANTED, tmp_path / "b", "local")[0] == done[1]
 
 
-def test_the_order_of_completion_decides_nothing(done, tmp_path, monkeypatch):
+def test_the_completion_order_of_trials_does_not_change_the_digest(done, tmp_path, monkeypatch):
     from capray.engines import engine as engines
 
     monkeypatch.setattr(
@@ -90,7 +90,7 @@ def test_the_order_of_completion_decides_nothing(done, tmp_path, monkeypatch):
     assert run_sweep(WANTED, tmp_path / "b", "local")[0] == done[1]
 
 
-def test_the_manifest_says_so_and_reproduce_runs_the_same_seeds(done, capsys):
+def test_the_manifest_records_the_stopping_rule_and_reproduce_runs_the_same_seeds(done, capsys):
     directory, digest, _ = done
     manifest = Results(directory).manifest()
     assert (
@@ -101,12 +101,12 @@ def test_the_manifest_says_so_and_reproduce_runs_the_same_seeds(done, capsys):
     assert json.loads(capsys.readouterr().out)["trials"] == manifest["trials"]
 
 
-def test_a_sweep_without_it_has_the_manifest_that_it_always_had(tmp_path):
+def test_a_sweep_without_a_stopping_rule_has_no_until_field_in_its_manifest(tmp_path):
     run_sweep(msgspec.structs.replace(WANTED, until=None, seeds=1), tmp_path / "a", "local")
     assert "until" not in Results(tmp_path / "a").manifest()["spec"]
 
 
-def test_nowhere_measured_needs_no_more_seeds_and_shares_use_wilsons_interval():
+def test_an_unmeasured_metric_needs_no_more_seeds_and_verdicts_use_wilsons_interval():
     until = SeedStoppingRule(measure="linearizable", width=0.5, max_seeds=100)
     assert until.has_enough_seeds([None] * 5) and until.has_enough_seeds(["valid"] * 5) is True
     assert (
@@ -129,20 +129,20 @@ def test_nowhere_measured_needs_no_more_seeds_and_shares_use_wilsons_interval():
         ("availability=0.1", 8, 4, "max-seeds"),
     ],
 )
-def test_a_wrong_request_is_refused_in_one_line(text, seeds, most, named):
+def test_an_invalid_stopping_rule_is_rejected_with_a_single_line_error(text, seeds, most, named):
     with pytest.raises(InputError, match=named) as error:
         parse_until(text, seeds, most).validate(seeds)
     assert "\n" not in str(error.value)
 
 
-def test_a_width_may_have_a_unit_and_the_default_limit_is_stated():
+def test_the_interval_width_may_have_a_unit_and_max_seeds_has_a_default():
     assert parse_until("failover_write_us=500ms", 8) == SeedStoppingRule(
         measure="failover_write_us", width=500_000.0, max_seeds=160
     )
     assert parse_until("failover_write_us=500000", 8).width == 500_000.0
 
 
-def test_the_command_line_takes_it(monkeypatch, capsys, tmp_path):
+def test_the_command_line_accepts_until_interval_and_max_seeds(monkeypatch, capsys, tmp_path):
     (tmp_path / "s.toml").write_text(
         'seeds = 5\nat = "1s"\nafter = "1s"\n[base]\nquiet = "0s"\nworkload = {rate = 5.0, keys = 2}\n'
         '[[variants]]\nlabel = "server"\npolicy = "rdbms"\n[[grids]]\nnodes = [3]\ndurations = ["1s"]\n'

@@ -35,7 +35,7 @@ def over(*texts):
     return extend_sweep(SWEEP, (), parse_over(list(texts)))
 
 
-def test_every_combination_is_a_line_of_its_own_and_says_where_it_stands():
+def test_every_combination_of_axis_values_gets_its_own_label_and_grid_coordinates():
     sweep = over("election_timeout=1s,3s", "rate=10,100")
     found = points(sweep)
     assert [point.variant.label for point in found] == [
@@ -80,12 +80,12 @@ def test_every_combination_is_a_line_of_its_own_and_says_where_it_stands():
         ),
     ],
 )
-def test_a_name_leads_to_settings_workload_links_and_scenario(text, of):
+def test_an_axis_may_name_a_setting_or_a_workload_link_or_scenario_field(text, of):
     sweep = over(text)
     assert of(scenario_of(sweep, points(sweep)[0], 0))
 
 
-def test_it_reads_from_toml_and_its_trials_are_replayed():
+def test_an_axis_is_read_from_a_sweep_file_and_appears_in_the_replay_scenario():
     raw = msgspec.json.decode(msgspec.json.encode(SWEEP))
     raw["grids"][0]["over"] = {"rate": [10, 20]}
     sweep = sweep_from_dict(raw, "grid")
@@ -96,7 +96,7 @@ def test_it_reads_from_toml_and_its_trials_are_replayed():
     assert text is not None and "rate = 20" in text
 
 
-def test_a_frame_goes_up_the_grid(tmp_path):
+def test_the_data_frame_is_sorted_by_numeric_axis_value(tmp_path):
     sweep = msgspec.structs.replace(over("rate=100,9"), variants=SWEEP.variants[1:])
     _, rows = run_sweep(sweep, tmp_path, "local")
     frame = rows.frame("availability")
@@ -115,7 +115,7 @@ def test_a_frame_goes_up_the_grid(tmp_path):
         ("election_timeout=1s,1000ms", "over.election_timeout: '1000ms' is not accepted"),
     ],
 )
-def test_what_leads_nowhere_is_refused(text, said):
+def test_an_unknown_or_malformed_axis_is_rejected(text, said):
     with pytest.raises(InputError, match=said):
         over(text)
 

@@ -61,7 +61,7 @@ def test_equal_durations_match_although_they_are_spelled_differently() -> None:
     assert line["first"] == line["second"] == pytest.approx(0.85)
 
 
-def test_seeds_in_common_are_paired_so_that_a_small_steady_loss_is_told_apart() -> None:
+def test_pairing_by_seed_makes_a_small_consistent_drop_significant() -> None:
     before, after = rows([0.2, 0.5, 0.8, 0.9]), rows([0.19, 0.49, 0.79, 0.89])
     line = one(before, after)
     assert line["paired"] and line["told_apart"] and line["worse"]
@@ -73,7 +73,7 @@ def test_seeds_in_common_are_paired_so_that_a_small_steady_loss_is_told_apart() 
     assert (same["difference"], same["told_apart"], same["worse"]) == (0, False, None)
 
 
-def test_first_second_and_difference_are_over_the_same_seeds() -> None:
+def test_a_paired_comparison_uses_only_the_seeds_common_to_both_results() -> None:
     """The second has one seed more, and it was a bad one."""
     line = one(rows([0.5, 0.7]), rows([0.6, 0.8, 0.1]))
     assert (line["trials"], line["paired"]) == (2, True)
@@ -82,7 +82,7 @@ def test_first_second_and_difference_are_over_the_same_seeds() -> None:
     assert apart["second"] == pytest.approx(0.5)
 
 
-def test_the_interval_must_lie_wholly_beyond_the_threshold() -> None:
+def test_a_difference_is_significant_only_if_its_interval_is_beyond_the_threshold() -> None:
     # -0.10, -0.11, -0.10: t gives -0.118 to -0.089
     before, after = rows([0.5, 0.6, 0.7]), rows([0.40, 0.49, 0.60])
     assert one(before, after, threshold=0.08)["told_apart"]
@@ -92,7 +92,7 @@ def test_the_interval_must_lie_wholly_beyond_the_threshold() -> None:
     assert one(before, after, threshold=Thresholds(1.0, {"availability": 0.08}))["told_apart"]
 
 
-def test_a_single_trial_has_no_interval_and_says_something_only_under_one_seed() -> None:
+def test_single_trials_have_no_interval_and_are_judged_only_with_the_same_seed() -> None:
     line = one(rows([0.5]), rows([0.4]))
     assert line["low"] is None and line["told_apart"] is True
     assert one(rows([0.5]), rows([0.4]), threshold=0.2)["told_apart"] is False
@@ -113,13 +113,15 @@ def test_a_single_trial_has_no_interval_and_says_something_only_under_one_seed()
         ("lost_writes", 2, True),
     ],
 )
-def test_which_way_is_worse(measure: str, change: float, is_worse: bool | None) -> None:
+def test_the_direction_that_counts_as_worse_depends_on_the_metric(
+    measure: str, change: float, is_worse: bool | None
+) -> None:
     before, after = ([1 + by, 1 + by] for by in (0.0, change))
     line = one(rows(before, measure=measure), rows(after, measure=measure), measure)
     assert line["worse"] is is_worse
 
 
-def test_verdicts_and_booleans_count_as_shares_and_what_never_happened_is_left_out() -> None:
+def test_verdicts_and_booleans_are_compared_as_fractions_and_nulls_are_skipped() -> None:
     def line_of(measure: str, before: Any, after: Any) -> dict[str, Any]:
         return one(rows([before] * 4, measure=measure), rows([after] * 4, measure=measure), measure)
 
@@ -130,7 +132,7 @@ def test_verdicts_and_booleans_count_as_shares_and_what_never_happened_is_left_o
     assert compare_rows(rows([None, None]), rows([0.5, 0.5]), ["availability"]) == []
 
 
-def test_labels_and_lengths_that_belong_together() -> None:
+def test_points_are_matched_by_label_or_pair_option_and_by_nearly_equal_duration() -> None:
     ours, theirs = rows([1.0, 1.0]), rows([0.5, 0.5], label="rival")
     assert one(ours, theirs)["label"] == "store -> rival"  # each has one
     many = theirs + rows([0.7, 0.7], label="third")
@@ -146,14 +148,14 @@ def test_labels_and_lengths_that_belong_together() -> None:
         compare_rows(ours, rows([0.9], duration="11s", us=11 * S), ["availability"])
 
 
-def test_what_is_compared_unless_asked() -> None:
+def test_the_default_metrics_are_those_present_in_both_results() -> None:
     assert default_measures(rows([1.0]), rows([1.0])) == ["availability"]
     study = rows([1.0], measure="leaderless_us")
     assert default_measures(study, study) == ["leaderless_us"]
     assert default_measures(study, rows([1.0])) == []
 
 
-def test_thresholds_as_they_are_typed() -> None:
+def test_thresholds_are_parsed_with_units_and_invalid_values_are_rejected() -> None:
     assert parse_thresholds([]) == Thresholds()
     assert parse_thresholds(["0.01", "convergence_us=500ms", "lost_writes=3"]) == Thresholds(
         0.01, {"convergence_us": 500_000, "lost_writes": 3}
@@ -190,7 +192,7 @@ def two(tmp_path: Path) -> tuple[Path, Path]:
     return directory(tmp_path / "a", first), directory(tmp_path / "b", second)
 
 
-def test_the_command_prints_a_table_and_serves_as_a_gate(
+def test_compare_prints_the_differences_and_exits_with_1_if_any_is_significant(
     two: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     status, out, err = call(monkeypatch, capsys, "compare", *two, "--all")
@@ -229,7 +231,7 @@ def test_the_command_prints_a_table_and_serves_as_a_gate(
         ("--pair", "x=y"),
     ],
 )
-def test_a_wrong_comparison_is_one_line(
+def test_an_invalid_option_gives_a_single_line_error_and_exit_code_2(
     two: tuple[Path, Path],
     arguments: tuple[str, str],
     monkeypatch: pytest.MonkeyPatch,
@@ -240,7 +242,7 @@ def test_a_wrong_comparison_is_one_line(
     assert arguments[1].partition("=")[0] in err
 
 
-def test_a_gate_with_nothing_to_judge_says_no(
+def test_the_regression_check_fails_on_missing_trials_or_incomplete_results(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     good = rows([0.9, 0.8, 0.9], measure="availability")
@@ -256,7 +258,7 @@ def test_a_gate_with_nothing_to_judge_says_no(
     assert status == 1 and "incomplete" in said
 
 
-def test_a_gate_says_no_where_what_it_judges_never_came(
+def test_the_regression_check_fails_if_the_second_result_lacks_a_latency_metric(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """A store that answers nothing has no latency, and is not as quick as before."""
@@ -281,7 +283,7 @@ def test_a_gate_says_no_where_what_it_judges_never_came(
     assert gate(before, now, measure="staleness_max_us")[0] == 0  # nothing is stale any more
 
 
-def test_a_store_that_never_comes_back_is_worse_than_a_slow_one(
+def test_a_failover_that_never_completes_is_worse_than_a_slow_failover(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     came, never = (

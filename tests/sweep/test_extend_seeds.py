@@ -41,7 +41,7 @@ def counted(directory, seeds):
     return digest, len(told) - 1
 
 
-def test_a_finished_sweep_runs_only_the_new_seeds(tmp_path):
+def test_extending_a_finished_sweep_runs_only_the_new_seeds(tmp_path):
     whole, _ = counted(tmp_path / "whole", 3)
     assert counted(tmp_path / "grown", 1)[1] == 2
     assert counted(tmp_path / "grown", 3) == (whole, 4)
@@ -50,7 +50,7 @@ def test_a_finished_sweep_runs_only_the_new_seeds(tmp_path):
         counted(tmp_path / "grown", 2)
 
 
-def test_a_new_directory_begins_with_the_trials_of_the_same_request_with_fewer_seeds(tmp_path):
+def test_a_new_directory_reuses_trials_of_the_same_sweep_with_fewer_seeds(tmp_path):
     whole, _ = counted(tmp_path / "elsewhere" / "whole", 3)
     counted(tmp_path / "a", 1)
     counted(tmp_path / "b", 2)
@@ -69,7 +69,7 @@ AS_NEEDED = msgspec.structs.replace(
 )
 
 
-def test_a_sweep_that_adds_seeds_goes_on_as_its_directory_was_begun(tmp_path):
+def test_an_adaptive_sweep_resumes_a_directory_started_with_the_maximum_seed_count(tmp_path):
     """With as many seeds for every point as it could add: so did earlier versions."""
     counted(tmp_path / "a", 4)
     counted(tmp_path / "b", 3)
@@ -81,7 +81,7 @@ def test_a_sweep_that_adds_seeds_goes_on_as_its_directory_was_begun(tmp_path):
     )
 
 
-def test_every_seed_for_every_point_begins_with_those_that_were_needed(tmp_path):
+def test_a_fixed_seed_sweep_reuses_the_trials_of_an_adaptive_sweep(tmp_path):
     whole, _ = counted(tmp_path / "elsewhere" / "whole", 4)
     _, rows = run_sweep(AS_NEEDED, tmp_path / "a", "local")
     assert len(rows) == 6  # they were narrow enough
@@ -95,7 +95,7 @@ def test_every_seed_for_every_point_begins_with_those_that_were_needed(tmp_path)
     assert counted(tmp_path / "b", 4) == (whole, 2)
 
 
-def test_a_row_tells_of_its_own_cut_and_replays_its_own_trial(tmp_path):
+def test_each_row_records_its_partition_and_replays_to_the_same_digest(tmp_path):
     _, rows = run_sweep(SWEEP, tmp_path / "a", "local")
     cuts = {row["duration"]: (row["shape"], row["duration_us"]) for row in rows}
     assert cuts == {"0s": ("none", 0), "400ms": ("halves", 400_000)}
@@ -105,7 +105,7 @@ def test_a_row_tells_of_its_own_cut_and_replays_its_own_trial(tmp_path):
         assert simulate(scenario, row["seed"]).digest() == row["record"]
 
 
-def test_trials_are_found_again_whatever_the_order_of_the_names_in_over(tmp_path):
+def test_stored_trials_are_found_regardless_of_the_order_of_axes_in_the_manifest(tmp_path):
     grid = Grid(nodes=(3,), durations=("0s",), over={"rate": (3, 6), "keys": (1, 2)})
     sweep = msgspec.structs.replace(SWEEP, grids=(grid,))
     _, rows = run_sweep(sweep, tmp_path / "a", "local")
@@ -122,7 +122,7 @@ def test_trials_are_found_again_whatever_the_order_of_the_names_in_over(tmp_path
         }
 
 
-def test_a_sweep_that_has_all_of_its_trials_changes_no_file(tmp_path):
+def test_rerunning_a_complete_sweep_modifies_no_existing_file(tmp_path):
     first, _ = counted(tmp_path / "a", 1)
     (tmp_path / "a/table.csv").unlink()  # git does not keep it
     before = {path: path.stat().st_mtime_ns for path in (tmp_path / "a").iterdir()}
@@ -131,7 +131,7 @@ def test_a_sweep_that_has_all_of_its_trials_changes_no_file(tmp_path):
     assert {path: path.stat().st_mtime_ns for path in before} == before
 
 
-def test_a_folder_of_the_user_that_ends_in_part_survives(tmp_path):
+def test_a_users_folder_with_a_part_suffix_is_not_deleted(tmp_path):
     run_sweep(SWEEP, tmp_path / "few", "local")
     (tmp_path / "many.part").mkdir()
     (notes := tmp_path / "many.part/notes.txt").write_text("mine")

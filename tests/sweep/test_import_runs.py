@@ -61,7 +61,7 @@ def folder(recorded: Path, tmp_path: Path) -> Path:
     return Path(shutil.copytree(recorded, tmp_path / "recorded"))
 
 
-def test_histories_and_their_faults_become_a_directory(
+def test_imported_histories_can_be_reproduced_reported_and_compared(
     folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     out = folder / "out"
@@ -93,7 +93,9 @@ def test_runs_can_be_imported_again_into_a_directory_of_an_earlier_version(folde
     assert import_runs([folder / "runs.toml"], out, "capray import") == first
 
 
-def test_a_changed_history_is_found_out(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_reproduce_detects_a_modified_history(
+    folder: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     import_runs([folder / "runs.toml"], folder / "out", "")
     file = folder / "out" / "histories" / "0000-one.jsonl.gz"
     times = {"invoke": 0, "complete": 1, "type": "ok"}
@@ -124,7 +126,7 @@ def test_a_changed_history_is_found_out(folder: Path, capsys: pytest.CaptureFixt
         ),
     ],
 )
-def test_a_wrong_description_is_one_line_and_writes_nothing(
+def test_an_invalid_runs_file_gives_a_single_line_error_and_writes_nothing(
     folder: Path, old: str, new: str, said: str
 ) -> None:
     (folder / "runs.toml").write_text(RUNS.replace(old, new))
@@ -134,7 +136,7 @@ def test_a_wrong_description_is_one_line_and_writes_nothing(
     assert not (folder / "out").exists()
 
 
-def test_real_servers_are_measured_as_their_index_says(tmp_path: Path) -> None:
+def test_imported_real_server_runs_have_the_metrics_in_their_index(tmp_path: Path) -> None:
     known = json.loads((REAL_SERVERS / "index.json").read_text())
     name = "redis_leader_cut_D10"
     (tmp_path / "index.json").write_text(json.dumps({name: known[name]}))
@@ -145,7 +147,7 @@ def test_real_servers_are_measured_as_their_index_says(tmp_path: Path) -> None:
     assert remeasure_runs(Results(tmp_path / "out").manifest(), tmp_path / "out") == [row]
 
 
-def test_a_trial_that_another_version_made_is_left_out_of_the_drawing(
+def test_the_report_omits_the_timeline_of_a_trial_whose_digest_no_longer_matches(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     from capray.commands.sweep_progress_and_report import run_sweep_with_progress
@@ -196,7 +198,7 @@ def one_run(folder: Path, history: str, more: str = "") -> dict[str, object]:
         (":error :connection-refused", 0.5),
     ],
 )
-def test_a_compare_and_set_that_did_not_match_was_answered(
+def test_a_compare_and_set_that_did_not_match_counts_as_available(
     tmp_path: Path, error: str, availability: float
 ) -> None:
     history = (
@@ -210,7 +212,7 @@ def test_a_compare_and_set_that_did_not_match_was_answered(
         one_run(tmp_path, history)
 
 
-def test_faults_are_given_by_the_clock_of_the_history(tmp_path: Path) -> None:
+def test_fault_times_use_the_clock_of_the_history(tmp_path: Path) -> None:
     """Some recorders write the time of day."""
     start = 1_734_529_000_000_000
     history = "".join(
@@ -252,7 +254,7 @@ VERSIONED = """{:time 1000000 :type :invoke :process 0 :f :write :value [0 [nil 
         (VERSIONED.replace(":read", ":get").replace(":write", ":put"), None),
     ],
 )
-def test_only_registers_are_measured_as_registers(
+def test_an_imported_history_is_checked_against_the_model_that_fits_its_operations(
     tmp_path: Path, history: str, linearizable: str | None
 ) -> None:
     row = one_run(tmp_path, history, "nodes = 3")
@@ -260,7 +262,7 @@ def test_only_registers_are_measured_as_registers(
     assert "timeline-0" in extract_embedded_data(write_report(tmp_path / "out").read_text())
 
 
-def test_registers_may_begin_with_a_value(tmp_path: Path) -> None:
+def test_an_imported_register_may_have_a_non_null_initial_value(tmp_path: Path) -> None:
     """Many tests write 0 first, before they record."""
     history = (
         "{:time 1000000 :type :invoke :process 0 :f :read :value nil}\n"
@@ -269,7 +271,7 @@ def test_registers_may_begin_with_a_value(tmp_path: Path) -> None:
     assert one_run(tmp_path, history, "nodes = 3")["linearizable"] == "valid"
 
 
-def test_a_number_beyond_64_bits_is_named(tmp_path: Path) -> None:
+def test_an_integer_beyond_64_bits_is_rejected_with_its_line_number(tmp_path: Path) -> None:
     rows = "process,node,f,value,invoke,complete\n0,0,write,1,0,9\n0,0,write,[3, 18446744073709551616],10,19\n"
     (tmp_path / "h.csv").write_text(
         rows.replace("[3, 18446744073709551616]", '"[3, 18446744073709551616]"')

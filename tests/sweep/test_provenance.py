@@ -53,7 +53,7 @@ durations = ["0s"]
 """
 
 
-def test_a_gate_does_not_judge_a_changed_policy_by_its_old_trials(tmp_path, run_in_folder):
+def test_stored_trials_are_not_reused_after_a_custom_policy_changes(tmp_path, run_in_folder):
     (tmp_path / "mine.py").write_text(POLICY)
     (tmp_path / "rules.py").write_text('ANSWER = "ok"\n')
     (tmp_path / "gate.toml").write_text(GATE)
@@ -71,7 +71,9 @@ def test_a_gate_does_not_judge_a_changed_policy_by_its_old_trials(tmp_path, run_
     assert (tmp_path / "after/sources/rules.py").read_text().startswith('ANSWER = "fail"')
 
 
-def test_results_carry_a_policys_source_to_who_does_not_have_it(tmp_path, run_in_folder):
+def test_results_include_a_custom_policys_source_for_reproduction_elsewhere(
+    tmp_path, run_in_folder
+):
     (tmp_path / "mine.py").write_text(POLICY)
     (tmp_path / "rules.py").write_text('ANSWER = "ok"\n')
     (tmp_path / "gate.toml").write_text(GATE)
@@ -90,7 +92,7 @@ def test_results_carry_a_policys_source_to_who_does_not_have_it(tmp_path, run_in
     assert run_in_folder(elsewhere / "sources", "reproduce", "..")[0] == 0
 
 
-def test_a_policys_sources_are_its_module_and_what_it_imports_beside_it(tmp_path, monkeypatch):
+def test_a_policys_sources_are_its_module_and_its_local_imports(tmp_path, monkeypatch):
     package = tmp_path / "store_of_mine"
     package.mkdir()
     (package / "__init__.py").write_text("")
@@ -109,7 +111,7 @@ def test_a_policys_sources_are_its_module_and_what_it_imports_beside_it(tmp_path
     assert sources_of("etcd") == {}
 
 
-def test_comments_and_layout_are_no_change():
+def test_comments_and_formatting_do_not_change_the_code_digest():
     one = "def f(x):\n    return x + 1\n"
     assert code_digest(one) == code_digest("# why\n\ndef f( x ):\n  return x+1  # because\n")
     assert code_digest(one) != code_digest("def f(x):\n    return x + 2\n")
@@ -132,7 +134,7 @@ def run(folder, **more):
     return run_sweep(sweep, folder / "out", "local", **more)
 
 
-def test_results_hold_the_tables_that_they_were_made_of(measured):
+def test_results_embed_their_latency_tables_and_reproduce_without_the_file(measured):
     digest, _ = run(measured)
     (measured / "cdf.csv").unlink()  # as on a colleague's machine
     assert reproduce_directory(measured / "out", "local", None, True) == 0
@@ -141,7 +143,7 @@ def test_results_hold_the_tables_that_they_were_made_of(measured):
     assert len(digest) == 32
 
 
-def test_a_table_that_has_changed_is_another_sweep(measured):
+def test_a_changed_latency_table_requires_a_fresh_sweep(measured):
     first, _ = run(measured)
     assert run(measured)[0] == first
     (measured / "cdf.csv").write_text("probability,time_ms\n0,1\n0.5,5\n1,90\n")
@@ -159,7 +161,9 @@ def as_released(directory):
     path.write_text(json.dumps(manifest))
 
 
-def test_an_older_directory_goes_on_where_nothing_has_changed(measured, monkeypatch):
+def test_a_directory_of_an_earlier_version_resumes_only_if_its_inputs_are_unchanged(
+    measured, monkeypatch
+):
     monkeypatch.chdir(measured)
     digest, _ = run(measured)
     as_released(measured / "out")
@@ -170,7 +174,7 @@ def test_an_older_directory_goes_on_where_nothing_has_changed(measured, monkeypa
         run(measured)
 
 
-def test_where_capray_has_changed_a_trial_is_run_again_and_compared(measured, monkeypatch):
+def test_after_capray_changes_a_stored_trial_is_rerun_and_compared(measured, monkeypatch):
     digest, _ = run(measured)
     monkeypatch.setattr(provenance, "capray_digest", lambda: "another")
     assert run(measured)[0] == digest
@@ -181,14 +185,14 @@ def test_where_capray_has_changed_a_trial_is_run_again_and_compared(measured, mo
         run(measured)
 
 
-def test_a_directory_may_be_called_anything(measured):
+def test_a_results_directory_name_may_contain_glob_and_percent_characters(measured):
     sweep = sweep_from_dict(read_toml(measured / "measured.toml"), "measured")
     for name in ("a [b]", "c*?", "%41"):
         run_sweep(sweep, measured / name, "local")
         assert (measured / name / "table.parquet").exists()
 
 
-def test_anew_touches_nothing_that_is_not_caprays(measured):
+def test_the_fresh_option_does_not_delete_the_users_files(measured):
     run(measured)
     (measured / "out/notes.txt").write_text("mine")
     run(measured, fresh=True)
@@ -215,7 +219,7 @@ def test_the_digest_of_capray_covers_every_folder_that_can_change_a_row(
     assert (len(digests) == 2) == decides
 
 
-def test_every_configuration_of_a_policy_is_run_again():
+def test_the_cheapest_trial_of_each_configuration_is_chosen_for_the_rerun():
     rows = [
         {"key": f"{label}/{nodes}", "policy": "abd", "label": label, "nodes": nodes}
         for label in ("local clients", "load balancer")

@@ -71,7 +71,7 @@ def counts(directory: Path) -> tuple[int, ...]:
     return *places, manifest["machines"], manifest["cross_checked"]
 
 
-def test_the_first_seed_of_every_point_runs_on_actors_and_the_digest_ignores_that(
+def test_the_first_seed_of_every_point_runs_on_actors_without_changing_the_digest(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     seeds = fake_ray(monkeypatch)
@@ -97,7 +97,7 @@ def test_the_first_seed_of_every_point_runs_on_actors_and_the_digest_ignores_tha
         (2, 6, "Clusters of 3, 9 and 10 nodes ran with up to 2 nodes on each actor."),
     ],
 )
-def test_clusters_that_need_over_nine_actors_run_without_actors_and_the_output_says_so(
+def test_clusters_that_need_over_nine_actors_run_without_actors_and_are_reported(
     nodes_per_actor: int,
     on_actors: int,
     ending: str,
@@ -110,7 +110,7 @@ def test_clusters_that_need_over_nine_actors_run_without_actors_and_the_output_s
     assert describe_where_trials_ran(Results(tmp_path).manifest()).endswith(f"agreed. {ending}")
 
 
-def test_the_output_says_how_many_trials_ran_on_actors_from_a_prediction(
+def test_the_output_counts_the_trials_that_ran_on_actors_from_a_prediction(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake_ray(monkeypatch)
@@ -119,7 +119,7 @@ def test_the_output_says_how_many_trials_ran_on_actors_from_a_prediction(
     assert "4 trials ran both with and without actors and agreed. In 2 trials, the" in sentence
 
 
-def test_a_sweep_that_stops_after_the_preview_resumes_on_the_actors(
+def test_an_interrupted_sweep_runs_its_remaining_actor_trials_when_resumed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def interrupt(_: Any) -> None:
@@ -149,7 +149,7 @@ def test_rows_of_an_earlier_release_count_under_the_engine_of_their_manifest(
     assert Results(tmp_path).manifest()["nodes_per_actor"] == {}
 
 
-def test_a_row_that_the_actors_contradict_is_removed_and_its_trial_fails(
+def test_a_trial_fails_if_its_runs_with_and_without_actors_disagree(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake_ray(monkeypatch, lambda row: {**row, "record": "other"})
@@ -215,5 +215,7 @@ def test_choosing_a_sample_leaves_the_global_random_generator_alone() -> None:
         ),
     ],
 )
-def test_the_sentence_for_users(manifest: dict[str, Any], sentence: str) -> None:
+def test_the_summary_sentence_states_where_the_trials_ran(
+    manifest: dict[str, Any], sentence: str
+) -> None:
     assert describe_where_trials_ran(manifest) == sentence

@@ -22,7 +22,7 @@ def manifest(**changes):
     return {**begun, "version": "1", **changes}
 
 
-def test_rows_are_there_as_soon_as_they_are_appended(tmp_path):
+def test_an_appended_row_is_immediately_readable(tmp_path):
     results = Results(tmp_path / "a")
     with results.writing(manifest()) as rows:
         assert rows == []
@@ -30,7 +30,7 @@ def test_rows_are_there_as_soon_as_they_are_appended(tmp_path):
         assert [row["key"] for row in Results(tmp_path / "a").rows()] == ["b"]
 
 
-def test_a_line_that_a_kill_cut_short_is_dropped_and_the_rest_kept(tmp_path):
+def test_a_truncated_last_line_is_dropped_and_earlier_rows_are_kept(tmp_path):
     results = Results(tmp_path / "a")
     with results.writing(manifest()):
         results.append({"key": "a", "x": 1})
@@ -42,7 +42,7 @@ def test_a_line_that_a_kill_cut_short_is_dropped_and_the_rest_kept(tmp_path):
     assert [row["x"] for row in results.rows()] == [1, 2]
 
 
-def test_a_last_line_that_only_lacks_its_end_is_a_trial(tmp_path):
+def test_a_complete_last_row_without_a_newline_is_kept(tmp_path):
     results = Results(tmp_path / "a")
     with results.writing(manifest()):
         results.append({"key": "a", "x": 1})
@@ -53,7 +53,7 @@ def test_a_last_line_that_only_lacks_its_end_is_a_trial(tmp_path):
     assert [row["x"] for row in results.rows()] == [1, 2, 3]
 
 
-def test_a_line_broken_in_the_middle_is_an_error_that_names_it(tmp_path):
+def test_a_corrupt_line_in_the_middle_is_rejected_with_its_line_number(tmp_path):
     results = Results(tmp_path / "a")
     with results.writing(manifest()):
         results.append({"key": "a"})
@@ -84,7 +84,7 @@ def test_another_sweep_is_refused_and_the_field_that_differs_is_named(tmp_path):
             pass
 
 
-def test_a_directory_with_something_else_in_it_is_refused(tmp_path):
+def test_a_directory_containing_unrelated_files_is_rejected(tmp_path):
     (tmp_path / "notes.txt").write_text("mine")
     with (
         pytest.raises(InputError, match="new or empty directory"),
@@ -95,14 +95,14 @@ def test_a_directory_with_something_else_in_it_is_refused(tmp_path):
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", '{"kind": "sweep"}', "\0\1"])
-def test_a_manifest_that_is_not_one_is_refused_in_one_line(tmp_path, text):
+def test_an_invalid_manifest_is_rejected_with_a_single_line_error(tmp_path, text):
     (tmp_path / "manifest.json").write_text(text)
     with pytest.raises(InputError) as caught:
         Results(tmp_path).manifest()
     assert "\n" not in str(caught.value) and str(tmp_path) in str(caught.value)
 
 
-def test_another_format_is_refused(tmp_path):
+def test_an_unknown_manifest_format_version_is_rejected(tmp_path):
     (tmp_path / "manifest.json").write_text(json.dumps(manifest(format=99)))
     with pytest.raises(InputError, match="format"):
         Results(tmp_path).manifest()
@@ -117,7 +117,7 @@ with Results(sys.argv[1]).writing({manifest!r}):
 """
 
 
-def test_a_second_writer_is_refused_at_once_and_a_killed_one_leaves_no_lock(tmp_path):
+def test_a_second_writer_is_rejected_and_a_killed_writer_leaves_no_lock(tmp_path):
     holder = subprocess.Popen(
         [sys.executable, "-c", HOLD.format(manifest=manifest()), str(tmp_path / "a")],
         stdout=subprocess.PIPE,
@@ -139,7 +139,7 @@ def test_a_second_writer_is_refused_at_once_and_a_killed_one_leaves_no_lock(tmp_
         assert rows == []
 
 
-def test_first_difference_speaks_of_the_innermost_field():
+def test_first_difference_names_the_innermost_differing_field():
     assert (
         first_difference({"a": {"b": [1, 2]}}, {"a": {"b": [1, 3]}}, "spec")
         == "spec.a.b[1] is 2 in the stored results and 3 in this run"
@@ -168,9 +168,7 @@ def fills_up(monkeypatch, after):
     monkeypatch.setattr(os, "write", write)
 
 
-def test_a_full_disk_is_one_line_and_no_half_row_and_the_same_call_goes_on_afterwards(
-    tmp_path, monkeypatch
-):
+def test_a_full_disk_leaves_no_partial_row_and_the_sweep_can_resume(tmp_path, monkeypatch):
     results = Results(tmp_path / "a")
     with pytest.MonkeyPatch.context() as patch:
         fills_up(patch, 100)
@@ -193,7 +191,7 @@ def test_a_full_disk_is_one_line_and_no_half_row_and_the_same_call_goes_on_after
 
 
 @pytest.mark.parametrize("where", ["manifest", "table"])
-def test_a_disk_that_fills_up_at_the_end_leaves_old_files_or_none(tmp_path, monkeypatch, where):
+def test_a_full_disk_while_finishing_leaves_the_existing_files_intact(tmp_path, monkeypatch, where):
     results = Results(tmp_path / "a")
     with results.open_for_writing(manifest()):
         results.append({"key": "a", "x": 1})
@@ -220,7 +218,7 @@ def test_a_disk_that_fills_up_at_the_end_leaves_old_files_or_none(tmp_path, monk
     } == before and not list(results.path.glob(".capray-*"))
 
 
-def test_another_fault_than_a_full_disk_is_not_called_one(tmp_path):
+def test_other_os_errors_are_not_reported_as_a_full_disk(tmp_path):
     with (
         pytest.raises(ConnectionRefusedError),
         Results(tmp_path / "a").open_for_writing(manifest()),
@@ -228,7 +226,7 @@ def test_another_fault_than_a_full_disk_is_not_called_one(tmp_path):
         raise ConnectionRefusedError(errno.ECONNREFUSED, "nobody there")
 
 
-def test_rows_are_read_when_asked_for_in_the_order_of_their_keys(tmp_path):
+def test_ordered_rows_are_sorted_by_key_and_support_indexing(tmp_path):
     results = Results(tmp_path / "a")
     with results.open_for_writing(manifest()):
         for number in (2, 0, 1):
@@ -244,7 +242,7 @@ def test_rows_are_read_when_asked_for_in_the_order_of_their_keys(tmp_path):
     assert digest(rows) == digest(results.rows())
 
 
-def test_the_table_gives_each_column_the_type_of_all_its_values(tmp_path, monkeypatch):
+def test_column_types_are_inferred_from_all_rows_across_batches(tmp_path, monkeypatch):
     import polars
 
     monkeypatch.setattr("capray.sweep.export_tables.BATCH", 2)
@@ -270,7 +268,7 @@ def test_the_table_gives_each_column_the_type_of_all_its_values(tmp_path, monkey
     ) == ["table.csv", "table.parquet"]
 
 
-def test_a_row_takes_little_memory_once_it_is_written(tmp_path):
+def test_written_rows_are_not_kept_in_memory(tmp_path):
     """What stays of a trial is its key and its place in the file: a sweep of 100,000 trials must
     not hold 100,000 rows."""
     import polars  # noqa: F401  else it is imported while memory is traced, which is slow, and counted
@@ -291,7 +289,7 @@ def test_a_row_takes_little_memory_once_it_is_written(tmp_path):
     assert peak < 10_000_000
 
 
-def test_a_data_frame_stands_in_the_order_of_the_cuts_lengths(tmp_path):
+def test_a_data_frame_is_sorted_numerically_by_cluster_size_and_partition_duration(tmp_path):
     """As text, 15s is before 2s, and 25 nodes before 3."""
     results = Results(tmp_path / "a")
     trials = [(3, "0s", 0), (3, "15s", 15), (3, "2s", 2), (25, "1min", 60)]
@@ -307,7 +305,7 @@ def test_a_data_frame_stands_in_the_order_of_the_cuts_lengths(tmp_path):
     assert frame["seed"].to_list() == [0, 1] * 4
 
 
-def test_a_data_frame_begins_with_where_a_trial_stands_and_what_is_looked_at_first(tmp_path):
+def test_a_data_frame_starts_with_the_grid_coordinates_and_headline_metrics(tmp_path):
     results = Results(tmp_path / "a")
     place = {"label": "etcd", "nodes": 5, "duration": "2s"}
     with results.writing(manifest()):

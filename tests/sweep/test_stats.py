@@ -23,7 +23,7 @@ from capray.sweep.stats import (
 )
 
 
-def test_student_1908_sleep_data_as_in_every_textbook() -> None:
+def test_paired_and_welch_intervals_match_the_textbook_sleep_data() -> None:
     """Extra hours of sleep by the second soporific minus the first: mean 1.58, 95 % interval 0.70
     to 2.46."""
     first = dict(enumerate([0.7, -1.6, -0.2, -1.2, -0.1, 3.4, 3.7, 0.8, 0.0, 2.0]))
@@ -42,7 +42,7 @@ def test_student_1908_sleep_data_as_in_every_textbook() -> None:
 
 
 @pytest.mark.parametrize(("freedom", "point"), [(1, 12.706), (2, 4.303), (7, 2.365), (30, 2.042)])
-def test_points_of_t_as_tabulated(freedom: int, point: float) -> None:
+def test_t_critical_values_match_the_published_table(freedom: int, point: float) -> None:
     assert t_critical_value(freedom) == pytest.approx(point, abs=0.0005)
 
 
@@ -69,11 +69,13 @@ def test_few_trials_get_a_t_interval(values: list[float], expected: tuple[float,
         (81, 263, 0.2553, 0.3662),
     ],
 )
-def test_wilson(good: int, trials: int, low: float, high: float) -> None:
+def test_wilson_intervals_match_known_values(
+    good: int, trials: int, low: float, high: float
+) -> None:
     assert wilson_interval(good, trials) == pytest.approx((low, high), abs=0.00006)
 
 
-def test_wilson_of_no_trials_is_an_error() -> None:
+def test_a_wilson_interval_of_invalid_counts_raises_an_error() -> None:
     for good, trials in ((0, 0), (3, 2), (-1, 4)):
         with pytest.raises(ValueError, match="no share of trials"):
             wilson_interval(good, trials)
@@ -95,13 +97,13 @@ def test_wilson_of_no_trials_is_an_error() -> None:
         (["zookeeper", "etcd"], Summary(None, None, None, 0, 2)),
     ],
 )
-def test_nulls_are_left_out_and_counted_and_verdicts_are_shares(
+def test_a_summary_counts_nulls_separately_and_treats_verdicts_as_fractions(
     column: list[Any], expected: Summary
 ) -> None:
     assert summarize(column) == pytest.approx(expected)
 
 
-def test_a_summary_as_the_command_line_prints_it() -> None:
+def test_a_summary_dict_has_the_mean_interval_trial_count_and_null_count() -> None:
     assert summary([1, 1]) == {"mean": 1.0, "low": 1.0, "high": 1.0, "trials": 2}
     assert summary([1, None]) == {"mean": 1.0, "low": None, "high": None, "trials": 1, "nulls": 1}
 
@@ -112,7 +114,7 @@ def skewed(seed: int, n: int) -> list[float]:
     return [drawn.expovariate(1.0) for _ in range(n)]
 
 
-def test_students_t_stands_as_scipy_has_it() -> None:
+def test_t_critical_values_match_scipy() -> None:
     from scipy.special import stdtrit
 
     for freedom in (*range(1, 25), 1.01, 7.3, 999, 100_000):
@@ -120,7 +122,7 @@ def test_students_t_stands_as_scipy_has_it() -> None:
 
 
 @pytest.mark.parametrize("share", [0.5, 0.03, 0.001])
-def test_ranks_stand_as_scipys_binomial_has_them(share: float) -> None:
+def test_binomial_ranks_match_scipy(share: float) -> None:
     from scipy.stats import binom
 
     for trials in (1, 7, 50, 3_000, 400_000):
@@ -151,7 +153,7 @@ def test_the_bootstrap_agrees_with_scipys_bca() -> None:
     assert low is not None and high is not None and high - sum(values) / 40 > sum(values) / 40 - low
 
 
-def test_the_same_values_give_the_same_bytes_and_order_of_trials_hardly_matters() -> None:
+def test_the_bootstrap_interval_is_deterministic_and_nearly_order_independent() -> None:
     values = skewed(4, 25)
     assert mean_interval(values) == mean_interval(list(values))
     assert mean_interval(values) == pytest.approx(mean_interval(values[::-1]), rel=0.03)
@@ -184,7 +186,7 @@ def test_a_rare_event_among_many_trials_has_an_interval_that_holds_its_mean() ->
 
 
 # ---- comparisons ---------------------------------------------------------------------------------
-def test_pairs_are_seeds_that_both_have_a_value_for() -> None:
+def test_a_paired_difference_uses_only_seeds_with_a_value_in_both_results() -> None:
     a = {1: 0.5, 2: None, 3: 0.7, 4: 0.2}
     b = {4: 0.3, 3: 0.8, 2: 0.9, 7: 0.1, 1: 0.6}
     assert (
@@ -197,9 +199,7 @@ def test_pairs_are_seeds_that_both_have_a_value_for() -> None:
     assert paired_difference({1: "valid", 2: "valid"}, {1: "invalid", 2: "invalid"}).mean == -1.0
 
 
-def test_equal_runs_are_not_told_apart_and_noise_that_both_share_does_not_hide_a_difference() -> (
-    None
-):
+def test_pairing_cancels_shared_noise_and_identical_results_do_not_differ() -> None:
     noise = {seed: random.Random(seed).gauss(0, 10) for seed in range(8)}
     assert (
         paired_difference(noise, noise)[:3] == (0.0, 0.0, 0.0)
@@ -219,7 +219,7 @@ def test_runs_without_common_seeds_are_compared_by_welch() -> None:
     assert independent_difference([None], [2, 2]) == (None, None, None, 0, None, False)
 
 
-def test_the_threshold_between_t_and_bootstrap_is_the_stated_one(
+def test_the_bootstrap_replaces_the_t_interval_at_the_trial_count_threshold(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     used: list[int] = []
@@ -234,7 +234,7 @@ def test_the_threshold_between_t_and_bootstrap_is_the_stated_one(
     assert used == [stats.BOOTSTRAP_FROM]
 
 
-def test_thousands_of_trials_take_little_memory_and_t_and_the_bootstrap_then_agree() -> None:
+def test_the_bootstrap_of_1000_trials_has_bounded_memory_and_agrees_with_t() -> None:
     import tracemalloc
 
     values = skewed(5, 1_000)

@@ -35,7 +35,7 @@ from capray.theme import database_name
 TESTS = str(Path(__file__).parents[1])
 
 
-def test_results_stand_alone_without_the_files_that_were_measured(tmp_path):
+def test_latency_sample_files_are_inlined_into_the_sweep(tmp_path):
     file = tmp_path / "rtt.txt"
     file.write_text("0.4\n2\n")
     latency = {"shape": "samples", "file": str(file), "unit": "ms"}
@@ -49,7 +49,7 @@ def test_results_stand_alone_without_the_files_that_were_measured(tmp_path):
     assert inline_sweep_sample_files(TINY_SWEEP) == TINY_SWEEP
 
 
-def test_points_stand_once_in_the_order_of_the_grids():
+def test_each_grid_point_is_listed_once_in_grid_order():
     assert [(p.variant.label, p.nodes, p.duration) for p in points(TINY_SWEEP)] == [
         ("register", 3, "0s"),
         ("register, isolated", 3, "0s"),
@@ -58,7 +58,7 @@ def test_points_stand_once_in_the_order_of_the_grids():
     ]
 
 
-def test_a_trial_that_two_points_share_is_run_once_and_stands_in_both(tmp_path):
+def test_a_trial_shared_by_two_points_runs_once_and_is_recorded_for_both(tmp_path):
     seen = []
     _, rows = run_sweep(
         TINY_SWEEP, tmp_path / "a", "local", progress=lambda *told: seen.append(told)
@@ -71,7 +71,7 @@ def test_a_trial_that_two_points_share_is_run_once_and_stands_in_both(tmp_path):
     assert len(healthy) == 2 and len(set(healthy.values())) == 1
 
 
-def test_a_sweep_goes_on_where_it_was_killed_and_ends_with_the_same_digest(tmp_path):
+def test_a_killed_sweep_resumes_and_ends_with_the_same_digest(tmp_path):
     whole, rows = run_sweep(TINY_SWEEP, tmp_path / "whole", "local")
 
     class Killed(Exception):
@@ -111,7 +111,7 @@ def test_a_finished_sweep_runs_nothing_again(tmp_path):
     assert again == digest and ran == [8]
 
 
-def test_a_variants_plain_name_is_its_readers_and_decides_nothing(tmp_path):
+def test_changing_a_display_name_reruns_no_trials_and_keeps_the_digest(tmp_path):
     before, _ = run_sweep(TINY_SWEEP, tmp_path, "local")
     first = msgspec.structs.replace(
         TINY_SWEEP.variants[0], name="{majority} of {nodes} copies", note="!"
@@ -124,7 +124,7 @@ def test_a_variants_plain_name_is_its_readers_and_decides_nothing(tmp_path):
     assert names == {"register": "3 of 5 copies", "register, isolated": "register, isolated"}
 
 
-def test_the_table_is_written_in_both_forms(tmp_path):
+def test_the_table_is_written_as_both_parquet_and_csv(tmp_path):
     import polars
 
     run_sweep(TINY_SWEEP, tmp_path / "a", "local")
@@ -141,7 +141,7 @@ def test_a_setting_may_be_the_number_of_nodes():
     assert scenario_of(sweep, point, 0).policy_settings.replication_factor == 5
 
 
-def test_a_field_duration_is_drawn_with_the_seed_and_stands_in_the_row():
+def test_a_duration_from_production_data_is_sampled_by_seed_and_recorded_in_the_row():
     sweep = Sweep(
         name="x",
         variants=(Variant(label="a", policy="abd"),),
@@ -167,7 +167,7 @@ def test_a_field_duration_is_drawn_with_the_seed_and_stands_in_the_row():
         ({"variants": TINY_SWEEP.variants[:1] * 2}, "label"),
     ],
 )
-def test_what_cannot_be_swept_is_refused_with_the_field_named(change, named):
+def test_an_invalid_sweep_is_rejected_by_field_name(change, named):
     with pytest.raises(InputError, match=named):
         msgspec.structs.replace(TINY_SWEEP, **change).validate()
 
@@ -197,7 +197,7 @@ def test_a_sweep_reads_from_toml_data_with_units():
     assert (scenario.load_us, scenario.workload.deadline_us) == (6_000_000, 500_000)
 
 
-def test_the_main_job_has_every_policy_duration_and_size_that_was_asked():
+def test_the_built_in_sweep_covers_the_required_policies_durations_and_sizes():
     full = points(build_partition_sweep("full"))
     assert {p.nodes for p in full} == {3, 5, 9, 25}
     lengths = {"0s", "1s", "2s", "5s", "10s", "20s", "43s", "60s", "90s"}
@@ -212,7 +212,7 @@ def test_the_main_job_has_every_policy_duration_and_size_that_was_asked():
 
 
 @pytest.mark.parametrize("scale", GRIDS)
-def test_the_page_of_the_main_job_opens_with_every_store(scale):
+def test_the_built_in_sweeps_default_report_view_includes_every_configuration(scale):
     job = points(build_partition_sweep(scale))
     opened = pick_size_and_duration((p.nodes, p.duration, duration_us(p.duration)) for p in job)
     there = [p.variant for p in job if (p.nodes, p.duration) == opened]
@@ -220,14 +220,14 @@ def test_the_page_of_the_main_job_opens_with_every_store(scale):
 
 
 @pytest.mark.parametrize("scale", ["ci", "wide"])
-def test_the_main_job_has_a_40_second_partition_and_six_configurations_on_9_nodes(scale):
+def test_the_built_in_sweep_has_a_40_second_partition_and_6_configurations_on_9_nodes(scale):
     job = points(build_partition_sweep(scale))
     assert {p.variant.label for p in job if (p.nodes, p.duration) == (5, "40s")} >= set(CORE)
     assert [p.duration for p in job if p.nodes == 9] == ["60s"] * 6
     assert all(p.nodes == 5 for p in job if p.variant.label == "cassandra QUORUM, RF 3")
 
 
-def test_the_main_job_names_each_configuration_after_its_settings():
+def test_the_built_in_sweep_names_each_configuration_after_its_settings():
     sweep = build_partition_sweep("full")
     for point in (p for p in points(sweep) if p.duration == "5s" and p.nodes < 25):
         settings = msgspec.structs.asdict(scenario_of(sweep, point, 0).policy_settings)
@@ -247,7 +247,7 @@ FAILS = msgspec.structs.replace(
 )
 
 
-def test_a_trial_whose_policy_raises_is_noted_with_a_command_and_stops_no_other(
+def test_a_trial_that_raises_is_logged_with_a_replay_command_and_others_continue(
     tmp_path, monkeypatch
 ):
     monkeypatch.syspath_prepend(TESTS)
@@ -263,7 +263,7 @@ def test_a_trial_whose_policy_raises_is_noted_with_a_command_and_stops_no_other(
     assert all(row["replay"].startswith("capray run") for row in failures)
 
 
-def test_in_windows_a_raising_policy_ends_its_own_trial_only(monkeypatch):
+def test_on_the_windowed_engine_a_policy_exception_fails_only_its_own_trial(monkeypatch):
     monkeypatch.syspath_prepend(TESTS)
     bad, good = (scenario_of(FAILS, point, 0) for point in reversed(points(FAILS)))
     host, trials = NodeHost(), {0: WindowedTrial(bad, 0, 0), 1: WindowedTrial(good, 0, 1)}
@@ -296,7 +296,7 @@ def test_on_actors_a_raising_constructor_ends_its_own_trial_only(monkeypatch):
     assert not host.hosted and not host.open_errors
 
 
-def test_a_cluster_that_is_not_there_is_told_at_once_and_nothing_is_written(
+def test_an_unreachable_ray_cluster_is_reported_before_anything_is_written(
     tmp_path, monkeypatch, unused_address
 ):
     ray = pytest.importorskip("ray")
@@ -317,13 +317,15 @@ def test_a_cluster_that_is_not_there_is_told_at_once_and_nothing_is_written(
         ({"nodes_per_actor": 0}, "nodes-per-actor"),
     ],
 )
-def test_where_trials_are_run_is_checked_before_anything_is_written(tmp_path, change, named):
+def test_engine_options_are_validated_before_anything_is_written(tmp_path, change, named):
     with pytest.raises(InputError, match=named):
         run_sweep(TINY_SWEEP, tmp_path / "a", **change)
     assert not (tmp_path / "a").exists()
 
 
-def test_failures_are_counted_as_they_come(tmp_path, monkeypatch):
+def test_failed_trials_are_counted_in_progress_and_logged_once_across_retries(
+    tmp_path, monkeypatch
+):
     monkeypatch.syspath_prepend(TESTS)
     told = []
     with pytest.raises(TrialsFailed):
@@ -334,7 +336,7 @@ def test_failures_are_counted_as_they_come(tmp_path, monkeypatch):
     assert len(Results(tmp_path / "a").failures_path.read_text().splitlines()) == 2
 
 
-def test_a_directory_that_is_named_after_its_request_keeps_its_name():
+def test_the_default_directory_name_is_stable_across_versions():
     """As earlier versions called it, which knew fewer fields."""
     variants, grids = (Variant(label="a", policy="abd"),), (Grid(nodes=(3,), durations=("0s",)),)
     sweep = Sweep(name="x", variants=variants, grids=grids)
@@ -348,7 +350,7 @@ def test_a_grid_can_limit_the_seeds_of_its_points():
     assert "max_seeds" not in sweep_to_dict(TINY_SWEEP)["grids"][0]
 
 
-def test_a_sweep_takes_its_times_with_units_as_a_file_does():
+def test_the_sweep_constructor_accepts_durations_with_units():
     fields = {"name": "a", "variants": TINY_SWEEP.variants, "grids": TINY_SWEEP.grids}
     with_units = Sweep(**fields, at="2s", after="1min")
     assert with_units == Sweep(**fields, at_us=2_000_000, after_us=60_000_000)
@@ -357,6 +359,6 @@ def test_a_sweep_takes_its_times_with_units_as_a_file_does():
         Sweep(**fields, after="soon")
 
 
-def test_a_record_prints_as_one_line():
+def test_a_records_repr_is_a_short_summary():
     shown = repr(simulate({"policy": "abd", "nodes": 3, "duration": "1s"}))
     assert shown.startswith("<Record policy='abd' nodes=3 seed=0 operations=") and len(shown) < 100

@@ -48,7 +48,7 @@ def mine(tmp_path, monkeypatch):
     return tmp_path
 
 
-def test_a_measure_becomes_columns_that_pages_and_compare_take_up(tmp_path):
+def test_a_custom_metric_adds_columns_that_reports_and_compare_use(tmp_path):
     def reads(record):
         return {"reads": sum(op.f == "read" for op in record.history), "age": float("nan")}
 
@@ -59,7 +59,7 @@ def test_a_measure_becomes_columns_that_pages_and_compare_take_up(tmp_path):
     assert default_measures(rows, rows)[-1] == "reads"
 
 
-def test_its_source_travels_and_a_colleague_runs_it_again(mine, run_in_folder):
+def test_a_custom_metrics_source_is_saved_with_the_results_for_reproduction(mine, run_in_folder):
     (mine / "sweep.toml").write_text(SWEEP)
     assert run_in_folder(mine, "sweep", "sweep.toml", "--engine", "local", "--out", "a")[0] == 0
     assert {"mine.py", "helper.py"} == {path.name for path in (mine / "a/sources").iterdir()}
@@ -89,7 +89,9 @@ long = pytest.mark.skipif(
         pytest.param("mixed", marks=[pytest.mark.ray, long]),
     ],
 )
-def test_a_mistake_names_its_line_and_ends_its_own_trial_alone(mine, tmp_path, engine, request):
+def test_an_error_in_a_custom_metric_names_its_line_and_fails_only_that_trial(
+    mine, tmp_path, engine, request
+):
     if engine != "local":
         request.getfixturevalue("shared_ray")
     line = MINE.splitlines().index('    return {"fine": 1 if record.seed == 0 else 1 / 0}') + 1
@@ -108,26 +110,26 @@ def test_a_mistake_names_its_line_and_ends_its_own_trial_alone(mine, tmp_path, e
         ([1], "instead of a dict of numbers"),
     ],
 )
-def test_what_is_no_measure_is_said(tmp_path, answer, said):
+def test_an_invalid_return_value_of_a_custom_metric_is_reported(tmp_path, answer, said):
     sweep = msgspec.structs.replace(TINY_SWEEP, seeds=1, variants=TINY_SWEEP.variants[:1])
     with pytest.raises(TrialsFailed, match=said):
         run_sweep(sweep, tmp_path, "local", measures=[lambda record: answer])
 
 
 @pytest.mark.parametrize("name", ["mine", "mine:nothing", "no_such_module:f", ":slow"])
-def test_a_name_that_leads_nowhere_is_refused_before_anything_runs(mine, tmp_path, name):
+def test_an_unresolvable_metric_name_is_rejected_before_anything_runs(mine, tmp_path, name):
     with pytest.raises(InputError, match=f"measure: '{name}'"):
         run_sweep(TINY_SWEEP, tmp_path / "out", "local", measures=[name])
     assert not (tmp_path / "out").exists()
 
 
-def test_a_module_that_cannot_be_read_names_its_line(mine):
+def test_an_import_error_in_a_metric_module_names_its_line(mine):
     (mine / "unreadable.py").write_text("x = 1\ny = x / 0\n")
     with pytest.raises(InputError, match="division by zero, .*unreadable.py:2"):
         load_user_measure("unreadable:f")
 
 
-def test_two_measures_from_one_factory_both_get_their_column(tmp_path):
+def test_two_metrics_from_the_same_factory_each_get_their_column(tmp_path):
     def constant(column, value):
         return lambda record: {column: value}
 

@@ -62,7 +62,7 @@ def python(folder, *words, path=()):
     )
 
 
-def test_a_colleague_reproduces_what_a_script_defined(tmp_path):
+def test_results_of_code_defined_in_a_script_can_be_reproduced_elsewhere(tmp_path):
     mine, colleague = tmp_path / "mine", tmp_path / "colleague"
     mine.mkdir()
     (mine / "rules.py").write_text('ANSWER = "ok"\n')
@@ -83,7 +83,7 @@ def test_a_colleague_reproduces_what_a_script_defined(tmp_path):
     assert "equal" in done.stdout and "not as it was" not in done.stderr, done.stderr
 
 
-def test_of_a_notebook_its_newest_definitions_are_kept_and_nothing_that_it_did(monkeypatch):
+def test_only_a_notebooks_latest_definitions_are_saved_without_its_side_effects(monkeypatch):
     cells = ["LIMIT = 1", "def later(): return 1", "class Mine(:", SCRIPT]
     notebook = ModuleType("__main__")
     notebook.In = cells

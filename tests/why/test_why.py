@@ -91,7 +91,7 @@ def here(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, __name__, sys.modules[__name__])
 
 
-def test_other_luck_changes_nothing_before_and_all_that_is_drawn_after() -> None:
+def test_reseeding_a_trial_keeps_its_past_and_changes_its_future() -> None:
     cut = {"shape": "0|1,2", "at": "1s", "for": "500ms"}
     scenario = from_dict({"policy": "etcd", "nodes": 3, "duration": "4s", "faults": [cut]})
     histories = []
@@ -113,7 +113,7 @@ def test_other_luck_changes_nothing_before_and_all_that_is_drawn_after() -> None
     assert not set(late[0]) & set(late[1]) and late[0]
 
 
-def test_luck_that_decided_is_found_to_the_event() -> None:
+def test_a_failure_caused_by_chance_is_traced_to_the_decisive_event() -> None:
     found = answer()
     assert found.by_luck and found.end == "old" and found.turn is not None
     before, after = found.turn
@@ -129,7 +129,7 @@ def test_luck_that_decided_is_found_to_the_event() -> None:
     assert msgspec.json.decode(msgspec.json.encode(found), type=Why) == found
 
 
-def test_where_the_schedule_decides_the_fault_is_named() -> None:
+def test_a_failure_caused_by_the_schedule_is_traced_to_the_decisive_fault() -> None:
     slow = {"kind": "skew", "nodes": [1], "offset": "1ms", "at": "1s", "for": "500ms"}
     cut = {"shape": "0|1,2", "at": "2s", "for": "1s"}
     load = {"rate": 10, "deadline": "1s"}
@@ -143,7 +143,7 @@ def test_where_the_schedule_decides_the_fault_is_named() -> None:
     )
 
 
-def test_every_fault_is_named_without_which_it_ends_otherwise() -> None:
+def test_every_fault_necessary_for_the_failure_is_named() -> None:
     """A write has no majority only where two are gone; a clock that is set does not matter."""
     steps = ["100ms cut A|B,C for 2s", "300ms skew C by 1s", "500ms crash B for 2s"]
     story = story_from_dict({"policy": "abd", "nodes": 3, "steps": [*steps, "1s write x = 1 at C"]})
@@ -157,7 +157,7 @@ def test_every_fault_is_named_without_which_it_ends_otherwise() -> None:
     assert "for 2 s (A); at 0.5 s " in took and took.endswith("for 2 s (B).")
 
 
-def test_a_timer_that_calls_a_method_is_not_told_by_a_name_in_the_code() -> None:
+def test_timer_events_are_described_without_code_identifiers() -> None:
     trial = Trial(from_dict({"policy": "kafka", "nodes": 3, "duration": "1s"}), 0)
     said = {one.said for one in narrate_events_until(trial, 700_000, trial.record(0), "ABC")}
     timers = [one for one in said if " fired" in one]
@@ -165,7 +165,7 @@ def test_a_timer_that_calls_a_method_is_not_told_by_a_name_in_the_code() -> None
     assert not any("_" in one or "{" in one for one in said)
 
 
-def test_the_same_runs_come_out_alike_however_many_go_at_once() -> None:
+def test_forked_runs_give_the_same_results_at_any_concurrency() -> None:
     forks = ForkRunner(tossed(), 1, 3 * S, lambda record: record.history[-1].invoke)
     counts = []
     for forks.most in (1, 3):
@@ -173,7 +173,7 @@ def test_the_same_runs_come_out_alike_however_many_go_at_once() -> None:
     assert counts[0] == counts[1] and len(set(counts[0])) == 5
 
 
-def test_a_good_end_has_no_why() -> None:
+def test_a_trial_without_the_failure_gets_no_explanation() -> None:
     scenario = tossed()
     lucky = next(s for s in range(9) if Trial(scenario, s).nodes[0].stream.below(4))
     assert why(scenario, lucky) is None
@@ -184,13 +184,13 @@ def test_a_good_end_has_no_why() -> None:
         why(scenario, 0, "sad")
 
 
-def test_a_policy_that_raises_with_other_luck_is_told() -> None:
+def test_a_policy_exception_in_a_reseeded_run_is_reported() -> None:
     scenario = tossed("Edgy")
     with pytest.raises(TrialsFailed, match="the other side"):
         why(scenario, unlucky(scenario))
 
 
-def test_no_process_is_left() -> None:
+def test_no_forked_process_is_left_after_an_error() -> None:
     scenario = tossed("Edgy")
     forks = ForkRunner(scenario, 1, 3 * S, lambda record: 1 // 0)
     with pytest.raises(TrialsFailed, match="ZeroDivisionError"):
@@ -209,7 +209,9 @@ steps = '''
 """
 
 
-def test_a_stage_marks_the_turn_of_its_own_steps_alone(tmp_path: Path) -> None:
+def test_an_interactive_session_shows_the_decisive_moment_only_for_the_analysed_steps(
+    tmp_path: Path,
+) -> None:
     (tmp_path / "story.toml").write_text(STORY)
     stage = build_session_from_file(tmp_path / "story.toml", [], [], {})
     assert stage.show().turns == []
@@ -219,7 +221,7 @@ def test_a_stage_marks_the_turn_of_its_own_steps_alone(tmp_path: Path) -> None:
     assert stage.show(["1s cut A|B for 1s"]).turns == []
 
 
-def test_the_figure_says_and_shows_the_moment() -> None:
+def test_the_figure_labels_the_decisive_event() -> None:
     found, trial = answer(), summarize_trial(simulate(tossed(), unlucky(tossed())))
     for wide in (True, False):
         drawn = ElementTree.fromstring(draw_why(trial, found, "<Coin>", wide))
@@ -229,7 +231,7 @@ def test_the_figure_says_and_shows_the_moment() -> None:
     assert "decisive event at 2.5 s" in section and "<Coin>" not in section
 
 
-def test_a_directory_has_the_line_on_its_page(
+def test_the_report_in_the_output_directory_shows_the_cause_of_the_failure(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr("capray.why.why", lambda *_: answer())

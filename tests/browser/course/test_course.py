@@ -46,7 +46,7 @@ def folder(tmp_path):
 
 
 @pytest.mark.parametrize("ours", folders_in(OURS), ids=lambda one: one.name)
-def test_only_the_right_answer_survives_the_checks_that_come_along(ours):
+def test_correct_answer_passes_the_bundled_checks_and_the_starter_code_fails(ours):
     exercise, answers = built_in(ours.name), read_toml(ours / "answers.toml")
     assert len(exercise.checks) == len(list(ours.glob("checks/*.toml")))  # none had to be searched
     for seed in range(3 if FULL else 1):
@@ -57,7 +57,7 @@ def test_only_the_right_answer_survives_the_checks_that_come_along(ours):
     assert grade_in_process(exercise, exercise.code, 0, 0).says
 
 
-def test_a_check_is_made_from_a_wrong_answer_and_kept(folder, monkeypatch, capsys):
+def test_missing_check_is_generated_from_a_wrong_answer_and_saved(folder, monkeypatch, capsys):
     shutil.rmtree(folder / "checks")
     code, out, err = run_cli(monkeypatch, capsys, "course", folder)
     assert code == 0 and "majority: 1 check\n" in out and "found-1.toml, because" in err
@@ -80,14 +80,16 @@ def test_a_check_is_made_from_a_wrong_answer_and_kept(folder, monkeypatch, capsy
         ("task.md", "", "its title"),
     ],
 )
-def test_a_mistake_of_the_teacher_is_one_line(folder, monkeypatch, capsys, file, text, said):
+def test_invalid_exercise_folder_gives_a_one_line_error_and_exit_code_2(
+    folder, monkeypatch, capsys, file, text, said
+):
     (folder / file).write_text(text)
     code, _, err = run_cli(monkeypatch, capsys, "course", folder, "--out", folder / "site")
     assert code == 2 and said in err and err.count("\n") == 1
     assert not (folder / "site").exists()
 
 
-def test_a_wrong_answer_that_nothing_breaks_is_refused(folder, monkeypatch):
+def test_exercise_is_rejected_if_no_fault_schedule_breaks_its_wrong_answer(folder, monkeypatch):
     monkeypatch.setattr("capray.browser.course.exercise.SCHEDULES", 1)
     monkeypatch.setattr("capray.browser.course.exercise.FURTHER_SCHEDULES", 1)
     (folder / "answers.toml").write_text(f'right = "{RIGHT}"\nwrong = [{{answer = "{RIGHT}"}}]')
@@ -95,7 +97,7 @@ def test_a_wrong_answer_that_nothing_breaks_is_refused(folder, monkeypatch):
         read_exercise(folder)
 
 
-def test_the_page_has_the_task_as_text_and_no_answer(folder, monkeypatch, capsys):
+def test_exercise_page_escapes_the_task_text_and_omits_the_solution(folder, monkeypatch, capsys):
     monkeypatch.setattr(engine_bundle, "engine_files", lambda tell: {"engine.js": b""})
     (folder / "task.md").write_text("# <b>Mine</b>\r\n</script><img>", encoding="utf-8-sig")
     assert run_cli(monkeypatch, capsys, "course", folder, "--out", folder / "site")[0] == 0
@@ -117,9 +119,7 @@ TIMER = "self.later(250_000, self.send, src, Answer(ask.id, None))"
         ("3-too-soon", f"{TIMER}\nself.persist(ask)", 8, "Disks take"),
     ],
 )
-def test_hidden_checks_fail_wrong_answers_without_help_from_the_page(
-    name, answer, schedules, reason
-):
+def test_hidden_checks_alone_fail_wrong_answers(name, answer, schedules, reason):
     exercise = msgspec.structs.replace(built_in(name), checks=[])
     says = grade_in_process(exercise, fill_in_answer(exercise.code, answer), SEED, schedules).says
     assert says.startswith("The hidden check") and reason in says
@@ -141,7 +141,7 @@ def test_a_check_is_generated_against_an_answer_that_only_rejects_requests(folde
 
 
 @pytest.mark.skipif(not FULL, reason="several searches: with CAPRAY_FULL=1")
-def test_other_faults_are_tried_before_a_wrong_answer_is_given_up(tmp_path, monkeypatch):
+def test_check_generation_tries_other_fault_kinds_if_a_wrong_answer_survives(tmp_path, monkeypatch):
     monkeypatch.setattr("capray.browser.course.exercise.SCHEDULES", 1)
     monkeypatch.setattr("capray.browser.course.exercise.FURTHER_SCHEDULES", 8)
     shutil.copytree(OURS / "3-too-soon", tmp_path / "own", ignore=shutil.ignore_patterns("*.toml"))
@@ -153,7 +153,7 @@ def test_other_faults_are_tried_before_a_wrong_answer_is_given_up(tmp_path, monk
         assert "crash" in read_exercise(tmp_path / "own").checks[0]
 
 
-def test_a_folder_is_graded_into_json_and_csv(folder, tmp_path, monkeypatch, capsys):
+def test_folder_of_submissions_is_graded_into_json_and_csv(folder, tmp_path, monkeypatch, capsys):
     """The page has no check on four nodes here, so only a hidden schedule fails `=bob.py`."""
     (folder / "checks" / "found-1.toml").unlink()
     code = (folder / "policy.py").read_text()
@@ -181,7 +181,7 @@ def test_a_folder_is_graded_into_json_and_csv(folder, tmp_path, monkeypatch, cap
     assert (bob["submission"], ann["student"]) == ("'=bob.py", "'=SUM(A1)\x1b")
 
 
-def test_an_unusable_answer_is_a_failed_row(folder, monkeypatch, capsys):
+def test_unusable_submission_is_graded_as_failed_with_a_reason(folder, monkeypatch, capsys):
     given = ("--grade", link("x = 1", "other") + "&name=Eve%1B", "https://example.org/#do=majority")
     status, out, _ = run_cli(monkeypatch, capsys, "course", folder, *given)
     assert status == 1 and "link 1 (Eve )  failed\n  The link is for the exercise 'other'" in out
@@ -214,7 +214,7 @@ def test_a_wrong_path_is_refused_before_grading(folder, monkeypatch, capsys, wor
         "<{link}>\n\n> Solve https://example.org/class/#do=lease by Monday.",
     ],
 )
-def test_a_link_is_found_in_an_email(tmp_path, mail):
+def test_submission_link_is_extracted_from_an_email(tmp_path, mail):
     whole = link("until = 7", "lease")
     (tmp_path / "mail.txt").write_text(mail.format(link=whole, start=whole[:48], end=whole[48:]))
     assert read_submission(str(tmp_path / "mail.txt")) == ("until = 7", "lease")
@@ -232,7 +232,7 @@ def test_each_answer_is_matched_to_its_exercise(tmp_path):
 
 
 @given(st.text(list("ab #&=\n“é😀"), min_size=1), st.integers(1, 8))
-def test_a_link_gives_its_code_back_or_is_refused(code, lost):
+def test_submission_link_round_trips_its_code_and_a_truncated_link_is_rejected(code, lost):
     whole = link(code)
     assert (
         read_submission(whole)

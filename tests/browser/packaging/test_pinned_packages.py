@@ -30,7 +30,7 @@ def install(tmp_path, monkeypatch):
     return install
 
 
-def test_without_node_a_gallery_goes_on_and_a_course_does_not(
+def test_without_nodejs_the_gallery_warns_and_the_course_build_fails(
     install, tmp_path, monkeypatch, capsys
 ):
     assert not write_interactive_pages(tmp_path / "site")
@@ -43,7 +43,7 @@ def test_without_node_a_gallery_goes_on_and_a_course_does_not(
     assert not (tmp_path / "site").exists()
 
 
-def test_without_a_network_the_gallery_says_what_npm_said(install, tmp_path, capsys):
+def test_offline_gallery_build_reports_the_npm_error(install, tmp_path, capsys):
     install("node", "exit 0")
     install("npm", "echo 'npm error code ENOTFOUND' >&2; echo more >&2; exit 1")
     assert not write_interactive_pages(tmp_path / "site")
@@ -68,7 +68,7 @@ def test_a_failed_program_is_reported_by_its_error_line(install, before, error, 
     assert str(raised.value) == f"it failed ({error})"
 
 
-def test_a_package_is_taken_by_its_hash_alone_and_then_kept(install, monkeypatch):
+def test_package_download_is_verified_by_hash_and_cached(install, monkeypatch):
     pinned = pinned_packages.PYODIDE._replace(sha256=hashlib.sha256(b"right\n").hexdigest())
     monkeypatch.setattr(pinned_packages, "PYODIDE", pinned)
     install("npm", f"HOLDS=other; {PACKS}")

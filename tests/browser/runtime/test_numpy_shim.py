@@ -28,7 +28,7 @@ NOT_REACHED = ("record/importers/", "simulation/batched_random.py")
 FEW = ("redis-lock-on-both-sides", "dynamo-last-write-wins")
 
 
-def test_it_has_every_name_that_capray_takes_from_numpy():
+def test_shim_defines_every_numpy_name_that_the_browser_code_uses():
     files = [file for folder in REACHED.split() for file in (PACKAGE / folder).rglob("*.py")]
     asked = {
         f"{name} in {place}"
@@ -40,7 +40,7 @@ def test_it_has_every_name_that_capray_takes_from_numpy():
     assert not asked
 
 
-def test_films_measures_and_finds_are_the_same_without_numpy():
+def test_replays_metrics_and_counterexamples_are_identical_with_the_shim():
     is_full = os.environ.get("CAPRAY_FULL")
     names = ["lesson", *incidents(), "every policy", "a search"] if is_full else FEW
     script = Path(__file__).with_name("numpy_shim_run.py")
@@ -83,7 +83,7 @@ STATEMENTS = (
 
 @given(TABLE)
 @settings(max_examples=settings().max_examples // 3)
-def test_it_computes_as_numpy_does(table):
+def test_shim_array_operations_match_numpy(table):
     def names(np):
         a = np.array(table, np.int64)
         return {"np": np, "a": a, "r": a[0].copy(), "c": a[:, 0].copy()}
@@ -102,7 +102,7 @@ def test_it_computes_as_numpy_does(table):
         same(ours["a"], real["a"], code)
 
 
-def test_what_numpy_refuses_is_refused():
+def test_shim_raises_numpys_errors_for_bad_shapes_and_indexes():
     three = stand_in.arange(3)
     with pytest.raises(ValueError, match="broadcast"):
         three + stand_in.arange(2)

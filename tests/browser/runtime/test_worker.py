@@ -45,13 +45,13 @@ def ask(monkeypatch):
     return ask
 
 
-def test_an_incident_has_the_films_of_capray_play(ask):
+def test_worker_returns_the_same_incident_replay_as_capray_play(ask):
     shown = build_session_from_file(file_of("etcd-two-servers"), [], [], {}).show()
     expected = json.loads(msgspec.json.encode(shown)) | {"live": True}
     assert ask("/stage", {"story": "etcd-two-servers"}) == (200, expected)
 
 
-def test_two_databases_get_the_same_clicks(ask):
+def test_same_steps_run_on_both_compared_databases(ask):
     cast = {"policy": ["abd", "crdt"], "nodes": 4}
     assert ask("/stage", cast)[1]["scenes"] == []
     _, shown = ask("/films", cast, steps=["1s cut A|B,C,D", "2s write x = 1 at A"])
@@ -68,7 +68,7 @@ def test_two_databases_get_the_same_clicks(ask):
         ({"policy": ["abd"], "nodes": "many"}, "nodes: 'many' is not accepted"),
     ],
 )
-def test_an_address_that_names_no_stage_is_told_so(ask, cast, said):
+def test_invalid_url_parameters_give_status_400_and_a_one_line_error(ask, cast, said):
     status, body = ask("/stage", cast)
     assert status == 400 and said in body and "\n" not in body
 
@@ -86,17 +86,17 @@ def test_an_address_that_names_no_stage_is_told_so(ask, cast, said):
         ("from typing import Any", "import no_such_module", "No module named"),
     ],
 )
-def test_a_mistake_stands_at_its_line(ask, old, new, said):
+def test_error_in_user_code_is_reported_with_its_line_number(ask, old, new, said):
     status, slip = ask("/stage", {"code": SAMPLE.replace(old, new)})
     assert (status, slip["line"]) == (422, line_of(old)) and said in slip["says"]
 
 
-def test_a_loop_is_stopped_though_it_catches_everything(ask):
+def test_infinite_loop_is_stopped_despite_catching_every_exception(ask):
     code = "while True:\n    try:\n        x = 1\n    except BaseException:\n        pass"
     assert "never ends" in ask("/stage", {"code": code})[1]["says"]
 
 
-def test_timers_without_end_are_stopped_too(ask, monkeypatch):
+def test_endlessly_rescheduled_timers_are_stopped(ask, monkeypatch):
     monkeypatch.setattr(loop_guard, "WHOLE_S", 1)
     monkeypatch.setattr(loop_guard, "WHOLE_STATEMENTS", 1_000)
     code = SAMPLE.replace('self.role("leader" if', 'self.later(1, self.on_start); self.role("x" if')
@@ -104,7 +104,7 @@ def test_timers_without_end_are_stopped_too(ask, monkeypatch):
     assert (status, slip["line"]) == (422, line_of("self.role(")) and "too often" in slip["says"]
 
 
-def test_a_slow_device_is_not_told_that_its_code_never_ends(ask, monkeypatch):
+def test_slow_device_is_not_misreported_as_an_infinite_loop(ask, monkeypatch):
     ticks = itertools.count()  # each statement takes 0.4 s
     monkeypatch.setattr(loop_guard, "time", SimpleNamespace(perf_counter=lambda: next(ticks) * 0.4))
     assert "no policy here" in ask("/stage", {"code": "x = 1\n" * 100})[1]["says"]
@@ -112,7 +112,7 @@ def test_a_slow_device_is_not_told_that_its_code_never_ends(ask, monkeypatch):
     assert slip["line"] == 0 and slip["says"].startswith("This device is slow")
 
 
-def test_a_search_tries_a_minimum_of_schedules_however_little_time_it_has(ask, monkeypatch):
+def test_search_tries_a_minimum_number_of_schedules_despite_its_time_limit(ask, monkeypatch):
     monkeypatch.setattr("capray.browser.runtime.worker.LEAST_SCHEDULES", 3)
     clock = itertools.count(step=100)
     monkeypatch.setattr(
@@ -148,7 +148,7 @@ class Store(Replica):
 
 
 @pytest.mark.parametrize("place", ["DATA", "Store.on_class", "self.sent"])
-def test_machines_share_no_variables(ask, place):
+def test_simulated_nodes_share_no_variables_of_user_code(ask, place):
     check = (
         'nodes = 3\nsteps = """\n1s write y = 7 at B\n2s read y at B, expect 7\n3s read y at C"""'
     )
@@ -157,19 +157,19 @@ def test_machines_share_no_variables(ask, place):
     assert found["says"].startswith("7 is written at B") and "C answers “nothing”" in found["says"]
 
 
-def test_a_line_that_is_begun_is_told_and_then_that_it_is_over(ask):
+def test_worker_reports_the_running_line_of_user_code_and_its_completion(ask):
     """So the page knows where a loop within C is."""
     ask("/stage", {"code": "for _ in range(3):\n    x = 1\ny = 2"})
     assert ask.lines == [1, 2, 0, 3, 0]
 
 
-def test_code_without_a_whole_policy_is_told_what_it_lacks(ask):
+def test_incomplete_policy_code_gets_an_error_that_names_the_missing_part(ask):
     assert "class Mine(Replica)" in ask("/stage", {"code": ""})[1]["says"]
     lacking = ask("/stage", {"code": SAMPLE.replace("def on_request", "def on_requets")})[1]
     assert lacking == {"line": line_of("class Copies"), "says": "Copies has no on_request"}
 
 
-def test_the_sample_is_broken_and_its_mend_survives_the_same_steps(ask):
+def test_search_breaks_the_sample_policy_and_the_fixed_policy_passes_the_same_steps(ask):
     _, found = ask("/break", {"code": SAMPLE}, faults=["cut"], seconds=200)
     assert found["says"].startswith("1 is written at A, but ")
     assert found["says"].endswith("answers “nothing”") and found["claims"] == ["linearizable"]
@@ -185,7 +185,7 @@ def test_the_sample_is_broken_and_its_mend_survives_the_same_steps(ask):
     assert [(one["survived"], one["says"]) for one in again] == [(0, found["says"]), (1, "")]
 
 
-def test_a_mistake_that_only_a_cut_reaches_is_told_with_that_cut(ask):
+def test_error_reached_only_under_a_partition_is_reported_with_that_partition(ask):
     cast = {"code": SAMPLE.replace(GIVEN_UP, "self.peak()")}
     assert ask("/stage", cast)[0] == 200
     clicked = ask("/films", cast, steps=["1s cut A|B,C", "2s read x at B"])
@@ -195,7 +195,9 @@ def test_a_mistake_that_only_a_cut_reaches_is_told_with_that_cut(ask):
 
 
 @pytest.mark.parametrize("policies", [["kafka", "abd"], ["abd", "kafka"]])
-def test_a_log_takes_the_same_clicks_and_the_saved_story_tells_both(ask, tmp_path, policies):
+def test_same_steps_run_on_a_log_and_a_register_and_the_saved_story_replays_both(
+    ask, tmp_path, policies
+):
     cast, steps = {"policy": policies}, ["1s write x = ann at A", "3s read x at B"]
     stores = ask("/films", cast, steps=steps)[1]["stores"]
     asked = {name: [op["f"] for op in one["film"]["asked"]] for name, one in zip(policies, stores)}

@@ -44,7 +44,7 @@ HISTORIES = 20_000 if os.environ.get("CAPRAY_FULL") == "1" else 250
 
 
 @pytest.mark.parametrize("model", KINDS)
-def test_the_search_agrees_with_the_definition_on_random_histories(model: str) -> None:
+def test_checker_matches_brute_force_on_random_histories(model: str) -> None:
     answers = {"valid": 0, "invalid": 0}
     for seed in range(HISTORIES):
         ops = random_history(
@@ -64,7 +64,7 @@ def test_the_search_agrees_with_the_definition_on_random_histories(model: str) -
 
 
 @pytest.mark.parametrize("model", ["register", "cas-register", "kv", "queue"])
-def test_the_search_says_what_its_plain_twin_says(model: str) -> None:
+def test_optimized_search_matches_the_search_without_reductions(model: str) -> None:
     for seed in range(HISTORIES):
         ops = random_history(MODELS[model], seed, most_ops=8, pending=seed % 4)
         found = search_without_reductions(ops, MODELS[model], MODELS[model].initial)
@@ -72,7 +72,7 @@ def test_the_search_says_what_its_plain_twin_says(model: str) -> None:
 
 
 @pytest.mark.parametrize("model", KINDS)
-def test_many_crashed_operations_are_placed_as_the_definition_allows(model: str) -> None:
+def test_checker_matches_brute_force_with_many_indeterminate_operations(model: str) -> None:
     """The reductions that are about `info` operations need several of them that matter at once."""
     answers = {"valid": 0, "invalid": 0}
     for seed in range(HISTORIES // 2):
@@ -92,14 +92,14 @@ def test_many_crashed_operations_are_placed_as_the_definition_allows(model: str)
     assert min(answers.values()) > HISTORIES // 100
 
 
-def test_a_given_initial_value_is_where_each_key_begins() -> None:
+def test_given_initial_value_applies_to_every_key() -> None:
     for seed in range(HISTORIES // 2):
         ops = random_history(MODELS["cas-register"], seed)
         truth = "valid" if is_linearizable_by_brute_force("cas-register", ops, 1) else "invalid"
         assert check_linearizable(ops, MODELS["cas-register"], 1).status == truth, (seed, ops)
 
 
-def test_zones_search_and_definition_agree_on_distinct_values() -> None:
+def test_zone_algorithm_and_search_match_brute_force_on_distinct_values() -> None:
     tried = {"valid": 0, "invalid": 0}
     for seed in range(2 * HISTORIES):
         ops = random_history(MODELS["register"], seed, values=40, most_ops=8)
@@ -121,7 +121,7 @@ def test_zones_search_and_definition_agree_on_distinct_values() -> None:
 
 
 @pytest.mark.parametrize("model", KINDS)
-def test_what_a_model_promises_a_search_follows_from_its_step(model: str) -> None:
+def test_search_shortcuts_of_each_data_model_agree_with_its_step_function(model: str) -> None:
     """pure, shape and lost are shortcuts; each must say what trying says."""
     m = MODELS[model]
     calls, states = set(), {m.start(m.initial)}
@@ -242,11 +242,13 @@ def _lost_stays_lost(m: Any, call: Call, calls: set[Call], states: list[Any]) ->
         ("queue", [op("dequeue", None, 4, 5, None), op("enqueue", 1, 0, 6)], "valid"),
     ],
 )
-def test_what_each_object_does(model: str, ops: list[Operation], status: str) -> None:
+def test_example_histories_of_each_data_model_get_the_expected_verdict(
+    model: str, ops: list[Operation], status: str
+) -> None:
     assert check_linearizable(ops, MODELS[model], MODELS[model].initial).status == status
 
 
-def test_one_and_true_and_one_point_zero_are_three_values() -> None:
+def test_integer_1_true_and_float_1_are_distinct_values() -> None:
     assert linearizable_register([write(1, 0, 1), read(True, 2, 3)]).status == "invalid"
     assert (
         linearizable_register(
@@ -271,25 +273,25 @@ def both(ops: list[Operation], initial: Any = None) -> str:
     return searched
 
 
-def test_an_info_write_may_take_effect_long_after_its_client_gave_up() -> None:
+def test_indeterminate_write_may_take_effect_long_after_its_timeout() -> None:
     """Killed: `info` taken as `fail`."""
     assert both([write(1, 0, None), write(2, 5, 6), read(2, 7, 8), read(1, 9, 10)]) == "valid"
 
 
-def test_an_info_write_may_never_happen_but_not_come_and_go() -> None:
+def test_indeterminate_write_may_never_apply_but_cannot_apply_and_then_vanish() -> None:
     assert both([write(1, 0, None), read(None, 5, 6)]) == "valid"
     assert both([write(1, 0, None), read(1, 5, 6), read(None, 7, 8)]) == "invalid"
 
 
-def test_an_info_write_does_not_happen_before_it_was_asked_for() -> None:
+def test_indeterminate_write_cannot_take_effect_before_its_invocation() -> None:
     assert both([read(1, 0, 4), write(1, 5, None)]) == "invalid"
 
 
-def test_a_failed_write_did_not_happen() -> None:
+def test_reading_the_value_of_a_failed_write_is_not_linearizable() -> None:
     assert both([write(1, 0, 1, kind="fail"), read(1, 2, 3)]) == "invalid"
 
 
-def test_real_time_counts() -> None:
+def test_stale_read_violates_real_time_order() -> None:
     """Killed: real time ignored (this history is sequentially consistent)."""
     assert both([write(1, 0, 1, process=0), read(None, 2, 3, process=1)]) == "invalid"
 
@@ -300,7 +302,7 @@ def test_a_completion_and_an_invocation_at_one_instant_are_concurrent() -> None:
     assert both([write(1, 0, 5), read(None, 6, 7)]) == "invalid"
 
 
-def test_a_write_of_the_value_that_is_there_may_be_needed_later() -> None:
+def test_write_of_the_current_value_is_not_pruned_as_a_no_op() -> None:
     """Killed: reduction (a) applied to a write that leaves the present state as it is: the pending
     second write of 1 brings 1 back."""
     ops = [write(1, 0, 1), write(1, 2, 20), write(2, 4, 5), read(2, 6, 7), read(1, 8, 9)]
@@ -317,7 +319,7 @@ def test_a_write_of_the_value_that_is_there_may_be_needed_later() -> None:
     )
 
 
-def test_the_same_place_and_state_with_another_info_call_spent_is_another_configuration() -> None:
+def test_memoization_distinguishes_which_indeterminate_operations_were_applied() -> None:
     """Killed: memoising without the `info` calls that were placed."""
     assert (
         check_linearizable(history_with_competing_pending_writes(), MODELS["cas-register"]).status
@@ -325,7 +327,7 @@ def test_the_same_place_and_state_with_another_info_call_spent_is_another_config
     )
 
 
-def test_keys_are_apart() -> None:
+def test_keys_are_checked_independently() -> None:
     """Killed: keys mixed."""
     assert (
         linearizable_register(
@@ -343,7 +345,7 @@ def test_keys_are_apart() -> None:
     )
 
 
-def test_the_initial_value_is_there_first_and_not_again() -> None:
+def test_initial_value_is_readable_only_before_the_first_write() -> None:
     """Killed: the initial value forgotten."""
     assert both([read(7, 0, 1), write(1, 2, 3)], initial=7) == "valid"
     assert both([read(None, 0, 1)], initial=7) == "invalid"
@@ -354,7 +356,7 @@ def test_the_initial_value_is_there_first_and_not_again() -> None:
     )
 
 
-def test_mutants_of_the_search_are_caught_by_the_random_histories(
+def test_random_histories_detect_an_unsound_search_reduction(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The agreement test can fail: with reduction (a) made unsound in the model's own words it
@@ -372,7 +374,7 @@ def test_mutants_of_the_search_are_caught_by_the_random_histories(
 # ---- budget, memory, size ------------------------------------------------------------------------
 
 
-def test_a_hostile_history_returns_within_its_budget_and_memory() -> None:
+def test_worst_case_history_gives_unknown_within_the_state_budget_and_memory_limit() -> None:
     held = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     verdict = check_linearizable(expensive_history(), MODELS["cas-register"], budget=20_000)
     grown = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - held
@@ -384,7 +386,7 @@ def test_a_hostile_history_returns_within_its_budget_and_memory() -> None:
     assert grown < 300_000, "kilobytes"
 
 
-def test_a_key_that_is_quickly_refuted_ends_the_search_of_all() -> None:
+def test_violation_on_an_easy_key_stops_the_search_on_all_keys() -> None:
     ops = [
         Operation(**{**{f: getattr(o, f) for f in o.__struct_fields__}, "key": "hard"})
         for o in expensive_history()
@@ -405,7 +407,7 @@ def test_the_same_budget_gives_the_same_verdict_and_states() -> None:
     assert len(answers) == 1
 
 
-def test_a_search_does_not_recurse_nor_square_with_many_values() -> None:
+def test_search_handles_5000_operations_with_repeated_values() -> None:
     """5,000 operations on one key, each value written twice, so that zones do not apply."""
     ops = register_history(5_000)
     for o in ops:
@@ -423,7 +425,7 @@ def test_a_hundred_thousand_distinct_operations_take_well_under_a_second() -> No
     assert time.process_time() - began < 0.8, "0.1 s on the slow machine this was written on"
 
 
-def test_twenty_thousand_operations_of_a_set_keep_within_a_tenth_of_the_memory() -> None:
+def test_search_of_20000_set_operations_uses_under_a_tenth_of_the_memory_limit() -> None:
     """Each state is a set of up to ten thousand elements, and there are as many states."""
     ops = []
     for i in range(10_000):

@@ -234,7 +234,7 @@ MUTANTS: list[tuple[str, str, Any, str, list[tuple[str, str]]]] = [
 @pytest.mark.parametrize(
     ("name", "file", "ask", "model", "changes"), MUTANTS, ids=[m[0] for m in MUTANTS]
 )
-def test_the_mutant_is_exposed(
+def test_random_histories_detect_each_checker_mutant(
     name: str, file: str, ask: Any, model: str, changes: list[tuple[str, str]]
 ) -> None:
     assert first_wrong(ask, mutant(file, changes), model, 2500) is not None
@@ -249,12 +249,12 @@ def test_the_mutant_is_exposed(
         ("check", whole, "cas-register"),
     ],
 )
-def test_the_unchanged_source_is_not(file: str, ask: Any, model: str) -> None:
+def test_unmutated_checker_matches_brute_force(file: str, ask: Any, model: str) -> None:
     assert first_wrong(ask, mutant(file, []), model, 300) is None
 
 
 @pytest.mark.parametrize("model", ["cas-register", "kv", "queue", "register"])
-def test_the_paths_for_wide_histories_are_as_right_on_narrow_ones(model: str) -> None:
+def test_code_paths_for_high_concurrency_match_brute_force_on_small_histories(model: str) -> None:
     """What is there for hundreds of calls in flight, made to serve always: bit masks by class, few
     sets compared, transitions asked one by one."""
     changes = [

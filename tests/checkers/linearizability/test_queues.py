@@ -52,7 +52,7 @@ def queue(*rows: tuple[Any, int, int | None]) -> list[Operation]:
         ([("+a", 0, 5), ("+b", 8, 9), ("", 6, 19), ("a", 10, 12), ("b", 20, 22)], "'a', 'b'"),
     ],
 )
-def test_what_a_queue_must_not_do(rows: list[Any], says: str) -> None:
+def test_each_queue_anomaly_is_detected_and_described(rows: list[Any], says: str) -> None:
     ops = queue(*rows)
     status, evidence = judge_queue(ops)
     assert status == ("invalid" if says else "valid")
@@ -61,7 +61,7 @@ def test_what_a_queue_must_not_do(rows: list[Any], says: str) -> None:
 
 
 @pytest.mark.parametrize("pending", [0, 1, 2])
-def test_it_says_what_the_search_says(pending: int) -> None:
+def test_queue_checker_matches_the_general_search_on_random_histories(pending: int) -> None:
     seen = {"valid": 0, "invalid": 0, "unknown": 0}
     for seed in range(1500):
         ops = random_history(QUEUE, seed, most_ops=5 + seed % 4, values=30, pending=pending)
@@ -73,7 +73,7 @@ def test_it_says_what_the_search_says(pending: int) -> None:
     assert seen["valid"] > 200 < seen["invalid"] and seen["unknown"] < 400, seen
 
 
-def test_evidence_stands_where_it_does_in_the_whole_history() -> None:
+def test_evidence_indexes_refer_to_the_whole_multi_key_history() -> None:
     other = queue(("+z", 0, 1))
     other[0].key = "p"
     ops = [*other, *queue(("+a", 0, 5), ("", 6, 9))]
@@ -83,7 +83,7 @@ def test_evidence_stands_where_it_does_in_the_whole_history() -> None:
     assert verdict.evidence.key == "q"
 
 
-def test_a_hundred_thousand_operations_take_no_search() -> None:
+def test_large_queue_history_is_decided_without_a_search() -> None:
     rows = [
         row
         for i in range(0, 500_000, 10)

@@ -103,7 +103,9 @@ def said(tmp_path: Path, ops: list[Operation] | str, **options: Any) -> tuple[in
 
 
 @pytest.mark.parametrize(("name", "strongest", "lines"), CASES)
-def test_each_anomaly(tmp_path: Path, name: str, strongest: str, lines: list[str]) -> None:
+def test_each_isolation_anomaly_is_detected_and_named(
+    tmp_path: Path, name: str, strongest: str, lines: list[str]
+) -> None:
     found = isolation(script(*lines))
     evidence = found.levels[0].evidence
     assert (found.strongest, evidence.anomaly if evidence else "") == (strongest, name)
@@ -113,7 +115,7 @@ def test_each_anomaly(tmp_path: Path, name: str, strongest: str, lines: list[str
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_every_order_tried_says_the_same(kind: str) -> None:
+def test_isolation_verdicts_match_brute_force_over_all_orders(kind: str) -> None:
     held = dict.fromkeys(ALL_LEVELS[:5], 0)
     for seed in range(count := 6000 if FULL else 150):
         ops = history(seed, kind, MODES[seed % len(MODES)], 3 + seed // 6 % 4)
@@ -130,7 +132,9 @@ def test_every_order_tried_says_the_same(kind: str) -> None:
     assert count / 3 < held[STRICT] < held[SNAPSHOT] < count
 
 
-def test_guesses_of_an_order_are_taken_back(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_version_order_search_is_correct_after_backtracking(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     taken, take_back = [], VersionOrderSearch._take_back
     monkeypatch.setattr(
         VersionOrderSearch, "_take_back", lambda *given: taken.append(take_back(*given))
@@ -158,13 +162,15 @@ def test_guesses_of_an_order_are_taken_back(monkeypatch: pytest.MonkeyPatch) -> 
     ("mode", "level"),
     [("serializable", SERIAL), ("old snapshot", SNAPSHOT), ("committed", COMMITTED)],
 )
-def test_long_histories_are_decided(kind: str, mode: str, level: str) -> None:
+def test_isolation_level_of_a_600_transaction_history_is_decided(
+    kind: str, mode: str, level: str
+) -> None:
     found = isolation(history(5, kind, mode, 600, clients=8, keys=12), guess=False)
     assert found.verdict(level).status == "valid" and "at least" not in found.strongest
     assert mode == "serializable" or found.strongest == level
 
 
-def test_values_that_repeat_are_never_guessed_at() -> None:
+def test_ambiguous_repeated_values_give_unknown_instead_of_a_guess() -> None:
     ops = script(*(f"then: r x {i % 2}, w x {1 - i % 2}" for i in range(60)))
     assert isolation(ops, 0).strongest == STRICT
     ops[40].value[0][2] = 1
@@ -173,7 +179,9 @@ def test_values_that_repeat_are_never_guessed_at() -> None:
     assert found.verdict(COMMITTED).status == "valid"
 
 
-def test_a_search_that_gives_up_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exhausted_search_budget_reports_only_a_lower_bound_on_isolation(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(
         "capray.checkers.transactions.check_isolation_levels._STEPS_A_TRANSACTION", 0
     )
@@ -181,14 +189,14 @@ def test_a_search_that_gives_up_says_so(monkeypatch: pytest.MonkeyPatch) -> None
     assert isolation(ops, budget=1).strongest == "at least read-committed"
 
 
-def test_a_long_circle_is_found_and_cut_short(tmp_path: Path) -> None:
+def test_long_dependency_cycle_is_found_and_shown_truncated(tmp_path: Path) -> None:
     ops = script(*(f"r {i} [], a {(i + 1) % 300} 1" for i in range(300)))
     status, out = said(tmp_path, ops, figure=str(tmp_path / "f.svg"))
     assert status == 1 and "The first 8 of 300 transactions are shown" in out
     assert "and 292 more" in (tmp_path / "f.svg").read_text()
 
 
-def test_components_are_who_reach_one_another() -> None:
+def test_strongly_connected_components_match_mutual_reachability() -> None:
     for seed in range(30):
         dice = random.Random(seed)
         after = [dice.sample(range(20), dice.randrange(3)) for _ in range(20)]
@@ -202,7 +210,7 @@ def test_components_are_who_reach_one_another() -> None:
 ON_CALL = script("r ann 1, r bob 1, w ann 0", "r ann 1, r bob 1, w bob 0")
 
 
-def test_levels_are_asked_for_by_name(tmp_path: Path) -> None:
+def test_check_command_accepts_each_isolation_level_by_name(tmp_path: Path) -> None:
     assert [said(tmp_path, ON_CALL, consistency=level)[0] for level in LEVELS] == [1, 1, 1, 0, 0, 0]
     out = said(tmp_path, ON_CALL, consistency="ladder")[1]
     assert "Strongest level that holds: strong-session-snapshot-isolation" in out
@@ -233,7 +241,7 @@ def test_repeated_values_do_not_hide_a_reordered_session() -> None:
     assert isolation(ops).verdict(SESSION).status != "valid"
 
 
-def test_single_reads_and_writes_are_transactions_of_one_step() -> None:
+def test_plain_reads_and_writes_are_checked_as_single_operation_transactions() -> None:
     ops = capray.simulate({"policy": "abd", "nodes": 3, "duration": "2s"}).history
     assert capray.check(ops, STRICT).status == "valid"
 
@@ -247,7 +255,9 @@ def test_single_reads_and_writes_are_transactions_of_one_step() -> None:
     ],
 )
 @pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
-def test_files_may_leave_out_much(tmp_path: Path, text: str) -> None:
+def test_write_skew_is_detected_in_history_files_that_omit_optional_fields(
+    tmp_path: Path, text: str
+) -> None:
     (tmp_path / "h").write_text(text)
     assert isolation(read_history(tmp_path / "h")).anomalies == {"write skew": 1}
 
@@ -262,7 +272,7 @@ def test_files_may_leave_out_much(tmp_path: Path, text: str) -> None:
         (["w x 1"], {"consistency": "repeatable-read"}, "snapshot-isolation (PostgreSQL's"),
     ],
 )
-def test_what_cannot_be_judged_is_one_line(
+def test_uncheckable_input_gives_a_one_line_error_and_exit_code_2(
     tmp_path: Path, lines: list[str], options: dict[str, str], says: str
 ) -> None:
     status, out = said(tmp_path, script(*lines), **options)
@@ -281,12 +291,14 @@ def test_what_cannot_be_judged_is_one_line(
         ("serializable", STRICT, ""),
     ],
 )
-def test_a_real_postgresql(name: str, strongest: str, anomaly: str) -> None:
+def test_recorded_postgresql_histories_get_the_expected_isolation_level(
+    name: str, strongest: str, anomaly: str
+) -> None:
     found = isolation(read_history(TRANSACTIONS / f"{name}-postgres-15.18.jsonl.gz"))
     assert found.strongest == strongest and anomaly in (found.anomalies or [""])
 
 
-def test_elle_says_the_same(tmp_path: Path) -> None:
+def test_isolation_verdicts_match_elle_except_for_known_differences(tmp_path: Path) -> None:
     """Elle was asked for five levels: not for sessions. In two histories it misses that two
     transactions appended to one list, each without seeing the other, since nobody read that list
     afterwards. In a third two reads of one length tell two orders, and which counts is chance."""

@@ -96,7 +96,9 @@ STORIES = [
 @pytest.mark.parametrize(
     ("story", "ops", "expected"), STORIES, ids=[name for name, _, _ in STORIES]
 )
-def test_a_story_reaches_these_levels(story: str, ops: list[Operation], expected: set[str]) -> None:
+def test_example_histories_satisfy_exactly_the_expected_levels(
+    story: str, ops: list[Operation], expected: set[str]
+) -> None:
     assert holds(ops) == expected, story
     total = [
         op
@@ -120,7 +122,7 @@ def test_a_story_reaches_these_levels(story: str, ops: list[Operation], expected
         )
 
 
-def test_evidence_says_which_update_is_missing_and_where() -> None:
+def test_evidence_names_the_missing_update_and_the_offending_read() -> None:
     found = check_commuting_levels([add(0, 1, 0, 1), read(1, [], 2, 3)], "set")["regular"].evidence
     assert found is not None
     assert (
@@ -130,7 +132,7 @@ def test_evidence_says_which_update_is_missing_and_where() -> None:
     assert (found.start_us, found.end_us, found.operations) == (0, 3, [0, 1])
 
 
-def test_what_does_not_tell_what_was_seen_is_unknown() -> None:
+def test_weak_levels_are_unknown_if_reads_do_not_identify_the_updates_they_saw() -> None:
     twice = [add(0, 1, 0, 1), add(1, 1, 2, 3)]  # the same element
     # linearizable, by search
     assert set(statuses([*twice, read(0, [1], 4, 5)]).values()) == {"valid"}
@@ -314,7 +316,7 @@ def test_causal_levels_agree_with_a_search_of_all_causal_orders(most: int, histo
     assert min(counts) > 5, counts
 
 
-def test_a_counter_is_refuted_only_where_no_reading_of_its_totals_is_possible() -> None:
+def test_counter_history_is_invalid_only_if_no_subset_of_updates_explains_the_reads() -> None:
     """Every way of reading the totals is tried: what none of them allows may be called invalid, and
     by sums of what must have been seen, is."""
     refuted = dict.fromkeys(MERGED_LEVELS, 0)
@@ -383,7 +385,7 @@ def test_a_counter_is_refuted_only_where_no_reading_of_its_totals_is_possible() 
     ), refuted
 
 
-def test_in_one_order_what_a_process_adds_after_it_read_a_total_is_not_in_that_total() -> None:
+def test_counter_read_that_includes_the_readers_later_increment_is_not_sequential() -> None:
     """3 would need the 2 that its own reader adds only afterwards; so does another process's 3."""
     for reader in (0, 2):
         ops = [
@@ -403,7 +405,7 @@ def test_in_one_order_what_a_process_adds_after_it_read_a_total_is_not_in_that_t
     )
 
 
-def test_a_counter_that_goes_down_is_judged_by_sums_of_both_signs() -> None:
+def test_counter_with_decrements_is_checked_against_positive_and_negative_sums() -> None:
     ops = [add(0, 5, 0, 1), add(1, -3, 0, 9), read(2, 2, 3, 4), read(2, 5, 5, 6)]
     assert (
         statuses(ops, "counter")["regular"] == "valid"

@@ -98,7 +98,7 @@ def test_sequential_agrees_with_the_definition(model: str) -> None:
     assert answers["invalid"] > HISTORY_COUNT // 50
 
 
-def test_the_forced_order_and_the_guessed_one_agree_with_the_definition() -> None:
+def test_write_order_algorithm_matches_the_definition_of_sequential_consistency() -> None:
     seen: dict[tuple[str, str], int] = {}
     for seed in range(3 * HISTORY_COUNT):
         ops = unique_value_history(seed)
@@ -118,7 +118,7 @@ def test_the_forced_order_and_the_guessed_one_agree_with_the_definition() -> Non
     )
 
 
-def test_two_queues_each_sequential_are_not_sequential_together() -> None:
+def test_sequential_consistency_does_not_compose_across_keys() -> None:
     """Sequential consistency does not compose (Herlihy and Wing 1990, figure 9, with registers)."""
     ops = story("w x 1, r y -", "w y 2, r x -")
     assert check_sequential(ops, REGISTER).status == "invalid"
@@ -131,7 +131,7 @@ def test_a_stale_read_is_sequential_and_not_linearizable() -> None:
     assert grades.strongest == "sequential" and grades.status_of("linearizable") == "invalid"
 
 
-def test_a_budget_that_is_spent_says_so() -> None:
+def test_exhausted_search_budget_gives_unknown_with_a_note() -> None:
     ops = [
         operation(p, "write", v, v + 1, key=None, value=v % 2) for p in range(6) for v in range(8)
     ]
@@ -140,7 +140,7 @@ def test_a_budget_that_is_spent_says_so() -> None:
     assert verdict.status == "unknown" and "states" in verdict.note
 
 
-def test_a_store_s_order_is_verified_and_not_believed() -> None:
+def test_write_order_supplied_by_the_database_is_verified_instead_of_trusted() -> None:
     ops = story("w x 1, ., r x 2", "w x 2, ., r x 2", "., ., r x 1")
     good, bad = {("x", 1): (0, 1), ("x", 2): (0, 2)}, {("x", 1): (0, 2), ("x", 2): (0, 1)}
     assert (
@@ -163,7 +163,7 @@ def test_a_store_s_order_is_verified_and_not_believed() -> None:
     ), "two in one place"
 
 
-def test_a_verified_order_is_always_sequential() -> None:
+def test_some_write_order_verifies_exactly_if_the_history_is_sequential() -> None:
     """Whatever order is offered, verified implies valid by definition; and some order verifies
     every valid history of few writes."""
     verified = 0
@@ -324,7 +324,7 @@ def test_bad_patterns_agree_with_the_definitions_of_causal_consistency() -> None
         ),
     ],
 )
-def test_the_papers_own_examples(
+def test_published_example_histories_get_the_expected_causal_verdicts(
     lines: tuple[str, ...], cm: str, ccv: str, cc: str, sc: str
 ) -> None:
     ops = story(*lines)
@@ -349,12 +349,12 @@ def test_each_bad_pattern_is_named_with_its_operations(
     assert evidence is not None and evidence.problem.startswith(pattern) and evidence.operations
 
 
-def test_values_that_repeat_leave_causality_unknown_and_say_why() -> None:
+def test_repeated_values_make_the_causal_verdict_unknown_with_a_reason() -> None:
     verdict = check_causal_levels(story("w x 1, w x 1"))["causal"]
     assert verdict.status == "unknown" and "written twice" in verdict.note
 
 
-def test_a_crashed_write_that_was_read_happened_and_one_that_was_not_may_not_have() -> None:
+def test_indeterminate_write_that_is_read_later_is_causally_consistent() -> None:
     assert check_causal_levels(story("? x 1, r x -", "., r x 1"))["causal"].status == "valid"
 
 
@@ -399,7 +399,7 @@ def test_session_guarantees_count_the_reads_that_break_them(
     }
 
 
-def test_the_store_s_own_order_replaces_real_time_in_sessions() -> None:
+def test_session_checks_use_the_databases_version_order_instead_of_real_time() -> None:
     ops = story("w x 1, w x 2, r x 1")
     assert session_violations(ops, orders={("x", 1): 2, ("x", 2): 1}) == {
         "read_your_writes_violations": 0,
@@ -413,7 +413,7 @@ def test_the_store_s_own_order_replaces_real_time_in_sessions() -> None:
     assert offences is not None and offences["writes_follow_reads"] == [2]
 
 
-def test_a_causal_history_breaks_no_session_guarantee_of_one_key() -> None:
+def test_sequential_consistency_implies_causal_consistency_and_convergence() -> None:
     """The ladder is a ladder: what is sequential breaks nothing below."""
     for seed in range(HISTORY_COUNT):
         ops = unique_value_history(seed)
@@ -423,7 +423,7 @@ def test_a_causal_history_breaks_no_session_guarantee_of_one_key() -> None:
         assert check_causal_levels(ops)["causal-convergence"].status == "valid", (seed, ops)
 
 
-def test_the_ladder_names_the_strongest_that_holds() -> None:
+def test_check_of_all_levels_reports_the_strongest_level_that_holds() -> None:
     assert check_all_levels(story("w x 1, r x 1"), REGISTER).strongest == "linearizable"
     assert check_all_levels(story("w x 1, r x 2", "w x 2, r x 1"), REGISTER).strongest == "causal"
     assert (
@@ -436,7 +436,7 @@ def test_the_ladder_names_the_strongest_that_holds() -> None:
     assert check_all_levels(story("r x 9"), REGISTER).status_of("causal") == "invalid"
 
 
-def test_operations_may_have_the_names_that_people_give_them() -> None:
+def test_aliases_such_as_set_and_get_are_accepted_for_write_and_read() -> None:
     """Redis' and a student's: what is read is not what was written last."""
     for write, read in (("SET", "GET"), ("Put", "Get"), ("insert", "select")):
         words = {"write": write, "read": read}

@@ -139,13 +139,15 @@ STORIES = [
 @pytest.mark.parametrize(
     ("story", "ops", "expected"), STORIES, ids=[name for name, _, _ in STORIES]
 )
-def test_a_story_reaches_these_levels(story: str, ops: list[Operation], expected: set[str]) -> None:
+def test_example_histories_satisfy_exactly_the_expected_levels(
+    story: str, ops: list[Operation], expected: set[str]
+) -> None:
     found = statuses(ops)
     assert {name for name, status in found.items() if status == "valid"} == expected, story
     assert "unknown" not in found.values()
 
 
-def test_evidence_names_the_element_and_why_it_must_be_gone() -> None:
+def test_evidence_names_the_element_and_the_remove_that_the_read_missed() -> None:
     found = check_commuting_levels(STORIES[5][1], "set")["read-your-writes"].evidence
     assert found is not None and found.operations == [2, 3]
     assert (
@@ -154,7 +156,7 @@ def test_evidence_names_the_element_and_why_it_must_be_gone() -> None:
     )
 
 
-def test_guesses_that_are_taken_back_too_often_leave_it_open(
+def test_exceeding_the_backtracking_limit_gives_unknown(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Both removes may explain the first answer, and either is refuted later: by what came before

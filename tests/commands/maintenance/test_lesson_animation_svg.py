@@ -23,7 +23,7 @@ def shown() -> dict[str, Any]:
     return found
 
 
-def test_the_loop_begins_with_what_came_out_and_tells_how(shown: dict[str, Any]) -> None:
+def test_animation_opens_with_the_outcome_and_then_shows_each_step(shown: dict[str, Any]) -> None:
     told = build_lesson_frames(shown)
     assert told[0][2:] == told[-1][2:] and told[0].seconds >= 2
     assert list(dict.fromkeys(one.words for one in told)) == [
@@ -46,7 +46,7 @@ def test_the_loop_begins_with_what_came_out_and_tells_how(shown: dict[str, Any])
 
 
 @pytest.mark.parametrize("wide", [True, False])
-def test_it_is_a_small_picture_without_scripts_that_can_stand_still(
+def test_svg_is_small_has_no_scripts_and_respects_reduced_motion(
     shown: dict[str, Any], wide: bool
 ) -> None:
     svg = draw_lesson(shown, wide)

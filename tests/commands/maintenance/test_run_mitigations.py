@@ -19,7 +19,7 @@ Capture = pytest.CaptureFixture[str]
 
 
 @pytest.mark.parametrize("name", incidents())
-def test_each_has_runs_of_all_that_was_tried_and_what_it_proposes_does_something(name: str) -> None:
+def test_every_incident_has_stored_results_and_its_best_mitigation_has_an_effect(name: str) -> None:
     table = build_mitigation_table(file_of(name), read_toml(file_of(name)))
     assert table is not None, f"{AGAIN} {name}"
     assert len(table.rows) > 1 and sum(one.best for one in table.tried) <= 1
@@ -28,11 +28,11 @@ def test_each_has_runs_of_all_that_was_tried_and_what_it_proposes_does_something
 
 
 @pytest.mark.parametrize("name", incidents() if FULL else ["etcd-added-not-started"])
-def test_the_kept_runs_are_what_runs_give_today(name: str) -> None:
+def test_stored_mitigation_results_match_a_fresh_run(name: str) -> None:
     assert run_mitigations.main([name, "--check"]) == 0, f"{AGAIN} {name}"
 
 
-def test_runs_are_kept_beside_the_file_and_a_change_is_noticed(
+def test_results_are_stored_beside_the_incident_and_check_fails_if_they_are_missing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     name = "redis-short-outage"
@@ -59,7 +59,9 @@ def test_runs_are_kept_beside_the_file_and_a_change_is_noticed(
     }
 
 
-def test_an_incident_ends_with_what_helps(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
+def test_incident_output_ends_with_the_recommended_mitigation(
+    monkeypatch: pytest.MonkeyPatch, capsys: Capture
+) -> None:
     status, out, _ = run_cli(monkeypatch, capsys, "run", "kafka-leader-alone-confirms")
     after = out.partition(": 1 acknowledged write was lost.\n\nMitigation: ")[2]
     assert status == 0 and "producer.properties:\n    acks=all" in after and "later lost" in after
@@ -89,14 +91,14 @@ def test_an_incident_ends_with_what_helps(monkeypatch: pytest.MonkeyPatch, capsy
         ),
     ],
 )
-def test_a_changed_incident_is_held_against_itself(
+def test_incident_with_overridden_options_is_compared_with_the_original(
     monkeypatch: pytest.MonkeyPatch, capsys: Capture, words: str, status: int, said: str
 ) -> None:
     code, out, err = run_cli(monkeypatch, capsys, "run", *words.split())
     assert code == status and out.endswith(said) and "expect" not in (out + err).lower()
 
 
-def test_a_copy_of_an_incident_is_somebodys_own_story(
+def test_copied_incident_file_has_its_expectations_enforced(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
     mine = tmp_path / "etcd-stale-read.toml"

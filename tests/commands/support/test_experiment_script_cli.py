@@ -24,13 +24,13 @@ def place(*words: str, seeds: int = 3) -> tuple[str, str]:
     return sweep.name, str(directory)
 
 
-def test_a_scripts_own_question_keeps_its_name_however_it_is_run():
+def test_execution_options_do_not_change_the_default_results_directory():
     assert place() == ("mine", "results/mine")
     assert place("--engine", "local", "--json", "--in-flight", "4", "--fresh") == place()
     assert place("--range", "150-300") == place()
 
 
-def test_another_question_has_another_directory_and_finds_it_again():
+def test_different_sweep_parameters_get_distinct_and_stable_directories():
     asked = [("--range", "25-50"), ("--range", "12-24"), ("--until-interval", "availability=0.1")]
     names = {place(*words) for words in asked}
     assert len({place(), place("--scale", "full"), *names}) == 5
@@ -39,11 +39,11 @@ def test_another_question_has_another_directory_and_finds_it_again():
 
 
 @pytest.mark.parametrize("words", [(), ("--range", "25-50")])
-def test_a_directory_that_is_named_is_taken(words):
+def test_out_option_overrides_the_results_directory(words):
     assert place(*words, "--out", "here") == ("mine", "here")
 
 
-def test_a_script_takes_the_options_of_a_sweep_as_they_are_declared_there():
+def test_experiment_script_accepts_the_options_of_the_sweep_command():
     given = parser("What?", engine="local").parse_args(["--json", "--max-seeds", "7"])
     assert (given.engine, given.json, given.max_seeds, given.fresh) == ("local", True, 7, False)
     assert engine_config_from_args(given) == EngineConfig(engine="local") and not hasattr(
@@ -53,7 +53,7 @@ def test_a_script_takes_the_options_of_a_sweep_as_they_are_declared_there():
         parser("What?").parse_args(["--scale", "huge"])
 
 
-def test_a_job_that_is_sent_to_a_cluster_shows_the_token():
+def test_documented_ray_job_submit_commands_enable_token_authentication():
     """Ray 2.60 sends it with RAY_AUTH_MODE=token only, and a head with a token refuses all others."""
     (page,) = [one for one in PAGES if one.name == "ray-cluster.md"]
     sent = [

@@ -59,7 +59,7 @@ def status_of(page: Path) -> str:
     return re.sub("<[^>]+>", "", found[1]) if found else ""
 
 
-def test_of_many_variants_the_page_runs_no_trial_itself(
+def test_preview_trials_are_skipped_if_there_are_too_many_configurations(
     half: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("capray.commands.support.live_page_process.MOST_AHEAD", 1)
@@ -71,7 +71,7 @@ def test_of_many_variants_the_page_runs_no_trial_itself(
     assert len(drawer.rows) == 2
 
 
-def test_the_early_page_answers_for_every_policy_and_says_how_much_it_shows(half: Path) -> None:
+def test_partial_report_covers_every_policy_and_shows_the_progress(half: Path) -> None:
     drawer = LivePageRenderer(half)
     drawer.look()
     drawer.draw({"done": 4, "total": 8, "failed": 0}, running=True)
@@ -83,7 +83,7 @@ def test_the_early_page_answers_for_every_policy_and_says_how_much_it_shows(half
     assert len(drawer.records) == 2
 
 
-def test_the_first_page_runs_a_trial_of_each_policy_and_has_the_rows_that_the_sweep_will_have(
+def test_preview_runs_a_trial_per_policy_whose_rows_match_the_sweeps(
     half: Path, tmp_path: Path
 ) -> None:
     (tmp_path / "manifest.json").write_text((half / "manifest.json").read_text())
@@ -100,7 +100,7 @@ def test_the_first_page_runs_a_trial_of_each_policy_and_has_the_rows_that_the_sw
     assert {key: there.rows[key] for key in ahead} == ahead
 
 
-def test_the_whole_page_is_the_one_that_report_writes_and_no_longer_renews_itself(
+def test_final_page_equals_the_static_report_and_stops_refreshing(
     whole: Path, tmp_path: Path
 ) -> None:
     drawer = LivePageRenderer(Path(shutil.copytree(whole, tmp_path / "again")))
@@ -111,7 +111,7 @@ def test_the_whole_page_is_the_one_that_report_writes_and_no_longer_renews_itsel
     assert "<html lang=en >" in last and not status_of(drawer.page)
 
 
-def test_when_the_sweeps_process_ends_the_page_says_that_it_was_stopped(half: Path) -> None:
+def test_page_reports_a_stopped_sweep_if_the_sweep_process_exits_early(half: Path) -> None:
     where = json.dumps({"done": 4, "total": 8, "failed": 0}) + "\n"
     command = [sys.executable, "-m", "capray.commands.support.live_page_process", str(half)]
     subprocess.run(command, input=where.encode(), check=True, timeout=120)
@@ -120,7 +120,7 @@ def test_when_the_sweeps_process_ends_the_page_says_that_it_was_stopped(half: Pa
     assert "capray sweep tiny.toml" in status_of(page) and "data-renew" not in page.read_text()[:99]
 
 
-def test_the_whole_page_is_drawn_when_all_trials_are_there_and_written_when_the_sweep_is_over(
+def test_final_page_is_written_only_after_the_sweep_has_finished(
     whole: Path, tmp_path: Path
 ) -> None:
     shutil.copytree(whole, tmp_path / "again")
@@ -143,14 +143,14 @@ def test_the_whole_page_is_drawn_when_all_trials_are_there_and_written_when_the_
     assert page.read_text() == wanted
 
 
-def test_a_sweep_that_ends_with_all_trials_but_no_table_was_stopped(half: Path) -> None:
+def test_sweep_that_exits_before_writing_its_table_is_reported_as_stopped(half: Path) -> None:
     lines = b'{"done": 4, "total": 4, "failed": 0}\n{"complete": true}\n'
     command = [sys.executable, "-m", "capray.commands.support.live_page_process", str(half)]
     subprocess.run(command, input=lines, check=True, timeout=120)
     assert "4 of 4 trials: the sweep was stopped" in status_of(half / "report.html")
 
 
-def test_a_sweep_that_goes_on_says_so_in_its_manifest_before_it_is_complete(
+def test_resumed_sweep_records_its_command_in_the_manifest_before_completing(
     half: Path, tmp_path: Path
 ) -> None:
     shutil.copytree(half, tmp_path / "half")
@@ -163,19 +163,19 @@ def test_a_sweep_that_goes_on_says_so_in_its_manifest_before_it_is_complete(
     assert seen[-1] == "capray sweep --fresh"
 
 
-def test_a_sweep_that_is_over_in_a_moment_starts_no_drawing(half: Path) -> None:
+def test_very_short_sweep_starts_no_renderer_process(half: Path) -> None:
     page = LivePage(half)
     page.begin()
     assert page.end(whole=True) is False and page.drawer is None
 
 
-def test_failures_and_markup_are_told_as_they_are() -> None:
+def test_status_line_counts_failed_trials_and_escapes_html() -> None:
     where = {"done": 1000, "total": 1224, "failed": 3}
     said = status_words(where, False, {"command": "capray sweep <a>"})
     assert said.startswith("<b>1,000 of 1,224 trials</b>, 3 failed") and "&lt;a&gt;" in said
 
 
-def test_where_trials_take_long_the_first_are_shown_meanwhile(
+def test_slow_preview_trials_are_shown_as_they_finish(
     half: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("capray.commands.support.live_page_process.FIRST_S", 0.0)
@@ -184,12 +184,12 @@ def test_where_trials_take_long_the_first_are_shown_meanwhile(
     assert there == [1] and len(drawer.rows) == 2
 
 
-def test_a_single_run_says_that_it_is_one_of_several(whole: Path) -> None:
+def test_single_trial_section_states_the_total_number_of_trials(whole: Path) -> None:
     assert "This is one of 2 trials. 1 of 3 nodes" in (whole / "report.html").read_text()
 
 
 @pytest.mark.parametrize(("out", "page"), [("both", "both/comparison.html"), ("a.html", "a.html")])
-def test_two_results_are_drawn_into_a_folder_or_a_page(
+def test_comparison_report_is_written_to_a_directory_or_an_html_file(
     whole: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], out: str, page: str
 ) -> None:
     assert compare_directories(whole, whole, [], [], [], False, tmp_path / out, False) == 0

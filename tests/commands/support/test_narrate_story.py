@@ -106,17 +106,17 @@ STEPS = (
 
 
 @pytest.mark.parametrize("line", STEPS)
-def test_a_step_is_written_as_it_is_read(line: str) -> None:
+def test_step_round_trips_through_parsing_and_formatting(line: str) -> None:
     step = read_step(line)
     assert format_step_line(step).split() == line.split()
     assert read_step(format_step_line(step)) == step
 
 
-def test_every_form_of_a_step_is_tried_above() -> None:
+def test_example_steps_cover_every_step_form() -> None:
     assert {read_step(line).do for line in STEPS} == set(FORMS)
 
 
-def test_times_count_from_the_step_before_and_remarks_are_left_out() -> None:
+def test_relative_times_count_from_the_previous_step_and_comments_are_ignored() -> None:
     steps = read_steps('1s read x at A\n\n  # nothing\n+500ms write x = "#1" at A # one\n+1s heal')
     assert [step.at_us for step in steps] == [1_000_000, 1_500_000, 2_500_000]
     assert steps[1].value == "#1"
@@ -146,13 +146,13 @@ def test_times_count_from_the_step_before_and_remarks_are_left_out() -> None:
         ("3s write x = 1 at A\n4s read x at B, expect timeout", "or a value that a step writes: 1"),
     ],
 )
-def test_a_line_that_is_no_step_is_refused_with_what_it_takes(lines: str, said: str) -> None:
+def test_invalid_step_is_rejected_with_the_accepted_forms(lines: str, said: str) -> None:
     with pytest.raises(InputError) as refused:
         story_from_dict({"policy": "abd", "nodes": 3, "steps": lines})
     assert said in str(refused.value) and "\n" not in str(refused.value)
 
 
-def test_a_field_that_nobody_has_is_refused_with_the_storys_own() -> None:
+def test_unknown_story_field_is_rejected_with_a_suggestion() -> None:
     with pytest.raises(
         InputError, match="unknown field 'step' is not accepted; it takes .* mean steps"
     ):
@@ -160,7 +160,9 @@ def test_a_field_that_nobody_has_is_refused_with_the_storys_own() -> None:
 
 
 # ---- the story as a trial ------------------------------------------------------------------------
-def test_a_story_is_a_scenario_with_requests_and_faults(bicycle: tuple[Story, Record]) -> None:
+def test_story_compiles_to_a_scenario_with_requests_and_faults(
+    bicycle: tuple[Story, Record],
+) -> None:
     scenario = bicycle[0].scenario()
     assert (scenario.nodes, scenario.workload.rate, scenario.end_us) == (2, 0, 62_000_000)
     assert [(fault.shape, fault.at_us, fault.for_us) for fault in scenario.faults] == [
@@ -173,7 +175,7 @@ def test_a_story_is_a_scenario_with_requests_and_faults(bicycle: tuple[Story, Re
 
 @pytest.mark.parametrize("policy", ["etcd", "zookeeper", "cassandra", "redis"])
 @pytest.mark.parametrize("rate", [0, 10])
-def test_a_story_leaves_the_same_bytes_in_windows(policy: str, rate: int) -> None:
+def test_story_gives_the_same_digest_with_lookahead_windows(policy: str, rate: int) -> None:
     steps = """
     2s  write x = 1 at leader
     3s  cut isolate-leader for 4s
@@ -200,7 +202,7 @@ def test_a_story_leaves_the_same_bytes_in_windows(policy: str, rate: int) -> Non
     assert len([op for op in record.history if op.key == "x"]) == 6
 
 
-def test_a_cut_ends_as_soon_as_anything_ends_it() -> None:
+def test_partition_ends_at_the_first_matching_heal_step() -> None:
     steps = "1s cut A|B for 9s\n2s cut isolate\n4s heal A|B\n6s heal\n7s read x at A"
     faults = story_from_dict({"policy": "abd", "steps": steps}).scenario().faults
     assert [(fault.at_us, fault.for_us) for fault in faults] == [
@@ -209,7 +211,7 @@ def test_a_cut_ends_as_soon_as_anything_ends_it() -> None:
     ]
 
 
-def test_a_fault_ends_by_itself_or_never() -> None:
+def test_fault_without_a_duration_never_ends() -> None:
     steps = "1s crash A for 2s\n5s pause B\n7s read x at A"
     faults = story_from_dict({"policy": "abd", "steps": steps}).scenario().faults
     assert [(fault.kind, fault.for_us) for fault in faults] == [
@@ -218,7 +220,7 @@ def test_a_fault_ends_by_itself_or_never() -> None:
     ]
 
 
-def test_who_asks_where_no_step_does() -> None:
+def test_default_workload_runs_only_if_the_story_has_no_request_steps() -> None:
     def rate(**given: Any) -> float:
         return story_from_dict({"policy": "abd", **given}).scenario().workload.rate
 
@@ -230,7 +232,7 @@ def test_who_asks_where_no_step_does() -> None:
     assert rate(steps="1s read x at A", workload={"rate": 5}) == 5
 
 
-def test_a_counter_holds_the_sum_of_what_reached_it() -> None:
+def test_crdt_counter_converges_to_the_sum_of_its_increments() -> None:
     steps = "1s write likes = 2 at A\n2s write likes = 3 at B\n8s read likes at C, expect 5"
     story = story_from_dict(
         {"policy": "crdt", "settings": {"type": "g-counter"}, "nodes": 3, "steps": steps}
@@ -240,14 +242,16 @@ def test_a_counter_holds_the_sum_of_what_reached_it() -> None:
     assert format_node_values(told.lines[-1].held) == "5 on A,B,C" and not told.failed()
 
 
-def test_a_request_comes_after_all_that_breaks_and_mends_at_its_instant() -> None:
+def test_request_runs_after_crashes_and_restarts_at_the_same_instant() -> None:
     steps = "1s write x = 1 at A\n2s crash A\n2s read x at A, expect refused\n3s restart A\n3s read x at A, expect 1"
     story = story_from_dict({"policy": "rdbms", "nodes": 1, "steps": steps})
     record = run(story)
     assert not narrate_story(story, record, measure(record)).failed()
 
 
-def test_a_story_comes_back_from_its_file(tmp_path: Path, bicycle: tuple[Story, Record]) -> None:
+def test_story_round_trips_through_a_toml_file(
+    tmp_path: Path, bicycle: tuple[Story, Record]
+) -> None:
     story, record = bicycle
     write_story(tmp_path / "a.toml", story)
     again = read_story(tmp_path / "a.toml")
@@ -255,7 +259,7 @@ def test_a_story_comes_back_from_its_file(tmp_path: Path, bicycle: tuple[Story, 
     assert "steps = " + '"""\n' in story_toml(story)
 
 
-def test_a_variant_changes_fields_and_all_that_is_expected() -> None:
+def test_story_variant_overrides_settings_and_replaces_all_expectations() -> None:
     story = story_of(BICYCLE, "quorum")
     assert story.setup["settings"] == {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
     assert not any(step.expect for step in story.steps)
@@ -281,14 +285,16 @@ def test_a_variant_changes_fields_and_all_that_is_expected() -> None:
         ({"steps": "1s read x at A", "faults": 3}, "scenario.faults: 3"),
     ],
 )
-def test_a_wrong_story_is_refused_in_one_line(given: dict[str, Any], said: str) -> None:
+def test_invalid_story_is_rejected_with_a_one_line_error(given: dict[str, Any], said: str) -> None:
     with pytest.raises(InputError) as refused:
         story_from_dict({"policy": "abd", **given})
     assert said in str(refused.value) and "\n" not in str(refused.value)
 
 
 # ---- the story told ------------------------------------------------------------------------------
-def test_a_story_is_told_with_what_each_node_holds(bicycle: tuple[Story, Record]) -> None:
+def test_narration_shows_each_steps_result_and_each_nodes_value(
+    bicycle: tuple[Story, Record],
+) -> None:
     story, record = bicycle
     told = narrate_story(story, record, measure(record))
     assert [(line.said, line.answer, format_node_values(line.held)) for line in told.lines] == [
@@ -326,7 +332,7 @@ def test_a_story_is_told_with_what_each_node_holds(bicycle: tuple[Story, Record]
         ("recovery_last != null", True),
     ],
 )
-def test_sentences_about_a_record(
+def test_expectations_are_evaluated_against_the_trial_record(
     bicycle: tuple[Story, Record], sentence: str, holds: bool
 ) -> None:
     story, record = bicycle
@@ -363,7 +369,7 @@ def elections() -> tuple[Story, MeasuredRecord]:
         ("leader_changes >= 1", None, True),
     ],
 )
-def test_sentences_about_who_leads(
+def test_expectations_about_leadership_are_evaluated(
     elections: tuple[Story, MeasuredRecord], sentence: str, at_us: int | None, holds: bool
 ) -> None:
     story, seen = elections
@@ -372,7 +378,7 @@ def test_sentences_about_who_leads(
     assert judge(sentence, seen, at_us).holds is holds
 
 
-def test_a_store_without_a_leader_has_none_within_any_time(bicycle: tuple[Story, Record]) -> None:
+def test_leader_expectation_fails_for_a_leaderless_policy(bicycle: tuple[Story, Record]) -> None:
     story, record = bicycle
     judged = judge(
         "a leader within 1h", MeasuredRecord(record, measure(record), story.node_names())
@@ -390,7 +396,7 @@ def test_a_store_without_a_leader_has_none_within_any_time(bicycle: tuple[Story,
         ("dc:0|rest", "A | B,C"),
     ],
 )
-def test_a_cut_is_told_by_its_sides_or_its_links(cut: str, words: str) -> None:
+def test_partition_is_described_by_its_sides_or_its_links(cut: str, words: str) -> None:
     steps = f"1s cut {cut} for 2s\n2s read x at A"
     story = story_from_dict({"policy": "abd", "nodes": 3, "link": "wan-3dc", "steps": steps})
     record = run(story)
@@ -398,7 +404,7 @@ def test_a_cut_is_told_by_its_sides_or_its_links(cut: str, words: str) -> None:
     assert f"partition {words}" in [line.said for line in told.lines]
 
 
-def test_a_sentence_about_an_instant_is_of_that_instant(bicycle: tuple[Story, Record]) -> None:
+def test_timed_expectation_is_evaluated_at_its_own_instant(bicycle: tuple[Story, Record]) -> None:
     story, record = bicycle
     seen = MeasuredRecord(record, measure(record), story.node_names())
     held = [
@@ -411,13 +417,13 @@ def test_a_sentence_about_an_instant_is_of_that_instant(bicycle: tuple[Story, Re
 @pytest.mark.parametrize(
     "sentence", ["all is well", "conflict = 1", "Rome holds bicycle = bob", "conflicts = few"]
 )
-def test_what_is_no_sentence_is_refused(bicycle: tuple[Story, Record], sentence: str) -> None:
+def test_unparsable_expectation_is_rejected(bicycle: tuple[Story, Record], sentence: str) -> None:
     story, record = bicycle
     with pytest.raises(InputError, match="is not accepted; it takes"):
         judge(sentence, MeasuredRecord(record, measure(record), story.node_names()))
 
 
-def test_a_duration_that_had_not_ended_is_longer_than_any() -> None:
+def test_failover_that_never_finished_exceeds_any_time_limit() -> None:
     story = story_from_dict(
         {
             "policy": "etcd",
@@ -433,7 +439,7 @@ def test_a_duration_that_had_not_ended_is_longer_than_any() -> None:
 
 
 # ---- the command ---------------------------------------------------------------------------------
-def test_a_told_story_ends_with_status_0_where_all_comes_as_expected(
+def test_story_exits_with_code_0_if_all_expectations_hold(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     (tmp_path / "a.toml").write_text(BICYCLE)
@@ -449,7 +455,7 @@ def test_a_told_story_ends_with_status_0_where_all_comes_as_expected(
     assert "London" in picture.read_text() and "No: 1 write was lost" in picture.read_text()
 
 
-def test_the_manuals_first_story_is_read_and_written_in_python(
+def test_documented_python_example_round_trips_the_first_story(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     page = ROOT / "docs/stories.md"
@@ -461,7 +467,7 @@ def test_the_manuals_first_story_is_read_and_written_in_python(
     assert read_story("again.toml") == read_story(found[0].file)
 
 
-def test_what_did_not_come_is_status_1_and_the_line_is_named(
+def test_failed_expectation_gives_exit_code_1_and_names_the_step(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     (tmp_path / "a.toml").write_text(BICYCLE)
@@ -489,7 +495,7 @@ def test_what_did_not_come_is_status_1_and_the_line_is_named(
     }
 
 
-def test_a_wrong_sentence_is_status_2_and_nothing_is_written(
+def test_invalid_expectation_gives_exit_code_2_and_writes_no_files(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     (tmp_path / "a.toml").write_text(BICYCLE.replace("conflicts = 1", "all is well"))
@@ -509,7 +515,7 @@ def test_a_wrong_sentence_is_status_2_and_nothing_is_written(
 
 
 @pytest.mark.ray
-def test_a_story_leaves_the_same_bytes_on_actors(shared_ray: None) -> None:
+def test_story_gives_the_same_digest_on_ray_actors(shared_ray: None) -> None:
     from capray.engines.engine import run as run_on
 
     steps = """
@@ -532,13 +538,15 @@ def test_a_story_leaves_the_same_bytes_on_actors(shared_ray: None) -> None:
         ("1s read x at A", ["the last read is 1"], "expect the last read is 1 (result: nothing)"),
     ],
 )
-def test_a_complaint_says_once_what_was_expected(steps: str, expect: list[str], said: str) -> None:
+def test_failure_message_states_the_expectation_only_once(
+    steps: str, expect: list[str], said: str
+) -> None:
     story = story_from_dict({"policy": "rdbms", "nodes": 1, "steps": steps, "expect": expect})
     record = run(story)
     assert narrate_story(story, record, measure(record)).complaint() == f"not as expected: {said}"
 
 
-def test_the_page_of_an_incident_tells_its_steps(monkeypatch, capsys, tmp_path):
+def test_html_report_of_an_incident_shows_its_steps(monkeypatch, capsys, tmp_path):
     """Drawn again, too: the directory has the story."""
     out = tmp_path / "it"
     for command in (("run", "redis-short-outage", "--out", out), ("report", out)):

@@ -29,13 +29,13 @@ def test_the_total_of_an_increment_is_shown_and_can_be_expected(policy: str) -> 
     assert [(result.expect, result.found) for _, result in told.failed()] == [("3", "7")]
 
 
-def test_a_deadlock_victim_counts_as_aborted_and_not_as_unanswered() -> None:
+def test_deadlock_victim_counts_as_aborted_and_not_as_timed_out() -> None:
     steps = "2s kim pays 3 from a to b\n2s lee pays 4 from b to a"
     told = narrate(steps, transactions={"style": "for_update", "think": "50ms"})
     assert told.verdict.endswith("Yes. 1 of 2 requests was aborted by a conflict.")
 
 
-def test_a_read_only_anomaly_makes_the_verdict_no() -> None:
+def test_read_only_transaction_anomaly_is_reported_as_a_violation() -> None:
     told = narrate(
         "1s kim leaves if lee stays\n2s max pays 2 from till to lee\n3s ned checks kim and lee",
         settings={"isolation": "repeatable-read"},
@@ -45,13 +45,13 @@ def test_a_read_only_anomaly_makes_the_verdict_no() -> None:
     assert told.wrong == "a reader saw a state that no serial order of the transactions gives"
 
 
-def test_an_anomaly_without_harm_is_mentioned_after_the_yes() -> None:
+def test_harmless_serialization_anomaly_is_mentioned_in_a_passing_verdict() -> None:
     steps = "1s kim pays 3 from a to b\n1.1s lee pays 4 from a to c"
     told = narrate(steps, transactions={"style": "in_place", "think": "1s"})
     assert told.truth == "yes" and "not serializable" in told.verdict
 
 
 @pytest.mark.parametrize(("last", "wrong"), [("ned", ""), ("kim", "nobody was on call")])
-def test_nobody_is_on_call_only_if_the_doctors_relied_on_each_other(last: str, wrong: str) -> None:
+def test_on_call_write_skew_is_reported_only_for_a_dependency_cycle(last: str, wrong: str) -> None:
     steps = f"1s kim leaves if lee stays\n1s lee leaves if max stays\n1s max leaves if {last} stays"
     assert narrate(steps, transactions={"think": "1s"}).wrong == wrong

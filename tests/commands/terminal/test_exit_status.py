@@ -31,7 +31,7 @@ def unread(*words: str) -> tuple[int, str]:
     return done.returncode, done.stderr
 
 
-def test_a_reader_that_has_seen_enough_changes_no_answer(tmp_path):
+def test_closed_output_pipe_does_not_change_the_exit_code(tmp_path):
     history = tmp_path / "h.jsonl"
     rows = [{"value": None, "result": None, "type": "ok", **one} for one in (WRITE, READ)]
     history.write_text("".join(json.dumps(row) + "\n" for row in rows))
@@ -49,7 +49,7 @@ def test_a_closed_pipe_does_not_hide_a_failed_expectation(tmp_path):
     assert unread("run", str(story), "--engine", "local")[0] == 1
 
 
-def test_an_interrupt_is_said_and_has_its_own_status(tmp_path):
+def test_sigint_prints_a_message_and_exits_with_code_130(tmp_path):
     command = [*CAPRAY, "sweep", "--engine", "local", "--scale", "ci", "--out", str(tmp_path / "a")]
     running = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
     while not (tmp_path / "a/manifest.json").exists() and running.poll() is None:
@@ -59,7 +59,7 @@ def test_an_interrupt_is_said_and_has_its_own_status(tmp_path):
     assert running.returncode == 130 and said.rstrip().endswith("already written are kept.")
 
 
-def test_capray_alone_says_what_there_is(monkeypatch, capsys):
+def test_capray_without_arguments_lists_examples_and_all_commands(monkeypatch, capsys):
     status, said, complaint = run_cli(monkeypatch, capsys)
     assert status == 0 and complaint == "" and max(map(len, said.splitlines())) <= 80
     _, examples, commands, _ = said.split("\n\n")
@@ -68,7 +68,7 @@ def test_capray_alone_says_what_there_is(monkeypatch, capsys):
     assert sorted(listed) == sorted(get_command(app).commands)
 
 
-def test_what_an_extra_installs_is_asked_for_by_its_name(monkeypatch, capsys):
+def test_missing_optional_dependency_names_the_extra_to_install(monkeypatch, capsys):
     monkeypatch.setitem(sys.modules, "simpy", None)
     monkeypatch.setattr(sys, "argv", ["capray", "bench", "--only", "local"])
     with pytest.raises(SystemExit, match="2"):

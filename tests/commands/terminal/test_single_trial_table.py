@@ -97,7 +97,9 @@ def test_the_summary_of_a_trial_fits_on_one_screen(
     assert [line[: len(row)] for line, row in zip(table, rows, strict=True)] == rows
 
 
-def test_a_terminal_without_other_letters_is_told_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ascii_terminal_gets_the_same_summary_with_ascii_symbols(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     given: dict[str, Any] = {"policy": "dynamo", "faults": [CUT]}
     whole, plain = (printed(monkeypatch, code, **given) for code in ("utf-8", "ascii"))
     for sign, letter in zip("●◐○–", "#!.-", strict=True):
@@ -105,7 +107,9 @@ def test_a_terminal_without_other_letters_is_told_the_same(monkeypatch: pytest.M
     assert "!" in plain and plain == whole
 
 
-def test_a_time_in_which_nobody_asked_is_no_outage(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_period_without_requests_is_not_reported_as_an_outage(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     pause = {"kind": "pause", "nodes": [4], "at": "5s", "for": "5ms"}
     text = printed(monkeypatch, faults=[pause], workload={"rate": 0.2}, duration="60s")
     assert "100% of requests succeeded" in " ".join(text.split()) and "outage" not in text
@@ -139,7 +143,7 @@ LEADER_CUT = {"shape": "leader-minority", "at": "3s", "for": "6s"}
         ),
     ],
 )
-def test_an_outage_is_said_of_those_who_had_it(
+def test_write_outage_line_names_the_affected_side(
     monkeypatch: pytest.MonkeyPatch, given: dict[str, Any], said: str
 ) -> None:
     text = printed(monkeypatch, **{"faults": [LEADER_CUT], **given})
@@ -147,7 +151,9 @@ def test_an_outage_is_said_of_those_who_had_it(
 
 
 @pytest.mark.parametrize("policy", ["redis", "etcd"])
-def test_a_narrow_terminal_has_the_same_rows(monkeypatch: pytest.MonkeyPatch, policy: str) -> None:
+def test_narrow_terminal_shows_the_same_numbers_within_its_width(
+    monkeypatch: pytest.MonkeyPatch, policy: str
+) -> None:
     given = {"policy": policy, "faults": [LEADER_CUT]}
     given |= {"settings": {"down_after": "2s"}} if policy == "redis" else {}
     usual = printed(monkeypatch, **given)

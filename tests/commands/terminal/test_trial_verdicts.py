@@ -45,7 +45,7 @@ def test_writes_on_both_sides_are_reported_without_any_loss() -> None:
     assert "on the minority side and" in said["Both sides"]
 
 
-def test_split_brain_is_named() -> None:
+def test_acknowledged_writes_on_two_primaries_are_reported_as_split_brain() -> None:
     said = lines(trial(policy="redis", settings={"down_after": "2s"}))
     assert said["Both sides"].startswith("acknowledged writes (split brain): ")
     assert said["Linearizable"].endswith("after a newer write was acknowledged")
@@ -69,7 +69,7 @@ def test_outage_that_never_ended_is_not_given_as_its_length() -> None:
     assert outage.startswith("at least 11 s") and outage.endswith("(never ended)")
 
 
-def test_null_metrics_are_not_left_out() -> None:
+def test_null_metrics_are_shown_as_unknown_or_never_converged() -> None:
     unhealed = trial(policy="cassandra", faults=[{"shape": "0|1,2", "at": "3s"}])
     assert lines(unhealed)["Convergence"] == "unknown, because a fault never ended"
     record = trial(policy="etcd")
@@ -97,7 +97,7 @@ def test_why_and_run_agree_on_the_failed_requests() -> None:
     assert counted + others == round((1 - metrics["availability"]) * metrics["operations"])
 
 
-def test_stalling_disks_are_named(monkeypatch: pytest.MonkeyPatch, capsys) -> None:
+def test_summary_mentions_the_slow_disk_fault(monkeypatch: pytest.MonkeyPatch, capsys) -> None:
     options = ("--policy", "abd", "--nodes", "3", "--rate", "0.5", "--fear", "slow-disk")
     said = run_cli(monkeypatch, capsys, "run", *options)[1]
     assert "1 fsync in 500 stalls for 3 s" in said and "without faults" not in said

@@ -34,7 +34,7 @@ from capray.errors import InputError
         ("東京 " * 7, [("東京 " * 6).strip(), "東京"]),
     ],
 )
-def test_where_a_line_is_broken(line: str, lines: list[str]) -> None:
+def test_long_lines_wrap_at_the_expected_positions(line: str, lines: list[str]) -> None:
     assert wrap_line(line, 32) == lines
 
 
@@ -73,7 +73,7 @@ def screen(monkeypatch: pytest.MonkeyPatch, width: int, work: Callable[[], None]
 
 
 @pytest.mark.parametrize("width", [60, 80])
-def test_progress_is_wiped_and_all_is_broken_at_words(
+def test_progress_line_is_erased_and_output_wraps_at_word_boundaries(
     monkeypatch: pytest.MonkeyPatch, width: int
 ) -> None:
     answer, complaint = "everybody got an answer " * 5, "it takes one of " + "zookeeper, " * 9
@@ -88,7 +88,9 @@ def test_progress_is_wiped_and_all_is_broken_at_words(
     assert " ".join(lines).split() == f"{answer} capray: {complaint} $".split()
 
 
-def test_json_stays_one_line_and_the_last_progress_goes(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_json_output_is_not_wrapped_and_the_last_progress_line_is_erased(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     said = json.dumps({"said": "everybody got an answer " * 5})
 
     def work() -> None:

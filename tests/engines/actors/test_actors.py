@@ -83,7 +83,9 @@ def fleet(shared_ray: None) -> Iterator[object]:
     fleet.close()
 
 
-def test_three_engines_one_result_on_every_policy(fleet: object) -> None:
+def test_actors_tasks_and_local_engines_give_the_same_digest_for_every_policy(
+    fleet: object,
+) -> None:
     jobs = [
         (number, short(policy), number)
         for number, policy in enumerate(p for p in POLICIES if there(p))
@@ -94,7 +96,7 @@ def test_three_engines_one_result_on_every_policy(fleet: object) -> None:
     assert digests(run_local(jobs)) == wanted
 
 
-def test_where_a_run_is_shared_between_actors_and_tasks_every_trial_ends_once(
+def test_mixed_engine_returns_every_trial_exactly_once(
     fleet: object,
 ) -> None:
     jobs = [
@@ -105,7 +107,7 @@ def test_where_a_run_is_shared_between_actors_and_tasks_every_trial_ends_once(
     assert {key for key, _, rounds in runs if rounds} == {3, 4}  # compared, under the last seed
 
 
-def test_one_fleet_serves_clusters_of_several_sizes(fleet: object) -> None:
+def test_same_actor_fleet_runs_clusters_of_several_sizes(fleet: object) -> None:
     sizes = {
         n: Scenario(
             policy="abd", nodes=n, duration_us=2 * S, quiet_us=0, workload=Workload(rate=10, keys=2)
@@ -121,7 +123,7 @@ def test_one_fleet_serves_clusters_of_several_sizes(fleet: object) -> None:
     assert ray.get(fleet.network.state.remote())["hosts"] == 3  # type: ignore[attr-defined]
 
 
-def test_nodes_may_share_an_actor_and_trials_tell_their_rounds() -> None:
+def test_several_nodes_can_share_an_actor_without_changing_the_digest() -> None:
     fleet = fleets.Fleet(nodes_per_actor=3)
     try:
         jobs = [(seed, short("abd", 3, 4 * S), seed) for seed in range(2)]
@@ -185,7 +187,7 @@ def story(cluster: Cluster) -> Cluster:
     return cluster.restart(1).pause(2).advance("500ms").resume(2).advance("2s")
 
 
-def test_the_interactive_cluster_is_the_same_on_actors() -> None:
+def test_interactive_cluster_gives_the_same_digest_on_actors() -> None:
     here = story(Cluster("abd", nodes=3, seed=5, deadline="300ms"))
     with Cluster("abd", nodes=3, seed=5, deadline="300ms", engine="actors") as there:
         story(there)
@@ -199,7 +201,7 @@ def test_the_interactive_cluster_is_the_same_on_actors() -> None:
 
 
 @pytest.mark.parametrize("written", ["{}", "ray://{}", "127.0.0.1:ten"])
-def test_no_ray_cluster_at_the_address_is_one_line_at_once(
+def test_unreachable_ray_address_fails_quickly_with_a_one_line_error(
     written: str, unused_address: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     address = written.format(unused_address)
@@ -213,7 +215,9 @@ def test_no_ray_cluster_at_the_address_is_one_line_at_once(
     assert "\n" not in str(error.value) and time.monotonic() - start < 30
 
 
-def test_an_answer_may_name_its_call_by_an_equal_reference(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_finished_call_is_matched_if_ray_wait_returns_an_equal_reference(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """As `ray.wait` does at a ray:// address."""
 
     class Calls:
@@ -236,7 +240,9 @@ def test_an_answer_may_name_its_call_by_an_equal_reference(monkeypatch: pytest.M
     assert list(tasks.iter_finished_jobs(Calls())) == [(0, "ended", 1)]
 
 
-def test_what_ray_announces_is_said_too(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ray_startup_error_message_is_included_in_the_error(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     def init(**options: Any) -> None:
         raise ConnectionAbortedError("Initialization failure from server:\nno server was started\n")
 

@@ -55,7 +55,7 @@ def processors(monkeypatch: pytest.MonkeyPatch, **machines: int) -> None:
         ({"a": 1, "b": 1}, 3, "aba"),
     ],
 )
-def test_fleets_stand_where_most_processors_are_left_for_them(
+def test_fleets_are_placed_on_the_machines_with_the_most_free_cpus(
     machines: dict[str, int], asked: int, places: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     processors(monkeypatch, **machines)
@@ -64,7 +64,7 @@ def test_fleets_stand_where_most_processors_are_left_for_them(
 
 
 @pytest.mark.parametrize(("placement", "stand"), [("pack", "bbbbb"), ("spread", "acbac")])
-def test_node_actors_stand_with_their_network_actor_or_on_all_machines_in_turn_that_one_last(
+def test_node_actors_are_packed_with_the_network_actor_or_spread_round_robin(
     placement: str,
     stand: str,
     monkeypatch: pytest.MonkeyPatch,
@@ -92,9 +92,7 @@ class Unstarted(fleet.Fleet):  # type: ignore[misc,name-defined]
         )
 
 
-def test_the_fleet_with_the_least_to_do_is_given_the_next_trial_and_no_more_than_its_share() -> (
-    None
-):
+def test_next_trial_goes_to_the_least_loaded_fleet_up_to_its_limit() -> None:
     one, two = Unstarted(), Unstarted()
     jobs = [job(1, 5, 40), *(job(key, 3, 10) for key in range(2, 20))]
     run = fleet.FleetRun([one, two], jobs, in_flight=8)
@@ -111,7 +109,7 @@ def test_the_fleet_with_the_least_to_do_is_given_the_next_trial_and_no_more_than
     assert not fleet.FleetRun([Unstarted()], [], in_flight=4).submit()
 
 
-def test_a_closed_fleet_has_no_pending_call_that_could_restart_it(
+def test_closed_fleet_submits_no_further_calls(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("ray.is_initialized", lambda: False)
@@ -123,7 +121,7 @@ def test_a_closed_fleet_has_no_pending_call_that_could_restart_it(
     assert not run.submit()
 
 
-def test_a_fleet_holds_only_a_few_predicted_trials_and_gets_the_others_first() -> None:
+def test_fleet_gets_trials_without_predicted_arrivals_first_and_few_of_the_others() -> None:
     predictions = {key: ["a window"] for key in range(20)}
     one = Unstarted()
     fleet.FleetRun([one], [job(key) for key in range(22)], predictions=predictions).submit()
@@ -138,9 +136,7 @@ def test_the_largest_clusters_are_run_first_and_of_each_size_the_costliest() -> 
 
 
 # ---- engine `mixed` ------------------------------------------------------------------------------
-def test_one_trial_of_each_policy_is_compared_under_the_last_seed_and_over_the_runs_each_setting() -> (
-    None
-):
+def test_cross_check_picks_a_cheap_last_seed_trial_of_each_policy() -> None:
     number = count()
     jobs = [
         (next(number), job(0, nodes, seconds)[1], seed)
@@ -160,7 +156,7 @@ def test_one_trial_of_each_policy_is_compared_under_the_last_seed_and_over_the_r
     assert mixed_cross_check.pick_cross_checked_jobs(large) == large[:1]  # there is nothing smaller
 
 
-def test_in_a_large_run_trials_ride_along_that_need_no_more_actors_or_turns() -> None:
+def test_large_sweep_cross_checks_extra_trials_that_need_no_more_actors() -> None:
     points = [job(0, 3, 10), job(0, 3, 40), job(0, 5, 10)]
     jobs = [(3 * seed + at, one[1], seed) for seed in range(21) for at, one in enumerate(points)]
     runs = [mixed_cross_check.pick_cross_checked_jobs(jobs) for _ in range(60)]
@@ -169,7 +165,7 @@ def test_in_a_large_run_trials_ride_along_that_need_no_more_actors_or_turns() ->
     assert {key for run in runs for key, _, _ in run} == set(range(3, 63, 3))
 
 
-def test_the_actors_start_once_every_trial_has_its_first_answer(
+def test_actors_start_after_the_first_seed_of_every_scenario_has_finished(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     jobs = [(key, job(key)[1], seed) for key, seed in ((0, 0), (1, 0), (2, 1), (3, 1))]
@@ -224,7 +220,7 @@ THERE = TrialFailure("Error: there")
         (THERE, TrialFailure("Error: here"), TrialFailure("Error: here")),
     ],
 )
-def test_a_trial_that_has_two_results_has_failed(
+def test_trial_fails_if_actors_and_tasks_give_different_results(
     on_actors: Any, in_task: Any, told: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     jobs = [job(0), job(1, 5)]
@@ -239,7 +235,7 @@ def test_a_trial_that_has_two_results_has_failed(
     assert answers == [(0, told, 7), (1, "b", 0)] and type(answers[0][1]) is type(told)
 
 
-def test_a_dead_machine_is_told_once(
+def test_dead_machine_is_reported_only_once(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     alive = [{"NodeID": name, "NodeManagerAddress": f"{name}.example"} for name in "ab"]

@@ -99,7 +99,7 @@ def run(network: Any, some: list[Any]) -> None:
 
 @pytest.mark.parametrize("carrier", [channels.UnixSockets, channels.RayCallChannel])
 @pytest.mark.parametrize("nodes_per_actor", [1, 2])
-def test_trials_ride_together_and_larger_clusters_get_more_actors(
+def test_network_actor_batches_trials_and_adds_node_actors_for_larger_clusters(
     carrier: Any, nodes_per_actor: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(network_actor, "open_channel", lambda hosts, _: carrier(hosts))
@@ -131,7 +131,7 @@ def test_a_node_actor_that_dies_is_replaced_and_its_trials_begin_again(
     assert network.state() == {"hosts": 3, "replaced": 1}
 
 
-def test_large_orders_and_reports_pass_each_other(
+def test_large_messages_in_both_directions_do_not_deadlock_the_sockets(
     threads: Threads, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """More than a socket holds is under way with each actor, and nobody waits for ever."""
@@ -145,7 +145,7 @@ def test_large_orders_and_reports_pass_each_other(
 
 
 @pytest.mark.skipif(not hasattr(os, "SCHED_BATCH"), reason="only Linux has it")
-def test_an_actor_that_is_woken_lets_its_sender_go_on(
+def test_actors_use_sched_batch_so_that_a_wakeup_does_not_preempt_the_sender(
     threads: Threads, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if os.sched_getscheduler(0) not in (os.SCHED_OTHER, os.SCHED_BATCH):

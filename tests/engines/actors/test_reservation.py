@@ -69,7 +69,7 @@ def test_a_reservation_that_is_not_granted_is_withdrawn(
     ("nodes", "trials", "number", "nodes_per_actor"),
     [(5, 9, 2, 1), (5, 900, 8, 1), (20, 900, 2, 1), (120, 900, 1, 3)],
 )
-def test_the_mixed_engine_starts_only_the_actors_that_it_needs_and_that_fit(
+def test_mixed_engine_starts_only_the_actors_that_are_needed_and_fit_in_memory(
     nodes: int, trials: int, number: int, nodes_per_actor: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake_cluster(monkeypatch, {"a": 16}, memory=100 * fleets.ACTOR_BYTES)

@@ -25,7 +25,7 @@ def op(at, f, who, token=None, took=0):
         ([op(5, "lost", 0)], 0),
     ],
 )
-def test_two_hold_a_lock_until_the_first_lets_go_or_is_told(ends, together):
+def test_lock_holders_overlap_until_the_first_releases_or_learns_of_the_loss(ends, together):
     history = [op(1, "acquire", 0, 7), *ends, op(2, "acquire", 1, 9, took=4)]
     held = find_lock_holds(history, 10 * S)["seat"]
     assert sum(us for _, _, us in overlapping_holds(held)) == together * S
@@ -41,21 +41,21 @@ def trial(policy, **settings):
     return [(row["lock_next_us"] / S, row["lock_two_holders_us"] / S) for row in rows]
 
 
-def test_two_hold_a_zookeeper_lock_where_only_lost_counts():
+def test_zookeeper_lock_has_two_holders_if_the_client_ignores_suspension():
     # measured: the next has it after 8.2 to 12.3 s; both believe to hold it for 18.1 to 26.6 s
     for after, together in trial("zookeeper", trust_suspended=False):
         assert 8 < after < 12.5 and 17.5 < together < 26.6
     assert all(together == 0 for _, together in trial("zookeeper"))
 
 
-def test_an_etcd_lease_ends_at_both_ends_within_a_second():
+def test_etcd_lease_lock_holders_overlap_for_under_a_second():
     # measured: the next has it after 7.5 to 10.2 s; both believe to hold it for -0.5 to 0.7 s
     for after, together in trial("etcd"):
         assert 6.5 < after < 10.5 and together < 0.8
 
 
 @pytest.mark.parametrize(("on_disk", "two"), [(False, True), (True, False)])
-def test_servers_that_come_back_empty_give_a_redlock_again(on_disk, two):
+def test_redlock_is_granted_twice_if_servers_restart_without_persistence(on_disk, two):
     clients = [{"name": who, "library": "redlock"} for who in ("ann", "bob")]
     steps = "5s ann locks seat\n6s crash A for 1s\n6s crash B for 1s\n6s crash C for 1s\n8s bob locks seat"
     setup = {

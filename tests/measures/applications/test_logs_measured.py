@@ -46,7 +46,7 @@ def history() -> list[Operation]:
 CUT = FaultWindow(kind="partition", at=int(2.5 * S), until=8 * S, groups=((0,), (1, 2)))
 
 
-def test_what_is_lost_and_how_long_that_goes_on() -> None:
+def test_lost_log_writes_are_counted_and_timed() -> None:
     row = measure_history(history(), [CUT])
     assert (row["lost_writes"], row["lost_writes_seen"], row["written_twice"]) == (2, 1, 0)
     assert row["lost_writes_during_minority"] == 2 and row["lost_writes_during_majority"] is None
@@ -80,7 +80,7 @@ def test_the_time_between_two_faults_does_not_count_as_seconds_of_writes_lost() 
     assert measure_history(two_clients, [first, second])["lost_write_time_us"] == 2000
 
 
-def test_a_further_fault_does_not_interrupt_a_loss_that_continues() -> None:
+def test_second_fault_does_not_interrupt_a_continuing_period_of_lost_writes() -> None:
     second = FaultWindow(kind="partition", at=int(3.5 * S), until=8 * S, groups=CUT.groups)
     assert measure_history(history(), [CUT, second])["lost_write_time_us"] == S + 1000
 
@@ -96,7 +96,7 @@ def test_a_write_outage_does_not_count_as_seconds_of_writes_lost(
     assert (row["lost_writes"], row["lost_write_time_us"]) == (2, expected_us)
 
 
-def test_a_measure_of_other_keys_is_null() -> None:
+def test_register_metrics_are_null_for_logs_and_log_metrics_for_registers() -> None:
     """A log has no values that replace one another, a register no records."""
     log = measure_history(history(), [CUT])
     register = measure_history([operation(0, "write", 0, 1, value=1), operation(1, "read", 2, 3)])
@@ -112,7 +112,7 @@ def recorded(ops: list[Operation]) -> Record:
     return Record(scenario="", policy="", seed=0, nodes=3, history=ops, faults=[CUT], **known)
 
 
-def test_a_trial_is_told_in_the_voice_of_all_others() -> None:
+def test_log_trial_summary_uses_the_same_wording_as_for_registers() -> None:
     lost = recorded(history())
     assert describe_trial(summarize_trial(lost)).endswith(
         "2 writes were lost, 100% of the 2 acknowledged; all requests succeeded."
@@ -125,7 +125,7 @@ def test_a_trial_is_told_in_the_voice_of_all_others() -> None:
 
 
 @pytest.mark.parametrize("run", ["leader_10.acks1", "last_50.acks1_unclean", "leader_10.all_mi2"])
-def test_a_real_kafka_is_measured_as_it_was(run: str) -> None:
+def test_lost_writes_of_recorded_kafka_runs_match_the_reference_counts(run: str) -> None:
     index = json.loads((KAFKA / "index.json").read_text())[run]
     row = measure_history(as_registers(read_history(KAFKA / f"{run}.jsonl.gz")))
     known = index["measured"]

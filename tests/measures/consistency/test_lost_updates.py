@@ -25,7 +25,7 @@ def row(policy, updates="checked", **more):
 
 
 @pytest.mark.parametrize("policy", ["etcd", "zookeeper", "cassandra"])
-def test_a_checked_update_is_never_lost(policy):
+def test_conditional_updates_are_never_lost(policy):
     found = row(policy)
     assert found["lost_updates"] == 0 and found["gap_write_us"] < 9_000_000
     assert found["linearizable"] == "valid" or policy == "zookeeper"  # which reads locally
@@ -33,7 +33,7 @@ def test_a_checked_update_is_never_lost(policy):
     assert found["conditions_applied"] <= 0.1 * found["conditions_unknown"]
 
 
-def test_a_store_that_ignores_its_conditions_loses_updates(monkeypatch):
+def test_lost_updates_are_detected_if_the_database_ignores_conditions(monkeypatch):
     def always(self, index, key, value):
         self.member.put(index, key, value[1])
         return "ok", None, None
@@ -53,7 +53,7 @@ INCREMENTS = {"increments": True, "update_share": 0.0, "rate": 10}
 
 
 @pytest.mark.parametrize("policy", ["etcd", "postgres", "zookeeper"])
-def test_no_increment_is_lost_where_writers_of_a_key_wait_or_begin_again(policy):
+def test_no_increment_is_lost_if_conflicting_writers_wait_or_retry(policy):
     found = row(policy, **INCREMENTS)
     assert (found["lost_updates"], found["increments_twice"]) == (0, 0)
     assert found["linearizable"] == "valid" or policy == "zookeeper"
@@ -70,7 +70,7 @@ def test_redis_loses_the_increments_of_a_primary_that_was_replaced():
     assert found["lost_updates"] > 50 and found["linearizable"] == "invalid"
 
 
-def test_kazoos_counter_adds_twice_where_the_answer_was_lost():
+def test_kazoo_counter_increments_twice_after_a_lost_response():
     """KazooRetry begins again after ConnectionLoss, whether or not the write took effect."""
     load = {"keys": 500, "increments": True, "read_share": 0.0, "rate": 150, "deadline": "20s"}
     crash = {"kind": "crash-process", "at": "1s", "for": "1s"}
@@ -79,7 +79,7 @@ def test_kazoos_counter_adds_twice_where_the_answer_was_lost():
     assert found["increments_twice"] == 1 and found["linearizable"] == "invalid"
 
 
-def test_requests_ask_for_levels_of_their_own():
+def test_per_request_consistency_levels_change_availability_during_a_partition():
     half = {
         "policy": "cassandra",
         "nodes": 3,
@@ -112,6 +112,6 @@ def test_requests_ask_for_levels_of_their_own():
         ),
     ],
 )
-def test_what_is_refused(load, complaint):
+def test_invalid_workload_is_rejected(load, complaint):
     with pytest.raises(InputError, match=complaint):
         from_dict({"policy": "cassandra", "workload": load})

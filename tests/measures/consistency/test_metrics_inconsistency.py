@@ -93,11 +93,11 @@ def split_brain() -> list[Operation]:
         ("linearizable", "invalid"),
     ],
 )
-def test_stale_reads_with_their_ages_by_phase_and_side(name: str, worth: Any) -> None:
+def test_stale_read_counts_and_ages_are_split_by_phase_and_side(name: str, worth: Any) -> None:
     assert measure_history(split_brain(), [CUT])[name] == worth
 
 
-def test_a_read_of_3_beside_a_concurrent_4_is_not_stale() -> None:
+def test_reading_either_of_two_concurrent_writes_is_not_stale() -> None:
     story = [write(1, 3, 1_200, 1_230), write(2, 4, 1_220, 1_900), read(2, 3, 1_950, 1_960)]
     # 4 was invoked before 3 had completed: either may be the newer
     assert measure_history(story, [CUT])["stale_reads"] == 0
@@ -109,7 +109,7 @@ def test_a_read_of_3_beside_a_concurrent_4_is_not_stale() -> None:
     )
 
 
-def test_a_write_of_unknown_outcome_overwrites_nothing_and_is_not_overwritten() -> None:
+def test_indeterminate_write_does_not_make_reads_stale() -> None:
     story = [
         write(1, 1, 0, 10),
         write(1, 2, 20, None),
@@ -122,7 +122,7 @@ def test_a_write_of_unknown_outcome_overwrites_nothing_and_is_not_overwritten() 
     assert (row["stale_reads"], row["linearizable"]) == (0, "valid")
 
 
-def test_without_reads_and_without_distinct_values_nothing_is_claimed() -> None:
+def test_staleness_metrics_are_null_without_reads_or_distinct_values() -> None:
     row = measure_history([write(0, 1, 0, 10)])
     assert (
         row["stale_reads"],
@@ -141,7 +141,7 @@ def test_without_reads_and_without_distinct_values_nothing_is_claimed() -> None:
     assert measure_history(other)["linearizable"] is None
 
 
-def test_gamma_and_sessions_come_from_the_checkers() -> None:
+def test_gamma_staleness_and_session_violations_are_reported_as_metrics() -> None:
     """One process reads 2, then 1 again: 100 us after 2 had completed. Gamma moves both ends: the
     read's start back and 2's end on."""
     story = [
@@ -160,7 +160,7 @@ def test_gamma_and_sessions_come_from_the_checkers() -> None:
     assert measure_history(own)["read_your_writes_violations"] == 1
 
 
-def test_what_final_reads_prove_lost() -> None:
+def test_write_is_provably_lost_only_if_all_final_reads_return_older_values() -> None:
     """Every final read shows 1. 2 came after it and is gone; so is 3. 4 is of unknown outcome and
     never counts."""
     story = [write(0, 1, 0, 10), write(1, 2, 20, 30), write(1, 3, 25, 40), write(1, 4, 50, None)]
@@ -205,7 +205,7 @@ def histories(draw: st.DrawFn) -> list[Operation]:
 
 
 @given(histories())
-def test_stale_columns_agree_with_their_definition_word_for_word(ops: list[Operation]) -> None:
+def test_staleness_metrics_match_a_brute_force_definition(ops: list[Operation]) -> None:
     found = []
     for r in ops:
         if r.f == "read":

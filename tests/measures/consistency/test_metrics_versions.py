@@ -28,13 +28,13 @@ MS = 1_000
 
 
 # ---- lost writes ---------------------------------------------------------------------------------
-def test_overwritten_is_not_lost() -> None:
+def test_overwritten_write_is_not_lost() -> None:
     story = [write(1, 0, 0, 10), write(2, 0, 20, 30)]
     row = measure(record(story, applied_everywhere(5, 1, 1) + applied_everywhere(25, 2, 2, 1)))
     assert (row["lost_writes"], row["conflicts"], row["never_visible_writes"]) == (0, 0, 0)
 
 
-def test_a_deposed_primary_discards_its_branch_and_what_it_had_acknowledged_is_lost() -> None:
+def test_acknowledged_writes_rolled_back_by_a_deposed_primary_are_lost() -> None:
     """1 is everywhere. Cut: node 0 acknowledges 2 and 3; the others go on with 4. After heal node 0
     resynchronises: 2 and 3 are gone."""
     story = [
@@ -80,7 +80,7 @@ def test_a_deposed_primary_discards_its_branch_and_what_it_had_acknowledged_is_l
 
 
 @pytest.mark.parametrize("dropped", [(2, 3), (3, 2)])
-def test_what_a_discarded_branch_had_replaced_is_newest_again(dropped: tuple[int, int]) -> None:
+def test_rollback_restores_the_previous_version_as_the_newest(dropped: tuple[int, int]) -> None:
     """In whichever order the branch is dropped; PostgreSQL's pg_rewind says nothing else."""
     story = [write(value, 0, value * S, value * S + 10) for value in (1, 2, 3)]
     versions = [applied(S, 0, 1, 1), applied(2 * S, 0, 2, 2, 1), applied(3 * S, 0, 3, 3, 2)]
@@ -88,7 +88,7 @@ def test_what_a_discarded_branch_had_replaced_is_newest_again(dropped: tuple[int
     assert (build_key_versions(record(story, versions)) or {})["x"].newest(0) == [1]
 
 
-def test_a_replaced_write_is_kept_by_what_replaced_it_even_if_its_replica_is_gone() -> None:
+def test_overwritten_write_is_not_lost_if_its_successor_survives() -> None:
     """Node 0 took 1, then 2; only 2 reached node 1 (a snapshot). Node 0 never comes back: 2 is
     kept, and 1 in it."""
     story = [write(1, 0, 0, 10), write(2, 0, 20, 30), write(3, 0, 40, 50)]
@@ -102,7 +102,7 @@ def test_a_replaced_write_is_kept_by_what_replaced_it_even_if_its_replica_is_gon
     assert row["lost_writes"] == 1  # 3 was on node 0 only
 
 
-def test_a_write_ordered_before_its_predecessor_stands_in_the_order_but_was_never_visible() -> None:
+def test_write_ordered_before_an_earlier_write_is_never_visible_but_not_lost() -> None:
     story = [write(1, 0, 0, 10), write(2, 1, 20, 30)]
     row = measure(
         record(
@@ -114,14 +114,14 @@ def test_a_write_ordered_before_its_predecessor_stands_in_the_order_but_was_neve
     assert (row["lost_writes"], row["never_visible_writes"]) == (0, 1)
 
 
-def test_what_only_a_hint_held_is_lost_if_it_never_arrived() -> None:
+def test_acknowledged_write_that_reached_no_replica_is_lost() -> None:
     other = [write(2, 0, 0, 10, key="y")], [applied(5, 0, 2, 1, key="y")]
     assert measure(record([write(1, 0, 0, 10), *other[0]], other[1]))["lost_writes"] == 1
     # nobody was told ok
     assert measure(record([write(1, 0, 0, None), *other[0]], other[1]))["lost_writes"] == 0
 
 
-def test_of_a_policy_that_tells_of_no_version_nothing_is_known() -> None:
+def test_version_metrics_are_null_if_the_policy_reports_no_versions() -> None:
     row = measure(record([write(1, 0, 0, 10)], []))
     assert [
         row[name]
@@ -136,7 +136,7 @@ def test_of_a_policy_that_tells_of_no_version_nothing_is_known() -> None:
     assert measure(record([write(1, 0, 0, None)], []))["lost_writes"] == 0  # none was to be told of
 
 
-def test_a_restarted_replica_holds_what_it_announces_then() -> None:
+def test_write_missing_from_a_replicas_state_after_restart_is_lost() -> None:
     """Host 0 alone had 2, unsynced, when it crashed; it comes back with 1."""
     story = [write(1, 0, 0, 10), write(2, 0, S, S + 10)]
     versions = [*applied_everywhere(5, 1, 1), applied(S + 5, 0, 2, 2, 1), applied(3 * S, 0, 1, 1)]
@@ -160,7 +160,7 @@ def test_a_restarted_replica_holds_what_it_announces_then() -> None:
     )
 
 
-def test_a_restarted_replica_has_in_its_order_what_came_before_what_it_announces() -> None:
+def test_version_recovered_after_a_restart_also_covers_older_writes() -> None:
     """Node 0 has 2, then 1 late, which it orders before; it crashes and comes back with 2 alone: 1
     is overwritten there, not lost."""
     story = [write(1, 0, 0, 10), write(2, 0, 0, 10)]
@@ -171,7 +171,7 @@ def test_a_restarted_replica_has_in_its_order_what_came_before_what_it_announces
     assert measure(record(story, older, [crash_window(2 * S, 3 * S, 0)]))["lost_writes"] == 1
 
 
-def test_a_silent_restart_makes_no_siblings() -> None:
+def test_write_dropped_in_a_crash_does_not_count_as_a_conflict() -> None:
     """Node 0 lost 2 in the crash without a word; then it replaces 1 by 3, which is no sign that it
     kept 2 beside 3."""
     story = [write(1, 0, 0, 10), write(2, 0, S, S + 10), write(3, 0, 5 * S, 5 * S + 10)]
@@ -187,9 +187,7 @@ def test_a_silent_restart_makes_no_siblings() -> None:
 # ---- stale reads by the store's own order --------------------------------------------------------
 
 
-def test_of_two_concurrent_writes_the_store_orders_one_later_and_then_a_read_of_the_other_is_stale() -> (
-    None
-):
+def test_databases_order_of_concurrent_writes_decides_which_reads_are_stale() -> None:
     story = [write(1, 0, 100, 150), write(2, 1, 110, 160), write(3, 1, 120, None)]
     reads = [
         read(2, 0, 150),
@@ -214,7 +212,7 @@ def test_of_two_concurrent_writes_the_store_orders_one_later_and_then_a_read_of_
     assert row["stale_share_ordered"] == 4 / 6 and row["staleness_max_ordered_us"] == 550
 
 
-def test_reads_are_stale_by_side_though_the_history_takes_them_for_fresh() -> None:
+def test_stale_reads_by_write_order_are_split_by_partition_side() -> None:
     """Node 0, cut off, writes in vain: its reads of 1 might come after 3, so a history proves
     nothing. The store orders 2 after 1."""
     story = [write(1, 0, 0, 10), write(2, 1, 2 * S, 2 * S + 10), write(3, 0, S + 1, None)]
@@ -302,7 +300,7 @@ def test_reads_are_stale_by_side_though_the_history_takes_them_for_fresh() -> No
         ),
     ],
 )
-def test_conflicts_are_pairs_of_which_neither_saw_the_other(
+def test_conflicts_count_pairs_of_causally_concurrent_writes(
     what: str, versions: list[Version], pairs: int
 ) -> None:
     assert (
@@ -330,7 +328,7 @@ def test_concurrent_increments_are_merged_and_do_not_conflict() -> None:
     )
 
 
-def test_of_merged_updates_only_one_that_was_lost_conflicts() -> None:
+def test_merged_updates_conflict_only_if_an_update_was_lost() -> None:
     """Node 0 takes 1 and loses it with its disk; 2, taken unseen by it at node 1, is kept: one was
     chosen."""
     story = [write(1, 0, S, S + 10), write(2, 1, S, S + 10)]
@@ -343,7 +341,7 @@ def test_of_merged_updates_only_one_that_was_lost_conflicts() -> None:
     assert (row["conflicts"], row["lost_writes"], row["divergence_final"]) == (1, 1, 0)
 
 
-def test_replicas_of_a_counter_agree_only_where_they_hold_the_same_increments() -> None:
+def test_counter_replicas_diverge_unless_they_hold_the_same_increments() -> None:
     """Node 1 has the last increment and lacks the first: the newest is the same and the total is
     not."""
     story = [write(1, 0, 0, 10), write(2, 0, 20, 30)]
@@ -355,7 +353,7 @@ def test_replicas_of_a_counter_agree_only_where_they_hold_the_same_increments() 
     assert measure(record(story, versions, nodes=2))["divergence_final"] == 1
 
 
-def test_what_a_client_removed_from_a_set_is_not_lost_and_removes_spread() -> None:
+def test_set_remove_is_not_a_lost_write_and_diverges_until_replicated() -> None:
     """Node 0 adds 1 and both have it; node 1 removes it, which node 0 learns 2 s later: until then
     they differ, and nothing is lost."""
     story = [write(1, 0, 0, 10), write(2, 0, 0, 10)]
@@ -378,7 +376,9 @@ def test_what_a_client_removed_from_a_set_is_not_lost_and_removes_spread() -> No
 
 
 @pytest.mark.parametrize(("told", "pairs"), [(True, 0), (False, 1)])
-def test_who_has_a_successor_has_seen_what_it_overwrote(told: bool, pairs: int) -> None:
+def test_write_does_not_conflict_with_its_transitive_causal_predecessors(
+    told: bool, pairs: int
+) -> None:
     """Node 0 takes 1, then 2 in its place, and tells node 1 of 2 alone, as a register that sends
     states does; node 1 then takes 3. So 1 and 3 do not conflict. But a 2 that overwrote 1 only at
     node 2 (by its larger timestamp, unseen by its writer) does not hide that 1 and 3 do."""
@@ -401,7 +401,7 @@ def test_who_has_a_successor_has_seen_what_it_overwrote(told: bool, pairs: int) 
     assert measure(record(story, versions))["conflicts"] == pairs
 
 
-def test_conflicts_are_counted_by_key_and_in_blocks_as_pair_by_pair(
+def test_conflict_count_is_per_key_and_independent_of_the_block_size(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """A long cut: 30 writes on one side, 20 on the other, each side seeing its own: 600 pairs; then
@@ -439,7 +439,7 @@ def lagging(until: int | None) -> Record:
     return record([write(1, 0, 0, 10), write(2, 0, S, S + 10)], versions, end=4 * S)
 
 
-def test_divergence_is_the_share_of_pairs_that_differ_beyond_the_grace() -> None:
+def test_divergence_is_the_fraction_of_replica_pairs_differing_after_a_grace_period() -> None:
     points = {point.at: point for point in divergence_curve(lagging(3 * S))}
     assert (points[0].differing, points[0].pairs) == (0, 3)
     assert (
@@ -459,7 +459,7 @@ def test_divergence_is_the_share_of_pairs_that_differ_beyond_the_grace() -> None
     )
 
 
-def test_a_lag_that_lasts_is_divergence_even_while_every_newest_version_is_young() -> None:
+def test_persistent_lag_counts_as_divergence_under_continuous_writes() -> None:
     """Node 0 takes a write each 50 ms (all younger than the grace when replaced); node 1 gets none
     of them."""
     story = [write(i, 0, i * 50 * MS, i * 50 * MS + 10) for i in range(1, 60)]
@@ -468,9 +468,7 @@ def test_a_lag_that_lasts_is_divergence_even_while_every_newest_version_is_young
     assert all(point.differing == 1 for point in points if point.at >= 50 * MS + GRACE_US)
 
 
-def test_two_sides_that_each_go_on_writing_differ_though_each_has_something_newer_than_the_other_had() -> (
-    None
-):
+def test_partition_sides_that_both_keep_writing_count_as_diverged() -> None:
     """Last write wins: both nodes take a write each 50 ms, in turns, and get the other's only at 2
     s."""
     story = [write(i, i % 2, i * 50 * MS, i * 50 * MS + 10) for i in range(1, 40)]
@@ -494,7 +492,7 @@ def test_two_sides_that_each_go_on_writing_differ_though_each_has_something_newe
     )
 
 
-def test_a_replica_that_skipped_an_older_write_but_has_the_newer_one_does_not_differ() -> None:
+def test_replica_with_the_newest_write_has_not_diverged_by_skipping_an_older_write() -> None:
     story = [write(1, 0, 0, 10), write(2, 0, 20, 30)]
     points = divergence_curve(
         record(story, [applied(5, 0, 1, 1), applied(25, 0, 2, 2, 1), applied(26, 1, 2, 2)], nodes=2)
@@ -527,7 +525,7 @@ def test_only_live_replicas_of_the_key_are_compared() -> None:
     assert (alone["divergence_area"], alone["divergence_final"]) == (None, None)
 
 
-def test_siblings_differ_until_every_replica_has_both_or_what_merges_them() -> None:
+def test_replicas_diverge_until_all_have_both_siblings_or_their_merge() -> None:
     """1 and 2 are written apart; node 2 gets both, the others one each; then 3 merges them."""
     story = [write(1, 0, 0, 10), write(2, 1, 0, 10), write(3, 2, S, S + 10)]
     versions = [
@@ -557,7 +555,7 @@ def test_siblings_differ_until_every_replica_has_both_or_what_merges_them() -> N
     assert row["convergence_us"] == S + 5 - 500 * MS
 
 
-def test_two_replicas_with_both_siblings_agree_though_one_with_fewer_does_not() -> None:
+def test_replica_missing_a_sibling_diverges_from_replicas_with_both() -> None:
     story = [write(1, 0, 0, 10), write(2, 1, 0, 10)]
     versions = [
         applied(5, 0, 1, 1),
@@ -577,7 +575,7 @@ def test_a_long_trial_is_sampled_more_coarsely_and_always_to_its_end(
     assert sampling_times(500 * MS) == (300 * MS, [0, 300 * MS, 500 * MS])
 
 
-def test_two_replicas_agree_from_the_instant_at_which_a_branch_is_discarded() -> None:
+def test_divergence_ends_when_the_diverged_write_is_rolled_back() -> None:
     story = [write(1, 0, 0, 10), write(2, 0, S, None)]
     branch = [applied(S + 5, 0, 2, 2, 1), applied(5 * S, 0, 2, 2, kind="discard")]
     points = divergence_curve(record(story, applied_everywhere(5, 1, 1) + branch))
@@ -628,7 +626,7 @@ def after_heal(
         ),
     ],
 )
-def test_convergence_is_from_heal_to_the_last_replica(
+def test_convergence_time_runs_from_the_heal_until_the_last_replica_catches_up(
     what: str, versions: tuple[Version, ...], us: int | None
 ) -> None:
     row = after_heal(*versions)
@@ -693,7 +691,7 @@ def test_without_versions_faults_or_healing_there_is_no_convergence() -> None:
 
 
 # ---- cost ----------------------------------------------------------------------------------------
-def test_cost_is_by_completed_operation() -> None:
+def test_messages_and_bytes_are_averaged_over_completed_operations() -> None:
     story = [write(1, 0, 0, 10), write(2, 0, 20, 30), write(3, 0, 40, None)]
     row = measure(record(story, [], counters={"messages": 9, "bytes": 901, "messages_cut": 3}))
     assert (
@@ -722,7 +720,9 @@ def test_cost_is_by_completed_operation() -> None:
         ),
     ],
 )
-def test_a_fault_that_touched_nothing_is_said(faults: list[FaultWindow], said: bool | None) -> None:
+def test_fault_that_affected_nothing_is_flagged(
+    faults: list[FaultWindow], said: bool | None
+) -> None:
     assert (
         measure(record([write(1, 0, 0, 10)], [], faults, counters={"messages": 1, "bytes": 1}))[
             "fault_touched_nothing"
@@ -738,7 +738,7 @@ versions_behind_max gamma_us read_your_writes_violations monotonic_reads_violati
 lost_writes lost_writes_provable conflicts divergence_area divergence_final convergence_us messages messages_per_op bytes_per_op messages_cut operations"""
 
 
-def test_every_name_of_the_list_is_a_column_of_every_row_in_the_same_order() -> None:
+def test_every_row_has_all_metric_columns_in_the_same_order() -> None:
     story = [write(1, 0, 0, 10), write(2, 0, S, S + 10)]
     faulty = measure(
         record(story, applied_everywhere(5, 1, 1), [partition_window(S, HEAL, (0,), (1, 2))])

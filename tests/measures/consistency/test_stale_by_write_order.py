@@ -103,7 +103,7 @@ SUCCESSOR = applied(325, 0, 6, 3, None)  # type: ignore[arg-type]  # of the tomb
         ),
     ],
 )
-def test_without_one_order_of_all_writes_what_replaced_what_decides(
+def test_without_a_total_write_order_a_read_is_stale_if_its_value_was_replaced(
     what: str, more: list[Operation], versions: list[Version], returned: Any, asked: int, age: Any
 ) -> None:
     applied_values = {version.value for version in versions}
@@ -113,7 +113,7 @@ def test_without_one_order_of_all_writes_what_replaced_what_decides(
     assert (row["stale_reads_ordered"], row["staleness_max_ordered_us"]) == (age is not None, age)
 
 
-def test_what_says_that_a_read_is_stale_is_told() -> None:
+def test_stale_by_column_names_the_method_that_detected_stale_reads() -> None:
     story = [write(1, 0, 0, 10), write(2, 1, 20, 30), read(1, 0, 50)]
     known = measure(record(story, applied_everywhere(5, 1, 1) + applied_everywhere(25, 2, 2, 1)))
     assert (known["stale_by"], known["stale_share_ordered"]) == ("order", 1)
@@ -122,7 +122,7 @@ def test_what_says_that_a_read_is_stale_is_told() -> None:
     assert unknown["stale_share"] == 1  # by the history
 
 
-def test_a_counters_read_that_lacks_an_update_is_stale_by_side() -> None:
+def test_counter_read_that_misses_an_increment_is_stale() -> None:
     scenario = {"policy": "crdt", "settings": {"type": "g-counter"}, "nodes": 3}
     faults = [{"shape": "0|1,2", "at": "1s", "for": "5s"}]
     row = measure(simulate(from_dict({**scenario, "faults": faults, "duration": "8s"}), 1))
@@ -149,7 +149,7 @@ REQUESTS = (
 )
 
 
-def test_a_side_that_writes_in_vain_shows_an_old_value_and_does_not_look_fresh() -> None:
+def test_reading_an_unacknowledged_minority_write_is_stale_by_write_order() -> None:
     """The history alone cannot tell: 8, which got no answer, might come after 9."""
     asked = [
         {"at": at, "node": node, "f": f, "key": "price", "value": value}
@@ -182,7 +182,9 @@ def test_a_side_that_writes_in_vain_shows_an_old_value_and_does_not_look_fresh()
         ("redis", {}),
     ],
 )
-def test_no_share_lies_below_what_the_history_proves(policy: str, settings: dict[str, Any]) -> None:
+def test_stale_fraction_by_write_order_is_at_least_the_provably_stale_fraction(
+    policy: str, settings: dict[str, Any]
+) -> None:
     """Both sides of the cut confirm writes, and each reads its own."""
     cut = {"shape": "0|1,2", "at": "1s", "for": "60s"}
     trial = {"policy": policy, "settings": settings, "nodes": 3, "duration": "61s", "faults": [cut]}
@@ -192,7 +194,7 @@ def test_no_share_lies_below_what_the_history_proves(policy: str, settings: dict
         assert row[f"stale_share_ordered_during{side}"] >= by_history > 0, side
 
 
-def test_siblings_are_out_of_date_where_a_later_write_than_all_of_them_was_confirmed() -> None:
+def test_read_of_siblings_is_stale_after_a_later_write_is_acknowledged() -> None:
     """3 was written after both, on a side that had neither."""
     versions = [*SIBLINGS, applied(105, 2, 3, 3)]
     history = [*WRITES[:3], read([1, 2], 0, 100), read([1, 2], 0, 150)]

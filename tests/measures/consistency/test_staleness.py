@@ -58,7 +58,7 @@ def test_gamma_is_the_smallest_stretch_that_makes_the_history_linearizable() -> 
     assert positive > 20
 
 
-def test_delta_is_the_smallest_age_at_which_reads_are_explained() -> None:
+def test_delta_is_the_smallest_allowed_read_age_that_makes_the_history_linearizable() -> None:
     positive = 0
     for seed in range(min(HISTORY_COUNT, 1500)):
         ops = unique_value_history(seed, keys=1)
@@ -76,7 +76,7 @@ def test_delta_is_the_smallest_age_at_which_reads_are_explained() -> None:
     assert positive > 20
 
 
-def test_a_stale_read_worked_out_by_hand() -> None:
+def test_staleness_age_delta_and_gamma_match_a_worked_example() -> None:
     ops = [
         write(1, 0, 10),
         write(2, 20, 30),
@@ -97,7 +97,7 @@ def test_a_stale_read_worked_out_by_hand() -> None:
     )
 
 
-def test_stale_reads_agree_with_counting() -> None:
+def test_stale_reads_match_a_brute_force_count() -> None:
     for seed in range(400):
         ops = unique_value_history(seed, most_ops=10)
         if ops is None:
@@ -127,7 +127,7 @@ def test_stale_reads_agree_with_counting() -> None:
         assert stale_reads(ops) == expected, (seed, ops)
 
 
-def test_writes_provably_lost_are_those_after_what_the_last_reads_returned() -> None:
+def test_writes_newer_than_every_final_read_result_are_provably_lost() -> None:
     def final(value: int | None, at: int) -> Operation:
         return msgspec.structs.replace(read(value, at, at + 1), final=True)
 
@@ -147,7 +147,7 @@ def test_writes_provably_lost_are_those_after_what_the_last_reads_returned() -> 
     assert lost_writes_provable([*writes, read(1, 4, 11)]) is None
 
 
-def test_measures_of_other_histories_are_null() -> None:
+def test_staleness_metrics_are_null_for_repeated_or_unwritten_values() -> None:
     twice = [write(1, 0, 1), write(1, 2, 3)]
     assert (
         gamma_us(twice)
@@ -159,7 +159,7 @@ def test_measures_of_other_histories_are_null() -> None:
     assert gamma_us([read(5, 0, 1)]) is None
 
 
-def test_recorded_real_servers_are_as_stale_as_their_index_says() -> None:
+def test_stale_reads_of_recorded_real_servers_match_the_reference_values() -> None:
     index = json.loads((REAL_SERVERS / "index.json").read_text())
     for name, entry in index.items():
         file = REAL_SERVERS / f"{name}.jsonl.gz"

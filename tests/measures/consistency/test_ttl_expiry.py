@@ -25,7 +25,7 @@ def op(at, f, value=None, result=None):
         (op(10, "read"), None, None),
     ],
 )
-def test_an_answer_is_wrong_by_as_much_as_its_bounds_leave_no_doubt(read, early, late):
+def test_early_and_late_expiry_count_only_the_provable_error(read, early, late):
     from capray.measures.consistency.ttl_expiry import measure as ended
     from capray.measures.inputs.phases import FaultTimeline
     from capray.measures.inputs.trial_data import TrialData
@@ -46,20 +46,20 @@ def row(policy, node, offset, settings=None):
     return found["gone_early_us"] or 0, found["there_late_us"] or 0
 
 
-def test_redis_goes_by_the_primarys_clock():
+def test_redis_ttl_expiry_follows_the_primarys_clock():
     assert row("redis", 1, "5s") == (0, 0)  # a replica's
     assert row("redis", 0, "5s")[0] > S
     assert row("redis", 0, "-5s")[1] > S
 
 
-def test_etcd_ends_no_lease_early_and_looks_each_half_second():
+def test_etcd_lease_never_expires_early_but_is_late_if_the_clock_jumps_back():
     leader = 2
     early, late = row("etcd", leader, "5s")
     assert early == 0 and late < S
     assert row("etcd", leader, "-5s")[1] > S
 
 
-def test_cassandra_holds_one_coordinators_clock_against_anothers():
+def test_cassandra_clock_skew_between_coordinators_expires_keys_early_and_late():
     """Where clients of one key use several, as with Java's driver."""
     early, late = row("cassandra", 0, "5s", {"shuffle_replicas": True})
     assert early > S and late > S

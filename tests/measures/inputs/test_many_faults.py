@@ -51,7 +51,7 @@ def lasts(fault: FaultWindow, at: int) -> bool:
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_phases_and_leaders_are_those_of_each_instant(seed: int) -> None:
+def test_phases_and_leaderless_periods_match_an_instant_by_instant_computation(seed: int) -> None:
     one = trial(seed)
     faults, calendar = one.faults, FaultTimeline(one.faults, one.nodes)
     phase_at = {}
@@ -91,7 +91,7 @@ def reaches_most(faults: list[FaultWindow], node: int) -> bool:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_a_request_counts_as_failed_where_its_node_was_down_meanwhile(seed: int) -> None:
+def test_request_is_attributed_to_a_failed_node_if_a_crash_overlaps_the_request(seed: int) -> None:
     faults, hat = trial(seed).faults, Stream(seed, "requests")
     calendar = FaultTimeline(faults, 3)
     for _ in range(30):
@@ -106,7 +106,7 @@ def test_a_request_counts_as_failed_where_its_node_was_down_meanwhile(seed: int)
         assert failed == down == calendar.failed(node, asked, answered)
 
 
-def test_ten_times_the_faults_do_not_make_each_question_longer() -> None:
+def test_fault_lookup_cost_does_not_grow_with_the_number_of_faults() -> None:
     """Counted in lines of Python run."""
     requests = with_columns([write(1, 0, at, at + 1) for at in range(100)])
 

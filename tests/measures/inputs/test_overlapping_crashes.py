@@ -7,7 +7,7 @@ from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 
 
-def test_what_a_replica_announces_after_overlapping_crashes_is_held() -> None:
+def test_replica_does_not_count_as_diverged_after_overlapping_crashes() -> None:
     crashes = [
         {"kind": "crash-host", "nodes": [0], "at": at, "for": lasts}
         for at, lasts in (("2s", "1400ms"), ("2500ms", "1450ms"))
@@ -17,7 +17,7 @@ def test_what_a_replica_announces_after_overlapping_crashes_is_held() -> None:
     assert measure(simulate(trial, 1))["divergence_final"] == 0
 
 
-def test_what_the_first_of_two_crashes_took_is_not_held_after_the_second() -> None:
+def test_write_lost_in_the_first_of_two_overlapping_crashes_stays_lost() -> None:
     """The write is confirmed before the journal has it; the second crash takes nothing more."""
     steps = "1s write x = 1 at A\n1.01s crash-host A for 2s\n2s crash A for 2s\n9s read x at A"
     told = {"policy": "mongodb", "nodes": 1, "settings": {"w": 1}, "steps": steps}

@@ -72,7 +72,7 @@ def last(result: Any, node: int) -> Operation:
         ),
     ],
 )
-def test_a_write_is_lost_unless_the_serving_cluster_has_it(
+def test_write_missing_from_the_cluster_serving_at_the_end_is_lost(
     who_serves: str, roles: list[Any] | None, reads: list[Operation], lost: int
 ) -> None:
     trial = record([*STORY, *reads], BRANCH + OTHERS)
@@ -97,7 +97,7 @@ def test_an_abandoned_write_stays_lost_if_a_replica_applies_a_newer_write_on_top
     assert measure(trial)["lost_writes"] == 2
 
 
-def test_a_leader_that_came_back_with_nothing_has_lost_what_its_followers_still_hold() -> None:
+def test_writes_are_lost_if_the_leader_restarts_empty_although_followers_have_them() -> None:
     """It serves, and nobody asks the others."""
     empty = Version(9 * S, 0, "", None, ())
     trial = record(
@@ -114,7 +114,7 @@ def test_a_leader_that_came_back_with_nothing_has_lost_what_its_followers_still_
     assert row["lost_writes"] == 2
 
 
-def test_what_a_cut_off_primary_confirmed_under_patroni_is_lost() -> None:
+def test_writes_acknowledged_by_an_isolated_patroni_primary_are_lost() -> None:
     """It stands in a branch that no client reaches any more."""
     cut = {"shape": "0|1,2", "at": "4s", "for": "50s"}
     trial = {"policy": "patroni", "nodes": 3, "duration": "60s", "faults": [cut]}

@@ -60,14 +60,14 @@ def share(
         (0, Fraction(1), Fraction(1)),
     ],
 )
-def test_a_clean_cut_by_consistency_level(
+def test_availability_bound_under_a_partition_depends_on_the_consistency_level(
     level: int | str, minority: Fraction, majority: Fraction
 ) -> None:
     found = share(5, RING, blocked_links(PARTITION_SIDES), level)
     assert found == {0: minority, 1: minority, 2: majority, 3: majority, 4: majority}
 
 
-def test_columns_are_means_over_requests_and_minima_over_nodes() -> None:
+def test_bound_columns_give_the_mean_over_requests_and_the_worst_node() -> None:
     row = availability_bound_columns(ALL_REQUESTS, RING, 5, [PARTITION_WINDOW], "ONE", "QUORUM")
     assert row == {
         "allowed_availability_read": 0.92,
@@ -109,7 +109,7 @@ def test_columns_are_means_over_requests_and_minima_over_nodes() -> None:
         (unanswered_request(3, "k2"), 1.0),
     ],
 )
-def test_a_request_that_is_open_when_the_cut_heals_may_be_answered(
+def test_request_still_pending_when_the_partition_heals_may_succeed(
     request_: Operation, found: float | None
 ) -> None:
     assert (
@@ -120,19 +120,19 @@ def test_a_request_that_is_open_when_the_cut_heals_may_be_answered(
     )
 
 
-def test_a_cut_in_one_direction_is_enough_to_take_an_answer_away() -> None:
+def test_asymmetric_partition_makes_a_replica_unreachable_in_either_direction() -> None:
     assert (
         share(2, {"x": (1,)}, ((0, 1),), 1) == {0: 0, 1: 1} == share(2, {"x": (1,)}, ((1, 0),), 1)
     )
 
 
-def test_one_server_serves_its_own_side() -> None:
+def test_single_server_is_available_only_on_its_own_side() -> None:
     assert share(3, {"x": (0,), "y": (0,)}, blocked_links(((0,), (1, 2))), 1) == {0: 1, 1: 0, 2: 0}
 
 
 @pytest.mark.parametrize("level", ["ONE", "QUORUM", "ALL"])
 @pytest.mark.parametrize("shape", ["majority", "bridge", "0|1,2|3,4"])
-def test_no_trial_is_more_available_than_that(level: str, shape: str) -> None:
+def test_simulated_availability_never_exceeds_the_bound(level: str, shape: str) -> None:
     settings = {"replication_factor": 3, "read_consistency": level, "write_consistency": level}
     scenario = from_dict(
         {
@@ -169,7 +169,9 @@ def test_no_trial_is_more_available_than_that(level: str, shape: str) -> None:
         ("SERIAL", 2, 3),
     ],
 )
-def test_needed_replicas(level: str, of_three: int, of_five: int) -> None:
+def test_consistency_level_determines_the_number_of_required_replicas(
+    level: str, of_three: int, of_five: int
+) -> None:
     assert (needed_replicas(level, 3), needed_replicas(level, 5)) == (of_three, of_five)
     with pytest.raises(
         InputError, match="consistency level: 'MOST' is not accepted; it takes one of ANY, ONE"
@@ -182,7 +184,7 @@ def test_needed_replicas(level: str, of_three: int, of_five: int) -> None:
     st.integers(0, 4),
     st.lists(st.sets(st.integers(0, 3), min_size=1), min_size=1, max_size=4),
 )
-def test_it_is_what_trying_every_set_of_replicas_gives(
+def test_bound_matches_brute_force_over_all_replica_subsets(
     blocked: set[tuple[int, int]], needed: int, holders: list[set[int]]
 ) -> None:
     placement = {f"k{i}": tuple(sorted(nodes)) for i, nodes in enumerate(holders)}

@@ -41,25 +41,25 @@ def row(*history):
     return measure(record)
 
 
-def test_a_client_that_moves_to_an_older_copy_loses_what_its_session_promises():
+def test_client_that_moves_to_a_stale_replica_violates_session_guarantees():
     moved = row(op(11 * S, "read", 6, 0), op(12 * S, "read", 5, 1))
     assert moved["client_monotonic_reads_ann"] == 1
     assert moved["client_read_your_writes_ann"] == 1  # it wrote 6 itself
     assert moved["client_moves_ann"] == 1
 
 
-def test_who_reads_at_one_server_keeps_them_and_who_wrote_nothing_breaks_only_one():
+def test_client_that_never_wrote_can_violate_only_monotonic_reads():
     assert row(op(11 * S, "read", 6, 0))["client_monotonic_reads_ann"] == 0
     bob = row(op(11 * S, "read", 6, 0, session=1), op(12 * S, "read", 5, 1, session=1))
     assert (bob["client_monotonic_reads_bob"], bob["client_read_your_writes_bob"]) == (1, 0)
 
 
-def test_reads_that_overlap_promise_nothing():
+def test_concurrent_reads_do_not_violate_monotonic_reads():
     at_once = [op(11 * S, "read", 6, 0, took=S), op(11 * S + 5, "read", 5, 1, took=S)]
     assert row(*at_once)["client_monotonic_reads_ann"] == 0
 
 
-def test_a_gap_runs_from_answer_to_answer_and_to_the_last_request():
+def test_client_outage_runs_between_successes_or_until_the_last_request():
     asked = [op(11 * S, "read", 6, 0), op(13 * S, "read", 6, 0), op(19 * S, "read", 6, 0, "fail")]
     found = row(*asked)
     assert found["client_gap_ann_read_us"] == 6 * S - 1000

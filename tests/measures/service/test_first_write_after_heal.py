@@ -16,7 +16,7 @@ CUT = [partition_window(100, 200, (0,), (1, 2))]
         ("nobody was answered", [write(1, 0, 210, None)], None),
     ],
 )
-def test_it_counts_from_heal(what, writes, found):
+def test_time_to_the_first_successful_write_is_measured_from_the_heal(what, writes, found):
     row = measure_history(writes, CUT)
     assert (row["first_write_us"], row["first_write_censored"]) == (found, found is None)
 
@@ -29,6 +29,6 @@ def test_it_counts_from_heal(what, writes, found):
     ],
     ids=["nobody asked after heal", "it never healed"],
 )
-def test_it_is_null_where_it_has_no_meaning(writes, faults):
+def test_time_to_the_first_write_is_null_if_not_applicable(writes, faults):
     row = measure_history(writes, faults)
     assert (row["first_write_us"], row["first_write_censored"]) == (None, None)

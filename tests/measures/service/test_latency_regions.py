@@ -36,7 +36,7 @@ def row(history, nodes=3, **more):
     )
 
 
-def test_nodes_are_dealt_round_to_the_regions():
+def test_latency_is_grouped_by_region_with_nodes_assigned_round_robin():
     found = row([read(0, 0, 10), read(1, 1, 70), read(2, 2, 30), read(3, 2, 20)], regions=REGIONS)
     assert found["region_latency_p50_oslo_read_us"] == 20  # of 10, 30 and 20
     assert found["region_latency_p99_oslo_read_us"] == 30
@@ -44,7 +44,7 @@ def test_nodes_are_dealt_round_to_the_regions():
     assert found["region_latency_p50_lima_write_us"] is None
 
 
-def test_a_client_that_goes_elsewhere_stays_in_its_region():
+def test_latency_counts_for_the_clients_region_and_not_the_servers():
     places = [ClientPlacement("a", 1), ClientPlacement("b", -1)]
     history = [read(0, 0, 90, session=0), read(1, 1, 10, session=1)]
     found = row(history, visitors=places, regions=REGIONS)
@@ -58,7 +58,7 @@ def test_a_region_without_a_node_has_no_columns():
 
 
 @pytest.mark.parametrize("link", ["lan", "wan-3dc"])
-def test_a_trial_has_them_where_its_link_has_regions(link):
+def test_trial_has_regional_latency_columns_only_if_its_network_has_regions(link):
     record = simulate({"policy": "etcd", "nodes": 3, "link": link, "duration": "4s"}, seed=1)
     found = measure(record)
     names = [region for region, _ in by_region(found, record.regions)]

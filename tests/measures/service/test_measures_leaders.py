@@ -60,16 +60,16 @@ def measured(record: Record) -> tuple[int, float, int, float]:
     )
 
 
-def test_the_first_leader_is_no_change_and_the_time_before_it_does_not_count() -> None:
+def test_first_election_counts_as_neither_a_leader_change_nor_leaderless_time() -> None:
     assert measured(trial((3, 1, "leader"))) == (0, 0, 0, 0)
 
 
-def test_another_leader_and_the_same_one_again_are_changes() -> None:
+def test_reelection_of_the_same_node_also_counts_as_a_leader_change() -> None:
     told = ((1, 0, "leader"), (10, 0, "follower"), (12, 1, "leader"), (20, 1, "candidate"))
     assert measured(trial(*told, (25, 1, "leader"), (30, 1, "leader"))) == (2, 7, 0, 0)
 
 
-def test_who_leads_a_minority_leads_nobody() -> None:
+def test_leader_on_the_minority_side_counts_as_no_leader() -> None:
     """It goes on believing that it leads, until another has been elected and the cut has healed."""
     faults = (cut("leader-minority", 10, 40),)
     told = ((1, 0, "leader"), (13, 3, "leader"), (41, 0, "follower"))
@@ -77,14 +77,14 @@ def test_who_leads_a_minority_leads_nobody() -> None:
     assert measured(trial((1, 0, "leader"), faults=(cut("majority", 10, 40),))) == (0, 0, 0, 0)
 
 
-def test_a_partial_cut_ends_a_reign_where_it_leaves_no_majority() -> None:
+def test_partial_partition_is_leaderless_only_if_the_leader_reaches_no_majority() -> None:
     for shape, seconds in (("quorum-loss", 30), ("bridge-leader-end", 0), ("chain", 30)):
         assert measured(trial((1, 0, "leader"), faults=(cut(shape, 10, 40),)))[1] == seconds
     chain = cut("chain", 10, 40, nodes=3)
     assert measured(trial((1, 0, "leader"), faults=(chain,), nodes=3))[1] == 0
 
 
-def test_a_dead_leader_leads_no_more_and_a_paused_one_does_when_it_goes_on() -> None:
+def test_crashed_leader_needs_reelection_but_a_paused_leader_resumes_leading() -> None:
     crash = FaultWindow(kind="crash-process", at=10 * S, until=15 * S, nodes=(0,))
     assert measured(trial((1, 0, "leader"), (17, 0, "leader"), faults=(crash,))) == (1, 7, 0, 5)
     pause = FaultWindow(kind="pause", at=10 * S, until=15 * S, nodes=(0,))
@@ -93,20 +93,20 @@ def test_a_dead_leader_leads_no_more_and_a_paused_one_does_when_it_goes_on() -> 
     assert measured(trial((1, 0, "leader"), faults=(three,))) == (0, 5, 0, 5)
 
 
-def test_a_flapping_cut_counts_while_it_cuts() -> None:
+def test_flapping_partition_is_leaderless_only_while_links_are_down() -> None:
     whole = [(0, 12 * S, 14 * S), (0, 16 * S, 18 * S)]
     record = trial((1, 0, "leader"), faults=(cut("isolate-leader", 10, 18),), whole=whole)
     assert list(leaderless_spans(record)) == [(10 * S, 12 * S), (14 * S, 16 * S)]
 
 
-def test_without_any_leader_the_whole_trial_counts_and_without_leaders_nothing() -> None:
+def test_whole_trial_is_leaderless_if_no_leader_is_ever_elected() -> None:
     assert measured(trial())[:2] == (0, 100)
     none = msgspec.structs.replace(trial(), roles=None)
     assert set(measure_leaders(none, FaultTimeline([], 5)).values()) == {None}
 
 
 @pytest.mark.parametrize("policy", ["etcd", "zookeeper", "omnipaxos", "redis", "rdbms"])
-def test_a_policy_with_leaders_has_them_measured(policy: str) -> None:
+def test_leader_based_policies_report_leader_changes_and_leaderless_time(policy: str) -> None:
     raw = {"policy": policy, "faults": [{"shape": "leader-minority", "at": "10s", "for": "25s"}]}
     settings = {"down_after": "5s"} if policy == "redis" else {}
     more = {"duration": "45s", "workload": {"rate": 1}, "settings": settings}
@@ -122,12 +122,12 @@ def test_a_policy_with_leaders_has_them_measured(policy: str) -> None:
     assert (again.roles, again.whole) == (record.roles, record.whole)
 
 
-def test_a_policy_without_leaders_has_none() -> None:
+def test_leader_metrics_are_null_for_a_leaderless_policy() -> None:
     row = measure(simulate(from_dict({"policy": "abd", "duration": "3s"}), 0))
     assert row["leader_changes"] is None and row["no_leader_us"] is None
 
 
-def test_results_from_before_these_measures_stay_equal() -> None:
+def test_results_stored_without_leader_metrics_still_compare_equal() -> None:
     """Their columns are no part of a digest, and differ only where both sides have them."""
     old = {"key": "a", "availability": 1.0}
     new = {**old, "leader_changes": 1, "no_leader_during_us": 5}

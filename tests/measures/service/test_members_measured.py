@@ -42,7 +42,7 @@ def add(node: int, at: int, note: str = "") -> FaultWindow:
     return FaultWindow(kind="add", at=at * S, until=at * S, nodes=(node,), note=note)
 
 
-def test_two_of_four_one_more_and_it_stopped() -> None:
+def test_adding_a_fourth_member_while_a_member_is_down_loses_the_quorum() -> None:
     """One of three is dead, a fourth is added and runs 10 s later."""
     seen = record([crash(2, 6), add(3, 10)], counts(10, 0, 0, 1, 2, 3), counts(20, 3, 0, 1, 2, 3))
     told = [
@@ -54,14 +54,14 @@ def test_two_of_four_one_more_and_it_stopped() -> None:
     assert (row["spare_members"], row["no_quorum_us"], row["newcomer_us"]) == (-1, 10 * S, 10 * S)
 
 
-def test_removed_first_it_could_always_take_what_it_could_before() -> None:
+def test_removing_the_dead_member_before_adding_a_member_keeps_the_quorum() -> None:
     steps = [crash(2, 6), FaultWindow(kind="remove", at=9 * S, until=9 * S, nodes=(2,)), add(3, 10)]
     seen = record(steps, counts(9, 0, 0, 1), counts(10, 0, 0, 1, 3), counts(11, 3, 0, 1, 3))
     assert [one.spare for one in membership_timeline(seen)] == [1, 0, 0, 0, 1]
     assert measure(seen)["no_quorum_us"] == 0
 
 
-def test_a_newcomer_that_reads_old_changes_sets_nobody_back() -> None:
+def test_joining_node_replaying_old_changes_does_not_revert_the_membership() -> None:
     steps = [FaultWindow(kind="remove", at=9 * S, until=9 * S, nodes=(2,)), add(3, 10)]
     late = [counts(9, 1, 0, 1), counts(11, 3, 0, 1), counts(12, 3, 0, 1, 3)]
     seen = record(steps, counts(9, 0, 0, 1), counts(10, 0, 0, 1, 3), *late)
@@ -73,19 +73,19 @@ def test_a_newcomer_that_reads_old_changes_sets_nobody_back() -> None:
     ]
 
 
-def test_a_refused_newcomer_is_waited_for_by_nobody() -> None:
+def test_rejected_joining_node_has_no_catch_up_time() -> None:
     row = measure(record([crash(2, 6), add(3, 10, "etcdserver: unhealthy cluster")]))
     assert (row["spare_members"], row["newcomer_us"], row["newcomer_censored"]) == (0, None, None)
 
 
 @pytest.mark.parametrize("size", [0, 1000])
-def test_what_was_moved_is_counted(size: int) -> None:
+def test_bytes_transferred_to_a_joining_node_are_counted(size: int) -> None:
     moved = MemberEvent(11 * S, 3, "received", size=size)
     row = measure(record([add(3, 10)], counts(10, 0, 0, 1, 2, 3), moved))
     assert (row["moved_bytes"], row["newcomer_censored"]) == (size, True)
 
 
-def test_where_nobody_comes_or_goes_nothing_is_said() -> None:
+def test_membership_metrics_are_null_without_membership_changes() -> None:
     still = record([crash(2, 6, 9)])
     still.members = []
     row = measure(still)

@@ -112,12 +112,14 @@ SPLIT = [cut(100, 200, (0,), (1, 2))]
         ("latency_p99_during_majority_us", 6 * MS),
     ],
 )
-def test_yield_and_latency_by_phase_side_and_kind(name: str, worth: Any) -> None:
+def test_availability_and_latency_are_split_by_phase_side_and_operation_type(
+    name: str, worth: Any
+) -> None:
     measured = measure_history(three_nodes(), SPLIT)[name]
     assert measured == worth and type(measured) is type(worth)
 
 
-def test_what_has_no_meaning_is_null_and_never_zero() -> None:
+def test_inapplicable_metrics_are_null_instead_of_zero() -> None:
     row = measure_history(three_nodes(), [])
     for name in (
         "availability_during",
@@ -137,7 +139,7 @@ def test_what_has_no_meaning_is_null_and_never_zero() -> None:
     assert measure_history([], [])["availability"] is None
 
 
-def test_intended_counts_from_when_the_client_was_due_not_from_when_it_got_round_to_it() -> None:
+def test_latency_and_phase_use_the_intended_start_to_avoid_coordinated_omission() -> None:
     """An open loop: a request due at 90 that could only be sent at 130, in the cut, is one of the
     healthy phase, 50 ms late."""
     story = [op(0, "read", 130, 140, intended=90), op(1, "read", 10, 12)]
@@ -150,14 +152,14 @@ def test_intended_counts_from_when_the_client_was_due_not_from_when_it_got_round
     assert row["latency_p99_us"] == 50 * MS and row["latency_p50_us"] == 2 * MS
 
 
-def test_an_answer_after_the_deadline_is_no_success() -> None:
+def test_response_after_the_deadline_does_not_count_as_a_success() -> None:
     row = measure_history(
         [op(0, "write", 10, 20, deadline=15), op(0, "write", 30, 40, deadline=40)], []
     )
     assert row["availability"] == 1 / 2 and row["latency_p99_us"] == 10 * MS
 
 
-def test_a_phase_ends_at_the_instant_of_healing_and_begins_at_the_cut() -> None:
+def test_during_phase_includes_the_partition_start_and_excludes_the_heal() -> None:
     row = measure_history(
         [
             op(1, "read", 100, 101),
@@ -174,7 +176,7 @@ def test_a_phase_ends_at_the_instant_of_healing_and_begins_at_the_cut() -> None:
     )
 
 
-def test_two_windows_each_have_a_phase_and_between_them_is_after() -> None:
+def test_each_partition_has_its_own_phase_and_the_time_between_counts_as_after() -> None:
     story = [
         op(0, "read", 50, 51),
         op(0, "read", 110, 160, "fail"),
@@ -277,14 +279,14 @@ def test_sides_without_a_majority_are_named_by_their_members() -> None:
         ([op(0, "read", 110, 111, final=True)], SPLIT, None, None),
     ],
 )
-def test_cap_availability_is_about_every_request_at_a_node_that_has_not_failed(
+def test_cap_availability_requires_every_request_to_a_live_node_to_succeed(
     story: Story, faults: list[FaultWindow], verdict: Any, worst: Any
 ) -> None:
     row = measure_history(story, faults, nodes=3)
     assert row["cap_available"] is verdict and row["availability_worst_node_during"] == worst
 
 
-def test_each_node_by_itself() -> None:
+def test_availability_is_computed_per_node() -> None:
     calendar = FaultTimeline(SPLIT, 3)
     assert availability_of_nodes(three_nodes(), calendar, "during") == {0: 0.0, 1: 1.0, 2: 1 / 2}
     assert availability_of_nodes(three_nodes(), calendar, "during", "read") == {
@@ -294,7 +296,7 @@ def test_each_node_by_itself() -> None:
     }
 
 
-def test_quantiles_are_values_that_were_measured() -> None:
+def test_quantiles_are_observed_values_without_interpolation() -> None:
     assert quantile([], 500) is None
     assert [quantile([5], q) for q in (1, 500, 1000)] == [5, 5, 5]
     assert [quantile(list(range(1, 101)), q) for q in (500, 990, 991, 1000)] == [50, 99, 100, 100]
@@ -343,13 +345,11 @@ def leader_lost() -> Story:
         ("recovery_last_us", 90 * MS),
     ],
 )
-def test_failover_gap_and_recovery(name: str, worth: Any) -> None:
+def test_failover_outage_and_recovery_times_match_a_worked_example(name: str, worth: Any) -> None:
     assert measure_history(leader_lost(), [cut(100, 400, (0,), (1, 2))])[name] == worth
 
 
-def test_a_failover_that_never_came_is_null_and_said_to_be_censored_and_its_gap_lasts_to_the_end() -> (
-    None
-):
+def test_missing_failover_is_censored_and_the_outage_lasts_to_the_last_request() -> None:
     story = [
         op(1, "write", 50, 60),
         op(1, "write", 150, None, "info"),
@@ -376,7 +376,7 @@ def test_a_failover_that_never_came_is_null_and_said_to_be_censored_and_its_gap_
     ) == (None, None, None)
 
 
-def test_recovery_waits_for_every_node_that_was_asked() -> None:
+def test_recovery_time_waits_for_every_node_that_received_requests() -> None:
     story = [op(0, "read", 210, 260, "fail"), op(1, "read", 210, 211), op(2, "read", 190, 290)]
     row = measure_history(story, SPLIT)
     assert (row["recovery_first_read_us"], row["recovery_first_read_censored"]) == (None, True)
@@ -448,7 +448,7 @@ def measured(story: Story, *faults: FaultWindow, scenario: str = "a trial") -> d
     )
 
 
-def test_what_is_asked_while_the_cluster_boots_counts_as_the_boots() -> None:
+def test_requests_during_cluster_startup_are_excluded_from_availability() -> None:
     row = measured(booting())
     assert (row["boot_write_us"], row["boot_read_us"]) == (120 * MS, 140 * MS)
     assert (row["operations_write"], row["operations_read"]) == (2, 1)
@@ -457,19 +457,19 @@ def test_what_is_asked_while_the_cluster_boots_counts_as_the_boots() -> None:
     assert row["latency_p99_us"] == 10 * MS  # not the 35 ms that one waited for the election
 
 
-def test_a_real_stores_history_begins_when_the_store_is_up() -> None:
+def test_recorded_real_history_has_no_startup_phase() -> None:
     row = measured(booting(), scenario="")
     assert row["availability"] == 4 / 8 and "boot_write_us" not in row
 
 
-def test_the_boot_ends_where_the_first_fault_begins_and_hides_none_of_it() -> None:
+def test_startup_phase_ends_when_the_first_fault_begins() -> None:
     row = measured(booting(), cut(50, 155, (0,), (1, 2)))
     assert row["boot_write_us"] == row["boot_read_us"] == 40 * MS
     assert row["operations_before"] is None and row["operations_during"] == 3
     assert row["availability_during"] == 2 / 3
 
 
-def test_a_store_that_never_serves_has_no_boot() -> None:
+def test_cluster_that_never_serves_is_unavailable_instead_of_starting_up() -> None:
     refusing = [op(0, "write", 10 * i, 10 * i + 1, "fail") for i in range(1, 9)]
     row = measured([*refusing, op(1, "read", 5, 6)])
     assert row["availability_write"] == 0.0 and row["availability_worst_node"] == 0.0

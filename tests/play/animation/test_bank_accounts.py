@@ -33,7 +33,9 @@ def film(name: str) -> Animation:
 
 
 @given(ROWS, st.integers(1, 999), st.sampled_from(["", " at B"]))
-def test_a_step_is_read_as_it_was_written(rows: list[str], amount: int, place: str) -> None:
+def test_transaction_step_round_trips_through_parsing_and_formatting(
+    rows: list[str], amount: int, place: str
+) -> None:
     for said, named in (
         (f"pays {amount} from {rows[0]} to {rows[1]}", rows[:2]),
         (f"leaves if {rows[0]} stays", ["ann", rows[0]]),
@@ -60,7 +62,9 @@ def test_a_step_is_read_as_it_was_written(rows: list[str], amount: int, place: s
         ),
     ],
 )
-def test_a_story_says_what_each_was_told(name: str, answers: list[str], verdict: str) -> None:
+def test_transaction_story_shows_each_clients_result_and_the_verdict(
+    name: str, answers: list[str], verdict: str
+) -> None:
     story = read_story(file_of(f"money-{name}"))
     record = simulate(story.scenario(), story.seed)
     told = narrate_story(story, record, measure(record))
@@ -70,26 +74,26 @@ def test_a_story_says_what_each_was_told(name: str, answers: list[str], verdict:
     )
 
 
-def test_the_sum_is_wrong_from_the_second_commit_on() -> None:
+def test_total_balance_is_flagged_as_wrong_after_the_second_commit() -> None:
     bank = film("money-from-nothing").bank
     assert bank is not None and bank.rows == ["joint", "shop", "inn"]
     assert [bank.sheet(0, at * S // 2)[3:] for at in (7, 9)] == [("100", False), ("180", True)]
 
 
-def test_the_padlock_of_who_is_gone_stays() -> None:
+def test_row_locks_of_an_unresponsive_client_are_shown_until_released() -> None:
     bank = film("money-silent-till").bank
     assert bank is not None
     assert [bank.sheet(0, at * S).holders for at in (100, 114)] == [["ann", "ann", "bob"], [""] * 3]
 
 
-def test_a_rows_name_stays_text(tmp_path: Path) -> None:
+def test_row_name_is_html_escaped(tmp_path: Path) -> None:
     file = tmp_path / "own.toml"
     file.write_text('policy = "rdbms"\nnodes = 1\nsteps = "1s ann pays 1 from <i>a to b"')
     page = story_page(load_presentation(file))
     assert "&lt;i&gt;a" in page and "<i>a" not in page
 
 
-def test_choose_moves_the_level_and_how_the_application_is_written() -> None:
+def test_choose_varies_the_isolation_level_and_the_transaction_style() -> None:
     raw = apply_setting_overrides({"nodes": 2}, {"transactions.work": "transfers"})
     tried = enumerate_candidates(TuningQuestion(("rdbms",), raw))
     assert len(tried) == 18 and len(tried[0].scenario.visitors) == 4
@@ -104,7 +108,7 @@ RENT = {"policy": "rdbms", "nodes": 1, "steps": "1s ann pays 80 from joint to sh
 LOCKED = {"locked": {"transactions": {"style": "for_update"}}}
 
 
-def test_columns_are_titled_by_what_their_applications_do_otherwise() -> None:
+def test_variant_titles_name_the_transaction_setting_that_differs() -> None:
     def titles(**more: object) -> list[str]:
         return [
             one.title for one in build_session_from_dict({**RENT, "variants": LOCKED | more}).stores
@@ -116,7 +120,7 @@ def test_columns_are_titled_by_what_their_applications_do_otherwise() -> None:
     assert strict == ["A single server", "locked", "strict"]
 
 
-def test_play_sets_what_the_application_does() -> None:
+def test_transaction_settings_apply_to_all_variants_or_to_a_numbered_variant() -> None:
     given = ["transactions.think=2s", "1.transactions.style=in_place"]
     stores = build_session_from_dict({**RENT, "variants": LOCKED}, settings=given).stores
     assert [one.story.scenario().transactions for one in stores] == [

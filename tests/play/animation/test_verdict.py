@@ -88,7 +88,7 @@ def filmed(raw: dict[str, Any]) -> Animation:
 
 
 @pytest.mark.parametrize("case", ENDS)
-def test_terminal_table_and_figure_end_alike(case: str) -> None:
+def test_terminal_table_and_animation_give_the_same_verdict(case: str) -> None:
     setup, steps, end = ENDS[case]
     told, film = in_terminal({**setup, "steps": steps}), filmed({**setup, "steps": steps})
     assert told.verdict == film.verdict.line == f"One truth told? {end}"
@@ -99,20 +99,22 @@ def test_terminal_table_and_figure_end_alike(case: str) -> None:
     assert sum(op.lost for op in film.asked) == lost
 
 
-def test_the_figure_waits_for_a_read_or_for_the_loss() -> None:
+def test_animated_verdict_stays_open_until_a_read_or_a_lost_write() -> None:
     figure = filmed({**ONE, "steps": f"{BOTH}4s heal\n40s read room at B"}).verdict.figure
     assert [said for _, said, _ in figure] == ["yes", "nobody has asked yet", "no: 1 lost"]
     assert figure[1][0] // S == 3 and 4 * S < figure[2][0] < 40 * S
 
 
-def test_the_last_column_is_what_a_read_found_and_what_a_write_left() -> None:
+def test_node_values_column_shows_the_state_seen_by_a_read_or_left_by_a_write() -> None:
     steps = "4s ann writes pin = 7 for 3s\n5s ann reads pin\n15s ann reads pin"
     lines = in_terminal({"policy": "etcd", "nodes": 3, "steps": steps}).lines
     held = [(line.answer, {*(line.held or {}).values()}) for line in lines if line.key]
     assert held == [("ok", {"7"}), ("7", {"7"}), ("nothing", {"nothing"})]
 
 
-def test_a_table_that_has_no_room_puts_the_nodes_below(capsys: pytest.CaptureFixture[str]) -> None:
+def test_narrow_table_prints_the_node_values_on_a_separate_line(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     steps = BOTH.replace("B", "Bratislava").replace("A", "Copenhagen")
     told = in_terminal({**ONE, "names": ["Copenhagen", "Bratislava"], "steps": steps})
     print_story("", told, "", 60)
@@ -122,7 +124,7 @@ def test_a_table_that_has_no_room_puts_the_nodes_below(capsys: pytest.CaptureFix
     )
 
 
-def test_a_refusal_for_want_of_copies_says_so() -> None:
+def test_write_rejected_for_too_few_replicas_shows_the_reason() -> None:
     settings = {"min_replicas_to_write": 1, "min_replicas_max_lag": "1s"}
     raw = {**REDIS, "settings": settings, "steps": "3s cut A|B,C\n6s write n = 4 at A"}
     [cell] = list_story_events(presentation_from_dict(raw, Path("mine.toml")).sides[0].shown)[
@@ -131,7 +133,7 @@ def test_a_refusal_for_want_of_copies_says_so() -> None:
     assert cell[:2] == ("refused", "was heard by too few copies")
 
 
-def test_a_leaders_server_that_stops_is_told_of() -> None:
+def test_killed_primary_server_appears_in_the_narration() -> None:
     raw = {
         "policy": "patroni",
         "nodes": 3,

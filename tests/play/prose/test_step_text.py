@@ -31,15 +31,15 @@ INCIDENTS = Path(__file__).parents[3] / "experiments" / "incidents"
         ("1s slow A by 50", "A becomes 50 times as slow."),
     ],
 )
-def test_a_step_is_a_sentence(line, said):
+def test_step_is_described_as_a_sentence(line, said):
     assert describe_step(read_step(line)) == said
 
 
-def test_every_kind_of_step_has_one():
+def test_every_kind_of_step_has_a_description():
     assert set(FORMS) == {*DOES, *ASKS, "cut", "skew"}
 
 
-def test_stores_that_differ_in_one_setting_are_called_by_it():
+def test_variant_titles_name_the_only_setting_that_differs():
     raw = read_toml(INCIDENTS / "etcd-stale-read.toml")
     assert [store.title for store in build_session_from_dict(raw).stores] == [
         "etcd with read consistency serializable",

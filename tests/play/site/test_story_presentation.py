@@ -38,7 +38,7 @@ def told(story: StoryPresentation) -> list[tuple[str, ...]]:
     ]
 
 
-def test_each_step_says_what_people_were_told_and_between_them_who_takes_over(
+def test_story_table_shows_each_steps_result_and_the_failover_between_steps(
     lost: StoryPresentation,
 ) -> None:
     assert told(lost) == [
@@ -52,14 +52,14 @@ def test_each_step_says_what_people_were_told_and_between_them_who_takes_over(
     ]
 
 
-def test_a_lock_that_two_have_is_the_moment_that_decides(lock: StoryPresentation) -> None:
+def test_story_page_reports_two_simultaneous_lock_holders(lock: StoryPresentation) -> None:
     words = {what: cells for what, *cells in told(lock)}
     assert words["Bob gets the lock seat."] == ["ann and bob both have it"] * 2
     assert words["Ann wakes up."] == ["bob has it"] * 2
     assert "One at a time?" in story_page(lock) and "No: two had the lock for 1" in story_page(lock)
 
 
-def test_the_page_ends_with_the_answer_for_each_database(lost: StoryPresentation) -> None:
+def test_story_page_ends_with_a_verdict_for_each_database(lost: StoryPresentation) -> None:
     page = story_page(lost)
     ends = re.findall(r'class="end \w*" data-name="([^"]+)">([^<]+)', page)
     assert ends == [
@@ -69,7 +69,7 @@ def test_the_page_ends_with_the_answer_for_each_database(lost: StoryPresentation
     assert "default-src 'none'" in page and "http" not in page.replace("http-equiv", "")
 
 
-def test_the_card_shows_what_went_wrong_what_came_of_it_and_the_end(
+def test_share_card_shows_three_key_events_at_1200_by_630_pixels(
     lost: StoryPresentation,
 ) -> None:
     chosen = [one.says for one in pick_key_events(list_story_events(lost.sides[0].shown))]
@@ -84,7 +84,7 @@ def test_the_card_shows_what_went_wrong_what_came_of_it_and_the_end(
     assert (options["width"], options["height"], options["scale"]) == (1200, 630, 1.0)
 
 
-def test_a_single_link_is_drawn_as_one_and_the_picture_begins_with_it() -> None:
+def test_single_broken_link_is_the_first_key_event_and_is_drawn_as_a_link() -> None:
     story = load_presentation(file_of("etcd-one-link"))
     first = pick_key_events(list_story_events(story.sides[0].shown))[0]
     assert first.says == "A and C do not reach each other."
@@ -94,7 +94,7 @@ def test_a_single_link_is_drawn_as_one_and_the_picture_begins_with_it() -> None:
     assert re.findall(r'<path d="([^"]+)"', drawn) == ["M29 7V1.5H129V7"]  # from A over B to C
 
 
-def test_a_users_text_stays_text(tmp_path: Path) -> None:
+def test_story_title_is_html_escaped(tmp_path: Path) -> None:
     file = tmp_path / "mine.toml"
     text = file_of("etcd-stale-read").read_text(encoding="utf-8")
     file.write_text(re.sub('story = ".*"', 'story = "<b>mine</b> & yours"', text), encoding="utf-8")
@@ -102,7 +102,7 @@ def test_a_users_text_stays_text(tmp_path: Path) -> None:
         assert "&lt;b&gt;mine&lt;/b&gt; &amp; yours" in drawn and "<b>mine" not in drawn
 
 
-def test_every_incident_stands_in_the_gallery_once_with_a_name_for_each_variant() -> None:
+def test_every_incident_is_listed_once_in_the_gallery_with_a_title_per_variant() -> None:
     files = {path.stem for path in file_of("x").parent.glob("*.toml")}
     assert files == incidents().keys()
     assert sum(len(chapter.incidents) for chapter in chapters()) == len(files)
@@ -118,7 +118,7 @@ def test_an_incident_is_found_by_its_name() -> None:
         story_file(Path("redis-short-outag"))
 
 
-def test_a_busy_cluster_shows_how_many_requests_each_machine_answered(tmp_path: Path) -> None:
+def test_story_with_a_workload_shows_successful_requests_per_node(tmp_path: Path) -> None:
     (tmp_path / "busy.toml").write_text(
         'policy = "abd"\nnodes = 3\nworkload = { rate = 8 }\nsteps = "1s cut B|A,C for 3s"'
     )

@@ -20,7 +20,7 @@ from capray.simulation.trial import simulate
 S = 1_000_000
 
 
-def test_two_writes_under_way_at_one_node_get_two_tags() -> None:
+def test_concurrent_writes_at_the_same_node_get_distinct_tags() -> None:
     """Lynch and Shvartsman 1997: tags are unique, by number and writer; their writer does one thing
     at a time."""
     link = FakeLink(Abd, 3)
@@ -33,9 +33,7 @@ def test_two_writes_under_way_at_one_node_get_two_tags() -> None:
     assert link.wait(link.request(1, "read", "x")).result == "b"
 
 
-def test_a_write_is_on_its_own_disk_before_it_is_sent_so_that_no_restart_gives_its_tag_again() -> (
-    None
-):
+def test_a_writer_syncs_a_value_to_disk_before_sending_the_value_to_replicas() -> None:
     """Guerraoui and Levy 2004: a writer that crashes must log before it sends, or it may write two
     values under one tag."""
     link = FakeLink(Abd, 3, sync_us=5_000)
@@ -46,7 +44,7 @@ def test_a_write_is_on_its_own_disk_before_it_is_sent_so_that_no_restart_gives_i
     assert link.values("x") == [None, None, None], "not on the disk of its writer, and nowhere else"
 
 
-def test_a_tag_that_others_read_before_its_writer_died_is_not_given_again() -> None:
+def test_a_restarted_writer_does_not_reuse_a_tag_that_a_reader_may_have_seen() -> None:
     """Lynch and Shvartsman 1997: tags are unique. A reader's second round spreads what it has read
     from the memory of a writer whose disk loses it."""
     link = FakeLink(Abd, 3, sync_us=5_000)
@@ -64,7 +62,7 @@ def test_a_tag_that_others_read_before_its_writer_died_is_not_given_again() -> N
     assert orders["lost by its writer"] != orders["after"]
 
 
-def test_operations_go_on_while_a_majority_is_not_faulty_and_remains_connected() -> None:
+def test_operations_complete_only_while_a_majority_is_up_and_connected() -> None:
     """ABD 1995: registers are emulated as long as a majority of the processors is not faulty and
     stays connected: with two of five down and one cut off nothing is answered, neither wrongly nor
     at all, until one is back."""
@@ -88,7 +86,9 @@ def test_operations_go_on_while_a_majority_is_not_faulty_and_remains_connected()
 
 
 @pytest.mark.parametrize(("f", "trips"), [("write", 4), ("read", 4)])
-def test_each_operation_is_two_rounds_to_a_majority_whoever_is_slow(f: str, trips: int) -> None:
+def test_an_operation_takes_two_round_trips_to_a_majority_despite_slow_replicas(
+    f: str, trips: int
+) -> None:
     """ABD 1995: a processor sends to all and waits for a majority to answer, twice; Lynch and
     Shvartsman 1997: query phase, propagation phase. Four delays for a read (of a value on disk) and
     for a write, which is logged here and there: two syncs."""
@@ -130,7 +130,7 @@ def test_a_read_writes_back_so_that_no_later_read_returns_an_older_value(
     assert [link.wait(link.request(node, "read", "x")).result for node in (2, 3, 4)] == [then] * 3
 
 
-def test_a_write_asks_a_majority_for_the_largest_tag_and_breaks_ties_by_its_own_name() -> None:
+def test_a_write_increments_the_largest_tag_of_a_majority_and_breaks_ties_by_node_id() -> None:
     """Lynch and Shvartsman 1997: a writer queries for the largest tag (t, _), and propagates its
     value with (t + 1, its id)."""
     link = FakeLink(Abd, 3)
@@ -151,7 +151,7 @@ def test_a_write_asks_a_majority_for_the_largest_tag_and_breaks_ties_by_its_own_
 
 
 @pytest.mark.parametrize(("nodes", "majority"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3)])
-def test_a_majority_is_more_than_half_of_any_number_of_nodes_and_of_one_it_is_that_one(
+def test_a_bare_majority_serves_reads_and_writes_at_any_cluster_size(
     nodes: int, majority: int
 ) -> None:
     """ABD 1995: majorities, since any two of them intersect. An operation that is over is
@@ -168,7 +168,7 @@ def test_a_majority_is_more_than_half_of_any_number_of_nodes_and_of_one_it_is_th
     assert not link.replica(0).running
 
 
-def test_a_node_that_comes_back_tells_the_record_what_it_holds() -> None:
+def test_a_restarted_node_reports_its_recovered_versions_to_the_trial_record() -> None:
     """Guerraoui and Levy 2004: what was stored is there again after a crash; the record of versions
     hears of it once more."""
     link = FakeLink(Abd, 3)
@@ -182,7 +182,7 @@ def test_a_node_that_comes_back_tells_the_record_what_it_holds() -> None:
     ] == [(1, "x", "a", (1, 0))]
 
 
-def test_through_cuts_and_crashes_nothing_acknowledged_is_lost_or_read_out_of_order() -> None:
+def test_history_stays_linearizable_through_a_network_partition_and_host_crashes() -> None:
     """ABD 1995: an atomic register, wherever majorities are; Guerraoui and Levy 2004: and whoever
     crashes comes back with what it stored."""
     faults = (
@@ -210,7 +210,7 @@ def test_through_cuts_and_crashes_nothing_acknowledged_is_lost_or_read_out_of_or
         ) == ("valid", 0, 0, 0)
 
 
-def test_a_majority_is_so_many_nodes_not_so_many_answers() -> None:
+def test_duplicated_replies_do_not_count_twice_towards_a_majority() -> None:
     """Datagrams may come twice."""
     link = Link(latency=Exponential(20_000), duplication=0.9, transport="datagram")
     load = Workload(rate=20, keys=1)
@@ -220,7 +220,7 @@ def test_a_majority_is_so_many_nodes_not_so_many_answers() -> None:
     assert measure(simulate(scenario.resolved(), 3))["linearizable"] == "valid"
 
 
-def test_what_a_broken_connection_has_lost_is_asked_again() -> None:
+def test_a_request_lost_on_a_broken_connection_is_resent() -> None:
     """ABD 1995: channels are reliable. Whose peer's host died takes the connection for open until it
     asks."""
     steps = ["1s write x = 1 at A", "2s crash-host B for 500ms", "30s read x at A"]

@@ -28,7 +28,7 @@ def batch_cluster() -> FakeLink:
     return link
 
 
-def test_with_a_batch_commit_log_a_value_can_be_read_once_it_is_on_disk() -> None:
+def test_with_a_batch_commit_log_a_value_is_not_readable_before_the_sync() -> None:
     """Keyspace.applyInternal: "write the mutation to the commitlog and memtables", in this order;
     CommitLog.add: "syncing disk if necessary"."""
     link = batch_cluster()
@@ -47,7 +47,7 @@ def test_with_a_batch_commit_log_a_value_can_be_read_once_it_is_on_disk() -> Non
     assert link.values("k0") == [None] * 4
 
 
-def test_a_mutation_that_comes_twice_is_acknowledged_when_the_disk_has_it() -> None:
+def test_a_duplicate_mutation_is_acknowledged_only_after_its_commit_log_sync() -> None:
     """CommitLog.add appends every mutation, and waits for its sync."""
     link = batch_cluster()
     sent = len(link.log)
@@ -63,7 +63,7 @@ def test_a_mutation_that_comes_twice_is_acknowledged_when_the_disk_has_it() -> N
     assert [line for line in link.log[sent:] if "Ack(id=8)" in line]
 
 
-def test_with_a_batch_commit_log_a_promise_is_on_disk_before_it_is_given() -> None:
+def test_with_a_batch_commit_log_a_paxos_promise_is_synced_before_being_sent() -> None:
     """SystemKeyspace.savePaxosWritePromise: a write of system.paxos, as any other."""
     link = batch_cluster()
     replica = link.replica(2)
@@ -89,7 +89,7 @@ def skewed(offset: str, **settings: Any) -> Record:
 
 
 @pytest.mark.parametrize("offset", ["9s", "-9s"])
-def test_a_clock_that_is_set_ends_no_request_under_way(offset: str) -> None:
+def test_clock_skew_does_not_expire_requests_in_flight(offset: str) -> None:
     """RequestCallbacks.expire: "long start = preciseTime.now()", a monotonic clock."""
     record = skewed(offset, internode_timeout="false")
     assert {op.type for op in record.history} == {"ok"}

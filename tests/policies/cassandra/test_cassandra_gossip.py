@@ -26,7 +26,7 @@ S = 1_000_000
     st.integers(0, 60 * S),
     st.integers(5, 16),
 )
-def test_suspicion_is_phi_above_the_threshold(
+def test_a_peer_is_suspected_exactly_when_phi_exceeds_the_threshold(
     intervals: list[int], silence: int, threshold: int
 ) -> None:
     """phi(t) = -log10(P_later(t)), and with exponential arrivals P_later(t) = e**(-t / mean)."""
@@ -41,14 +41,14 @@ def test_suspicion_is_phi_above_the_threshold(
         assert window.suspects(now + silence, threshold) == (phi > threshold)
 
 
-def test_phi_8_is_18_4_times_the_mean_interval() -> None:
+def test_phi_threshold_8_is_reached_after_18_4_mean_heartbeat_intervals() -> None:
     window = ArrivalWindow(0, S, S)
     assert 18.42 < window.conviction_after(8) / S < 18.43
     assert not window.suspects(window.conviction_after(8), 8)
     assert window.suspects(window.conviction_after(8) + 1, 8)
 
 
-def test_the_window_keeps_the_last_1000_intervals_and_none_above_the_maximum() -> None:
+def test_the_arrival_window_keeps_the_last_1000_intervals_and_ignores_overlong_gaps() -> None:
     window = ArrivalWindow(0, 7 * S, 2 * S)
     for i in range(1, SAMPLES + 1):
         window.heard(i * S)
@@ -63,7 +63,7 @@ def gossiping(nodes: int, seconds: int, **settings: int) -> FakeLink:
     return link
 
 
-def test_heartbeats_spread_to_all_within_seconds_also_in_a_large_cluster() -> None:
+def test_heartbeats_reach_all_30_nodes_within_seconds() -> None:
     link = gossiping(30, 12)
     for node in range(30):
         gossiper = link.replica(node).gossiper
@@ -84,12 +84,12 @@ def test_mean_intervals_between_heartbeats_are_about_the_gossip_interval() -> No
     assert 0.98 * S < sum(means) / len(means) < 1.35 * S
 
 
-def test_in_a_healthy_cluster_nobody_is_convicted() -> None:
+def test_no_node_is_marked_down_in_a_healthy_cluster() -> None:
     link = gossiping(5, 120)
     assert all(all(link.replica(node).gossiper.alive) for node in range(5))
 
 
-def test_one_way_cuts_go_unnoticed_while_gossip_flows_around_them() -> None:
+def test_an_asymmetric_partition_goes_undetected_while_gossip_has_another_route() -> None:
     """Heartbeats of 0 reach 1 through 2, so 1 does not convict 0 although it never hears it: the
     failure detector judges heartbeats."""
     link = gossiping(3, 5)
@@ -98,7 +98,7 @@ def test_one_way_cuts_go_unnoticed_while_gossip_flows_around_them() -> None:
     assert link.replica(1).gossiper.alive[0]
 
 
-def test_a_restarted_peer_is_known_by_its_higher_generation_and_is_up_again_after_an_echo() -> None:
+def test_a_restarted_peer_has_a_higher_generation_and_is_marked_up_after_an_echo() -> None:
     link = gossiping(3, 10)
     link.crash(1)
     link.run_for(S)
@@ -111,7 +111,7 @@ def test_a_restarted_peer_is_known_by_its_higher_generation_and_is_up_again_afte
 
 
 @pytest.mark.parametrize(("down_s", "kept"), [(4, True), (40, False)])
-def test_only_of_a_peer_that_was_taken_for_dead_are_the_intervals_learnt_anew(
+def test_a_restart_resets_heartbeat_intervals_only_if_the_peer_was_marked_down(
     down_s: int, kept: bool
 ) -> None:
     """Gossiper.notifyFailureDetector: "this node was dead and the generation changed, this
@@ -127,9 +127,7 @@ def test_only_of_a_peer_that_was_taken_for_dead_are_the_intervals_learnt_anew(
     assert (len(window.intervals) > known) == kept and (max(window.intervals) >= down_s * S) == kept
 
 
-def test_a_crashed_process_is_convicted_by_silence_though_its_connections_were_reset_at_once() -> (
-    None
-):
+def test_a_crashed_peer_is_marked_down_by_missed_heartbeats_not_by_connection_resets() -> None:
     link = gossiping(3, 10)
     link.crash(1)
     link.run_for(10 * S)
@@ -138,7 +136,7 @@ def test_a_crashed_process_is_convicted_by_silence_though_its_connections_were_r
     assert not link.replica(0).gossiper.alive[1]
 
 
-def test_a_node_that_was_paused_itself_convicts_nobody_for_5_s() -> None:
+def test_a_node_marks_no_peer_down_right_after_its_own_pause() -> None:
     link = gossiping(3, 5)
     gossiper = link.replica(0).gossiper
     gossiper.last_round -= 30 * S
@@ -148,13 +146,15 @@ def test_a_node_that_was_paused_itself_convicts_nobody_for_5_s() -> None:
     assert all(gossiper.alive)
 
 
-def test_seeds_are_spread_over_the_cluster() -> None:
+def test_seed_nodes_are_spread_over_the_cluster() -> None:
     assert gossiping(5, 0).replica(0).gossiper.seeds == (0, 2)
     assert gossiping(2, 0, seeds=9).replica(0).gossiper.seeds == (0, 1)
 
 
 @pytest.mark.parametrize(("node", "share"), [(0, 1 / 4), (1, 2 / 4)])
-def test_a_seed_does_not_count_itself_among_the_seeds(node: int, share: float) -> None:
+def test_a_seed_node_excludes_itself_when_choosing_a_seed_to_gossip_with(
+    node: int, share: float
+) -> None:
     """Gossiper.buildSeedsList leaves the own address out; maybeGossipToSeed: probability =
     seeds.size() / (live + unreachable)."""
     replica = Cassandra(node, 5, CassandraSettings(), Stream(7, "node", node))
@@ -166,7 +166,7 @@ def test_a_seed_does_not_count_itself_among_the_seeds(node: int, share: float) -
     assert abs(len(asked) / 4000 - share) < 0.03 and set(asked) == {0, 2} - {node}
 
 
-def test_a_crashed_peer_is_dialled_at_once_and_then_each_second_not_in_a_storm() -> None:
+def test_a_node_reconnects_to_a_crashed_peer_at_once_and_then_every_second() -> None:
     """Its host refuses at once; OutboundConnection waits up to 1 s before the next attempt."""
     replica = Cassandra(0, 3, CassandraSettings(), Stream(0, "node", 0))
     replica.on_disconnected(1)
@@ -187,7 +187,7 @@ def test_a_crashed_peer_is_dialled_at_once_and_then_each_second_not_in_a_storm()
 @pytest.mark.parametrize(
     "since, wait", [(0, 0), (100, 0), (500, 500), (1100, 0), (1600, 1400), (2990, 10), (3000, 0)]
 )
-def test_a_node_speaks_to_a_peer_whose_connection_was_lost_only_when_its_own_syn_gets_through(
+def test_an_outbound_connection_reopens_only_at_the_next_tcp_syn_attempt(
     since: int, wait: int
 ) -> None:
     """An OutboundConnection carries one direction: attempts of 2 s, each with SYNs at 0 and 1 s,
@@ -197,9 +197,7 @@ def test_a_node_speaks_to_a_peer_whose_connection_was_lost_only_when_its_own_syn
     assert gossiper._until_own_syn(since * 1000) == wait * 1000
 
 
-def test_what_is_held_for_such_a_peer_leaves_in_order_but_what_has_expired_and_all_but_the_newest_gossip_of_a_kind() -> (
-    None
-):
+def test_queued_messages_are_sent_in_order_without_expired_messages_or_superseded_gossip() -> None:
     link = FakeLink(Cassandra, 3, CassandraSettings())
     link.run_for(2 * S)
     replica = link.replica(0)
@@ -221,9 +219,7 @@ def test_what_is_held_for_such_a_peer_leaves_in_order_but_what_has_expired_and_a
     ]
 
 
-def test_a_connection_that_its_user_timeout_ended_is_dialled_at_once_and_conviction_does_not_begin_the_dial_anew() -> (
-    None
-):
+def test_marking_a_peer_down_does_not_restart_a_pending_connection_attempt() -> None:
     replica = Cassandra(0, 3, CassandraSettings(), Stream(0, "node", 0))
     replica.on_disconnected(1)
     assert (CONNECT, 1) in replica.effects
@@ -234,13 +230,15 @@ def test_a_connection_that_its_user_timeout_ended_is_dialled_at_once_and_convict
     assert replica.effects == [] and replica.gossiper.held[1] == [(2 * S, MutationAck(7))]
 
 
-def test_the_network_is_told_how_long_its_connections_wait() -> None:
+def test_internode_tcp_user_timeout_sets_the_timeout_of_simulated_connections() -> None:
     """conf/cassandra.yaml: "The amount of time unacknowledged data is allowed on a connection
     before we throw out the connection"."""
     assert Cassandra.user_timeout_us(CassandraSettings(internode_tcp_user_timeout_us=7)) == 7
 
 
-def test_peers_are_looked_at_only_when_one_could_be_convicted(monkeypatch) -> None:
+def test_the_failure_detector_skips_needless_checks_without_marking_any_peer_down_late(
+    monkeypatch,
+) -> None:
     """And none is convicted later for it, though short intervals make a window less patient."""
     looks, late = [], []
     suspects, judge = ArrivalWindow.suspects, Gossiper._judge

@@ -10,9 +10,7 @@ from capray.policies.cassandra.messages import HintMessage
 from capray.policies.cassandra.settings import CassandraSettings
 
 
-def test_a_hint_waits_for_the_flush_then_for_the_trigger_that_closes_its_file_then_for_the_one_that_sends_it() -> (
-    None
-):
+def test_a_hint_is_sent_only_after_a_flush_and_two_dispatch_triggers() -> None:
     node = MockHintNode()
     node.now = 1 * S
     node.write()
@@ -29,9 +27,7 @@ def test_a_hint_waits_for_the_flush_then_for_the_trigger_that_closes_its_file_th
     assert not node.sent and not node.timers
 
 
-def test_a_page_that_is_not_acknowledged_within_the_write_timeout_is_sent_again_at_the_next_trigger() -> (
-    None
-):
+def test_an_unacknowledged_hint_page_is_resent_at_the_next_dispatch_trigger() -> None:
     node = MockHintNode()
     node.write()
     node.until(26_999_999)
@@ -47,7 +43,7 @@ def test_a_page_that_is_not_acknowledged_within_the_write_timeout_is_sent_again_
     assert not node.hints.stores[1].files
 
 
-def test_a_partially_sent_file_goes_on_from_the_page_that_failed() -> None:
+def test_a_partially_sent_hint_file_resumes_from_the_failed_page() -> None:
     node = MockHintNode(hinted_handoff_throttle_bytes=0)
     page = PAGE_BYTES // HintMessage.size
     node.write(page + 3)
@@ -61,7 +57,7 @@ def test_a_partially_sent_file_goes_on_from_the_page_that_failed() -> None:
     assert [m.index for m in node.sent] == [page, page + 1, page + 2]
 
 
-def test_hints_acknowledged_in_another_order_are_not_sent_again() -> None:
+def test_hints_acknowledged_out_of_order_are_not_resent() -> None:
     """HintsDispatcher: a page is done when each of its hints was answered, in whatever order."""
     node = MockHintNode()
     node.write(5)
@@ -87,7 +83,7 @@ def test_hints_go_to_two_targets_at_a_time() -> None:
     assert node.hints.stores[3].dispatch is None
 
 
-def test_nothing_is_sent_to_a_peer_that_is_down() -> None:
+def test_hints_are_not_sent_to_a_peer_that_is_down() -> None:
     node = MockHintNode()
     node.write()
     node.alive[1] = False
@@ -100,7 +96,7 @@ def test_nothing_is_sent_to_a_peer_that_is_down() -> None:
     assert len(node.sent) == 1
 
 
-def test_the_throttle_is_shared_out_over_the_other_nodes() -> None:
+def test_the_hinted_handoff_throttle_is_divided_among_the_other_nodes() -> None:
     """64 KiB pages at 64 KiB/s over two other nodes: two seconds a page."""
     node = MockHintNode(hinted_handoff_throttle_bytes=65_536)
     page = PAGE_BYTES // HintMessage.size
@@ -114,7 +110,7 @@ def test_the_throttle_is_shared_out_over_the_other_nodes() -> None:
     assert len(node.sent) == page
 
 
-def test_the_window_counts_from_conviction_and_from_the_opening_of_the_oldest_file_kept() -> None:
+def test_the_hint_window_counts_from_peer_downtime_and_from_the_oldest_hint_file() -> None:
     """HintsStore.findOldestHintTimestamp: the timestamp of the first file to send, else of the one
     being written, which is when it was opened; what is in the buffer has none."""
     node = MockHintNode(max_hint_window_us=100 * S)
@@ -137,7 +133,7 @@ def test_the_window_counts_from_conviction_and_from_the_opening_of_the_oldest_fi
     assert node.hints.should_hint(1)
 
 
-def test_the_file_under_way_does_not_count_in_the_window_until_it_is_given_up() -> None:
+def test_a_hint_file_in_dispatch_counts_towards_the_hint_window_only_after_failing() -> None:
     """HintsDispatchExecutor polls a file from the store's queue, and offers it first again where
     its dispatch failed."""
     node = MockHintNode(max_hint_window_us=14 * S)
@@ -148,7 +144,7 @@ def test_the_file_under_way_does_not_count_in_the_window_until_it_is_given_up() 
     assert not node.hints.should_hint(1)
 
 
-def test_files_come_back_from_the_journal_without_those_that_were_sent() -> None:
+def test_a_restart_recovers_only_undelivered_hint_files() -> None:
     node = MockHintNode()
     node.write()
     node.until(25 * S)

@@ -70,7 +70,7 @@ LEVELS = {
 
 
 @pytest.mark.parametrize("level", LEVELS)
-def test_as_many_replicas_as_the_level_says_must_be_on_the_coordinators_side(level: Any) -> None:
+def test_a_request_succeeds_only_if_enough_replicas_for_its_level_are_reachable(level: Any) -> None:
     """Coordinator 4 holds no replica of k0, whose replicas 2, 1, 0 are cut off one after the other;
     a read asks one level less than ANY."""
     read = "ONE" if level == "ANY" else level
@@ -81,7 +81,7 @@ def test_as_many_replicas_as_the_level_says_must_be_on_the_coordinators_side(lev
         assert answered(link, 4, "read", "k0") == enough
 
 
-def test_write_operations_are_always_sent_to_all_replicas_regardless_of_consistency_level() -> None:
+def test_writes_are_sent_to_all_replicas_at_every_consistency_level() -> None:
     """dynamo.adoc: "Write operations are always sent to all replicas, regardless of consistency
     level."
     """
@@ -90,9 +90,7 @@ def test_write_operations_are_always_sent_to_all_replicas_regardless_of_consiste
         assert answered(link, 4, "write", "k0", "v") and link.values("k0")[:3] == ["v"] * 3
 
 
-def test_a_read_goes_to_enough_replicas_to_satisfy_the_level_and_speculative_retry_is_the_one_exception() -> (
-    None
-):
+def test_a_read_contacts_only_the_required_replicas_except_for_speculative_retry() -> None:
     """dynamo.adoc: "The one exception to this is when speculative retry may issue a redundant read
     request to an extra replica if the original replicas have not responded within a specified time
     window."
@@ -143,7 +141,7 @@ def test_local_quorum_sees_the_latest_write_of_its_own_data_centre() -> None:
     ] * 3
 
 
-def test_local_one_never_asks_a_remote_data_centre_and_one_may() -> None:
+def test_local_one_never_reads_from_a_remote_data_centre_but_level_one_may() -> None:
     """dynamo.adoc: "... read requests are not sent to replicas in a remote datacenter" (LOCAL_ONE);
     "Indeed ONE will succeed if a single replica is available in any datacenter."
     """
@@ -162,9 +160,7 @@ def test_local_one_never_asks_a_remote_data_centre_and_one_may() -> None:
         assert answered(link, 7, "read", "k0") == found
 
 
-def test_a_read_goes_to_the_nearest_replica_first_in_the_own_rack_then_in_the_own_data_centre() -> (
-    None
-):
+def test_a_read_prefers_a_replica_in_the_same_rack_and_data_centre() -> None:
     """snitch.adoc: "it teaches Cassandra enough about your network topology to route requests
     efficiently"; AbstractNetworkTopologySnitch.compareEndpoints(): itself, then its data centre,
     and there its rack."""
@@ -190,9 +186,7 @@ def test_a_read_goes_to_the_nearest_replica_first_in_the_own_rack_then_in_the_ow
             ] == [f"{node} -> {replica}"]
 
 
-def test_local_serial_is_linearizable_in_each_data_centre_and_serial_needs_a_majority_of_all() -> (
-    None
-):
+def test_local_serial_stays_available_between_partitioned_data_centres_and_serial_fails() -> None:
     """DataStax C# driver 2.6, IStatement.SetSerialConsistencyLevel: "Setting it to
     ConsistencyLevel.Serial guarantees full linearizability while ConsistencyLevel.LocalSerial
     guarantees it only in the local datacenter.": with the data centres cut apart each goes on by
@@ -255,7 +249,7 @@ def test_hints_carry_the_original_timestamp_so_they_cannot_overwrite_a_later_wri
     )
 
 
-def test_a_hint_is_stored_after_the_write_timeout_though_the_client_has_its_answer() -> None:
+def test_a_hint_is_stored_after_the_write_timeout_even_if_the_write_was_acknowledged() -> None:
     """hints.adoc: "(t1): The client receives a quorum acknowledgement ... (t2): After the write
     timeout (default 2s), the coordinator decides that replica_2 is unavailable and stores a hint to
     its local disk."
@@ -268,7 +262,7 @@ def test_a_hint_is_stored_after_the_write_timeout_though_the_client_has_its_answ
 
 
 # ---- dynamo.adoc, "Ring Membership and Failure Detection" ----------------------------------------
-def test_up_and_down_are_local_decisions_and_are_not_propagated() -> None:
+def test_each_node_marks_peers_up_or_down_locally_without_gossiping_the_decision() -> None:
     """dynamo.adoc: "UP and DOWN state are local node decisions and are not propagated with gossip."
     A node that hears nobody convicts all; they, who hear each other, convict it alone."""
     link = cluster()
@@ -278,7 +272,7 @@ def test_up_and_down_are_local_decisions_and_are_not_propagated() -> None:
     assert down == [[1, 2, 3, 4], [0], [0], [0], [0]]
 
 
-def test_reads_are_not_routed_to_a_convicted_node_and_its_writes_are_hinted_at_once() -> None:
+def test_a_node_marked_down_gets_no_reads_and_its_writes_are_hinted_at_once() -> None:
     """dynamo.adoc: "the failure detector 'convicts' that node, at which point Cassandra will stop
     routing reads to it (writes will typically be written to hints)"."""
     link = cluster(speculative_retry="never")
@@ -333,7 +327,7 @@ def test_blocking_read_repair_makes_quorum_reads_monotonic_and_none_does_not(
     assert link.wait(link.request(1, "read", "k0")).result == later
 
 
-def test_at_level_one_nothing_is_repaired_since_one_replica_only_is_asked() -> None:
+def test_reads_at_level_one_trigger_no_read_repair() -> None:
     """read_repair.adoc, table 1: ONE and LOCAL_ONE: "Read repair is not performed"; "Background
     read repair ... is removed [in] Cassandra 4.0"."""
     for level, stays in (("ONE", None), ("LOCAL_ONE", None), ("TWO", "v")):
@@ -343,7 +337,7 @@ def test_at_level_one_nothing_is_repaired_since_one_replica_only_is_asked() -> N
         assert link.values("k0")[1] == stays
 
 
-def test_a_repair_goes_only_to_replicas_that_are_not_up_to_date_and_were_asked() -> None:
+def test_read_repair_updates_only_stale_replicas_that_took_part_in_the_read() -> None:
     """read_repair.adoc: "If read repair is performed it is made only on the replicas that are not
     up-to-date and that are involved in the read request."
     """
@@ -353,7 +347,7 @@ def test_a_repair_goes_only_to_replicas_that_are_not_up_to_date_and_were_asked()
     assert link.values("k0")[:3] == ["v", "v", None]
 
 
-def test_a_repair_that_may_not_be_acknowledged_is_sent_to_a_replica_that_was_not_asked() -> None:
+def test_an_unacknowledged_read_repair_is_speculatively_sent_to_another_replica() -> None:
     """read_repair.adoc: "Cassandra 4.0 will also speculatively send a repair mutation to a minority
     of nodes not involved in the read repair data read / write cycle ... accepts acks from them in
     lieu of acks from the initial mutations sent out"."""
@@ -376,7 +370,7 @@ def test_a_repair_that_may_not_be_acknowledged_is_sent_to_a_replica_that_was_not
         assert percentile < reply.at - asked < percentile + 5_000
 
 
-def test_a_replica_that_was_asked_and_is_silent_does_not_count_as_up_to_date() -> None:
+def test_read_repair_does_not_count_an_unresponsive_replica_as_up_to_date() -> None:
     """read_repair.adoc, "in 2 successive quorum reads ..." (above): a repair waits for all that the
     level needs but the replicas that have answered with the newest row
     (DataResolver.resolveWithReadRepair: `replicaPlan.get().withContacts(context.replicas)`). All
@@ -394,7 +388,7 @@ def test_a_replica_that_was_asked_and_is_silent_does_not_count_as_up_to_date() -
 
 
 # ---- hints.adoc, guarantees.adoc -----------------------------------------------------------------
-def test_a_write_at_any_cannot_be_read_until_a_hint_has_brought_it_to_a_replica() -> None:
+def test_a_write_at_level_any_is_unreadable_until_its_hint_reaches_a_replica() -> None:
     """dynamo.adoc, ANY: "the coordinator will later attempt to replay the hint and deliver the
     mutation to the replicas": till then no replica has it."""
     link = cluster(write_consistency="ANY", read_consistency="ONE")
@@ -408,7 +402,7 @@ def test_a_write_at_any_cannot_be_read_until_a_hint_has_brought_it_to_a_replica(
     assert link.wait(link.request(0, "read", "k0")).result == "v"
 
 
-def test_a_hint_older_than_gc_grace_is_not_applied_lest_it_bring_back_what_was_deleted() -> None:
+def test_a_hint_older_than_gc_grace_is_not_applied() -> None:
     """hints.Hint.isLive: a hint lives for the smallest gc_grace_seconds of its tables; later it is
     acknowledged and not applied."""
     for grace, found in ((3 * S, None), (3600 * S, "v")):
@@ -421,7 +415,7 @@ def test_a_hint_older_than_gc_grace_is_not_applied_lest_it_bring_back_what_was_d
         assert link.values("k0")[2] == found and any("HintMessage" in line for line in link.log)
 
 
-def test_hints_are_best_effort_and_only_repair_brings_back_what_they_lost() -> None:
+def test_only_anti_entropy_repair_restores_a_write_whose_hint_was_lost() -> None:
     """hints.adoc: "Hints are best effort, however, and do not guarantee eventual consistency like
     anti-entropy repair does." The coordinator is lost with the hint in its memory."""
     for interval, found in ((0, None), (20 * S, "v")):
@@ -438,7 +432,7 @@ def test_hints_are_best_effort_and_only_repair_brings_back_what_they_lost() -> N
 
 
 # ---- dynamo.adoc, "Tunable Consistency" and Paxos ------------------------------------------------
-def test_with_w_plus_r_at_most_the_factor_a_read_may_miss_an_acknowledged_write() -> None:
+def test_a_read_may_miss_an_acknowledged_write_if_r_plus_w_is_at_most_rf() -> None:
     """dynamo.adoc: writes are visible where levels overlap, "W + R > RF"; ONE and ONE of three, for
     "throughput, latency, and availability", are not."""
     link = cluster(dynamic_snitch=False)
@@ -449,7 +443,7 @@ def test_with_w_plus_r_at_most_the_factor_a_read_may_miss_an_acknowledged_write(
     )
 
 
-def test_lightweight_transactions_on_one_key_are_ordered_whoever_coordinates() -> None:
+def test_a_serial_read_sees_the_latest_lightweight_transaction_of_any_coordinator() -> None:
     """guarantees.adoc: "Lightweight transactions with linearizable consistency": what one
     acknowledged, the next serial read finds, whoever coordinates."""
     link = cluster(write_consistency="SERIAL", read_consistency="SERIAL")

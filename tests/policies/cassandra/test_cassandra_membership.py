@@ -48,7 +48,7 @@ def members(record: Record, node: int) -> tuple[int, ...]:
     return [e.voters for e in record.members if e.what == "counts" and e.node == node][-1]
 
 
-def test_a_newcomer_serves_reads_once_the_ranges_that_it_will_hold_are_there() -> None:
+def test_a_joining_node_serves_clients_only_after_streaming_and_gossip_settling() -> None:
     """StorageService.joinTokenRing: 2 s, ring_delay, the streams. Its port opens once gossip has
     settled after that (CassandraDaemon.setup), 8 s later."""
     record = trial(4, "25s", {"kind": "add", "nodes": [3], "at": "5s"})
@@ -61,7 +61,7 @@ def test_a_newcomer_serves_reads_once_the_ranges_that_it_will_hold_are_there() -
     assert all(op.type == "ok" for op in record.history if op.node != 3)
 
 
-def test_with_one_of_three_dead_a_fourth_cannot_join_but_it_can_take_the_dead_ones_place() -> None:
+def test_a_dead_replica_blocks_bootstrap_of_a_new_node_but_can_be_replaced() -> None:
     """RangeStreamer: a range moves from the replica that loses it, or not at all, so that no
     acknowledged write is left behind; a replacement may read any replica."""
     joining = trial(4, "15s", DOWN | {"for": "12s"}, {"kind": "add", "nodes": [3], "at": "4s"})
@@ -94,7 +94,7 @@ def test_with_one_of_three_dead_a_fourth_cannot_join_but_it_can_take_the_dead_on
         ),
     ],
 )
-def test_a_node_that_may_not_join_ends(
+def test_a_node_that_is_not_allowed_to_join_exits_with_the_reason(
     nodes: int, duration: str, faults: list[dict[str, Any]], refusal: tuple[int, str]
 ) -> None:
     ((node, why),) = said(trial(nodes, duration, *faults), "exits")
@@ -102,9 +102,7 @@ def test_a_node_that_may_not_join_ends(
 
 
 @pytest.mark.parametrize(("at", "refused"), [(290, True), (330, False)])
-def test_one_that_died_while_it_joined_keeps_others_out_for_five_minutes(
-    at: int, refused: bool
-) -> None:
+def test_a_failed_bootstrap_blocks_other_joins_for_five_minutes(at: int, refused: bool) -> None:
     """Gossiper.getFatClientTimeoutForEndpoint: a node that was bootstrapping is kept for
     cassandra.failed_bootstrap_timeout_ms, 300 s after it was last heard of."""
     joins = {"kind": "add", "nodes": [3], "at": "5s"}
@@ -116,7 +114,7 @@ def test_one_that_died_while_it_joined_keeps_others_out_for_five_minutes(
     assert members(record, 0) == ((0, 1, 2) if refused else (0, 1, 2, 4))
 
 
-def test_a_node_leaves_once_others_have_its_ranges_but_not_the_third_of_three() -> None:
+def test_decommission_streams_ranges_away_but_is_rejected_in_a_three_node_cluster() -> None:
     """StorageService.decommission; system_distributed has three replicas."""
     leaving = {"kind": "remove", "nodes": [2], "at": "3s"}
     (refused,) = said(trial(3, "8s", leaving), "refused")
@@ -128,7 +126,7 @@ def test_a_node_leaves_once_others_have_its_ranges_but_not_the_third_of_three() 
     assert all(op.type == "ok" for op in record.history if op.node != 2)
 
 
-def test_a_dead_nodes_ranges_are_fetched_from_the_replicas_left() -> None:
+def test_removenode_streams_a_dead_nodes_ranges_from_the_remaining_replicas() -> None:
     """StorageService.removeNode, restoreReplicaCount: once the dead one is seen to be down."""
     record = trial(5, "35s", DOWN | {"for": "30s"}, {"kind": "remove", "nodes": [1], "at": "4s"})
     taken = next(e.at for e in record.members if e.what == "taken")
@@ -137,7 +135,7 @@ def test_a_dead_nodes_ranges_are_fetched_from_the_replicas_left() -> None:
     assert members(record, 0) == (0, 2, 3, 4)
 
 
-def test_a_write_goes_to_a_newcomer_too_and_waits_for_one_more() -> None:
+def test_a_write_goes_to_a_pending_replica_and_needs_an_extra_acknowledgement() -> None:
     """ConsistencyLevel.blockForWrite: of three replicas and one pending, QUORUM takes three."""
     settings = CassandraSettings(write_consistency="QUORUM", partitioner="key_number")
     replica = Cassandra(0, 4, settings, Stream(0, "node", 0))
@@ -152,7 +150,9 @@ def test_a_write_goes_to_a_newcomer_too_and_waits_for_one_more() -> None:
 
 
 @given(st.integers(3, 7), st.data())
-def test_who_is_pending_is_a_replica_once_the_move_is_done(nodes: int, data: st.DataObject) -> None:
+def test_pending_replicas_become_natural_replicas_when_the_range_movement_ends(
+    nodes: int, data: st.DataObject
+) -> None:
     members = data.draw(st.sets(st.integers(0, nodes - 1), min_size=2, max_size=nodes - 1))
     newcomer = data.draw(st.sampled_from(sorted(set(range(nodes)) - members)))
     mover, begins, ends = data.draw(
@@ -174,14 +174,14 @@ def test_who_is_pending_is_a_replica_once_the_move_is_done(nodes: int, data: st.
         assert ring.natural(place) == later and set(pending) == set(later) - set(before[place])
 
 
-def test_whose_place_was_taken_gets_a_free_one_when_it_joins_again() -> None:
+def test_a_replaced_node_gets_a_free_ring_position_when_rejoining() -> None:
     ring = Topology(CassandraSettings(), 4, (0, 1, 2))
     assert ring.place_for(3) == 3
     ring.learn(3, (NORMAL, 1, -1))  # it has replaced node 1
     assert ring.place_for(1) == 3 and ring.place_of(3) == 1
 
 
-def test_a_change_of_members_is_the_same_in_windows() -> None:
+def test_a_membership_change_is_identical_with_and_without_lookahead_windows() -> None:
     adding = {"kind": "add", "nodes": [3], "at": "1s"}
     raw = {"policy": "cassandra", "nodes": 4, "faults": [adding], "duration": "8s"}
     scenario = from_dict({**raw, "settings": {"ring_delay": "2s"}, "quiet": "1s"})
@@ -196,7 +196,7 @@ def test_a_node_that_has_left_can_join_again() -> None:
     assert members(record, 0) == members(record, 2) == (0, 1, 2, 3)
 
 
-def test_a_dead_node_is_removed_while_another_joins_once_its_heirs_have_its_ranges() -> None:
+def test_a_dead_node_can_be_removed_while_another_node_joins() -> None:
     """getChangedRangesForLeaving looks at members only: the newcomer fetches its own by itself."""
     dead = DOWN | {"nodes": [4], "for": "40s"}
     steps = (

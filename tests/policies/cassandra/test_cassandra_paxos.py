@@ -34,7 +34,7 @@ def test_a_lightweight_transaction_takes_four_round_trips_and_a_serial_read_thre
     ("level", "round_trips"), [("ANY", 3), ("ONE", 3), ("TWO", 4), ("QUORUM", 4), ("ALL", None)]
 )
 @pytest.mark.parametrize("serial", [False, True])
-def test_a_client_is_answered_once_as_many_as_its_ordinary_level_needs_have_the_commit(
+def test_a_lightweight_transaction_waits_for_commits_at_its_commit_consistency_level(
     level: str, round_trips: int | None, serial: bool
 ) -> None:
     """StorageProxy.cas: "consistencyForCommit: the consistency level for write done during the
@@ -49,7 +49,7 @@ def test_a_client_is_answered_once_as_many_as_its_ordinary_level_needs_have_the_
     assert (reply.outcome, reply.at - begun) == ("ok" if round_trips else "info", took)
 
 
-def test_with_two_nodes_still_to_become_replicas_a_transaction_is_refused() -> None:
+def test_a_lightweight_transaction_is_rejected_with_two_pending_range_movements() -> None:
     """ReplicaPlans.forPaxos: "Cannot perform LWT operation as there is more than one (%d) pending
     range movement"."""
     for leaving, error in (((1,), None), ((1, 2), "UNAVAILABLE")):
@@ -58,7 +58,7 @@ def test_with_two_nodes_still_to_become_replicas_a_transaction_is_refused() -> N
         assert link.wait(link.request(0, "write", "k0", "v")).error == error
 
 
-def test_without_a_quorum_it_times_out_before_conviction_and_is_refused_after() -> None:
+def test_paxos_without_a_quorum_times_out_and_is_unavailable_once_peers_are_marked_down() -> None:
     link = cluster()
     link.cut([[0, 1], [2, 3, 4]])
     write, read = (
@@ -71,7 +71,7 @@ def test_without_a_quorum_it_times_out_before_conviction_and_is_refused_after() 
     assert link.wait(link.request(0, "write", "k2", "v")).error == "UNAVAILABLE"
 
 
-def test_all_phases_together_have_the_write_timeout_from_the_request() -> None:
+def test_all_paxos_phases_share_a_single_write_timeout() -> None:
     """RequestTime.computeTimeout: prepared and read by 1 ms, proposed into a cut, and answered 2 s
     after the request, not after the proposal."""
     link = cluster()
@@ -82,9 +82,7 @@ def test_all_phases_together_have_the_write_timeout_from_the_request() -> None:
     assert (reply.outcome, reply.error, reply.at - begun) == ("info", "CasWriteTimeout", 2 * S)
 
 
-def test_what_a_quorum_accepted_is_finished_by_the_next_transaction_though_its_proposer_is_gone() -> (
-    None
-):
+def test_the_next_transaction_finishes_an_accepted_proposal_of_a_crashed_proposer() -> None:
     link = cluster()
     asked = link.request(4, "write", "k0", "v")
     link.run_for(1300)  # proposals are on their way, after the round trips of prepare and read
@@ -99,7 +97,7 @@ def test_what_a_quorum_accepted_is_finished_by_the_next_transaction_though_its_p
     assert link.values("k0")[:3] == ["v"] * 3
 
 
-def test_contending_proposers_all_come_through_or_time_out_and_replicas_agree() -> None:
+def test_contending_proposers_succeed_or_time_out_and_replicas_agree() -> None:
     link = cluster()
     asked = [link.request(node, "write", "k0", f"v{node}") for node in range(5)]
     link.run_for(5 * S)
@@ -108,9 +106,7 @@ def test_contending_proposers_all_come_through_or_time_out_and_replicas_agree() 
     assert len(set(link.values("k0")[:3])) == 1
 
 
-def test_the_row_is_read_of_a_quorum_only_so_that_a_cut_off_replica_can_hang_a_transaction_that_a_quorum_has_promised() -> (
-    None
-):
+def test_a_partitioned_replica_times_out_the_paxos_read_phase_without_speculative_retry() -> None:
     """readOne at QUORUM asks two of three in the snitch's order; speculative retry, or the
     time-outs that re-rank the replicas, end it."""
     link = cluster(dynamic_snitch=False, speculative_retry="never")
@@ -131,7 +127,7 @@ def test_the_row_is_read_of_a_quorum_only_so_that_a_cut_off_replica_can_hang_a_t
 
 
 @pytest.mark.parametrize("f", ["write", "read"])
-def test_a_proposal_accepted_in_part_and_refused_in_part_has_an_unknown_result(f: str) -> None:
+def test_a_partially_accepted_proposal_ends_with_cas_write_unknown(f: str) -> None:
     """CasWriteUnknownResultException, of a write and of a serial read's empty proposal alike:
     somebody may finish what one replica accepted."""
     link = cluster()
@@ -160,7 +156,7 @@ def test_promises_outlive_a_process_crash() -> None:
 
 
 # ---- broken on purpose ---------------------------------------------------------------------------
-def test_mutant_that_forgets_what_was_accepted_loses_what_a_quorum_has_decided(
+def test_mutant_that_ignores_accepted_proposals_loses_a_decided_write(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def blind(self: Paxos, t: Any) -> None:
@@ -171,10 +167,10 @@ def test_mutant_that_forgets_what_was_accepted_loses_what_a_quorum_has_decided(
 
     monkeypatch.setattr(Paxos, "_promised", blind)
     with pytest.raises(AssertionError):
-        test_what_a_quorum_accepted_is_finished_by_the_next_transaction_though_its_proposer_is_gone()
+        test_the_next_transaction_finishes_an_accepted_proposal_of_a_crashed_proposer()
 
 
-def test_what_one_serial_read_has_seen_a_later_one_sees_too() -> None:
+def test_serial_reads_are_monotonic_after_the_only_committed_replica_crashes() -> None:
     """A decision that was committed on one replica only, and read there: the read brings it to a
     quorum first, so that the loss of that replica hides nothing."""
     link = cluster(read_repair="none", dynamic_snitch=False, hinted_handoff=False)
@@ -191,10 +187,12 @@ def test_what_one_serial_read_has_seen_a_later_one_sees_too() -> None:
     assert link.wait(link.request(1, "read", "k0")).result == "v"
 
 
-def test_mutant_that_reads_without_a_ballot_goes_backwards(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_mutant_that_reads_without_a_ballot_breaks_monotonic_reads(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(Paxos, "_prepare", _read_straight_away(Paxos._prepare))
     with pytest.raises(AssertionError, match="None == 'v'"):
-        test_what_one_serial_read_has_seen_a_later_one_sees_too()
+        test_serial_reads_are_monotonic_after_the_only_committed_replica_crashes()
 
 
 def _read_straight_away(prepare: Any) -> Any:
@@ -207,9 +205,7 @@ def _read_straight_away(prepare: Any) -> Any:
     return hasty
 
 
-def test_of_two_ballots_of_one_microsecond_the_second_is_refused_since_cells_are_stamped_by_it() -> (
-    None
-):
+def test_a_second_ballot_with_the_same_timestamp_is_rejected() -> None:
     """Commit.isAfter compares the ballots' times alone; else two decisions would carry one
     timestamp, and the larger value would win over the later."""
     link = cluster()
@@ -226,9 +222,7 @@ def hinted(link: FakeLink, node: int) -> list[int]:
     return [target for target, _ in link.replica(node).hints.buffer]
 
 
-def test_a_commit_that_comes_after_the_write_timeout_has_expired_and_the_silent_replica_has_a_hint() -> (
-    None
-):
+def test_an_expired_paxos_commit_is_dropped_and_hinted_for_the_unreachable_replica() -> None:
     """PAXOS_COMMIT_REQ has writeTimeout (net.Verb); AbstractWriteResponseHandler.onFailure hints
     whom the callbacks expired for."""
     link = cluster(dynamic_snitch=False)
@@ -241,7 +235,7 @@ def test_a_commit_that_comes_after_the_write_timeout_has_expired_and_the_silent_
     assert link.values("k0")[:3] == ["v", "v", None]
 
 
-def test_whom_the_end_of_an_earlier_transaction_did_not_reach_has_a_hint_too() -> None:
+def test_finishing_an_earlier_transaction_stores_a_hint_for_an_unreachable_replica() -> None:
     """commitPaxos(refreshedInProgress, ..., allowHints false) stores none for those that are down;
     for the silent its callbacks do."""
     link = cluster(dynamic_snitch=False)
@@ -254,9 +248,7 @@ def test_whom_the_end_of_an_earlier_transaction_did_not_reach_has_a_hint_too() -
     assert hinted(link, 3) == [2]
 
 
-def test_ballots_are_stamped_in_milliseconds_and_what_a_clock_ahead_has_promised_is_not_remembered() -> (
-    None
-):
+def test_ballot_times_use_milliseconds_and_do_not_retain_a_peers_future_timestamp() -> None:
     """ClientState.getTimestampForPaxos: "a single node in the future could corrupt the clock of all
     nodes" (CASSANDRA-11991)."""
     replica = Cassandra(0, 5, CassandraSettings(), Stream(0, "node", 0))
@@ -265,9 +257,7 @@ def test_ballots_are_stamped_in_milliseconds_and_what_a_clock_ahead_has_promised
     assert times == [7_654_000, 7_654_001, 9_000_000, 9_000_000, 7_654_002]
 
 
-def test_a_coordinator_whose_clock_is_behind_is_refused_first_and_then_goes_above_what_was_promised() -> (
-    None
-):
+def test_a_coordinator_with_a_lagging_clock_retries_above_the_promised_ballot() -> None:
     link = cluster()
     link.skew(3, 5 * S)
     assert link.wait(link.request(3, "write", "k0", "ahead")).outcome == "ok"
@@ -278,9 +268,7 @@ def test_a_coordinator_whose_clock_is_behind_is_refused_first_and_then_goes_abov
     assert link.values("k0")[:3] == ["behind"] * 3
 
 
-def test_what_is_older_than_the_last_commit_here_is_refused_though_that_ones_prepare_never_came() -> (
-    None
-):
+def test_a_ballot_older_than_the_last_commit_is_rejected_without_a_prior_promise() -> None:
     """PaxosState.legacyPrepare, legacyPropose: latestWitnessedOrLowBound is the latest of promised,
     accepted and committed."""
     link = cluster()

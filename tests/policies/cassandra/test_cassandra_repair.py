@@ -19,7 +19,7 @@ rows = st.dictionaries(st.text("abcdé", min_size=1, max_size=3), row, max_size=
 
 
 @given(rows, rows)
-def test_trees_differ_in_exactly_the_leaves_in_which_the_rows_do(
+def test_merkle_trees_differ_in_exactly_the_leaves_with_differing_rows(
     one: dict[str, Cell], other: dict[str, Cell]
 ) -> None:
     depth = 5
@@ -32,7 +32,7 @@ def test_trees_differ_in_exactly_the_leaves_in_which_the_rows_do(
     )
 
 
-def test_a_tree_does_not_depend_on_the_order_of_rows() -> None:
+def test_a_merkle_tree_does_not_depend_on_the_order_of_rows() -> None:
     some = [(f"k{i}", (i, f"v{i}", 0)) for i in range(50)]
     assert merkle.build(some, 8) == merkle.build(some[::-1], 8)
     assert len(merkle.build(some, 8)) == 2 * 2**8 - 1
@@ -70,7 +70,7 @@ def test_repair_makes_the_replicas_of_a_range_equal() -> None:
     )
 
 
-def test_without_repair_hints_and_reads_nothing_converges() -> None:
+def test_replicas_do_not_converge_without_repair_hints_or_reads() -> None:
     link = missed_by_node_2()
     link.run_for(100 * S)
     assert link.values("k0")[2] is None
@@ -125,9 +125,7 @@ def deleted_behind_node_2(gc_grace_us: int, **options: Any) -> FakeLink:
     return link
 
 
-def test_a_tombstone_wins_over_the_older_value_in_reads_and_is_repaired_to_the_replica_that_missed_it() -> (
-    None
-):
+def test_a_tombstone_beats_an_older_value_and_is_spread_by_read_repair() -> None:
     link = deleted_behind_node_2(1000 * S)
     link.cut([[0], [1, 2, 3, 4]])  # so that nodes 1 and 2 answer
     reply = link.wait(link.request(2, "read", "k0"))
@@ -149,7 +147,7 @@ def test_after_gc_grace_a_replica_that_missed_the_tombstone_brings_the_value_bac
     assert link.values("k0")[1] == "v"
 
 
-def test_repair_within_gc_grace_prevents_that() -> None:
+def test_repair_within_gc_grace_prevents_resurrection_of_deleted_data() -> None:
     link = deleted_behind_node_2(30 * S, anti_entropy_interval_us=10 * S)
     link.run_for(60 * S)
     assert link.values("k0") == [None] * 5 and "k0" not in link.replica(2).cells

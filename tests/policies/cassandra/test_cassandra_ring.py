@@ -24,14 +24,12 @@ def test_tokens_are_those_of_the_murmur3_partitioner(key: bytes, token: int) -> 
     assert ring.token(key) == token
 
 
-def test_initial_tokens_are_the_manuals_formula() -> None:
+def test_initial_tokens_are_evenly_spaced_around_the_ring() -> None:
     assert ring.initial_tokens(4) == (-(2**63), -(2**62), 0, 2**62)
 
 
 @given(st.text(max_size=20), st.integers(1, 30))
-def test_the_owner_is_the_first_node_clockwise_whose_token_is_not_below_the_keys(
-    key: str, nodes: int
-) -> None:
+def test_a_key_belongs_to_the_first_node_clockwise_from_its_token(key: str, nodes: int) -> None:
     tokens = ring.initial_tokens(nodes)
     at_or_after = [n for n in range(nodes) if tokens[n] >= ring.token(key)]
     assert ring.owner(key, nodes) == (at_or_after[0] if at_or_after else 0)
@@ -42,7 +40,7 @@ def test_keys_spread_over_the_ring() -> None:
     assert all(300 < owners.count(node) < 500 for node in range(5))
 
 
-def test_key_number_puts_one_key_into_each_range() -> None:
+def test_the_key_number_partitioner_assigns_keys_to_ranges_round_robin() -> None:
     assert [ring.owner(f"k{i}", 5, "key_number") for i in range(7)] == [0, 1, 2, 3, 4, 0, 1]
     assert ring.owner("nothing", 5, "key_number") == 0
 
@@ -54,7 +52,7 @@ def test_simple_strategy_takes_the_next_nodes_clockwise() -> None:
 @given(
     st.integers(1, 4), st.integers(1, 3), st.integers(1, 3), st.integers(0, 40), st.integers(1, 30)
 )
-def test_network_topology_gives_each_data_centre_its_factor_and_repeats_a_rack_only_when_it_must(
+def test_network_topology_places_rf_replicas_per_data_centre_on_distinct_racks(
     datacenters: int, racks: int, factor: int, first: int, extra: int
 ) -> None:
     nodes = datacenters * factor + extra
@@ -82,14 +80,14 @@ def test_network_topology_gives_each_data_centre_its_factor_and_repeats_a_rack_o
         ("ALL", (3, 2), 5),
     ],
 )
-def test_levels_block_for_as_many_as_the_manual_says(
+def test_each_consistency_level_blocks_for_the_documented_number_of_replicas(
     level: str, factors: tuple[int, ...], count: int
 ) -> None:
     assert ring.block_for(level, factors) == count
     assert sum(c for _, c in ring.requirements(level, factors, 0)) == count
 
 
-def test_a_local_quorum_is_one_of_the_coordinators_data_centre() -> None:
+def test_local_quorum_counts_only_replicas_in_the_coordinators_data_centre() -> None:
     assert [ring.requirements("LOCAL_QUORUM", (2, 2, 1), dc) for dc in (0, 2)] == [
         ((0, 2),),
         ((2, 1),),

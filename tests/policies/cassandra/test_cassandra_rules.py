@@ -42,7 +42,7 @@ def preparing(value: Any = "new") -> tuple[Cassandra, Any]:
 @pytest.mark.parametrize(
     ("committed", "finishes"), [(NONE, "of 200"), ((150, 1), "of 200"), ((200, 2), None)]
 )
-def test_of_what_was_left_accepted_the_newest_is_finished_unless_it_is_committed(
+def test_paxos_finishes_the_newest_accepted_proposal_unless_already_committed(
     turned: bool, committed: Ballot, finishes: str | None
 ) -> None:
     """StorageProxy.beginAndRepairPaxos: "If we have an in-progress ballot greater than the MRC we
@@ -61,7 +61,7 @@ def test_of_what_was_left_accepted_the_newest_is_finished_unless_it_is_committed
     )
 
 
-def test_a_conditional_delete_leaves_a_tombstone_with_its_time_and_a_write_none() -> None:
+def test_only_a_conditional_delete_carries_a_local_deletion_time() -> None:
     """documentation, Tombstones: a delete carries its local deletion time, from which
     gc_grace_seconds counts; a live cell has none."""
     for value in (None, "v"):
@@ -75,7 +75,7 @@ def test_a_conditional_delete_leaves_a_tombstone_with_its_time_and_a_write_none(
         }
 
 
-def test_only_those_that_returned_an_older_row_are_repaired() -> None:
+def test_read_repair_writes_only_to_replicas_that_returned_a_stale_row() -> None:
     """DataResolver: a repair mutation is the difference from what a source returned: none for one
     that is up to date."""
     link = cluster(read_consistency="ALL", write_consistency="ALL")
@@ -91,7 +91,7 @@ def test_only_those_that_returned_an_older_row_are_repaired() -> None:
     ]
 
 
-def test_a_read_is_answered_when_all_the_repairs_that_its_level_needs_are_acknowledged() -> None:
+def test_a_read_blocks_until_enough_read_repairs_are_acknowledged() -> None:
     """read_repair.adoc, Blocking: "the read will block on writes sent to other replicas until the
     CL is reached by the writes" (BlockingPartitionRepair)."""
     replica = cluster().replica(0)
@@ -107,7 +107,7 @@ def test_a_read_is_answered_when_all_the_repairs_that_its_level_needs_are_acknow
     ] and not sent(replica, ReadRepair)
 
 
-def test_a_tree_of_an_earlier_repair_is_not_compared() -> None:
+def test_a_merkle_tree_from_an_earlier_repair_session_is_ignored() -> None:
     """RepairJob: a validation belongs to its session: what a node held then says nothing now."""
     replica = cluster().replica(0)
     replica.repair.begin()
@@ -132,7 +132,7 @@ def test_a_closed_file_of_hints_is_sent_while_another_is_being_written() -> None
     assert [message.key for message in node.sent] == ["k0"]
 
 
-def test_before_anything_is_known_of_its_peers_a_write_waits_for_half_its_time_out() -> None:
+def test_the_speculative_write_threshold_starts_at_half_the_write_timeout() -> None:
     """ColumnFamilyStore: additionalWriteLatencyMicros begins as
     DatabaseDescriptor.getWriteRpcTimeout / 2."""
     replica = cluster(write_request_timeout_us=3 * S).replica(0)
@@ -140,7 +140,7 @@ def test_before_anything_is_known_of_its_peers_a_write_waits_for_half_its_time_o
 
 
 @pytest.mark.parametrize("f", ["write", "read"])
-def test_the_latency_of_a_request_that_is_refused_counts(f: str) -> None:
+def test_an_unavailable_request_counts_towards_the_latency_percentile(f: str) -> None:
     """StorageProxy.mutate and readRegular: coordinatorWriteLatency and coordinatorReadLatency are
     updated in `finally`, also where it was Unavailable."""
     replica = cluster(write_consistency="ALL", read_consistency="ALL").replica(0)

@@ -32,7 +32,7 @@ from capray.simulation.trial import simulate
         ({"past_read_timeouts": (1, 2, -1)}, 3, "past_read_timeouts: [1, 2, -1]"),
     ],
 )
-def test_settings_that_cannot_work_are_refused_by_name(
+def test_invalid_settings_are_rejected_with_the_name_of_the_setting(
     settings: Any, nodes: int, word: str
 ) -> None:
     (problem,) = CassandraSettings(**settings).problems(nodes)
@@ -40,13 +40,13 @@ def test_settings_that_cannot_work_are_refused_by_name(
 
 
 @pytest.mark.parametrize("nodes", [1, 2, 3, 100])
-def test_the_default_factor_is_three_or_all_nodes_if_fewer(nodes: int) -> None:
+def test_the_default_replication_factor_is_three_or_all_nodes_if_fewer(nodes: int) -> None:
     settings = CassandraSettings()
     assert settings.problems(nodes) == []
     assert len(Cassandra.placement("anything", nodes, settings)) == min(3, nodes)
 
 
-def test_data_centres_follow_the_regions_of_a_link_so_that_local_quorum_stays_in_one() -> None:
+def test_data_centres_default_to_network_regions_so_local_quorum_avoids_wan_latency() -> None:
     """Ec2Snitch: a region is a data centre. Oregon is 41 ms from Virginia, one way."""
     settings = {"strategy": "network_topology", "write_consistency": "LOCAL_QUORUM"}
     spans: dict[Any, bool] = {}
@@ -79,19 +79,19 @@ def test_data_centres_follow_the_regions_of_a_link_so_that_local_quorum_stays_in
         ("simple", "wan-3dc", 1),
     ],
 )
-def test_a_data_centre_is_left_to_the_link_only_where_it_matters(
+def test_the_data_centre_count_follows_network_regions_only_for_network_topology(
     strategy: str, link: str, centres: int
 ) -> None:
     found = from_dict({"policy": "cassandra", "link": link, "settings": {"strategy": strategy}})
     assert getattr(found.policy_settings, "datacenters") == centres  # noqa: B009
 
 
-def test_every_setting_says_what_it_means() -> None:
+def test_every_setting_has_a_description() -> None:
     for row in settings_table(Cassandra):
         assert len(row["meaning"]) > 20, row["setting"]
 
 
-def test_any_is_a_level_for_writes_only() -> None:
+def test_consistency_level_any_is_accepted_only_for_writes() -> None:
     """ "ANY ConsistencyLevel is only supported for writes"."""
     with pytest.raises(msgspec.ValidationError):
         msgspec.convert({"read_consistency": "ANY"}, CassandraSettings)
@@ -131,7 +131,7 @@ MS, S = 1_000, 1_000_000
         ("speculative_retry", "99p", "WITH speculative_retry = '99p'"),
     ],
 )
-def test_defaults_are_those_of_5_0(setting: str, value: object, line: str) -> None:
+def test_defaults_match_cassandra_5_0(setting: str, value: object, line: str) -> None:
     """conf/cassandra.yaml, asked of config.Config of 5.0.4 where a line is a comment there; and a
     table's options."""
     assert getattr(CassandraSettings(), setting) == value, line
@@ -141,7 +141,7 @@ def test_defaults_are_those_of_5_0(setting: str, value: object, line: str) -> No
     "level, healthy, with_two_nodes",
     [("ONE", 1, 1), ("TWO", 1, 1), ("QUORUM", 1, 0), ("SERIAL", 1, 0), ("ALL", 0, 0)],
 )
-def test_levels_count_from_a_replication_factor_above_the_nodes(
+def test_required_replicas_follow_the_replication_factor_even_above_the_node_count(
     level: str, healthy: int, with_two_nodes: int
 ) -> None:
     """With a factor of 5, QUORUM needs 3 replicas and ALL needs 5 (ConsistencyLevel.blockFor)."""
@@ -159,7 +159,7 @@ def test_levels_count_from_a_replication_factor_above_the_nodes(
     assert (needed <= 3, needed <= 2) == (healthy, with_two_nodes)
 
 
-def test_a_small_data_centre_cannot_reach_its_local_quorum() -> None:
+def test_a_data_centre_too_small_for_local_quorum_produces_a_warning() -> None:
     settings = CassandraSettings(
         strategy="network_topology",
         datacenters=3,

@@ -25,7 +25,7 @@ def snitch(nearest_first: bool = False, enabled: bool = True, badness: int = 100
 
 
 @given(st.lists(st.tuples(st.integers(0, 500_000), st.integers(0, 40)), min_size=1, max_size=60))
-def test_the_median_weighs_samples_by_e_to_the_three_quarters_per_whole_second(
+def test_the_reservoir_median_weights_samples_with_exponential_decay(
     gaps: list[tuple[int, int]],
 ) -> None:
     """ExponentiallyDecayingReservoir.update(value) passes currentTimeInSeconds(): samples of one
@@ -53,7 +53,7 @@ def test_the_median_weighs_samples_by_e_to_the_three_quarters_per_whole_second(
         max_size=60,
     )
 )
-def test_a_median_is_the_same_however_often_it_was_asked_for(
+def test_querying_the_median_does_not_change_later_medians(
     samples: list[tuple[int, int, bool]],
 ) -> None:
     asked, silent, now = Reservoir(), Reservoir(), 0
@@ -66,7 +66,7 @@ def test_a_median_is_the_same_however_often_it_was_asked_for(
     assert asked.median() == silent.median()
 
 
-def test_samples_of_one_second_weigh_alike() -> None:
+def test_samples_within_the_same_second_have_equal_weight() -> None:
     """currentTimeInSeconds(): by finer time the last would weigh 2.08 times a first one, and be the
     median."""
     reservoir = Reservoir()
@@ -75,7 +75,7 @@ def test_samples_of_one_second_weigh_alike() -> None:
     assert reservoir.median() == 1
 
 
-def test_old_samples_fade_so_that_one_time_out_after_5_s_of_silence_outweighs_them() -> None:
+def test_a_single_recent_timeout_outweighs_latency_samples_from_5_s_earlier() -> None:
     reservoir = Reservoir()
     for i in range(30):
         reservoir.add(i * S // 10, 2)
@@ -90,16 +90,12 @@ def test_a_reservoir_survives_an_hour_between_samples() -> None:
     assert reservoir.median() == 3 and len(reservoir.weights) == 1
 
 
-def test_without_samples_simple_snitch_keeps_the_rings_order_and_the_property_file_puts_itself_first() -> (
-    None
-):
+def test_without_samples_simple_snitch_keeps_ring_order_and_property_file_prefers_local() -> None:
     assert snitch().order(0, [3, 0, 2]) == [3, 0, 2]
     assert snitch(nearest_first=True).order(0, [3, 0, 2], {3: 1}) == [0, 2, 3]
 
 
-def test_scores_decide_once_a_replica_is_twice_as_bad_as_the_one_that_would_stand_in_its_place() -> (
-    None
-):
+def test_the_dynamic_snitch_reorders_replicas_only_above_twice_the_score() -> None:
     """dynamic_snitch_badness_threshold 1.0: up to twice the score is tolerated."""
     for worse, expected in ((4, [1, 2]), (5, [2, 1])):
         s = snitch()
@@ -108,7 +104,7 @@ def test_scores_decide_once_a_replica_is_twice_as_bad_as_the_one_that_would_stan
         assert s.order(S, [1, 2]) == expected
 
 
-def test_before_version_4_a_tenth_worse_was_enough() -> None:
+def test_a_badness_threshold_of_10_percent_demotes_a_slightly_slower_replica() -> None:
     s = snitch(badness=10)
     s.sample(0, 1, 23)
     s.sample(0, 2, 20)
@@ -124,21 +120,21 @@ def test_scores_are_updated_each_100_ms_and_forgotten_each_10_minutes() -> None:
     assert s.order(600 * S, [1, 2]) == [1, 2]
 
 
-def test_a_replica_never_asked_scores_best() -> None:
+def test_a_replica_without_latency_samples_scores_best() -> None:
     """DynamicEndpointSnitch: a missing score counts as 0.0."""
     s = snitch()
     s.sample(0, 1, 2)
     assert s.order(S, [1, 2]) == [2, 1]
 
 
-def test_switched_off_it_only_keeps_the_static_order() -> None:
+def test_a_disabled_dynamic_snitch_keeps_the_static_order() -> None:
     s = snitch(enabled=False)
     s.sample(0, 1, 5000)
     assert s.order(S, [1, 2]) == [1, 2]
 
 
 @given(st.lists(st.integers(100, 5_000_000), min_size=1, max_size=400))
-def test_the_percentile_is_the_bucket_of_the_true_one(latencies: list[int]) -> None:
+def test_the_p99_estimate_is_the_histogram_bucket_of_the_exact_p99(latencies: list[int]) -> None:
     p = LatencyPercentile(2_500_000, 5 * S, 0)
     for latency in latencies:
         p.add(S, latency)
@@ -152,7 +148,7 @@ def test_the_percentile_is_the_bucket_of_the_true_one(latencies: list[int]) -> N
         st.tuples(st.integers(0, 900 * S), st.integers(100, 5_000_000)), min_size=1, max_size=40
     )
 )
-def test_the_percentile_is_the_same_however_often_it_was_asked_for(
+def test_querying_the_percentile_does_not_change_later_percentiles(
     latencies: list[tuple[int, int]],
 ) -> None:
     asked, silent = (LatencyPercentile(2_500_000, 5 * S, 3 * S) for _ in range(2))
@@ -166,7 +162,7 @@ def test_the_percentile_is_the_same_however_often_it_was_asked_for(
         assert silent.threshold(now + later) == asked.threshold(now + later)
 
 
-def test_it_is_half_the_timeout_until_the_first_refresh_and_changes_each_5_s_only() -> None:
+def test_the_speculative_retry_threshold_starts_at_half_the_timeout_and_updates_every_5_s() -> None:
     p = LatencyPercentile(2_500_000, 5 * S, 0)
     p.add(S, 1000)
     assert p.threshold(4_999_999) == 2_500_000
@@ -181,14 +177,14 @@ def test_it_is_half_the_timeout_until_the_first_refresh_and_changes_each_5_s_onl
 @pytest.mark.parametrize(
     "age_s, weight", [(0, 1), (34, 1), (36, 2), (60, 2), (120, 4), (600, 1024)]
 )
-def test_a_latency_weighs_twice_as_much_a_minute_later(age_s: int, weight: int) -> None:
+def test_latency_sample_weights_double_every_minute(age_s: int, weight: int) -> None:
     """DecayingEstimatedHistogramReservoir: round(e**(t / (60 s / ln 2)))."""
     p = LatencyPercentile(0, 5 * S, 0)
     p.add(age_s * S, 1000)
     assert p.total == weight
 
 
-def test_after_half_an_hour_the_weights_start_anew() -> None:
+def test_latency_sample_weights_are_rescaled_after_half_an_hour() -> None:
     p = LatencyPercentile(0, 5 * S, 0)
     p.add(1799 * S, 1000)
     heavy = p.total
@@ -199,7 +195,7 @@ def test_after_half_an_hour_the_weights_start_anew() -> None:
 # ---- what a driver's connecting leaves -----------------------------------------------------------
 @pytest.mark.parametrize("endpoint_snitch", ["simple", "gossiping_property_file"])
 @pytest.mark.parametrize("own_reads, hangs", [(3, True), (0, False)])
-def test_once_its_driver_has_connected_a_coordinator_reads_others_that_answer_within_the_millisecond(
+def test_driver_system_reads_make_a_coordinator_prefer_remote_replicas_over_itself(
     own_reads: int, hangs: bool, endpoint_snitch: str
 ) -> None:
     """Our own runs of 5.0.4, its snitch just reset: of three reads of system tables the
@@ -225,7 +221,7 @@ def test_once_its_driver_has_connected_a_coordinator_reads_others_that_answer_wi
 
 
 @pytest.mark.parametrize("first, again", [("60ms", False), ("0ms", True)])
-def test_a_peer_whose_first_read_was_slow_is_not_read_again_while_others_answer_sooner(
+def test_a_peer_whose_first_read_was_slow_is_avoided_while_other_peers_are_faster(
     first: str, again: bool
 ) -> None:
     """Fresh 5.0.4 servers, asked over JMX 20 s after their start: of one peer each had 20 to 50
@@ -245,7 +241,7 @@ def test_a_peer_whose_first_read_was_slow_is_not_read_again_while_others_answer_
     assert sorted(asked) == [1, 1, 58] if not again else asked[0] == 60
 
 
-def test_quick_servers_send_reads_into_a_cut_though_each_holds_a_replica() -> None:
+def test_fast_coordinators_send_reads_across_a_partition_despite_a_local_replica() -> None:
     """SimpleSnitch.sortedByProximity leaves the ring's order, and DynamicEndpointSnitch scores by
     whole milliseconds: only a coordinator whose peers take longer than itself reads itself."""
     cut = {"kind": "partition", "shape": "0,1|2,3,4", "at": "5s", "for": "5s"}

@@ -53,7 +53,7 @@ def convicted(link: FakeLink, node: int) -> list[int]:
 @pytest.mark.parametrize(
     "level", ["ONE", "TWO", "THREE", "QUORUM", "ALL", "LOCAL_ONE", "LOCAL_QUORUM", "EACH_QUORUM"]
 )
-def test_any_node_coordinates_whether_it_holds_a_replica_or_not(
+def test_any_node_can_coordinate_with_or_without_a_local_replica(
     coordinator: int, level: Any
 ) -> None:
     link = cluster(read_consistency=level, write_consistency=level)
@@ -63,12 +63,12 @@ def test_any_node_coordinates_whether_it_holds_a_replica_or_not(
     assert ask(link, coordinator, "read", "k2")[:2] == ("ok", "v")
 
 
-def test_a_read_of_a_key_that_nobody_wrote_answers_none() -> None:
+def test_a_read_of_an_unwritten_key_returns_none() -> None:
     link = cluster(read_consistency="QUORUM")
     assert ask(link, 0, "read", "k3") == ("ok", None, None, 500)
 
 
-def test_the_coordinator_writes_to_all_replicas_and_waits_for_as_many_as_the_level_needs() -> None:
+def test_a_write_at_level_one_needs_a_single_acknowledgement_but_reaches_all_replicas() -> None:
     link = cluster(write_consistency="ONE")
     outcome, _, _, took = ask(link, 0, "write", "k0", "v")
     assert (outcome, took) == ("ok", 0)  # its own replica is enough
@@ -76,7 +76,7 @@ def test_the_coordinator_writes_to_all_replicas_and_waits_for_as_many_as_the_lev
     assert link.values("k0")[:3] == ["v", "v", "v"]
 
 
-def test_transcript_of_a_quorum_write_and_a_quorum_read_through_a_node_that_is_no_replica() -> None:
+def test_a_quorum_write_goes_to_all_replicas_and_a_quorum_read_fetches_data_and_a_digest() -> None:
     """Data from the first replica, a digest from the second; the third is written but not read."""
     link = cluster(read_consistency="QUORUM", write_consistency="QUORUM")
     before = len(link.log)
@@ -102,9 +102,7 @@ def test_transcript_of_a_quorum_write_and_a_quorum_read_through_a_node_that_is_n
 # ---- a cut, before conviction --------------------------------------------------------------------
 
 
-def test_until_a_peer_is_convicted_nothing_is_refused_and_a_write_times_out_after_2_s_a_read_after_5_s() -> (
-    None
-):
+def test_writes_time_out_after_2_s_and_reads_after_5_s_until_peers_are_marked_down() -> None:
     """ "given time, the coordinator answers WriteTimeout after 2.0 s and ReadTimeout after 5.0 s"."""
     link = cluster(read_consistency="QUORUM", write_consistency="QUORUM")
     link.cut(MINORITY)
@@ -125,7 +123,7 @@ def test_until_a_peer_is_convicted_nothing_is_refused_and_a_write_times_out_afte
 
 
 @pytest.mark.parametrize("level, needed", [("ONE", 1), ("QUORUM", 2), ("ALL", 3)])
-def test_with_enough_replicas_on_its_side_a_write_never_fails_also_where_the_coordinator_is_no_replica(
+def test_a_partitioned_write_succeeds_exactly_when_enough_replicas_are_reachable(
     level: Any, needed: int
 ) -> None:
     link = cluster(write_consistency=level)
@@ -140,9 +138,7 @@ def test_with_enough_replicas_on_its_side_a_write_never_fails_also_where_the_coo
             )
 
 
-def test_a_write_sent_into_a_cut_is_dropped_as_expired_when_tcp_delivers_it_and_the_hint_brings_it() -> (
-    None
-):
+def test_a_write_delayed_by_a_partition_expires_and_arrives_by_hinted_handoff() -> None:
     """internode_timeout: the receiver heeds the sender's time of creation. Hints come by the files'
     10 s ticks: 5 to 18 s and more."""
     link = cluster(write_consistency="ONE")
@@ -157,7 +153,7 @@ def test_a_write_sent_into_a_cut_is_dropped_as_expired_when_tcp_delivers_it_and_
 
 
 @pytest.mark.parametrize("level", ["ONE", "ANY"])
-def test_a_hint_is_written_when_the_time_out_expires_not_before(level: str) -> None:
+def test_a_hint_is_written_only_after_the_write_timeout(level: str) -> None:
     """The reaper passes each second: between 2 and 3 s. AbstractWriteResponseHandler.onFailure asks
     for no level: also at ANY a replica that was silent while another acknowledged gets its hint."""
     link = cluster(write_consistency=level)
@@ -171,7 +167,7 @@ def test_a_hint_is_written_when_the_time_out_expires_not_before(level: str) -> N
     ]
 
 
-def test_any_is_answered_when_the_hint_is_stored_after_2_s_before_conviction() -> None:
+def test_a_write_at_level_any_is_acknowledged_after_2_s_when_its_hint_is_stored() -> None:
     """ "before conviction a write without a reachable replica is answered ok after 2.0 s, when its
     hint is stored"."""
     link = cluster(write_consistency="ANY")
@@ -180,15 +176,13 @@ def test_any_is_answered_when_the_hint_is_stored_after_2_s_before_conviction() -
     assert [target for target, _ in link.replica(0).hints.buffer] == [2, 3, 4]
 
 
-def test_any_without_hinted_handoff_can_only_time_out() -> None:
+def test_a_write_at_level_any_times_out_without_hinted_handoff_or_a_reachable_replica() -> None:
     link = cluster(write_consistency="ANY", hinted_handoff=False)
     link.cut(MINORITY)
     assert ask(link, 0, "write", "k2", "v")[:3] == ("info", None, "WriteTimeout")
 
 
-def test_a_read_asks_as_many_replicas_as_needed_so_it_hangs_although_enough_others_are_there() -> (
-    None
-):
+def test_without_speculative_retry_a_read_times_out_despite_another_reachable_replica() -> None:
     """ "if too few of those are on its side the read hangs although enough others are there" ...
     "The first read time-outs, at 5 s, re-rank"."""
     link = cluster(speculative_retry="never")
@@ -201,7 +195,7 @@ def test_a_read_asks_as_many_replicas_as_needed_so_it_hangs_although_enough_othe
     assert ask(link, 4, "read", "k1") == ("ok", "v", None, 500)
 
 
-def test_speculative_retry_asks_one_more_replica_after_the_99th_percentile() -> None:
+def test_speculative_retry_reads_from_an_extra_replica_after_the_p99_latency() -> None:
     link = cluster(dynamic_snitch=False)
     for _ in range(100):
         ask(link, 4, "read", "k0")
@@ -212,7 +206,7 @@ def test_speculative_retry_asks_one_more_replica_after_the_99th_percentile() -> 
 
 
 @pytest.mark.parametrize("coordinator, asked", [(4, 1), (1, 1)])
-def test_the_snitch_counts_the_wait_before_a_speculative_read_also_for_the_coordinators_own_replica(
+def test_snitch_latency_samples_include_the_wait_before_a_speculative_retry(
     coordinator: int, asked: int
 ) -> None:
     """`Message.outWithFlags(..., requestTime.startedAtNanos(), ...)` and LocalReadRunnable's
@@ -231,9 +225,7 @@ def test_the_snitch_counts_the_wait_before_a_speculative_read_also_for_the_coord
     assert waited_ms >= 5 and waited_ms - 2 <= sample <= waited_ms + 1
 
 
-def test_the_snitch_remembers_a_cut_so_that_the_majoritys_reads_do_not_notice_the_next_of_its_shape() -> (
-    None
-):
+def test_snitch_scores_from_a_partition_keep_majority_reads_available_in_a_repeat() -> None:
     """Our own run of 5.0.4 (RF 5, QUORUM, three cuts of 10 s, 42 s apart): .45, 1 and 1 of the
     majority's reads. Whoever timed out is asked last, so never again where enough others answer,
     until all samples are dropped after 10 min (DynamicEndpointSnitch.reset)."""
@@ -281,7 +273,7 @@ def test_timed_out_reads_raise_the_percentile_above_the_timeout_and_end_speculat
 # ---- conviction ----------------------------------------------------------------------------------
 
 
-def test_a_peer_is_down_about_20_s_after_the_first_cut_of_a_fresh_cluster() -> None:
+def test_a_partitioned_peer_is_marked_down_after_about_20_s() -> None:
     """ "phi 8 means 18.4 x the mean heartbeat interval (about 1.05 s) ... about 20 s (18.9 to
     22.6)"."""
     link = cluster()
@@ -309,7 +301,7 @@ def test_a_peer_is_down_about_20_s_after_the_first_cut_of_a_fresh_cluster() -> N
     assert 18_900_000 < sum(down.values()) / 12 - 10 * S < 22_600_000
 
 
-def test_after_conviction_it_answers_unavailable_at_once() -> None:
+def test_requests_fail_at_once_with_unavailable_after_replicas_are_marked_down() -> None:
     link = cluster(read_consistency="QUORUM", write_consistency="QUORUM")
     link.cut(MINORITY)
     link.run_for(30 * S)
@@ -320,7 +312,7 @@ def test_after_conviction_it_answers_unavailable_at_once() -> None:
     assert ask(link, 2, "write", "k1", "w")[0] == "ok"
 
 
-def test_after_conviction_hints_are_written_at_once_and_any_is_answered_at_once() -> None:
+def test_a_write_at_level_any_is_hinted_and_acknowledged_at_once_if_replicas_are_down() -> None:
     link = cluster(write_consistency="ANY")
     link.cut(MINORITY)
     link.run_for(30 * S)
@@ -328,7 +320,7 @@ def test_after_conviction_hints_are_written_at_once_and_any_is_answered_at_once(
     assert [target for target, _ in link.replica(0).hints.buffer] == [2, 3, 4]
 
 
-def test_a_convicted_peer_comes_back_when_its_gossip_is_heard_and_its_echo_answered() -> None:
+def test_peers_marked_down_are_marked_up_after_the_partition_heals() -> None:
     link = cluster()
     link.cut(MINORITY)
     link.run_for(60 * S)
@@ -337,7 +329,7 @@ def test_a_convicted_peer_comes_back_when_its_gossip_is_heard_and_its_echo_answe
     assert [convicted(link, node) for node in range(5)] == [[]] * 5
 
 
-def test_each_cut_delays_the_next_conviction_because_the_gap_stays_among_the_samples() -> None:
+def test_earlier_partitions_delay_failure_detection_unless_fd_max_interval_drops_the_gaps() -> None:
     def convicts_within(max_interval: int) -> int:
         link = cluster(fd_max_interval_us=max_interval)
         for _ in range(2):
@@ -355,7 +347,7 @@ def test_each_cut_delays_the_next_conviction_because_the_gap_stays_among_the_sam
     assert convicts_within(2_000_000_000_000) > convicts_within(2 * S) + 3 * S
 
 
-def test_hints_end_with_the_window() -> None:
+def test_no_hint_is_stored_for_a_replica_down_longer_than_max_hint_window() -> None:
     """max_hint_window: a replica down for longer gets none; the next repair has to bring it."""
     link = cluster(write_consistency="ONE", max_hint_window_us=10 * S)
     link.cut(MINORITY)
@@ -371,7 +363,7 @@ def test_hints_end_with_the_window() -> None:
 
 
 @pytest.mark.parametrize("cut_us", [5 * S, 40 * S])
-def test_after_heal_every_replica_holds_the_newest_write(cut_us: int) -> None:
+def test_every_replica_holds_the_newest_write_after_the_partition_heals(cut_us: int) -> None:
     link = cluster(write_consistency="ONE")
     link.cut(MINORITY)
     ask(link, 0, "write", "k0", "old")
@@ -387,7 +379,7 @@ def test_after_heal_every_replica_holds_the_newest_write(cut_us: int) -> None:
     )
 
 
-def test_hints_sent_to_a_peer_that_is_cut_but_not_convicted_end_partially_and_go_on_later() -> None:
+def test_unacknowledged_hints_are_kept_and_delivered_after_the_partition_heals() -> None:
     link = cluster(write_consistency="ONE", phi_convict_threshold=16)
     link.cut(MINORITY)
     ask(link, 0, "write", "k0", "v")
@@ -418,9 +410,7 @@ def stale_third_replica(**settings: Any) -> FakeLink:
     return link
 
 
-def test_a_digest_mismatch_reads_all_rows_and_blocking_read_repair_writes_the_newest_back_before_answering() -> (
-    None
-):
+def test_a_digest_mismatch_triggers_blocking_read_repair_before_the_reply() -> None:
     link = stale_third_replica()
     outcome, result, _, took = ask(link, 3, "read", "k0")
     # digests, rows, repairs: a round trip each
@@ -428,13 +418,13 @@ def test_a_digest_mismatch_reads_all_rows_and_blocking_read_repair_writes_the_ne
     assert link.values("k0")[:3] == ["new"] * 3
 
 
-def test_without_read_repair_the_merged_row_is_answered_and_nothing_written() -> None:
+def test_without_read_repair_a_read_returns_the_newest_row_and_leaves_replicas_stale() -> None:
     link = stale_third_replica(read_repair="none")
     assert ask(link, 3, "read", "k0") == ("ok", "new", None, 1000)
     assert link.values("k0")[:3] == ["new", "new", "old"]
 
 
-def test_a_repair_that_is_not_acknowledged_fails_the_read_when_its_own_timeout_is_over() -> None:
+def test_an_unacknowledged_read_repair_fails_the_read_with_read_timeout() -> None:
     """BlockingReadRepair.awaitWrites: `requestTime.computeDeadline(getReadRpcTimeout)`."""
 
     class Deaf(Cassandra):
@@ -452,9 +442,7 @@ def test_a_repair_that_is_not_acknowledged_fails_the_read_when_its_own_timeout_i
 # ---- last write wins -----------------------------------------------------------------------------
 
 
-def test_the_higher_timestamp_wins_so_a_coordinator_whose_clock_is_behind_loses_acknowledged_writes() -> (
-    None
-):
+def test_a_coordinator_with_a_lagging_clock_loses_acknowledged_writes() -> None:
     link = cluster(write_consistency="ALL", read_consistency="ONE")
     link.skew(1, -500_000)
     assert ask(link, 0, "write", "k0", "first")[0] == "ok"
@@ -464,9 +452,7 @@ def test_the_higher_timestamp_wins_so_a_coordinator_whose_clock_is_behind_loses_
     assert [v.kind for v in link.versions if v.value == "second"] == ["late"] * 3
 
 
-def test_a_replica_whose_clock_is_ahead_by_more_than_the_timeout_takes_every_write_for_expired() -> (
-    None
-):
+def test_a_replica_whose_clock_is_far_ahead_drops_writes_as_expired() -> None:
     """cassandra.yaml, internode_timeout: "It is generally assumed that users have setup NTP on
     their clusters, and that clocks are modestly in sync, since this is a requirement for general
     correctness of last write wins.\"
@@ -479,7 +465,7 @@ def test_a_replica_whose_clock_is_ahead_by_more_than_the_timeout_takes_every_wri
     assert ask(link, 0, "write", "k0", "v")[0] == "ok"
 
 
-def test_a_coordinators_timestamps_are_milliseconds_and_never_twice_the_same() -> None:
+def test_coordinator_timestamps_have_millisecond_resolution_and_are_unique() -> None:
     replica = Cassandra(0, 3, CassandraSettings(timestamps="coordinator"), Stream(0, "node", 0))
     replica.now = 1_234_567
     assert [replica.writes.timestamp() for _ in range(3)] == [1_234_000, 1_234_001, 1_234_002]
@@ -490,7 +476,7 @@ def test_a_coordinators_timestamps_are_milliseconds_and_never_twice_the_same() -
 # ---- crashes -------------------------------------------------------------------------------------
 
 
-def test_a_process_crash_loses_nothing_and_the_node_serves_again_once_gossip_knows_it() -> None:
+def test_a_process_crash_loses_no_write_and_the_restarted_replica_serves_reads() -> None:
     link = cluster(write_consistency="ALL", read_consistency="ALL")
     ask(link, 0, "write", "k0", "v")
     link.run_for(S)
@@ -517,7 +503,7 @@ def test_a_restarted_node_serves_clients_when_its_gossip_has_settled() -> None:
 
 
 @pytest.mark.parametrize("sync, kept", [("periodic", None), ("batch", "v")])
-def test_a_host_crash_loses_what_the_periodic_commit_log_had_not_synced(
+def test_a_host_crash_loses_writes_not_yet_synced_by_the_periodic_commit_log(
     sync: Any, kept: Any
 ) -> None:
     """cassandra.yaml: "the default option is "periodic" where writes may be acked immediately and
@@ -548,7 +534,7 @@ def test_hint_files_outlive_the_process_that_wrote_them() -> None:
 # ---- topology ------------------------------------------------------------------------------------
 
 
-def test_nodes_that_only_coordinate_own_no_range() -> None:
+def test_coordinator_only_nodes_own_no_token_range() -> None:
     settings = CassandraSettings(coordinator_only=1, partitioner="key_number")
     assert {n for i in range(20) for n in Cassandra.placement(f"k{i}", 4, settings)} == {0, 1, 2}
     link = cluster(4, coordinator_only=1, reads_sent_to="all", read_repair="none")
@@ -558,9 +544,7 @@ def test_nodes_that_only_coordinate_own_no_range() -> None:
     assert len(asked) == 3
 
 
-def test_local_quorum_works_on_both_sides_of_a_cut_between_data_centres_each_quorum_on_neither() -> (
-    None
-):
+def test_local_quorum_survives_a_data_centre_partition_but_quorum_and_each_quorum_do_not() -> None:
     topology: dict[str, Any] = {
         "strategy": "network_topology",
         "datacenters": 2,
@@ -584,7 +568,7 @@ def test_local_quorum_works_on_both_sides_of_a_cut_between_data_centres_each_quo
 def test_mutant_that_drops_hints_never_converges(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Hints, "write", lambda self, target, key, cell: None)
     with pytest.raises(AssertionError):
-        test_after_heal_every_replica_holds_the_newest_write(5 * S)
+        test_every_replica_holds_the_newest_write_after_the_partition_heals(5 * S)
 
 
 def test_mutant_whose_quorums_do_not_intersect_reads_stale_after_an_acknowledged_write(
@@ -609,15 +593,15 @@ def test_mutant_whose_quorums_do_not_intersect_reads_stale_after_an_acknowledged
     assert story() is None
 
 
-def test_mutant_that_heeds_expired_writes_lets_a_write_land_after_heal_that_had_been_given_up(
+def test_mutant_that_ignores_expiry_applies_a_timed_out_write_after_the_partition_heals(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(Cassandra, "expired", lambda self, created, timeout: False)
     with pytest.raises(AssertionError):
-        test_a_write_sent_into_a_cut_is_dropped_as_expired_when_tcp_delivers_it_and_the_hint_brings_it()
+        test_a_write_delayed_by_a_partition_expires_and_arrives_by_hinted_handoff()
 
 
-def test_what_a_power_failure_takes_before_the_commit_log_was_synced_is_counted_as_lost() -> None:
+def test_unsynced_writes_lost_in_a_power_failure_are_counted_in_lost_writes() -> None:
     """cassandra.yaml, commitlog_sync: periodic: writes are acknowledged at once and the log is
     synced every 10 s."""
     faults = [{"kind": "crash-host", "nodes": [0, 1, 2], "at_us": 4_000_000, "for_us": 1_000_000}]

@@ -67,7 +67,7 @@ def loaded(seed: int, how: dict[str, Any], **setup: Any) -> Record:
         (REPEATABLE, "for_update", sql.CONCURRENT_UPDATE, 20, None),
     ],
 )
-def test_two_pay_from_one_account(
+def test_concurrent_transfers_from_an_account_depend_on_isolation_and_locking_style(
     policy: str, isolation: str, style: str, bob: str, joint: int, b: int | None
 ) -> None:
     setup = {"policy": policy, "settings": {"isolation": isolation}, "duration": "7s"}
@@ -76,14 +76,14 @@ def test_two_pay_from_one_account(
     assert (came(record), now["joint"], now.get("b")) == (["ok", bob], joint, b)
 
 
-def test_who_cannot_pay_has_thought_as_long_and_held_its_rows() -> None:
+def test_a_transfer_with_insufficient_funds_holds_its_row_locks_for_the_think_time() -> None:
     """As the real clients: those that were too poor took 10.8 ms, of which they thought 10."""
     steps = "1s ann pays 500 from joint to a\n2s bob pays 80 from joint to b"
     _, bob = transaction_attempts(told(steps, {"style": "for_update"}, duration="7s").history)
     assert bob.value["waited_us"] == pytest.approx(S, rel=0.05)
 
 
-def test_who_has_waited_goes_on_where_the_holder_rolls_back() -> None:
+def test_a_blocked_transaction_proceeds_if_the_lock_holder_rolls_back() -> None:
     """13.2.2: "If the first updater rolls back, then its effects are negated and the repeatable
     read transaction can proceed"."""
     settings = {"isolation": REPEATABLE, "idle_in_transaction_session_timeout": "5s"}
@@ -93,7 +93,9 @@ def test_who_has_waited_goes_on_where_the_holder_rolls_back() -> None:
 
 
 @pytest.mark.parametrize(("isolation", "payee"), [(COMMITTED, 110), (REPEATABLE, 100)])
-def test_what_a_later_statement_sees(isolation: str, payee: int) -> None:
+def test_the_isolation_level_decides_whether_a_later_statement_sees_a_concurrent_commit(
+    isolation: str, payee: int
+) -> None:
     """13.2.1: "two successive SELECT commands can see different data"; 13.2.2: they "see the same
     data". Ann's reads are 0.6 s apart, and Bob is quick."""
     link = {"regions": [[0, 300_000], [300_000, 0]]}
@@ -110,7 +112,9 @@ def test_what_a_later_statement_sees(isolation: str, payee: int) -> None:
 @pytest.mark.parametrize(
     "pause", ["0s", "2s"]
 )  # with it both have written before the first commits
-def test_write_skew(isolation: str, bob: str, pause: str) -> None:
+def test_only_serializable_isolation_prevents_write_skew(
+    isolation: str, bob: str, pause: str
+) -> None:
     """13.2.3: "one transaction will commit and the other will be rolled back"."""
     steps = "1s ann leaves if bob stays\n2s bob leaves if ann stays"
     record = told(steps, {"pause": pause}, settings={"isolation": isolation})
@@ -118,7 +122,7 @@ def test_write_skew(isolation: str, bob: str, pause: str) -> None:
 
 
 @pytest.mark.parametrize(("plan", "bob"), [("index", "ok"), ("scan", sql.DEPENDENCIES)])
-def test_a_scan_has_read_every_row(plan: str, bob: str) -> None:
+def test_a_sequential_scan_takes_a_predicate_lock_on_the_whole_table(plan: str, bob: str) -> None:
     """13.2.3: "A sequential scan will always necessitate a relation-level predicate lock"."""
     steps = "1s ann pays 1 from a to b\n2s bob pays 1 from c to d"
     assert came(told(steps, settings={"isolation": SERIALIZABLE, "plan": plan})) == ["ok", bob]
@@ -135,7 +139,7 @@ def test_a_scan_has_read_every_row(plan: str, bob: str) -> None:
         ("r300 and r301 and r302", {}, False),  # the locked page is not the one that ann writes
     ],
 )
-def test_too_many_rows_read_on_a_page_lock_the_page(
+def test_many_row_predicate_locks_on_a_page_are_promoted_to_a_page_lock(
     rows: str, settings: dict[str, int], refused: bool
 ) -> None:
     """predicate.c, CheckAndPromotePredicateLockRequest. The page lock makes the reader the first
@@ -185,7 +189,7 @@ def test_serializable_protects_only_against_other_serializable_transactions(
 
 
 @pytest.mark.parametrize(("snapshot", "refused"), [(0, False), (2, True)])
-def test_who_has_only_read_is_a_danger_if_it_saw_the_last_commit(
+def test_a_read_only_transaction_causes_an_abort_only_if_its_snapshot_has_the_last_commit(
     snapshot: int, refused: bool
 ) -> None:
     """Ports and Grittner 2012, 4.1: "if T1 is read-only, T3 must have committed before T1 took its
@@ -213,7 +217,7 @@ def test_who_has_only_read_is_a_danger_if_it_saw_the_last_commit(
         (SERIALIZABLE, "transfers", "strict-serializable"),
     ],
 )
-def test_the_checker_finds_the_level_that_was_set(
+def test_the_isolation_checker_reports_the_configured_isolation_level(
     isolation: str, work: str, holds: str, seed: int
 ) -> None:
     """What clients saw, and what the store has, agree."""
@@ -222,7 +226,7 @@ def test_the_checker_finds_the_level_that_was_set(
 
 
 # ---- locks ---------------------------------------------------------------------------------------
-def test_a_deadlock_ends_who_looks_first_once_there_is_one() -> None:
+def test_a_deadlock_aborts_the_first_transaction_to_reach_deadlock_timeout() -> None:
     """20.12: the check is made once, after deadlock_timeout. Each has a first row after 0.6 s."""
     steps = "0s ann pays 1 from a to b\n0.1s bob pays 1 from b to a"
     link = {"floor": "100ms"}
@@ -232,7 +236,7 @@ def test_a_deadlock_ends_who_looks_first_once_there_is_one() -> None:
     assert came(in_order) == ["ok", "ok"]
 
 
-def test_the_second_to_wait_waits_for_the_first_and_then_for_the_holder() -> None:
+def test_lock_timeout_applies_separately_to_each_lock_acquisition() -> None:
     """20.11.1: "The time limit applies separately to each lock acquisition attempt"."""
     steps = "1s ann pays 1 from a to b\n2s bob pays 1 from a to c\n2.5s cleo pays 1 from a to d"
     record = told(steps, {"style": "for_update", "think": "20s"}, settings={"lock_timeout": "5s"})
@@ -240,7 +244,7 @@ def test_the_second_to_wait_waits_for_the_first_and_then_for_the_holder() -> Non
     assert came(record)[1:] == [sql.LOCK_TIMEOUT] * 2 and waits == [5, 9.5]
 
 
-def test_a_long_queue_is_no_deep_recursion() -> None:
+def test_a_lock_queue_of_300_transactions_does_not_overflow_the_stack() -> None:
     how = {"style": "for_update", "think": "1s"}
     asks = [{"at": "1s", "node": n, "f": "pay", "key": "a,b", "value": 1} for n in range(1, 301)]
     setup = {"settings": {"isolation": REPEATABLE}, "clients": [{"count": 300}], "requests": asks}
@@ -248,7 +252,7 @@ def test_a_long_queue_is_no_deep_recursion() -> None:
     assert came(record).count(sql.CONCURRENT_UPDATE) == 299
 
 
-def test_a_circle_by_way_of_the_tuples_lock_is_one() -> None:
+def test_a_wait_cycle_through_a_tuple_lock_is_detected_as_a_deadlock() -> None:
     locks: Locks[str] = Locks(Stream(0, "test"))
     assert locks.take("ann", "a") and locks.take("bob", "b")
     assert not any([locks.take("cleo", "a"), locks.take("bob", "a"), locks.is_deadlocked("cleo")])
@@ -265,7 +269,9 @@ def test_a_circle_by_way_of_the_tuples_lock_is_one() -> None:
         ("with_key", [sql.DUPLICATE], 130),
     ],
 )
-def test_a_commit_without_an_answer_may_be_done(retry: str, tries: list[str], shop: int) -> None:
+def test_a_commit_that_times_out_may_still_take_effect(
+    retry: str, tries: list[str], shop: int
+) -> None:
     steps = "1s ann pays 30 from ann to shop\n1.2s unplug ann for 3s"
     how = {"think": 0, "retry": retry, "patient": False}
     setup = {"disk": {"shape": "constant", "value": "500ms"}, "workload": {"deadline": "3s"}}
@@ -274,20 +280,20 @@ def test_a_commit_without_an_answer_may_be_done(retry: str, tries: list[str], sh
     assert final_ledger(record).now["shop"] == shop
 
 
-def test_without_a_commit_nothing_is_done() -> None:
+def test_a_crash_before_commit_rolls_the_transaction_back() -> None:
     record = told("1s ann pays 30 from a to b\n2s crash A for 1s\n9s bob checks a", {"pause": "5s"})
     assert record.history[0].type == "fail" and record.history[1].result == [["r", "a", 100, None]]
 
 
 @pytest.mark.parametrize("policy", ["rdbms", "postgres"])
-def test_what_was_committed_is_there_after_a_crash(policy: str) -> None:
+def test_a_committed_transaction_survives_a_host_crash(policy: str) -> None:
     steps = "1s ann pays 30 from a to b\n5s crash-host A for 1s\n9s bob checks a and b"
     record = told(steps, policy=policy)
     assert [step[2] for step in record.history[1].result] == [70, 130]
     assert measure(record)["transfers_lost"] == 0
 
 
-def test_a_commit_that_waits_for_no_disk_is_lost_whole() -> None:
+def test_with_synchronous_commit_off_a_host_crash_loses_the_whole_transaction() -> None:
     """30.4: "the most recent transactions may be lost if the database should crash"."""
     steps = "1s ann pays 30 from a to b\n1.1s crash-host A for 1s"
     record = told(steps, {"think": 0}, policy="postgres", settings={"synchronous_commit": "off"})
@@ -304,12 +310,14 @@ def test_a_commit_that_waits_for_no_disk_is_lost_whole() -> None:
         (COMMITTED, "pays 1 from a to b", sql.READ_ONLY),
     ],
 )
-def test_what_a_standby_refuses(isolation: str, step: str, error: str) -> None:
+def test_a_standby_rejects_unsupported_transactions_with_the_expected_error(
+    isolation: str, step: str, error: str
+) -> None:
     settings = {"standby": 1, "isolation": isolation}
     assert came(told(f"1s ann {step} at B", **STANDBY, settings=settings)) == [error]
 
 
-def test_a_commit_that_is_cancelled_while_it_waits_for_the_standby_is_done() -> None:
+def test_a_commit_cancelled_while_waiting_for_the_standby_stays_committed_locally() -> None:
     """syncrep.c: "The transaction has already committed locally, but might not have been replicated
     to the standby"."""
     steps = "1s cut A|B\n2s ann pays 30 from a to b"
@@ -322,7 +330,7 @@ def test_a_commit_that_is_cancelled_while_it_waits_for_the_standby_is_done() -> 
 
 @pytest.mark.parametrize("seed", range(20 if FULL else 1))
 @pytest.mark.parametrize("synchronous", [False, True])
-def test_a_failover_loses_whole_transfers_and_the_old_primary_drops_them(
+def test_an_async_failover_loses_only_whole_transfers_and_the_replicas_converge(
     synchronous: bool, seed: int
 ) -> None:
     settings = {"standby": 1, "promote_at": "2s", "synchronous": synchronous}
@@ -338,20 +346,20 @@ def test_a_failover_loses_whole_transfers_and_the_old_primary_drops_them(
     assert row["money_created"] == row["money_lost"] == 0
 
 
-def test_an_old_primary_that_follows_shows_its_branch_no_more() -> None:
+def test_an_old_primary_discards_its_diverged_transactions_after_rejoining() -> None:
     steps = "1s cut A|B for 5s\n2s ann pays 30 from a to b at A\n20s ann checks a and b at A"
     record = told(steps, {"think": 0}, **STANDBY, settings={"standby": 1, "promote_at": "3s"})
     assert came(record) == ["ok", "ok"] and [s[2] for s in record.history[1].result] == [100, 100]
 
 
-def test_a_new_standby_has_the_rows() -> None:
+def test_a_rebuilt_standby_serves_the_committed_rows() -> None:
     steps = "1s ann pays 30 from a to b\n5s wipe B\n20s bob checks a and b at B"
     record = told(steps, **STANDBY, settings={"standby": 1})
     assert [step[2] for step in record.history[1].result] == [70, 130]
 
 
 # ---- the scenario --------------------------------------------------------------------------------
-def test_every_engine_leaves_the_same_bytes() -> None:
+def test_the_actors_engine_and_the_local_engine_give_the_same_digest() -> None:
     if not FULL:
         pytest.skip("starts Ray: CAPRAY_FULL=1")
     raw = {"policy": "postgres", "nodes": 2, "settings": {"standby": 1}, "duration": "3s"}
@@ -381,6 +389,8 @@ def test_every_engine_leaves_the_same_bytes() -> None:
         ),
     ],
 )
-def test_what_is_refused(steps: str, setup: dict[str, Any], said: str) -> None:
+def test_an_invalid_transaction_scenario_raises_an_input_error(
+    steps: str, setup: dict[str, Any], said: str
+) -> None:
     with pytest.raises(InputError, match=said):
         story_from_dict({"policy": "rdbms", "nodes": 1, "steps": steps, **setup})

@@ -8,7 +8,7 @@ from capray.policies import load
 from capray.policies.common.render_config_files import FILES, render_config_files
 
 
-def test_each_line_is_in_its_file_and_its_unit():
+def test_each_setting_is_rendered_in_the_right_config_file_and_unit():
     settings = {"down_after": "1.5s", "min_replicas_max_lag": "2s", "primary": 1}
     assert render_config_files("redis", settings) == {
         "redis.conf": ["min-replicas-max-lag 2"],
@@ -18,7 +18,7 @@ def test_each_line_is_in_its_file_and_its_unit():
     assert render_config_files("own:Store", settings) == {}
 
 
-def test_lines_of_one_section_share_its_heading():
+def test_settings_of_the_same_section_share_a_heading():
     [lines] = render_config_files(
         "patroni", {"use_pg_rewind": True, "ttl_us": 20_000_000, "replication_slots": "false"}
     ).values()
@@ -26,7 +26,7 @@ def test_lines_of_one_section_share_its_heading():
 
 
 @pytest.mark.parametrize("policy", FILES)
-def test_every_line_is_of_a_setting_and_all_that_choose_moves_have_one(policy):
+def test_config_lines_name_real_settings_and_cover_all_settings_that_choose_varies(policy):
     settings = load(policy).Settings
     lined = {key.partition("=")[0] for known in FILES[policy].values() for key in known}
     assert lined <= {name.removesuffix("_us") for name in settings.__struct_fields__}

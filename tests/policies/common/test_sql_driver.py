@@ -12,17 +12,17 @@ def history(steps: str, **more):
     return sorted(simulate(story.scenario(), 0).history, key=lambda op: op.invoke)
 
 
-def test_a_step_passes_two_silent_hosts_within_its_deadline():
+def test_a_scripted_request_skips_two_unreachable_hosts_within_its_deadline():
     (write,) = history("3s cut A,B|C,D,E\n60s write x = 1 at E")
     assert write.type == "ok" and 750_000 < write.complete - write.invoke < 800_000
 
 
-def test_with_time_to_spare_each_host_has_the_whole_connect_timeout():
+def test_a_long_deadline_gives_each_host_the_full_connect_timeout():
     (write,) = history("3s cut A,B|C,D,E\n60s write x = 1 at E", workload={"deadline": "9s"})
     assert write.type == "ok" and 1_800_000 < write.complete - write.invoke < 1_850_000
 
 
-def test_a_step_that_finds_no_host_was_never_sent_and_leaves_no_connection_to_the_next():
+def test_a_request_that_reaches_no_host_fails_and_never_takes_effect():
     steps = "1s write x = 1 at E\n3s cut E|rest\n4s write x = 2 at E\n6s heal\n20s read x at E"
     first, second, read = history(steps)
     assert (first.type, second.type, second.error, read.result) == ("ok", "fail", EXPIRED, 1)
@@ -30,7 +30,7 @@ def test_a_step_that_finds_no_host_was_never_sent_and_leaves_no_connection_to_th
     assert not judge_answer("ok", second).holds and classify_response(second) == "no answer"
 
 
-def test_a_request_by_hand_is_such_a_step():
+def test_an_interactive_cluster_write_also_skips_unreachable_hosts():
     with Cluster("patroni", nodes=3, engine="local") as cluster:
         cluster.partition("0|1,2")
         cluster.advance("60s")

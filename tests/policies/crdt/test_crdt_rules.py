@@ -17,7 +17,7 @@ def at_us(line: str) -> int:
 
 @by_type
 @by_replication
-def test_what_is_not_on_the_own_disk_is_neither_told_nor_acknowledged(
+def test_an_update_is_synced_to_disk_before_being_replicated_or_acknowledged(
     type: str, replication: str
 ) -> None:
     """SSS 2011, 2: a crashed process "may recover with its memory intact": what others have of it,
@@ -42,7 +42,7 @@ def test_what_is_not_on_the_own_disk_is_neither_told_nor_acknowledged(
 
 
 @by_type
-def test_a_node_that_comes_back_tells_the_record_what_it_holds(type: str) -> None:
+def test_a_restarted_node_reports_its_recovered_versions_to_the_trial_record(type: str) -> None:
     """The record of versions: what a crash left is applied once more, and nothing else."""
     link = cluster(type=type)
     for value in (3, 4):
@@ -59,7 +59,7 @@ def test_a_node_that_comes_back_tells_the_record_what_it_holds(type: str) -> Non
     )
 
 
-def test_an_element_that_is_added_again_was_never_removed() -> None:
+def test_re_adding_an_or_set_element_records_no_removal() -> None:
     """RR-7506, specification 15: add(e) takes the place of earlier adds of e seen here; the set has
     e all the while."""
     link = cluster(type="or-set")
@@ -74,7 +74,7 @@ def test_an_element_that_is_added_again_was_never_removed() -> None:
     ("context", "number"),
     [(((), ()), 1), ((((0, 2),), ()), 3), ((((0, 2),), ((0, 5),)), 6), (((), ((0, 4), (1, 9))), 5)],
 )
-def test_a_new_dot_is_above_all_that_were_seen_of_its_node(
+def test_a_new_dot_exceeds_every_known_dot_of_the_same_node(
     context: types.Context, number: int
 ) -> None:
     """Almeida, Shoker and Baquero 2018, 7.4, next_i(c): one above "the maximum sequence number for
@@ -83,7 +83,7 @@ def test_a_new_dot_is_above_all_that_were_seen_of_its_node(
     assert entry[:2] == (0, number)
 
 
-def test_a_g_counter_takes_zero_and_nothing_below() -> None:
+def test_a_g_counter_accepts_zero_and_rejects_negative_increments() -> None:
     """RR-7506, specification 6: increments only."""
     link = cluster(type="g-counter")
     assert [link.wait(link.request(0, "write", "k", value)).outcome for value in (0, 1, -1)] == [
@@ -94,7 +94,7 @@ def test_a_g_counter_takes_zero_and_nothing_below() -> None:
 
 
 @pytest.mark.parametrize("power_fails", [False, True])
-def test_a_read_is_answered_when_what_it_shows_is_on_disk(power_fails: bool) -> None:
+def test_a_read_returns_a_value_only_after_the_value_is_durable(power_fails: bool) -> None:
     """JPDC 2018, 6.1: the state X_i is "kept in a durable storage": what a client has seen is not
     gone after a crash."""
     link = FakeLink(Crdt, 3, CrdtSettings(type="or-set"), sync_us=9_000)

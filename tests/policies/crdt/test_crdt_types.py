@@ -59,7 +59,9 @@ def test_a_join_is_commutative_associative_idempotent_and_an_upper_bound(
 
 
 @given(steps)
-def test_counters_and_sets_against_what_was_done(script: list[tuple[int, int, int]]) -> None:
+def test_counters_and_or_sets_match_a_naive_event_set_model(
+    script: list[tuple[int, int, int]],
+) -> None:
     """A dumb twin: operations as a growing set of events, each replica with those that it has
     seen."""
     counter, orset = [()] * NODES, [t.OR_EMPTY] * NODES
@@ -115,7 +117,7 @@ clocks = st.dictionaries(st.integers(0, 4), st.integers(1, 3)).map(
 
 
 @given(clocks, clocks, clocks)
-def test_descent_is_a_partial_order_and_merge_its_least_upper_bound(
+def test_vector_clock_descent_is_a_partial_order_and_merge_is_the_least_upper_bound(
     a: vc.Clock, b: vc.Clock, c: vc.Clock
 ) -> None:
     dumb = all(vc.counter(a, node) >= number for node, number, _ in b)
@@ -131,7 +133,7 @@ def test_descent_is_a_partial_order_and_merge_its_least_upper_bound(
 
 
 @given(st.lists(clocks, max_size=6), st.randoms(use_true_random=False))
-def test_reconciling_keeps_what_nothing_descends_from_in_any_order(
+def test_reconcile_keeps_exactly_the_versions_without_descendants_in_any_input_order(
     found: list[vc.Clock], order: Any
 ) -> None:
     versions = [(clock, repr(clock), 0) for clock in found]
@@ -143,7 +145,7 @@ def test_reconciling_keeps_what_nothing_descends_from_in_any_order(
     }
 
 
-def test_a_clock_that_reaches_the_threshold_loses_its_oldest_pair() -> None:
+def test_a_vector_clock_at_the_truncation_threshold_drops_its_oldest_entry() -> None:
     """Dynamo, 4.4: "When the number of (node, counter) pairs in the vector clock reaches a
     threshold (say 10), the oldest pair is removed from the clock." Of a merged clock as many go as
     it takes."""

@@ -46,7 +46,7 @@ def test_replicas_that_received_the_same_updates_have_equal_states(
 
 
 @by_type
-def test_an_update_executes_at_one_replica_without_synchronisation(type: Any) -> None:
+def test_an_isolated_replica_applies_an_update_without_coordination(type: Any) -> None:
     """RR-7506, 1: "As a CRDT requires no synchronisation, an update executes immediately,
     unaffected by network latency, faults, or disconnection": alone in the world a node answers at
     the cost of one sync."""
@@ -58,7 +58,7 @@ def test_an_update_executes_at_one_replica_without_synchronisation(type: Any) ->
     assert link.wait(link.request(1, "read", "k")).result is None
 
 
-def test_a_register_that_was_written_on_both_sides_returns_both_values() -> None:
+def test_a_multi_value_register_written_on_both_sides_of_a_partition_returns_both_values() -> None:
     """RR-7506, 3.2, of concurrent assignments: "both are retained (MV-Register, Section 3.2.2)";
     3.2.2: "Clients can later reduce multiple values to a single one, by a new assignment.\"
     """
@@ -74,7 +74,7 @@ def test_a_register_that_was_written_on_both_sides_returns_both_values() -> None
     assert link.values("k") == ["c", "c", "c"]
 
 
-def test_counters_take_numbers_only_and_a_set_removes() -> None:
+def test_counters_reject_invalid_increments_and_or_set_removals_replicate() -> None:
     link = cluster(type="g-counter")
     for value in ("x", -1, True, 1.5):
         assert link.wait(link.request(0, "write", "k", value)).outcome == "fail"
@@ -90,7 +90,7 @@ def test_counters_take_numbers_only_and_a_set_removes() -> None:
     assert link.values("k") == [[], [], []]
 
 
-def test_only_what_a_peer_has_not_acknowledged_is_sent() -> None:
+def test_delta_replication_stops_sending_once_all_updates_are_acknowledged() -> None:
     """Almeida 2018, 6.1: "A delta message is only sent if the counter c_i has advanced past the
     next delta expected by node j, i.e., if A_i(j) < c_i": once all have all, gossip is silent; by
     state it never is."""
@@ -119,9 +119,7 @@ def test_a_peer_that_lacks_dropped_deltas_gets_the_whole_state() -> None:
 
 @pytest.mark.parametrize("host", [False, True])
 @by_type
-def test_durable_state_survives_a_crash_and_numbers_are_not_given_twice(
-    type: Any, host: bool
-) -> None:
+def test_state_and_sequence_numbers_survive_a_crash(type: Any, host: bool) -> None:
     """Almeida 2018, 6.1: "Like the delta-CRDT state X_i, the counter c_i is also kept in a durable
     storage."
     """
@@ -150,7 +148,7 @@ class Unreliable(FakeLink):
 
 @by_type
 @by_replication
-def test_messages_may_be_lost_received_out_of_order_or_multiple_times(
+def test_replicas_converge_despite_lost_reordered_and_duplicated_messages(
     type: Any, replication: Any
 ) -> None:
     """RR-7506, 2.3.1: "Since merge is idempotent and commutative ..., messages may be lost,
@@ -168,7 +166,7 @@ def test_messages_may_be_lost_received_out_of_order_or_multiple_times(
 
 
 @by_replication
-def test_no_effect_is_seen_before_its_cause_though_messages_are_lost_and_overtake_each_other(
+def test_causal_order_holds_despite_lost_and_reordered_messages(
     replication: Any,
 ) -> None:
     """Almeida 2018, section 6: the causal delta-merging condition: an interval is joined only where
@@ -194,7 +192,7 @@ def test_no_effect_is_seen_before_its_cause_though_messages_are_lost_and_overtak
 
 
 @by_type
-def test_up_to_n_minus_1_replicas_may_crash_at_once(type: Any) -> None:
+def test_the_last_replica_stays_available_after_all_others_crash(type: Any) -> None:
     """SSS 2011, 3.1: "... a SEC object tolerates up to n - 1 simultaneous crashes": the one left
     answers, and what it took reaches those that come back."""
     link = cluster(type=type)
@@ -215,7 +213,7 @@ def test_up_to_n_minus_1_replicas_may_crash_at_once(type: Any) -> None:
     )
 
 
-def test_a_delta_mutation_is_small_however_large_the_state() -> None:
+def test_a_delta_contains_only_the_changed_key_however_large_the_state() -> None:
     """Almeida 2018, abstract: "... defining delta-mutators to return a delta-state, typically with
     a much smaller size than the full state": one key of a hundred."""
     sizes = {}
@@ -233,7 +231,7 @@ def test_a_delta_mutation_is_small_however_large_the_state() -> None:
     assert sizes == {"delta": 1, "state": 100}
 
 
-def test_deltas_that_all_have_acknowledged_are_collected() -> None:
+def test_deltas_acknowledged_by_all_peers_are_garbage_collected() -> None:
     """Almeida 2018, 6.1: "To garbage collect old deltas, the algorithm periodically removes the
     deltas that have been acked by all neighbors."
     """
@@ -247,9 +245,7 @@ def test_deltas_that_all_have_acknowledged_are_collected() -> None:
     assert [len(link.replica(node).deltas) for node in range(3)] == [0, 0, 0]
 
 
-def test_after_a_crash_the_buffer_is_lost_and_whoever_has_not_acknowledged_this_life_gets_the_state() -> (
-    None
-):
+def test_a_restarted_node_loses_its_delta_buffer_and_sends_its_full_state() -> None:
     """Almeida 2018, algorithm 2: the state X and the counter c are durable, the deltas D and the
     acknowledgements A volatile."""
     link = cluster(nodes=2)
@@ -264,7 +260,7 @@ def test_after_a_crash_the_buffer_is_lost_and_whoever_has_not_acknowledged_this_
     assert [link.values(f"k{i}")[1] for i in range(3)] == [0, 1, 2]
 
 
-def test_timestamps_are_consistent_with_causal_order_whatever_the_clocks_say() -> None:
+def test_lww_timestamps_respect_causal_order_despite_clock_skew() -> None:
     """RR-7506, 3.2.1 (LWW-Register): "Timestamps are assumed unique, totally ordered, and
     consistent with causal order": who saw a value of a clock far ahead writes above it."""
     link = cluster()
@@ -276,7 +272,7 @@ def test_timestamps_are_consistent_with_causal_order_whatever_the_clocks_say() -
     assert link.values("k") == ["later"] * 3
 
 
-def test_two_replicas_at_1_might_both_decrement_and_a_merged_increment_counts_once() -> None:
+def test_concurrent_pn_counter_decrements_both_count_and_repeated_merges_count_once() -> None:
     """RR-7506, 3.1.2 to 3.1.4: "The value is the sum of all entries"; "Merge takes the maximum of
     each entry"; "two replicas at value 1 might still concurrently decrement, and the value
     converges to -1.\"
@@ -294,7 +290,7 @@ def test_two_replicas_at_1_might_both_decrement_and_a_merged_increment_counts_on
     assert link.values("k") == [-1, -1]
 
 
-def test_a_remove_takes_away_the_adds_that_its_source_observed_and_no_others() -> None:
+def test_an_or_set_remove_cancels_only_observed_adds() -> None:
     """RR-7506, 3.3.5 (OR-Set): "The outcome of a sequence of adds and removes depends only on its
     causal history and conforms to the sequential specification of a set"; "all associated unique
     tags observed at the source replica are removed, and only those"; "When add(e) is concurrent
@@ -338,13 +334,15 @@ def scenario(
 
 
 @pytest.mark.parametrize(("type", "replication"), [*zip(LATTICES, cycle(["delta", "state"]))])
-def test_both_engines_leave_the_same_bytes(type: Any, replication: Any) -> None:
+def test_digests_are_identical_with_and_without_lookahead_windows(
+    type: Any, replication: Any
+) -> None:
     one = scenario(CRDT, 3, quiet_us=2 * S, type=type, replication=replication)
     assert simulate(one, 3).digest() == simulate_in_windows(one, 3).digest()
 
 
 @pytest.mark.parametrize("seed", [1, 2])
-def test_a_counters_increments_are_all_told_though_others_pass_them_on(seed: int) -> None:
+def test_counter_increments_relayed_by_peers_are_all_replicated(seed: int) -> None:
     """What comes back from a peer is not passed on again: it would stand between a node's own
     increments in the buffer, and break their line."""
     faults = (
@@ -363,7 +361,7 @@ def test_a_counters_increments_are_all_told_though_others_pass_them_on(seed: int
     always_available(Trial(one.resolved(), seed))
 
 
-def test_what_the_disk_kept_of_a_counter_is_told_in_the_order_in_which_it_came() -> None:
+def test_a_restarted_counter_reports_its_durable_increments_without_gaps() -> None:
     """Two messages within one sync: the journal has all of the first before anything of the second,
     else a restart tells increments with a gap."""
     faults = tuple(
@@ -385,7 +383,7 @@ def test_what_the_disk_kept_of_a_counter_is_told_in_the_order_in_which_it_came()
     )
 
 
-def test_cut_as_one_likes_availability_is_one() -> None:
+def test_availability_is_100_percent_under_overlapping_network_partitions() -> None:
     """Always available: with nodes that are up, links alone take nothing away."""
     cuts = (
         Fault(at_us=S, for_us=3 * S, shape="isolate"),

@@ -54,7 +54,7 @@ def version(value: str, *clock: tuple[int, int, int]) -> Version:
 
 
 # ---- 4.6, hinted handoff -------------------------------------------------------------------------
-def test_a_hint_is_sent_when_its_node_has_recovered_and_not_before() -> None:
+def test_a_hint_is_handed_off_only_after_its_target_recovers() -> None:
     """4.6: "Upon detecting that A has recovered, D will attempt to deliver the replica to A": the
     scans in between send nothing."""
     node = node_of(3)
@@ -67,7 +67,7 @@ def test_a_hint_is_sent_when_its_node_has_recovered_and_not_before() -> None:
     assert [to for to, _ in sent(node, HandOff)] == [0]
 
 
-def test_a_late_answer_to_an_earlier_batch_drops_no_hint() -> None:
+def test_a_late_acknowledgement_of_an_earlier_handoff_batch_drops_no_hint() -> None:
     """4.6: "Once the transfer succeeds, D may delete the object from its local store": that
     transfer, not one that was given up."""
     node = node_of(3)
@@ -85,7 +85,7 @@ def test_a_late_answer_to_an_earlier_batch_drops_no_hint() -> None:
 
 
 # ---- 4.5 and 5, coordinators ---------------------------------------------------------------------
-def test_a_coordinator_writes_locally_before_it_asks_the_others() -> None:
+def test_a_coordinator_syncs_a_write_locally_before_sending_to_other_replicas() -> None:
     """4.5: "the coordinator generates the vector clock for the new version and writes the new
     version locally. The coordinator then sends the new version (along with the new vector clock) to
     the N highest-ranked reachable nodes"."""
@@ -111,7 +111,7 @@ def test_a_coordinator_writes_locally_before_it_asks_the_others() -> None:
     assert link.values("k0") == ["by 2"] * 3 + [None] * 2
 
 
-def test_a_read_is_over_when_all_have_answered_and_repairs_then() -> None:
+def test_read_repair_runs_as_soon_as_all_replicas_have_replied() -> None:
     """5, the read's state machine: it "waits for a small period of time to receive any outstanding
     responses", and no longer than they take: "If stale versions were returned in any of the
     responses, the coordinator updates those nodes with the latest version."
@@ -125,7 +125,7 @@ def test_a_read_is_over_when_all_have_answered_and_repairs_then() -> None:
     assert link.values("k0") == ["old"] * 3 + [None] * 2 and not link.replica(0).pending
 
 
-def test_a_read_that_one_node_does_not_answer_repairs_the_others_when_it_is_suspected() -> None:
+def test_read_repair_runs_as_soon_as_an_unresponsive_replica_is_suspected() -> None:
     """The same, where an answer does not come: after the time that makes the node suspect, not
     after the request's whole time."""
     link = FakeLink(Dynamo, 3, DynamoSettings(partitioner="key_number"))
@@ -139,7 +139,7 @@ def test_a_read_that_one_node_does_not_answer_repairs_the_others_when_it_is_susp
     assert link.values("k0") == ["v"] * 3 and not link.replica(0).pending
 
 
-def test_only_what_was_forwarded_to_the_silent_node_is_given_up() -> None:
+def test_losing_a_node_abandons_only_the_requests_forwarded_to_that_node() -> None:
     """4.5: any reachable node of the list coordinates: what another one has under way goes on."""
     link = cluster(client="last-write-wins")
     link.cut([[1], [0, 2, 3, 4]])
@@ -155,7 +155,7 @@ def test_only_what_was_forwarded_to_the_silent_node_is_given_up() -> None:
     assert node.forwards == {1: (11, 0)}
 
 
-def test_the_record_is_told_of_a_version_that_comes_late() -> None:
+def test_an_already_superseded_version_is_recorded_as_late() -> None:
     """The record of versions: what descends from it was here already."""
     node = node_of(0)
     node.apply("k0", version("new", (1, 2, 0)))
@@ -167,9 +167,7 @@ def test_the_record_is_told_of_a_version_that_comes_late() -> None:
 
 
 # ---- 4.8, failures -------------------------------------------------------------------------------
-def test_a_suspected_node_is_asked_again_each_retry_interval_and_gossiped_with_when_it_is_back() -> (
-    None
-):
+def test_a_suspected_node_is_pinged_and_gossip_resumes_when_the_node_recovers() -> None:
     """4.8.3: "Node A then uses alternate nodes to service requests that map to B's partitions; A
     periodically retries B to check for the latter's recovery"."""
     node = node_of(0)
@@ -190,7 +188,7 @@ def test_a_suspected_node_is_asked_again_each_retry_interval_and_gossiped_with_w
     )
 
 
-def test_on_both_sides_of_a_cut_every_node_is_tried_again_until_it_answers() -> None:
+def test_suspected_nodes_on_both_sides_are_cleared_after_the_partition_heals() -> None:
     link = cluster()
     link.cut(MINORITY, mode="drop")
     link.run_for(20 * S)
@@ -210,7 +208,7 @@ def drawn(seed: int) -> list[Clock]:
     ]
 
 
-def test_a_merged_clock_is_the_least_that_descends_from_all() -> None:
+def test_a_merged_vector_clock_is_the_least_upper_bound_of_its_inputs() -> None:
     """4.4: the client's context covers the versions that it read, whatever their order, and nothing
     else."""
     for seed in range(200):
@@ -222,7 +220,7 @@ def test_a_merged_clock_is_the_least_that_descends_from_all() -> None:
         ) and list(merged) == sorted(merged), given
 
 
-def test_the_order_told_to_the_record_agrees_with_descent_whatever_the_stamps() -> None:
+def test_the_version_sort_key_follows_vector_clock_descent_regardless_of_timestamps() -> None:
     """4.4: descent is by counters; a descendant's stamps may be older, where its coordinator's
     clock is slow."""
     older = 0
@@ -236,7 +234,7 @@ def test_the_order_told_to_the_record_agrees_with_descent_whatever_the_stamps() 
     assert older > 10, "the stamps must be able to mislead"
 
 
-def test_what_a_get_returns_is_still_there_after_all_hosts_lost_power() -> None:
+def test_a_get_does_not_return_a_value_that_a_power_failure_could_lose() -> None:
     """6.1: only with the object buffer, which is no option here, "a server crash can result in
     missing writes"."""
     settings = DynamoSettings(partitioner="key_number", r=1, w=1)
@@ -256,7 +254,7 @@ def test_what_a_get_returns_is_still_there_after_all_hosts_lost_power() -> None:
     assert link.wait(link.request(0, "read", "k0")).result is None
 
 
-def test_a_restarted_node_tells_the_record_what_its_versions_replaced() -> None:
+def test_a_restarted_node_reports_superseded_versions_to_the_trial_record() -> None:
     """Its process died after the disk had the newer version, and before the record was told."""
     node = node_of(0)
     old, new = version("old", (1, 1, 0)), version("new", (1, 2, 0))

@@ -48,7 +48,7 @@ def test_any_storage_node_is_eligible_to_receive_client_get_and_put_operations(
     assert send_request(link, node, "read", "k0") == ("ok", None)
 
 
-def test_a_put_through_a_node_outside_the_list_is_forwarded_to_its_first() -> None:
+def test_a_node_outside_the_preference_list_forwards_a_put_to_the_first_node_in_the_list() -> None:
     """4.5: "... the node that receives the request will not coordinate it if the node is not in the
     top N of the requested key's preference list. Instead, that node will forward the request to the
     first among the top N nodes in the preference list.\"
@@ -59,7 +59,7 @@ def test_a_put_through_a_node_outside_the_list_is_forwarded_to_its_first() -> No
     assert [line for line in link.log[before:] if "4 -> 0 Put(" in line]
 
 
-def test_the_write_is_successful_when_w_nodes_have_it() -> None:
+def test_a_write_is_acknowledged_after_w_nodes_persist_the_value() -> None:
     """4.5: "If at least W-1 nodes respond then the write is considered successful", the coordinator
     being the first."""
     for w, trips in ((1, 0), (2, 1), (3, 1)):
@@ -70,7 +70,7 @@ def test_the_write_is_successful_when_w_nodes_have_it() -> None:
         )
 
 
-def test_with_w_of_one_a_write_is_never_rejected_while_a_single_node_can_process_it() -> None:
+def test_with_w_1_a_fully_isolated_node_still_accepts_writes() -> None:
     """6: "if W is set to 1, then the system will never reject a write request as long as there is
     at least one node in the system that can successfully process a write request"; 4.6: "Thus, the
     write request is only rejected if all nodes in the system are unavailable.\"
@@ -101,7 +101,7 @@ def test_a_hinted_replica_goes_to_the_next_node_and_back_when_its_owner_recovers
     assert not link.replica(3).handoff.hints
 
 
-def test_both_sides_of_a_cut_write_and_read_what_they_wrote() -> None:
+def test_a_sloppy_quorum_keeps_both_sides_of_a_partition_available() -> None:
     """2.3 and 4.6: an "always writeable" data store: the sloppy quorum is the first N healthy
     nodes, not always the first N; the strict one refuses."""
     for sloppy, outcome in ((True, "ok"), (False, "info")):
@@ -121,7 +121,7 @@ def test_both_sides_of_a_cut_write_and_read_what_they_wrote() -> None:
         assert send_request(link, 3, "read", "k2") == ("ok", "b")
 
 
-def test_divergent_versions_are_returned_and_the_write_after_supersedes_them() -> None:
+def test_a_read_returns_divergent_siblings_and_the_next_write_supersedes_both() -> None:
     """4.5: "... it returns all the versions it deems to be causally unrelated. The divergent
     versions are then reconciled and the reconciled version superseding the current versions is
     written back.\"
@@ -179,7 +179,7 @@ def test_read_repair_updates_nodes_with_stale_versions() -> None:
         assert link.values("k0")[:3] == ["v", held, held]
 
 
-def test_if_too_few_replies_come_within_a_time_bound_the_read_fails() -> None:
+def test_a_read_fails_if_fewer_than_r_replicas_reply_before_the_timeout() -> None:
     """5: "(ii) wait for minimum number of required responses, (iii) if too few replies were
     received within a given time bound, fail the request ..."."""
     link = cluster(sloppy_quorum=False, request_timeout_us=S)
@@ -191,7 +191,9 @@ def test_if_too_few_replies_come_within_a_time_bound_the_read_fails() -> None:
 
 
 @pytest.mark.parametrize(("f", "outcome"), [("read", "ok"), ("write", "info")])
-def test_with_r_1_and_w_n_it_is_a_read_engine(f: str, outcome: str) -> None:
+def test_with_r_1_and_w_n_an_isolated_replica_serves_reads_but_not_writes(
+    f: str, outcome: str
+) -> None:
     """6: "a high performance read engine ... typically R is set to be 1 and W to be N": one replica
     answers a get; a put needs them all."""
     link = cluster(client="last-write-wins", sloppy_quorum=False, r=1, w=3)
@@ -200,7 +202,7 @@ def test_with_r_1_and_w_n_it_is_a_read_engine(f: str, outcome: str) -> None:
     assert send_request(link, 0, f, "k0", None if f == "read" else "w")[0] == outcome
 
 
-def test_a_low_w_leaves_a_window_in_which_a_write_is_on_few_nodes() -> None:
+def test_with_w_1_an_acknowledged_write_may_exist_on_a_single_node() -> None:
     """6: "a vulnerability window for durability when a write request is successfully returned to
     the client even though it has been persisted at only a small number of nodes"; "decreased by
     increasing W"."""
@@ -211,7 +213,7 @@ def test_a_low_w_leaves_a_window_in_which_a_write_is_on_few_nodes() -> None:
         assert link.values("k0") == ["v", None, None, None, None]
 
 
-def test_merkle_trees_find_what_neither_hints_nor_reads_brought() -> None:
+def test_merkle_tree_anti_entropy_repairs_replicas_without_hints_or_read_repair() -> None:
     """4.7: "Dynamo implements an anti-entropy (replica synchronization) protocol to keep the
     replicas synchronized.\"
     """
@@ -224,7 +226,7 @@ def test_merkle_trees_find_what_neither_hints_nor_reads_brought() -> None:
     assert link.values("k0")[:3] == ["v", "v", "v"]
 
 
-def test_a_silent_node_is_suspected_locally_and_tried_again() -> None:
+def test_an_unresponsive_node_is_suspected_locally_and_retried() -> None:
     """4.8.3: "... a node A quickly discovers that a node B is unresponsive when B fails to respond
     to a message; Node A then uses alternate nodes to service requests that map to B's partitions; A
     periodically retries B to check for the latter's recovery.\"
@@ -241,7 +243,7 @@ def test_a_silent_node_is_suspected_locally_and_tried_again() -> None:
     )
 
 
-def test_a_change_of_membership_reaches_everyone_by_gossip() -> None:
+def test_a_membership_change_reaches_every_node_by_gossip() -> None:
     """4.8.1: "A gossip-based protocol propagates membership changes and maintains an eventually
     consistent view of membership.\"
     """
@@ -270,7 +272,7 @@ def test_the_coordinator_replicates_keys_at_the_n_minus_1_clockwise_successor_no
         }
 
 
-def test_figure_3_the_version_evolution_of_an_object_over_time() -> None:
+def test_vector_clocks_evolve_as_in_figure_3_of_the_dynamo_paper() -> None:
     """4.4, figure 3: D1 ([Sx, 1]), D2 ([Sx, 2]); from it D3 ([Sx, 2], [Sy, 1]) and D4 ([Sx, 2],
     [Sz, 1]); reconciled by Sx: D5 ([Sx, 3], [Sy, 1], [Sz, 1]). Sx, Sy, Sz are the nodes 0, 1, 2,
     each of which coordinates what its client writes."""
@@ -297,9 +299,7 @@ def test_figure_3_the_version_evolution_of_an_object_over_time() -> None:
     assert [clocks(node) for node in range(3)] == [[((0, 3), (1, 1), (2, 1))]] * 3
 
 
-def test_a_put_may_return_before_the_update_is_applied_at_all_replicas_and_a_get_may_not_have_it() -> (
-    None
-):
+def test_with_r_1_and_w_1_a_get_may_miss_an_acknowledged_put() -> None:
     """4.4: "A put() call may return to its caller before the update has been applied at all the
     replicas, which can result in scenarios where a subsequent get() operation may return an object
     that does not have the latest updates.\"
@@ -313,7 +313,7 @@ def test_a_put_may_return_before_the_update_is_applied_at_all_replicas_and_a_get
     )
 
 
-def test_an_add_to_a_cart_is_not_forgotten_though_the_latest_version_was_unavailable() -> None:
+def test_a_write_based_on_a_stale_version_is_kept_as_a_sibling_of_the_latest() -> None:
     """4.4: "If the most recent state of the cart is unavailable, and a user makes changes to an
     older version of the cart, that change is still meaningful and should be preserved. But at the
     same time it shouldn't supersede the currently unavailable state of the cart, which itself may
@@ -330,7 +330,7 @@ def test_an_add_to_a_cart_is_not_forgotten_though_the_latest_version_was_unavail
     assert send_request(link, 2, "read", "k0") == ("ok", ["added to the old", "latest"])
 
 
-def test_an_oldest_pair_removed_leaves_descendants_that_cannot_be_told() -> None:
+def test_vector_clock_truncation_turns_an_ancestor_into_a_false_sibling() -> None:
     """4.4: "When the number of (node, counter) pairs in the vector clock reaches a threshold (say
     10), the oldest pair is removed from the clock. Clearly, this truncation scheme can lead to
     inefficiencies in reconciliation as the descendant relationships cannot be derived accurately.\"
@@ -369,7 +369,7 @@ def test_the_latency_of_a_get_is_dictated_by_the_slowest_of_the_r_replicas(
         assert link.replies[len(link.requests)].at - link.requests[len(link.requests)][2] == us
 
 
-def test_r_plus_w_above_n_yields_a_quorum_like_system() -> None:
+def test_with_r_plus_w_above_n_a_read_sees_the_latest_acknowledged_write() -> None:
     """4.5: "Setting R and W such that R + W > N yields a quorum-like system": a get after a put
     sees it, whichever one replica is silent."""
     for silent in range(3):
@@ -387,7 +387,7 @@ def test_r_plus_w_above_n_yields_a_quorum_like_system() -> None:
         assert [send_request(link, node, "read", "k0")[1] for node in range(5)] == ["v"] * 5
 
 
-def test_hinted_replicas_are_kept_in_a_separate_local_database() -> None:
+def test_hinted_replicas_are_stored_separately_and_survive_a_host_crash() -> None:
     """4.6: "Nodes that receive hinted replicas will keep them in a separate local database": they
     outlive their keeper's crash, and are delivered."""
     link = cluster(client="last-write-wins", w=3, anti_entropy_interval_us=0, read_repair=False)
@@ -401,7 +401,7 @@ def test_hinted_replicas_are_kept_in_a_separate_local_database() -> None:
     assert link.values("k0")[0] == "v" and not link.replica(3).handoff.hints
 
 
-def test_if_the_roots_are_equal_the_nodes_require_no_synchronization() -> None:
+def test_equal_merkle_roots_need_no_further_synchronization() -> None:
     """4.7: "... if the hash values of the root of two trees are equal, then the values of the leaf
     nodes in the tree are equal and the nodes require no synchronization.\"
     """
@@ -413,7 +413,7 @@ def test_if_the_roots_are_equal_the_nodes_require_no_synchronization() -> None:
     ]
 
 
-def test_each_node_contacts_a_peer_chosen_at_random_every_second() -> None:
+def test_each_node_gossips_with_a_random_peer_every_second() -> None:
     """4.8.1: "Each node contacts a peer chosen at random every second ..."."""
     link = cluster()
     link.log.clear()
@@ -427,7 +427,7 @@ def test_each_node_contacts_a_peer_chosen_at_random_every_second() -> None:
     )
 
 
-def test_settings_that_do_not_fit_are_refused() -> None:
+def test_n_above_the_node_count_and_r_or_w_above_n_are_rejected() -> None:
     assert (
         DynamoSettings(n=4).problems(3)
         and DynamoSettings(r=4).problems(5)
@@ -454,7 +454,7 @@ def scenario(
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_two_nodes_that_suspect_each_other_come_to_rest(seed: int) -> None:
+def test_two_nodes_that_suspect_each_other_stop_reconnecting_and_converge(seed: int) -> None:
     """Section 4.8.3: a node that does not respond is tried again "to check for the latter's
     recovery". A node that closes a silent connection must not be answered by a closing, or both go
     on dialling past each other for ever."""
@@ -476,7 +476,7 @@ def test_two_nodes_that_suspect_each_other_come_to_rest(seed: int) -> None:
 
 
 @clients
-def test_both_engines_leave_the_same_bytes(client: str) -> None:
+def test_digests_are_identical_with_and_without_lookahead_windows(client: str) -> None:
     one = scenario(DYNAMO, overlapping_faults(5), 2 * S, client=client)
     assert simulate(one, 1).digest() == simulate_in_windows(one, 1).digest()
 
@@ -484,7 +484,7 @@ def test_both_engines_leave_the_same_bytes(client: str) -> None:
 CUT = (Fault(at_us=2 * S, for_us=6 * S, shape="0,1|2,3,4"),)
 
 
-def test_divergence_is_that_of_what_the_replicas_hold_also_where_clocks_are_truncated() -> None:
+def test_the_divergence_metric_matches_replica_state_with_truncated_vector_clocks() -> None:
     """Against a look at each replica's siblings, in steps of the curve, with truncation at two
     pairs; writes of any age count."""
     one = Scenario(
@@ -520,7 +520,7 @@ def test_divergence_is_that_of_what_the_replicas_hold_also_where_clocks_are_trun
 
 
 @clients
-def test_every_node_of_both_sides_goes_on_through_a_cut(client: str) -> None:
+def test_both_sides_stay_available_during_a_partition_and_converge_afterwards(client: str) -> None:
     """But for what was under way when the silence began, and not yet found out."""
     row = measure(simulate(scenario(DYNAMO, CUT, client=client), 1))
     assert (

@@ -16,14 +16,14 @@ def lessor() -> Lessor:
     return it
 
 
-def test_a_lease_ends_its_time_after_it_was_last_renewed() -> None:
+def test_a_lease_expires_a_full_ttl_after_its_last_renewal() -> None:
     it = lessor()
     assert it.renew(7, 20 * S) == 30 * S
     assert it.expired(49 * S) == [] and it.expired(50 * S) == [7]
     assert it.renew(7, 50 * S) == 0, "too late"
 
 
-def test_its_keys_go_with_it_unless_they_have_gone_over_to_another() -> None:
+def test_revoking_a_lease_returns_its_keys_except_those_moved_to_another_lease() -> None:
     it = lessor()
     it.grant(8, 30 * S)
     it.attach(7, "other")
@@ -31,7 +31,7 @@ def test_its_keys_go_with_it_unless_they_have_gone_over_to_another() -> None:
     assert it.revoke(7) == ["other"] and it.revoke(8) == ["leader"] and it.revoke(9) == []
 
 
-def test_a_new_leader_gives_each_lease_its_whole_time_again_and_nobody_else_counts() -> None:
+def test_only_the_leader_expires_leases_and_a_new_leader_resets_their_ttl() -> None:
     """Promote: "extend" by the election time-out; Demote: "set the expiries of all leases to forever"."""
     it = lessor()
     it.demote()

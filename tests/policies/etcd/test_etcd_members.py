@@ -32,14 +32,14 @@ def events(record: Record, what: str, node: int | None = None) -> list[tuple[flo
 
 
 # ---- what a real etcd did ------------------------------------------------------------------------
-def test_with_one_of_three_dead_a_fourth_is_refused() -> None:
+def test_member_add_is_rejected_as_unhealthy_while_a_member_is_down() -> None:
     """Refused at once and 8 s later, "etcdserver: unhealthy cluster"; service goes on."""
     record = simulate_steps("6s crash C", "7s add D", "14s add D")
     assert [fault.note for fault in record.faults[1:]] == [UNHEALTHY, UNHEALTHY]
     assert not write_outages(record) and not events(record, "received")
 
 
-def test_without_the_check_it_is_taken_and_nothing_is_answered_until_it_runs() -> None:
+def test_without_strict_reconfig_check_member_add_loses_quorum_until_the_member_starts() -> None:
     """From `member add` until the new one runs: 2 of 4 are no quorum. A second one meanwhile ends in
     "context deadline exceeded" after 5 s."""
     steps = ("1s crash D", "6s crash C", "9s add D", "14s add E", "20s restart D")
@@ -49,7 +49,7 @@ def test_without_the_check_it_is_taken_and_nothing_is_answered_until_it_runs() -
     assert record.faults[3].note == TIMED_OUT
 
 
-def test_removed_first_the_dead_one_makes_room_without_a_gap() -> None:
+def test_removing_a_dead_member_before_adding_its_replacement_causes_no_outage() -> None:
     """Both taken within 1 s, no gap; a further loss is survived too."""
     record = simulate_steps("6s crash C", "9s remove C", "10s add D", "22s crash B")
     assert [at for at, _ in events(record, "taken")] == [9.0, 10.0]
@@ -57,7 +57,7 @@ def test_removed_first_the_dead_one_makes_room_without_a_gap() -> None:
     assert events(record, "counts", 3)[-1] == (10.0, ((0, 1, 3), ()))
 
 
-def test_a_voter_that_is_added_and_not_started_costs_a_failure() -> None:
+def test_an_added_but_unstarted_voter_reduces_fault_tolerance() -> None:
     """All alive, a voter added and not started, then one dies: nothing is answered from then on until
     the new one runs (1.1 to 1.5 s after its start)."""
     record = simulate_steps("1s crash D", "6s add D", "9s crash C", "15s restart D")
@@ -65,7 +65,7 @@ def test_a_voter_that_is_added_and_not_started_costs_a_failure() -> None:
     assert 8.8 < begin < 9.1 and 15 < end < 17
 
 
-def test_a_learner_costs_nothing() -> None:
+def test_an_unstarted_learner_does_not_reduce_fault_tolerance() -> None:
     """The same with --learner: no gap; promoted 1.7 to 4.5 s after its start."""
     steps = ("1s crash D", "6s add D", "9s crash C", "15s restart D")
     record = simulate_steps(*steps, new_members="learner")
@@ -78,7 +78,7 @@ def test_a_learner_costs_nothing() -> None:
     "f, level, outcome",
     [("read", "serializable", "ok"), ("read", "", "fail"), ("write", "", "fail")],
 )
-def test_a_learner_answers_only_reads_that_may_be_stale(f: str, level: str, outcome: str) -> None:
+def test_a_learner_serves_only_serializable_reads(f: str, level: str, outcome: str) -> None:
     """v3rpc/interceptor.go, isRPCSupportedForLearner."""
     member = Etcd(0, 3, EtcdSettings(), Stream(0, "replica", 0))
     member.raft.configure((1, 2), (0,))
@@ -86,7 +86,7 @@ def test_a_learner_answers_only_reads_that_may_be_stale(f: str, level: str, outc
     assert [effect[2] for effect in member.effects if effect[0] == REPLY] == [outcome]
 
 
-def test_an_empty_disk_under_the_old_name_makes_a_member_exit() -> None:
+def test_a_member_restarted_with_a_wiped_disk_exits() -> None:
     """Started as `new`: "member ... has already been bootstrapped". As `existing`: "tocommit(290) is
     out of range [lastIndex(0)]". The others do not notice."""
     record = simulate_steps("6s wipe C", nodes=3, rate=10)
@@ -98,7 +98,7 @@ def test_an_empty_disk_under_the_old_name_makes_a_member_exit() -> None:
     assert at < 7 and why.startswith("tocommit(") and "[lastIndex(0)]" in why
 
 
-def test_removed_and_added_again_it_is_healthy() -> None:
+def test_a_wiped_member_counts_towards_quorum_after_being_removed_and_re_added() -> None:
     record = simulate_steps("6s wipe C", "9s remove C", "10s add C", "20s crash B", nodes=3)
     assert len(events(record, "exits")) == 1 and events(record, "received", 2)
     assert not write_outages(record, 3.0), "it counts: with A it is a quorum"
@@ -117,7 +117,7 @@ def test_removed_and_added_again_it_is_healthy() -> None:
         (("6s crash C", "12s remove C"), [""]),
     ],
 )
-def test_changes_that_endanger_the_quorum_are_refused(
+def test_membership_changes_that_endanger_the_quorum_are_rejected(
     steps: tuple[str, ...], why: list[str]
 ) -> None:
     record = simulate_steps(*steps, nodes=5 if "E" in str(steps) else 3)
@@ -125,12 +125,12 @@ def test_changes_that_endanger_the_quorum_are_refused(
     assert changes == why
 
 
-def test_two_of_four_started_are_too_few_for_a_fifth() -> None:
+def test_member_add_is_rejected_if_too_few_members_are_started() -> None:
     record = simulate_steps("1s crash C", "1s crash D", "6s add C", "12s add D", nodes=4, seed=0)
     assert record.faults[-1].note in (UNHEALTHY, TOO_FEW_STARTED)
 
 
-def test_a_removed_member_stops_and_one_that_was_away_is_told() -> None:
+def test_a_removed_member_stops_even_if_down_during_its_removal() -> None:
     """rafthttp/http.go: 410 Gone to a removed member; server.go, stopWithDelay."""
     record = simulate_steps("6s remove B", nodes=3)
     assert [node for _, node, what in record.roles or () if what == "removed"] == [1]
@@ -139,7 +139,7 @@ def test_a_removed_member_stops_and_one_that_was_away_is_told() -> None:
     assert at >= 15 and "permanently removed" in why
 
 
-def test_a_cluster_is_forced_out_of_a_lost_quorum() -> None:
+def test_force_new_cluster_restores_service_after_quorum_loss() -> None:
     """--force-new-cluster: A goes on alone with what was committed; who comes back is told that it
     was removed, and can be added anew."""
     dead = ("6s crash B", "6s crash C", "12s force-new-cluster at A")
@@ -152,12 +152,12 @@ def test_a_cluster_is_forced_out_of_a_lost_quorum() -> None:
     assert linearizable_register(record.history).status == "valid"
 
 
-def test_replacing_the_leader_is_tried_until_it_is_done() -> None:
+def test_replacing_the_leader_is_retried_until_the_change_succeeds() -> None:
     record = simulate_steps("6s replace leader by D")
     assert events(record, "taken") and len(events(record, "counts", 3)[-1][1][0]) == 3
 
 
-def test_a_restarted_member_knows_the_members_from_its_log_or_a_snapshot() -> None:
+def test_a_restarted_member_recovers_the_membership_from_its_log_or_a_snapshot() -> None:
     """raft.go, Restart: conf changes come with the log, ConfState with a snapshot."""
     for settings in ({}, {"snapshot_count": 50, "snapshot_catchup_entries": 5}):
         steps = ("6s crash C", "9s remove C", "12s add D", "18s crash D", "20s restart D")
@@ -165,7 +165,7 @@ def test_a_restarted_member_knows_the_members_from_its_log_or_a_snapshot() -> No
         assert not write_outages(record, 3.0)
 
 
-def test_members_change_by_hand() -> None:
+def test_an_interactive_cluster_supports_adding_and_wiping_a_member() -> None:
     """As in a notebook: a cluster of three, and a fourth that joins and then loses its disk."""
     cluster = Cluster("etcd", nodes=4, scenario={"members": 3}).advance("6s")
     assert cluster.write(0, "x", 1).type == "ok" and cluster.data("x")[3] is None
@@ -177,7 +177,7 @@ def test_members_change_by_hand() -> None:
         Cluster("abd", nodes=3).begin(Fault(kind="remove", nodes=(1,)))
 
 
-def test_a_film_begins_anew_where_a_later_step_adds_a_node() -> None:
+def test_adding_a_node_in_a_later_step_invalidates_the_shared_scenario_prefix() -> None:
     """Then that node was no member before: what was seen of it is not so."""
     plain = {"policy": "etcd", "nodes": 4}
     one, other = (
@@ -187,7 +187,7 @@ def test_a_film_begins_anew_where_a_later_step_adds_a_node() -> None:
     assert identical_until_us(one, other) == -1
 
 
-def test_both_loops_leave_the_same_bytes() -> None:
+def test_membership_changes_are_identical_with_and_without_lookahead_windows() -> None:
     steps = ["2s crash C", "8s replace C by D", "12s wipe D for 1s"]
     plain = {"policy": "etcd", "nodes": 4, "duration": "15s", "workload": {"rate": 10, "keys": 2}}
     scenario = story_from_dict({**plain, "steps": steps}).scenario()

@@ -45,7 +45,7 @@ from capray.simulation.windowed import simulate_in_windows
 
 
 # ---- elections (ATC 2014, 5.1, 5.2, 5.4.1) -------------------------------------------------------
-def test_a_write_as_a_transcript() -> None:
+def test_a_write_at_a_follower_is_forwarded_replicated_and_then_acknowledged() -> None:
     """A follower's write: proposed to the leader, appended everywhere, answered where it was asked
     once it is applied there; then everyone learns the commit."""
     link = cluster()
@@ -66,7 +66,7 @@ def test_a_write_as_a_transcript() -> None:
     assert link.values("x") == ["a"] * 3
 
 
-def test_one_vote_a_term_first_come_first_served() -> None:
+def test_a_member_votes_only_for_the_first_candidate_of_a_term() -> None:
     """5.2: "Each server will vote for at most one candidate in a given term, on a
     first-come-first-served basis."
     """
@@ -81,7 +81,7 @@ def test_one_vote_a_term_first_come_first_served() -> None:
     ]
 
 
-def test_a_vote_is_on_disk_before_it_is_said() -> None:
+def test_a_vote_is_persisted_before_the_response_is_sent() -> None:
     """Figure 2: "Persistent state on all servers: (Updated on stable storage before responding to
     RPCs)": currentTerm, votedFor, log[]."""
     link = FakeLink(Etcd, nodes=3, sync_us=50_000)
@@ -116,7 +116,7 @@ def test_the_voter_denies_its_vote_to_a_shorter_log() -> None:
     assert drain_messages(member) == [(2, VoteResponse(2, True)), (1, VoteResponse(2, False))]
 
 
-def test_a_leader_of_a_higher_term_is_followed_and_one_of_a_lower_term_is_told() -> None:
+def test_a_member_adopts_a_higher_term_and_replies_to_a_stale_leader_with_that_term() -> None:
     """5.1: "If a candidate or leader discovers that its term is out of date, it immediately reverts
     to follower state. If a server receives a request with a stale term number, it rejects the
     request."
@@ -143,7 +143,7 @@ def test_an_election_timeout_is_ten_to_nineteen_ticks() -> None:
     assert drawn == set(range(10, 20))
 
 
-def test_who_heard_a_leader_within_an_election_timeout_ignores_candidates() -> None:
+def test_with_check_quorum_a_follower_with_a_live_leader_ignores_vote_requests() -> None:
     """Thesis, 4.2.3: "if a server receives a RequestVote request within the minimum election
     timeout of hearing from a current leader, it does not update its term or grant its vote"; and
     this is what check-quorum brings."""
@@ -157,7 +157,7 @@ def test_who_heard_a_leader_within_an_election_timeout_ignores_candidates() -> N
 
 
 # ---- the log (5.3, 5.4.2, 7) ---------------------------------------------------------------------
-def test_an_append_is_answered_when_it_is_on_disk() -> None:
+def test_a_follower_does_not_acknowledge_an_append_before_the_disk_sync() -> None:
     """A crash of the host before the disk has it: it was never acknowledged, and is not there."""
     link = FakeLink(Etcd, nodes=3, sync_us=30_000)
     link.run_for(3 * S)
@@ -181,9 +181,7 @@ def test_an_append_is_answered_when_it_is_on_disk() -> None:
     assert journalled[0] not in link.journal(node)
 
 
-def test_an_append_that_brings_nothing_new_does_not_acknowledge_what_is_still_being_written() -> (
-    None
-):
+def test_an_empty_append_does_not_acknowledge_entries_that_are_still_unsynced() -> None:
     """Figure 2: "updated on stable storage before responding to RPCs"; the commit index that
     follows an entry comes sooner than a slow disk."""
     member = standalone_member()
@@ -195,7 +193,7 @@ def test_an_append_that_brings_nothing_new_does_not_acknowledge_what_is_still_be
     assert drain_messages(member) == [(1, AppendResponse(1, 1)), (1, AppendResponse(1, 1))]
 
 
-def test_a_timer_does_not_wait_for_the_disk() -> None:
+def test_read_timers_are_set_without_waiting_for_a_disk_sync() -> None:
     """A read's timers are set and cancelled in the order of its handlers: a leader's append that is
     being written does not hold them back."""
     member = standalone_member()
@@ -266,7 +264,7 @@ def test_a_follower_behind_the_compacted_log_gets_a_snapshot() -> None:
     assert [link.replica(away).peek(f"k{i}") for i in range(3)] == [57, 58, 59]
 
 
-def test_a_restarted_member_applies_what_its_log_says_was_committed() -> None:
+def test_a_restarted_member_applies_entries_up_to_its_persisted_commit_index() -> None:
     """etcd keeps the commit index in its write-ahead log's hard state."""
     link = cluster()
     for i in range(5):
@@ -282,7 +280,7 @@ def test_a_restarted_member_applies_what_its_log_says_was_committed() -> None:
 
 
 # ---- check-quorum, pre-vote (thesis, 6.2, 9.6) ---------------------------------------------------
-def test_a_cut_off_leader_steps_down_within_two_election_timeouts() -> None:
+def test_an_isolated_leader_steps_down_within_two_election_timeouts() -> None:
     """Thesis, 6.2: "a leader in Raft steps down if an election timeout elapses without a successful
     round of heartbeats to a majority of its cluster."
     """
@@ -299,7 +297,7 @@ def test_a_cut_off_leader_steps_down_within_two_election_timeouts() -> None:
 
 
 @pytest.mark.parametrize("pre_vote", [False, True])
-def test_with_pre_vote_a_cut_off_follower_does_not_depose_the_leader(pre_vote: bool) -> None:
+def test_with_pre_vote_a_rejoining_follower_does_not_depose_the_leader(pre_vote: bool) -> None:
     """Thesis, 9.6: "the Pre-Vote algorithm solves the issue of a partitioned server disrupting the
     cluster when it rejoins"; 3.4 has it off."""
     link = cluster(5, pre_vote=pre_vote)
@@ -316,7 +314,7 @@ def test_with_pre_vote_a_cut_off_follower_does_not_depose_the_leader(pre_vote: b
     assert link.wait(link.request(away, "write", "x", 1)).outcome == "ok"
 
 
-def test_pre_vote_follows_the_version() -> None:
+def test_pre_vote_is_on_by_default_since_version_3_5() -> None:
     assert [EtcdSettings(version=v).asks_first for v in ("3.4", "3.5", "3.6")] == [
         False,
         True,
@@ -330,7 +328,7 @@ def test_pre_vote_follows_the_version() -> None:
 
 
 # ---- clients (etcdserver) ------------------------------------------------------------------------
-def test_a_minority_answers_nothing_but_serializable_reads() -> None:
+def test_the_minority_side_serves_only_serializable_reads() -> None:
     """etcd's documentation: serializable requests "may access stale data with respect to quorum";
     all else needs a quorum."""
     for consistency in ("linearizable", "serializable"):
@@ -357,7 +355,7 @@ def test_a_minority_answers_nothing_but_serializable_reads() -> None:
             )
 
 
-def test_given_more_time_writes_fail_after_7_s_and_reads_after_7_to_14_s() -> None:
+def test_an_isolated_member_times_out_writes_after_7_s_and_reads_after_7_to_14_s() -> None:
     """Measured (etcd 3.4.23): "Given more time than 1 s, writes fail after 7 s ("request timed
     out"), linearizable reads after 7 to 14 s."
     """
@@ -377,7 +375,7 @@ def test_given_more_time_writes_fail_after_7_s_and_reads_after_7_to_14_s() -> No
     assert (second.outcome, second.error, second.at - at) == ("fail", TIMED_OUT, 14 * S)
 
 
-def test_a_write_handed_to_a_leader_that_is_gone_times_out() -> None:
+def test_a_write_forwarded_to_an_unreachable_leader_times_out() -> None:
     """v3_server.go: after 5 s and two election timeouts nobody knows what became of it."""
     link = cluster(3)
     node = other_nodes(link, leader(link))[0]
@@ -387,7 +385,7 @@ def test_a_write_handed_to_a_leader_that_is_gone_times_out() -> None:
     assert (answer.outcome, answer.error, answer.at) == ("info", TIMED_OUT, 10 * S)
 
 
-def test_while_there_is_no_leader_writes_wait_and_then_are_proposed() -> None:
+def test_writes_wait_for_a_leader_and_are_proposed_unless_the_client_times_out() -> None:
     """etcd-io/raft, node.go: without a leader proposals are not taken from their channel; a client
     that gives up withdraws its own, a forwarded one stays."""
     for timeout, expected in ((0, "applied"), (S, None)):
@@ -407,7 +405,7 @@ def test_while_there_is_no_leader_writes_wait_and_then_are_proposed() -> None:
         assert (link.replies[write].outcome == "ok") == (expected is not None)
 
 
-def test_a_read_under_way_fails_when_another_leader_is_elected() -> None:
+def test_a_read_in_flight_fails_when_the_leader_changes() -> None:
     """v3_server.go: a new leader ends the round under way with "etcdserver: leader changed"; reads
     that wait for the next round go on."""
     link = cluster(3)
@@ -420,7 +418,7 @@ def test_a_read_under_way_fails_when_another_leader_is_elected() -> None:
     assert link.replies[second].outcome == "ok"
 
 
-def test_a_member_asks_for_its_read_again_when_a_leaders_first_entry_has_been_applied() -> None:
+def test_read_index_is_resent_after_the_first_commit_of_a_term() -> None:
     """v3_server.go, requestCurrentIndex: "first commit in current term: resending ReadIndex
     request" (so in the binary of 3.4.23); the next is due after another readIndexRetryTime
     ("retryTimer.Reset(readIndexRetryTime)")."""
@@ -446,7 +444,9 @@ def test_a_member_asks_for_its_read_again_when_a_leaders_first_entry_has_been_ap
 
 
 @pytest.mark.parametrize(("version", "hint"), [("3.4", (4, 0)), ("3.5", (2, 1))])
-def test_a_refused_append_is_answered_by_a_hint(version: str, hint: tuple[int, int]) -> None:
+def test_a_rejected_append_carries_the_conflict_hint_of_the_etcd_version(
+    version: str, hint: tuple[int, int]
+) -> None:
     """etcd-io/raft 3.4, handleAppendEntries: "RejectHint: r.raftLog.lastIndex()"; since 3.5
     findConflictByTerm's, "a guess on the maximal (index, term) at which the logs match" (so 3.6
     puts it)."""
@@ -461,7 +461,7 @@ def test_a_refused_append_is_answered_by_a_hint(version: str, hint: tuple[int, i
     assert refusal.reject and (refusal.hint, refusal.log_term if version != "3.4" else 0) == hint
 
 
-def test_a_new_leader_confirms_no_read_before_it_has_committed_in_its_term() -> None:
+def test_a_new_leader_postpones_reads_until_its_first_commit_of_the_term() -> None:
     """Thesis, 6.4: "If the leader has not yet marked an entry from its current term committed, it
     waits until it has done so."
     """
@@ -479,7 +479,7 @@ def test_a_new_leader_confirms_no_read_before_it_has_committed_in_its_term() -> 
     assert not member.raft.postponed and member.raft.unconfirmed
 
 
-def test_a_leader_with_a_lease_answers_alone_and_a_safe_one_asks() -> None:
+def test_a_newly_isolated_leader_serves_lease_reads_but_not_read_index_reads() -> None:
     """etcd-io/raft: "ReadOnlyLeaseBased ensures linearizability of the read only request by relying
     on the leader lease. It can be affected by clock drift."
     """
@@ -492,7 +492,7 @@ def test_a_leader_with_a_lease_answers_alone_and_a_safe_one_asks() -> None:
         assert (link.replies[read].outcome if read in link.replies else None) == outcome
 
 
-def test_a_single_member_serves_by_itself() -> None:
+def test_a_single_member_cluster_serves_reads_and_writes() -> None:
     link = cluster(1)
     assert link.wait(link.request(0, "write", "x", "a")).outcome == "ok"
     assert link.wait(link.request(0, "read", "x")).result == "a"
@@ -500,7 +500,7 @@ def test_a_single_member_serves_by_itself() -> None:
 
 
 # ---- streams (rafthttp) --------------------------------------------------------------------------
-def test_a_peer_that_is_silent_for_five_seconds_is_hung_up_on_and_nothing_queues_for_it() -> None:
+def test_a_peer_connection_closes_after_5_s_of_silence_and_drops_queued_messages() -> None:
     """rafthttp: ConnReadTimeout is 5 s; what a cut leader sent before that dies with the
     connection."""
     for cut_for, arrives in ((3 * S, True), (8 * S, False)):
@@ -519,7 +519,7 @@ def test_a_peer_that_is_silent_for_five_seconds_is_hung_up_on_and_nothing_queues
         assert link.replies[write].outcome == ("ok" if arrives else "info")
 
 
-def test_each_direction_comes_back_when_its_own_reader_has_dialled_again() -> None:
+def test_each_direction_of_a_peer_stream_reconnects_independently() -> None:
     """rafthttp/stream.go: a member's streamReader dials the peer that it wants to hear, and so
     attaches that peer's streamWriter; a SYN goes out at once and after 1 s, a dial lasts 2 s
     (config.go, peerDialTimeout: 1 s + the election timeout). What is written before that is lost,
@@ -542,7 +542,7 @@ def test_each_direction_comes_back_when_its_own_reader_has_dialled_again() -> No
     assert any(abs(back[0, peer] - back[peer, 0]) > 0.1 for peer in range(1, 5))
 
 
-def test_entries_are_no_sign_of_life_on_the_message_stream() -> None:
+def test_appends_do_not_reset_the_read_timeout_of_the_message_stream() -> None:
     """rafthttp/stream.go: "stream MsgApp v2" and "stream Message" are two connections, each with a
     time-out of its own; terms and votes come by the second."""
     link = cluster(3)
@@ -583,7 +583,7 @@ TROUBLE: tuple[dict[str, Any], ...] = (
 )
 
 
-def test_what_had_waited_for_a_leader_comes_into_its_journal_in_the_order_of_its_log() -> None:
+def test_a_new_leader_persists_queued_proposals_in_log_order() -> None:
     """5.3: a log is replayed as it was written; a new leader appends an empty entry, then what its
     clients had waited with, in one handler."""
     link = FakeLink(Etcd, nodes=3, sync_us=20_000)
@@ -606,7 +606,7 @@ def test_what_had_waited_for_a_leader_comes_into_its_journal_in_the_order_of_its
         assert starts == sorted(starts) and (node != leader(link) or len(starts) > 8)
 
 
-def test_windows_and_one_loop_give_the_same_bytes() -> None:
+def test_digests_are_identical_with_and_without_lookahead_windows() -> None:
     chosen = scenario(faults=TROUBLE, duration="18s")
     assert simulate(chosen, 5).digest() == simulate_in_windows(chosen, 5).digest()
 
@@ -652,7 +652,9 @@ class AppliesBeforeCommit(Etcd):
 
 
 @pytest.mark.parametrize("mutant", [CommitsOnTwo, ReadsOnItsWord, AppliesBeforeCommit])
-def test_the_checker_catches_what_a_split_brings_out(mutant: type[Etcd]) -> None:
+def test_the_linearizability_checker_catches_raft_mutants_under_a_network_partition(
+    mutant: type[Etcd],
+) -> None:
     policy = f"{mutant.__module__}:{mutant.__name__}"
     assert any(
         linearizable_register(
@@ -663,7 +665,7 @@ def test_the_checker_catches_what_a_split_brings_out(mutant: type[Etcd]) -> None
     )
 
 
-def test_a_forgotten_vote_is_cast_twice() -> None:
+def test_mutant_that_forgets_its_vote_on_restart_votes_twice_in_a_term() -> None:
     said = {}
     for policy in (Etcd, ForgetsItsVote):
         link = FakeLink(policy, nodes=3)
@@ -713,20 +715,20 @@ def test_without_the_election_restriction_a_committed_write_is_lost() -> None:
         {"snapshot_count": -1},
     ],
 )
-def test_settings_that_etcd_would_refuse(given: dict[str, Any]) -> None:
+def test_settings_that_etcd_would_reject_raise_an_input_error(given: dict[str, Any]) -> None:
     """embed/config.go: --election-timeout "should be at least as 5 times as --heartbeat-interval"
     and is at most 50 s."""
     with pytest.raises(InputError, match=next(iter(given))):
         scenario(settings=given)
 
 
-def test_pre_vote_is_set_by_a_word() -> None:
+def test_pre_vote_accepts_the_string_true() -> None:
     assert scenario(settings={"pre_vote": "true"}).policy_settings.asks_first  # type: ignore[attr-defined]
 
 
 # ---- a restart, as its clients see it ------------------------------------------------------------
 @pytest.mark.parametrize("version", ["3.4", "3.6"])
-def test_a_restarted_member_serves_no_client_before_it_was_published_through_the_log(
+def test_a_restarted_member_serves_no_client_until_published_through_the_raft_log(
     version: str,
 ) -> None:
     """server.go, publish: "publish registers server information into the cluster"; embed/serve.go

@@ -47,7 +47,7 @@ def entries(*terms: int) -> tuple[Entry, ...]:
 
 # ---- AppendEntries, receiver ---------------------------------------------------------------------
 @pytest.mark.parametrize(("index", "term"), [(3, 1), (2, 2)])
-def test_an_append_is_refused_where_the_log_has_no_such_entry(index: int, term: int) -> None:
+def test_an_append_is_rejected_if_the_previous_entry_does_not_match(index: int, term: int) -> None:
     """2: "Reply false if log doesn't contain an entry at prevLogIndex whose term matches
     prevLogTerm."
     """
@@ -61,7 +61,7 @@ def test_an_append_is_refused_where_the_log_has_no_such_entry(index: int, term: 
     ]
 
 
-def test_a_commit_index_beyond_what_was_sent_is_cut_to_it() -> None:
+def test_a_follower_caps_its_commit_index_at_the_last_new_entry() -> None:
     """5: "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new
     entry)": what follows it here may be another leader's."""
     member = standalone_member()
@@ -70,7 +70,7 @@ def test_a_commit_index_beyond_what_was_sent_is_cut_to_it() -> None:
     assert (member.raft.log.last, member.raft.commit) == (3, 1)
 
 
-def test_an_append_that_comes_twice_does_no_harm() -> None:
+def test_a_duplicate_append_is_idempotent() -> None:
     """5.5: "Raft RPCs are idempotent, so this causes no harm ... if a follower receives an
     AppendEntries request that includes log entries already present in its log, it ignores those
     entries in the new request."
@@ -94,7 +94,7 @@ def test_a_candidate_of_an_older_term_gets_no_vote() -> None:
 
 
 # ---- followers -----------------------------------------------------------------------------------
-def test_a_vote_restarts_the_election_timer_and_a_refusal_does_not() -> None:
+def test_only_a_granted_vote_resets_the_election_timer() -> None:
     """ "If election timeout elapses without receiving AppendEntries RPC from current leader or
     granting vote to candidate: convert to candidate."
     """
@@ -125,7 +125,7 @@ def test_an_append_and_a_heartbeat_restart_the_election_timer() -> None:
 
 
 # ---- candidates ----------------------------------------------------------------------------------
-def test_a_candidate_gives_way_to_a_leader_of_its_term_and_not_to_an_older_one() -> None:
+def test_a_candidate_steps_down_for_a_leader_of_its_term_but_not_of_an_older_term() -> None:
     """5.2: "If the leader's term ... is at least as large as the candidate's current term, then the
     candidate recognizes the leader as legitimate and returns to follower state. If the term in the
     RPC is smaller than the candidate's current term, then the candidate rejects the RPC and
@@ -151,7 +151,7 @@ def test_a_candidate_wins_with_a_majority_of_the_full_cluster_for_its_term() -> 
     assert member.raft.state == "leader"
 
 
-def test_a_candidate_whose_time_passes_stands_for_the_next_term() -> None:
+def test_a_candidate_that_times_out_starts_an_election_in_the_next_term() -> None:
     """ "If election timeout elapses: start new election"; 5.2: "each candidate restarts its
     randomized election timeout at the start of an election"."""
     member = candidate()
@@ -166,7 +166,7 @@ def test_a_candidate_whose_time_passes_stands_for_the_next_term() -> None:
 
 
 # ---- leaders -------------------------------------------------------------------------------------
-def test_a_new_leader_tells_everybody_at_once_and_begins_with_an_entry_of_its_own() -> None:
+def test_a_new_leader_immediately_sends_a_no_op_entry_to_all_followers() -> None:
     """ "Upon election: send initial empty AppendEntries RPCs (heartbeat) to each server"; section 8:
     "having each leader commit a blank no-op entry into the log at the start of its term"; 5.3: "it
     initializes all nextIndex values to the index just after the last one in its log"."""
@@ -223,7 +223,7 @@ def test_a_leader_retries_until_every_follower_has_every_entry() -> None:
     assert list(link.replica(away).raft.log.entries) == list(link.replica(at).raft.log.entries)
 
 
-def test_a_heartbeat_promises_no_more_than_a_follower_is_known_to_hold() -> None:
+def test_the_commit_index_in_a_heartbeat_is_capped_at_the_followers_match_index() -> None:
     """raft.go, sendHeartbeat: "The leader MUST NOT forward the follower's commit to an unmatched
     index"."""
     link = cluster(3)
@@ -242,7 +242,7 @@ def test_a_heartbeat_promises_no_more_than_a_follower_is_known_to_hold() -> None
     assert told[behind] == 0 and told[other_nodes(link, at, behind)[0]] == member.raft.commit > 0
 
 
-def test_a_follower_that_answers_and_lacks_entries_is_sent_them() -> None:
+def test_a_heartbeat_response_from_a_lagging_follower_triggers_an_append() -> None:
     """5.3: "the leader must find the latest log entry where the two logs agree ... and send the
     follower all of the leader's entries after that point"; etcd looks at each heartbeat's answer
     (stepLeader, MsgHeartbeatResp: "if pr.Match < r.raftLog.lastIndex() ... sendAppend")."""
@@ -258,7 +258,7 @@ def test_a_follower_that_answers_and_lacks_entries_is_sent_them() -> None:
 
 
 # ---- section 7 -----------------------------------------------------------------------------------
-def test_a_snapshot_of_what_the_log_has_keeps_what_follows_it() -> None:
+def test_a_snapshot_of_a_log_prefix_keeps_the_later_entries() -> None:
     """ "If instead the follower receives a snapshot that describes a prefix of its log ..., then log
     entries covered by the snapshot are deleted but entries following the snapshot are still valid
     and must be retained"; etcd fast-forwards its commit index and keeps the log (raft.go, restore).
@@ -271,7 +271,7 @@ def test_a_snapshot_of_what_the_log_has_keeps_what_follows_it() -> None:
     assert drain_messages(member) == [(1, AppendResponse(1, 2))]
 
 
-def test_a_snapshot_of_something_else_replaces_the_whole_log() -> None:
+def test_a_snapshot_that_does_not_match_the_log_replaces_the_whole_log() -> None:
     """ "Usually the snapshot will contain new information not already in the recipient's log. In
     this case, the follower discards its entire log"."""
     member = standalone_member()
@@ -311,7 +311,7 @@ def test_a_leader_on_the_minority_side_steps_down_and_recovers_its_state() -> No
     assert len({link.replica(n).raft.lead for n in range(5)}) == 1 and link.values("x") == ["b"] * 5
 
 
-def test_without_a_majority_no_write_is_taken_until_it_is_back() -> None:
+def test_writes_succeed_again_only_after_a_majority_is_restored() -> None:
     """ "When the majority members of the cluster fail, the etcd cluster fails and cannot accept more
     writes. The etcd cluster can only recover from a majority failure once the majority of members
     become available."
@@ -329,7 +329,7 @@ def test_without_a_majority_no_write_is_taken_until_it_is_back() -> None:
     assert link.wait(link.request(up[0], "write", "x", "b")).outcome == "ok"
 
 
-def test_a_minority_of_crashed_followers_is_not_noticed() -> None:
+def test_a_minority_of_crashed_followers_does_not_disrupt_writes() -> None:
     """ "When fewer than half of the followers fail, the etcd cluster can still accept requests and
     make progress without any major disruption."
     """
@@ -344,7 +344,7 @@ def test_a_minority_of_crashed_followers_is_not_noticed() -> None:
 
 
 # ---- etcd: KV API guarantees ---------------------------------------------------------------------
-def test_any_completed_operations_are_durable() -> None:
+def test_an_acknowledged_write_survives_a_power_failure_of_all_hosts() -> None:
     """ "Any completed operations are durable": all hosts lose power at the instant of the answer."""
     link = cluster(5)
     assert (

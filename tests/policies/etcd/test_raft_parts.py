@@ -32,14 +32,16 @@ def terms_of(log: Log) -> tuple[int, ...]:
 
 
 @given(st.lists(st.integers(0, 9), min_size=1, max_size=9))
-def test_committed_is_the_largest_index_that_a_majority_holds(matches: list[int]) -> None:
+def test_the_commit_index_is_the_largest_index_that_a_majority_holds(matches: list[int]) -> None:
     assert committed_index(matches) == max(
         i for i in range(10) if 2 * sum(match >= i for match in matches) > len(matches)
     )
 
 
 @given(st.integers(1, 9), st.data())
-def test_a_tally_says_what_the_missing_votes_can_still_do(voters: int, data: st.DataObject) -> None:
+def test_a_vote_tally_is_pending_only_while_missing_votes_can_change_the_result(
+    voters: int, data: st.DataObject
+) -> None:
     granted = data.draw(st.integers(0, voters))
     refused = data.draw(st.integers(0, voters - granted))
     missing = voters - granted - refused
@@ -60,7 +62,7 @@ FIGURE_7 = {
 
 
 @pytest.mark.parametrize("name", FIGURE_7)
-def test_a_leader_brings_every_follower_of_figure_7_to_its_own_log(name: str) -> None:
+def test_a_leader_repairs_every_follower_log_of_figure_7_of_the_raft_paper(name: str) -> None:
     """ATC 2014, 5.3: "To bring a follower's log into consistency with its own, the leader must find
     the latest log entry where the two logs agree, delete any entries in the follower's log after
     that point, and send the follower all of the leader's entries after that point."
@@ -75,7 +77,7 @@ def test_a_leader_brings_every_follower_of_figure_7_to_its_own_log(name: str) ->
     assert probes <= 3, "a hint skips whole terms"
 
 
-def test_an_append_that_comes_late_cuts_nothing_off() -> None:
+def test_a_delayed_append_truncates_the_log_only_on_a_conflict() -> None:
     """Figure 2: "If an existing entry conflicts with a new one (same index but different terms),
     delete the existing entry and all that follow it": only then."""
     log = log_of(1, 1, 2, 2)
@@ -102,7 +104,7 @@ def test_up_to_date_compares_the_last_terms_then_the_lengths(
     )
 
 
-def test_compaction_keeps_the_term_of_the_last_entry_it_drops() -> None:
+def test_compaction_keeps_the_term_of_the_last_compacted_entry() -> None:
     """Section 7, of the last included index and term: "These are preserved to support the
     AppendEntries consistency check for the first log entry following the snapshot."
     """
@@ -115,7 +117,7 @@ def test_compaction_keeps_the_term_of_the_last_entry_it_drops() -> None:
     assert log.entry(4).term == 4 and log.find_by_term(4, 1) == 0
 
 
-def test_progress_as_etcd_s_flow_control_describes_it() -> None:
+def test_follower_progress_moves_through_probe_replicate_and_snapshot_states() -> None:
     """etcd-io/raft, design.md: "When the progress of a follower is in probe state, leader sends at
     most one replication message per heartbeat interval"; "in replicate state, leader sends
     replication message, then optimistically increases next to the latest entry sent"; "in snapshot

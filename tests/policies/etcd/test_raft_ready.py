@@ -60,7 +60,7 @@ def kinds(member: Etcd) -> list[type]:
 
 
 # ---- one Ready -----------------------------------------------------------------------------------
-def test_a_leader_sends_before_it_saves() -> None:
+def test_a_leader_sends_appends_before_persisting_the_entries() -> None:
     """ "the leader can write to its disk in parallel with replicating to the followers and them
     writing to their disks": `if islead` before storage.Save."""
     member = elected_leader(3)
@@ -74,7 +74,7 @@ def test_a_leader_sends_before_it_saves() -> None:
     ]
 
 
-def test_who_does_not_lead_sends_after_it_has_saved() -> None:
+def test_a_follower_or_candidate_sends_messages_only_after_persisting() -> None:
     """`if !islead ... r.transport.Send(msgs)` comes after storage.Save: votes asked, votes given,
     and what an append is answered."""
     member = standalone_member()
@@ -94,7 +94,7 @@ def test_who_does_not_lead_sends_after_it_has_saved() -> None:
         assert told(member) == [answer]
 
 
-def test_of_the_answers_to_appends_in_one_ready_the_last_is_sent() -> None:
+def test_only_the_last_append_response_of_a_ready_batch_is_sent() -> None:
     """processMessages: "sentAppResp": of several MsgAppResp all but the last go to nobody."""
     member = standalone_member()
     for index in range(3):
@@ -107,7 +107,7 @@ def test_of_the_answers_to_appends_in_one_ready_the_last_is_sent() -> None:
     ]
 
 
-def test_what_was_committed_is_applied_while_the_next_entries_are_saved() -> None:
+def test_committed_entries_are_applied_while_later_entries_are_being_persisted() -> None:
     """`case r.applyc <- ap` comes before storage.Save: "the entries will be persisted to ... raft
     storage concurrently"."""
     member = standalone_member()
@@ -131,7 +131,7 @@ def test_the_commit_index_alone_is_not_synced() -> None:
 
 
 @pytest.mark.parametrize("version", ["3.4", "3.5", "3.6"])
-def test_entries_that_come_with_their_own_commit_are_saved_before_they_are_applied(
+def test_before_3_6_entries_that_arrive_committed_are_persisted_before_being_applied(
     version: str,
 ) -> None:
     """shouldWaitWALSync (3.4.21, 3.5.5): "Check if there is overlap between unstable and committed
@@ -144,7 +144,7 @@ def test_entries_that_come_with_their_own_commit_are_saved_before_they_are_appli
 
 
 @pytest.mark.parametrize("version", ["3.4", "3.6"])
-def test_a_single_member_answers_when_its_disk_has_the_write(version: str) -> None:
+def test_a_single_member_acknowledges_a_write_only_after_the_disk_sync(version: str) -> None:
     """Issue 14370, "Durability API guarantee broken in single node cluster": mended by
     shouldWaitWALSync, in 3.6 by a leader that hears itself."""
     link = FakeLink(Etcd, nodes=1, settings=EtcdSettings(version=version), sync_us=50_000)
@@ -154,7 +154,7 @@ def test_a_single_member_answers_when_its_disk_has_the_write(version: str) -> No
 
 
 @pytest.mark.parametrize("version", ["3.4", "3.6"])
-def test_a_snapshot_is_restored_when_it_is_on_disk(version: str) -> None:
+def test_a_snapshot_is_applied_only_after_being_persisted(version: str) -> None:
     """server.go, applySnapshot: "wait for raftNode to persist snapshot onto the disk":
     `<-apply.notifyc`."""
     member = standalone_member(version=version)
@@ -167,7 +167,7 @@ def test_a_snapshot_is_restored_when_it_is_on_disk(version: str) -> None:
 
 
 # ---- one after another ---------------------------------------------------------------------------
-def test_what_is_committed_while_a_ready_is_saved_is_applied_and_told_with_the_next() -> None:
+def test_entries_committed_during_a_disk_sync_are_applied_in_the_next_ready_batch() -> None:
     """`case rd := <-r.Ready()` comes round again after storage.Save and r.Advance: also where a
     leader has counted itself and followers were quicker."""
     member = elected_leader(3)
@@ -180,7 +180,7 @@ def test_what_is_committed_while_a_ready_is_saved_is_applied_and_told_with_the_n
     assert told(member) == [Append(1, 2, 1, (), 2), Append(1, 2, 1, (), 2), Committed(2)]
 
 
-def test_a_read_confirmed_while_a_ready_is_saved_is_answered_with_the_next() -> None:
+def test_a_read_confirmed_during_a_disk_sync_completes_in_the_next_ready_batch() -> None:
     """`r.readStateC <- rd.ReadStates[len(rd.ReadStates)-1]`: at the follower that asked; and the
     leader's heartbeats for it are messages like others."""
     member = standalone_member()
@@ -205,7 +205,7 @@ def test_a_read_confirmed_while_a_ready_is_saved_is_answered_with_the_next() -> 
     assert kinds(member) == [Heartbeat, Heartbeat]
 
 
-def test_proposals_that_come_while_a_ready_is_saved_go_to_the_disk_together() -> None:
+def test_proposals_that_arrive_during_a_disk_sync_are_persisted_as_a_batch() -> None:
     """raft/node.go, run, goes on taking proposals and messages: they make up the next Ready."""
     member = elected_leader(3)
     for request in range(1, 5):
@@ -217,7 +217,7 @@ def test_proposals_that_come_while_a_ready_is_saved_go_to_the_disk_together() ->
     )
 
 
-def test_of_the_ticks_that_come_while_a_ready_is_saved_one_is_kept() -> None:
+def test_ticks_during_a_disk_sync_are_coalesced_into_a_single_tick() -> None:
     """`case <-r.ticker.C: r.tick()` is a case of the same loop, and a time.Ticker's channel holds
     one: it will "drop ticks to make up for slow receivers"."""
     member = standalone_member()
@@ -229,7 +229,7 @@ def test_of_the_ticks_that_come_while_a_ready_is_saved_one_is_kept() -> None:
     assert member.raft.elapsed == 1
 
 
-def test_the_server_hears_of_a_leader_with_the_next_ready() -> None:
+def test_the_server_learns_of_a_new_leader_in_the_next_ready_batch() -> None:
     """`rd.SoftState`: updateLead, updateLeadership; who had proposed has its proposal passed on at
     once (raft/node.go, run: propc), in a message of that Ready."""
     member = standalone_member()
@@ -242,7 +242,7 @@ def test_the_server_hears_of_a_leader_with_the_next_ready() -> None:
 
 
 # ---- 3.6 -----------------------------------------------------------------------------------------
-def test_since_3_6_a_member_counts_its_own_vote_and_entries_when_they_are_saved() -> None:
+def test_since_3_6_a_member_counts_its_own_vote_and_entries_only_once_persisted() -> None:
     """etcd-io/raft 3.6, appendEntry: "The leader needs to self-ack the entries just appended once
     they have been durably persisted"; campaign: "The candidate votes for itself and should account
     for this self vote once the vote has been durably persisted"."""
@@ -270,7 +270,7 @@ def test_since_3_6_a_member_counts_its_own_vote_and_entries_when_they_are_saved(
 
 
 # ---- crashes -------------------------------------------------------------------------------------
-def test_a_crash_in_mid_save_loses_what_was_unsaved_and_nothing_else() -> None:
+def test_a_host_crash_during_a_disk_sync_loses_only_unsynced_entries() -> None:
     """What one Ready has saved is there; of the one on its way to the disk a lost host keeps
     nothing, and of the next nothing was even written."""
     link = FakeLink(Etcd, nodes=3, sync_us=50_000)
@@ -308,7 +308,7 @@ def test_a_crash_in_mid_save_loses_what_was_unsaved_and_nothing_else() -> None:
     assert link.values("x") == ["being saved"] * 3, "it was on its way to the others' disks"
 
 
-def test_a_disk_that_takes_no_time_holds_nothing_back() -> None:
+def test_with_zero_disk_latency_a_write_takes_a_single_round_trip() -> None:
     link = cluster(3)
     quick = FakeLink(Etcd, nodes=3, sync_us=0)
     quick.run_for(3 * S)

@@ -54,7 +54,7 @@ def appends(member: Etcd) -> list[tuple[int, int, int, int]]:
 
 
 # ---- votes ---------------------------------------------------------------------------------------
-def test_a_yes_to_the_question_is_no_vote() -> None:
+def test_a_granted_pre_vote_does_not_count_as_a_vote() -> None:
     """Thesis, 9.6, pre-vote: "a candidate only increments its term if it first learns from a
     majority of the cluster that they would be willing to grant the candidate their votes": then it
     asks for them."""
@@ -69,7 +69,7 @@ def test_a_yes_to_the_question_is_no_vote() -> None:
     assert member.raft.state == "leader"
 
 
-def test_a_member_that_does_not_ask_counts_no_yes() -> None:
+def test_a_follower_ignores_a_late_pre_vote_response() -> None:
     """raft.go, stepFollower: an answer to a question that was given up is ignored."""
     member = campaigning_member(3, pre_vote=True)
     member.on_message(2, Append(1, 0, 0, (), 0))
@@ -77,7 +77,7 @@ def test_a_member_that_does_not_ask_counts_no_yes() -> None:
     assert (member.raft.state, member.raft.lead, member.raft.votes) == ("follower", 2, {})
 
 
-def test_a_vote_is_on_disk_also_where_its_term_was_known_before() -> None:
+def test_a_vote_is_persisted_even_if_the_term_is_unchanged() -> None:
     """Figure 2, persistent state: currentTerm AND votedFor: the term came with a candidate that was
     refused."""
     member = standalone_member()
@@ -94,7 +94,7 @@ def test_a_vote_is_on_disk_also_where_its_term_was_known_before() -> None:
     ] == [HardState(5, 1)]
 
 
-def test_a_question_for_an_older_term_or_a_shorter_log_is_answered_no() -> None:
+def test_a_pre_vote_with_an_older_term_or_a_shorter_log_is_rejected() -> None:
     """Thesis, 9.6: they would grant their votes "if the candidate's log is sufficiently
     up-to-date"; raft.go tells a candidate of an older term its own."""
     member = standalone_member(pre_vote=True)
@@ -110,7 +110,7 @@ def test_a_question_for_an_older_term_or_a_shorter_log_is_answered_no() -> None:
     ]
 
 
-def test_each_answer_waits_for_the_sync_that_it_promises_and_not_for_an_earlier_one() -> None:
+def test_each_append_response_waits_for_the_sync_of_its_own_entries() -> None:
     """Figure 2: "updated on stable storage before responding to RPCs": of two appends one after the
     other to the disk, the first sync answers the first."""
     member = standalone_member()
@@ -137,7 +137,7 @@ def test_each_answer_waits_for_the_sync_that_it_promises_and_not_for_an_earlier_
         Append(9, 0, 0, (), 0),
     ],
 )
-def test_whatever_brings_a_higher_term_deposes_a_leader(message: Any) -> None:
+def test_a_message_with_a_higher_term_deposes_the_leader(message: Any) -> None:
     """Figure 2, all servers: "If RPC request or response contains term T > currentTerm: set
     currentTerm = T, convert to follower (5.1)."
     """
@@ -155,7 +155,7 @@ def test_whatever_brings_a_higher_term_deposes_a_leader(message: Any) -> None:
         VoteResponse(0, True),
     ],
 )
-def test_an_answer_of_an_older_term_is_no_answer(message: Any) -> None:
+def test_a_leader_ignores_responses_from_an_older_term(message: Any) -> None:
     """5.1: a stale term is rejected; here: counted for nothing."""
     member = elected_leader(3)
     member.reads.read(7, "x")
@@ -169,7 +169,7 @@ def test_an_answer_of_an_older_term_is_no_answer(message: Any) -> None:
     )
 
 
-def test_a_leader_that_nobody_answers_steps_down_at_its_first_check() -> None:
+def test_a_leader_without_responses_steps_down_at_its_first_quorum_check() -> None:
     """raft.go, tickHeartbeat and MsgCheckQuorum: after an election timeout, 10 ticks, a leader asks
     whether a quorum is active; who voted is not, as such."""
     member = campaigning_member(3)
@@ -182,7 +182,7 @@ def test_a_leader_that_nobody_answers_steps_down_at_its_first_check() -> None:
     assert member.raft.state == "follower"
 
 
-def test_a_reader_still_knows_its_leader_when_its_read_is_confirmed() -> None:
+def test_a_read_index_response_does_not_make_a_follower_forget_its_leader() -> None:
     """raft.go, Step: only a message of a HIGHER term makes a follower forget whom it follows."""
     member = standalone_member()
     member.on_message(1, Append(1, 0, 0, entries(1), 1))
@@ -192,7 +192,7 @@ def test_a_reader_still_knows_its_leader_when_its_read_is_confirmed() -> None:
     assert member.raft.lead == 1 and not member.reads.first_round
 
 
-def test_an_answer_to_an_earlier_process_confirms_no_read() -> None:
+def test_a_read_index_response_from_before_a_restart_confirms_no_read() -> None:
     """pkg/idutil: a request's id has the time at which its process began."""
     member = standalone_member()
     member.now = 5 * S
@@ -206,7 +206,7 @@ def test_an_answer_to_an_earlier_process_confirms_no_read() -> None:
     assert not member.reads.first_round
 
 
-def test_who_asks_for_votes_meanwhile_takes_no_read_index() -> None:
+def test_a_pre_candidate_ignores_a_late_read_index_response() -> None:
     """raft.go, stepCandidate knows no MsgReadIndexResp: one that comes late, of the term that a
     pre-candidate is still in, is dropped."""
     member = standalone_member(version="3.5")
@@ -222,7 +222,7 @@ def test_who_asks_for_votes_meanwhile_takes_no_read_index() -> None:
     ) and member.reads.first_round
 
 
-def test_a_member_that_leads_again_knows_nothing_of_the_others_logs() -> None:
+def test_a_re_elected_leader_resets_its_followers_match_indexes() -> None:
     """Figure 2, volatile state on leaders, "reinitialized after election": matchIndex is
     "initialized to 0": what a follower held in an earlier term it may have had to give up; nor are
     reads of an earlier leadership confirmed."""
@@ -255,7 +255,7 @@ def test_a_member_that_leads_again_knows_nothing_of_the_others_logs() -> None:
 
 
 # ---- what a leader says --------------------------------------------------------------------------
-def test_a_commit_is_told_to_all_at_once_by_whichever_disk_it_came_about() -> None:
+def test_a_leader_broadcasts_a_new_commit_index_immediately_and_only_once() -> None:
     """raft.go, stepLeader: "if r.maybeCommit() ... r.bcastAppend()": also where the leader's own
     disk is the last of the majority; and once only."""
     member = elected_leader(3)
@@ -268,7 +268,7 @@ def test_a_commit_is_told_to_all_at_once_by_whichever_disk_it_came_about() -> No
     assert not appends(member), "what was committed before is no news"
 
 
-def test_a_follower_that_keeps_up_is_never_waited_for() -> None:
+def test_an_append_response_frees_an_inflight_slot_immediately() -> None:
     """etcd-io/raft, tracker/inflights.go, and raft.go, MsgAppResp: max_inflight appends at most are
     unanswered; an answer makes room for the next at once, not at the next heartbeat."""
     member = elected_leader(3, max_inflight=2)
@@ -284,7 +284,7 @@ def test_a_follower_that_keeps_up_is_never_waited_for() -> None:
     assert [found[1:3] for found in appends(member) if found[0] == 1 and found[2]] == [(5, 1)]
 
 
-def test_who_is_reported_unreachable_is_probed_from_what_it_is_known_to_hold() -> None:
+def test_an_unreachable_follower_is_probed_from_its_match_index() -> None:
     """raft.go, MsgUnreachable: "During optimistic replication, if the remote becomes unreachable,
     there is huge probability that a MsgApp is lost": back to probing."""
     member = elected_leader(3)
@@ -305,7 +305,9 @@ def test_who_is_reported_unreachable_is_probed_from_what_it_is_known_to_hold() -
 @pytest.mark.parametrize(
     ("index", "term", "hint"), [(9, 3, 4), (4, 2, 2), (4, 1, 2), (3, 3, 3), (9, 0, 0)]
 )
-def test_a_hint_never_points_behind_the_end_of_the_log(index: int, term: int, hint: int) -> None:
+def test_a_conflict_hint_never_points_past_the_end_of_the_log(
+    index: int, term: int, hint: int
+) -> None:
     """raft/log.go 3.5, findConflictByTerm "finds the largest index in log l with a term <= `term`
     and an index <= `index`"; both its callers see to it that `index` is in the log
     (handleAppendEntries: "min(m.Index, r.raftLog.lastIndex())")."""
@@ -315,7 +317,7 @@ def test_a_hint_never_points_behind_the_end_of_the_log(index: int, term: int, hi
 
 
 # ---- reads ---------------------------------------------------------------------------------------
-def test_a_read_is_confirmed_by_a_majority_of_the_whole_cluster_and_not_by_one_follower() -> None:
+def test_read_index_needs_heartbeat_responses_from_a_majority() -> None:
     """Thesis, 6.4, step 3: "waits for their acknowledgments from a majority of the cluster"; here
     two of four others, and the leader."""
     member = elected_leader(5)
@@ -330,7 +332,7 @@ def test_a_read_is_confirmed_by_a_majority_of_the_whole_cluster_and_not_by_one_f
     ] == [(3, ReadIndexResponse(1, 1, 1))]
 
 
-def test_an_answer_to_an_earlier_heartbeat_confirms_no_read() -> None:
+def test_a_response_to_an_earlier_heartbeat_confirms_no_read() -> None:
     """Thesis, 6.4, step 3: "issues a new round of heartbeats": what was answered before the read
     came names an earlier one, or none."""
     member = elected_leader(3)
@@ -343,7 +345,7 @@ def test_an_answer_to_an_earlier_heartbeat_confirms_no_read() -> None:
 
 
 # ---- restarts and snapshots ----------------------------------------------------------------------
-def test_a_restarted_member_applies_nothing_that_its_log_does_not_say_was_committed() -> None:
+def test_a_restarted_member_applies_nothing_beyond_its_persisted_commit_index() -> None:
     """Figure 2, volatile state: commitIndex is "initialized to 0"; etcd's HardState brings what was
     known of it: no more."""
     member = standalone_member()
@@ -359,7 +361,7 @@ def test_a_restarted_member_applies_nothing_that_its_log_does_not_say_was_commit
     assert (member.raft.commit, member.raft.applied_to, member.peek("x")) == (1, 1, "1.0")
 
 
-def test_of_a_snapshot_the_record_is_told_what_has_changed() -> None:
+def test_restoring_a_snapshot_records_new_versions_only_for_changed_rows() -> None:
     """The record of versions: a row that was held already is not applied again, one that is newer
     is."""
     member = standalone_member()
@@ -375,7 +377,7 @@ def test_of_a_snapshot_the_record_is_told_what_has_changed() -> None:
 
 
 # ---- streams -------------------------------------------------------------------------------------
-def test_while_nobody_answers_a_new_dial_begins_each_two_seconds() -> None:
+def test_an_isolated_member_tries_to_reconnect_every_two_seconds() -> None:
     """rafthttp/stream.go: a dial that is not answered within its time-out (config.go: 1 s + the
     election timeout) is followed by another."""
     dials: list[int] = []
@@ -397,7 +399,7 @@ def test_while_nobody_answers_a_new_dial_begins_each_two_seconds() -> None:
     assert len(starts) == 6, late
 
 
-def test_who_has_its_stream_back_dials_no_more() -> None:
+def test_a_member_stops_reconnecting_once_its_stream_is_restored() -> None:
     """rafthttp/stream.go: a reader dials while it has no stream; another dial would end the
     connection that it has."""
     link = cluster(3)

@@ -50,7 +50,7 @@ def leads_at(link: FakeLink, node: int) -> int:
 
 
 # ---- writes and reads ----------------------------------------------------------------------------
-def test_with_acks_all_a_write_waits_for_all_that_are_in_sync() -> None:
+def test_with_acks_all_a_write_waits_for_all_in_sync_replicas() -> None:
     """DelayedProduce: it is answered once the high watermark has passed it."""
     link = cluster()
     link.cut([[0, 1], [2]])
@@ -62,7 +62,7 @@ def test_with_acks_all_a_write_waits_for_all_that_are_in_sync() -> None:
 
 
 @pytest.mark.parametrize(("acks", "result"), [(1, 1), (0, None)])
-def test_with_fewer_acks_a_cut_off_leader_goes_on_and_its_writes_are_truncated(
+def test_without_acks_all_an_isolated_leader_accepts_writes_that_are_later_truncated(
     acks: Any, result: int | None
 ) -> None:
     """It learns from the metadata log alone that it does not lead any more; then it cuts its log where
@@ -83,7 +83,7 @@ def test_with_fewer_acks_a_cut_off_leader_goes_on_and_its_writes_are_truncated(
     assert [(v.node, v.value, v.order) for v in dropped] == [(0, "lost", (1, 0))]
 
 
-def test_a_follower_that_gets_no_connection_dials_again_every_ten_seconds() -> None:
+def test_an_unconnected_follower_retries_about_every_ten_seconds() -> None:
     """BrokerBlockingSender.sendRequest: networkClient.close(sourceBroker.idString), after which nobody
     remembers how often a dial has failed. Seen at 32 fetching threads of a real 4.1.1: each patience was
     8.1 to 11.9 s, and a second's pause came before the next dial."""
@@ -108,7 +108,7 @@ def test_a_follower_that_gets_no_connection_dials_again_every_ten_seconds() -> N
     )
 
 
-def test_where_sleeps_end_late_a_producer_stays_with_the_leader_that_is_cut_off() -> None:
+def test_with_timer_slack_a_producer_keeps_retrying_the_isolated_leader() -> None:
     """Linux, select.c, select_estimate_accuracy: a thousandth. So the broker's REQUEST_TIMED_OUT comes
     before the client has closed the connection, each time: seen at 16 of 16 real producers."""
     own = {"timer_slack": True}
@@ -130,7 +130,7 @@ def test_where_sleeps_end_late_a_producer_stays_with_the_leader_that_is_cut_off(
         assert not during
 
 
-def test_consumers_see_what_is_committed_and_no_more() -> None:
+def test_consumers_see_records_only_up_to_the_high_watermark() -> None:
     """Partition.fetchRecords reads up to the high watermark."""
     link = cluster(acks=1)
     assert link.wait(link.request(1, "poll", "x")).result == [[0, "first"]]
@@ -142,7 +142,7 @@ def test_consumers_see_what_is_committed_and_no_more() -> None:
     assert link.wait(link.request(1, "poll", "x", 0)).result == [[0, "first"], [1, "second"]]
 
 
-def test_with_too_few_in_sync_writes_are_refused_and_nothing_new_is_shown() -> None:
+def test_below_min_insync_replicas_no_write_is_appended_or_acknowledged() -> None:
     """min.insync.replicas: NOT_ENOUGH_REPLICAS; and Partition.maybeIncrementLeaderHW does nothing
     under it."""
     link = cluster(min_insync_replicas=3)
@@ -158,7 +158,7 @@ def test_with_too_few_in_sync_writes_are_refused_and_nothing_new_is_shown() -> N
 
 
 # ---- who lives, who leads ------------------------------------------------------------------------
-def test_a_silent_leader_is_replaced_when_its_session_is_over() -> None:
+def test_an_isolated_leader_is_replaced_after_the_broker_session_timeout() -> None:
     """BrokerHeartbeatTracker: 9 s without a heartbeat; the controller looks each eighth of that."""
     for phase in range(4):
         link = cluster()
@@ -169,7 +169,7 @@ def test_a_silent_leader_is_replaced_when_its_session_is_over() -> None:
         assert 7 * S <= leads_at(link, 1) - cut <= 10.2 * S
 
 
-def test_silent_brokers_are_fenced_one_after_the_other() -> None:
+def test_unreachable_brokers_are_fenced_sequentially() -> None:
     """maybeFenceOneStaleBroker"""
     link = cluster(5, active_controller=3)
     link.cut([[0, 1], [2, 3, 4]])
@@ -182,7 +182,7 @@ def test_silent_brokers_are_fenced_one_after_the_other() -> None:
     assert seen == [[], [0], [0, 1]]
 
 
-def test_where_the_active_controller_is_gone_too_sessions_begin_anew() -> None:
+def test_broker_sessions_restart_if_the_active_controller_also_fails_over() -> None:
     """ClusterControlManager.activate; the other controllers need two to four seconds first."""
     link = cluster(active_controller=0)
     link.run(5 * S)
@@ -218,7 +218,7 @@ ALONE = Partition("x", (0, 1, 2), (0,), 0, 0, 2)
         ),
     ],
 )
-def test_who_is_to_lead(
+def test_the_controller_elects_a_leader_by_the_isr_and_elr_rules(
     old: Partition, isr: Any, rules: Rules, alive: set[int], isr_then: Any, leader: int, elr: Any
 ) -> None:
     """PartitionChangeBuilder.electAnyLeader, canElectLastKnownLeader, maybePopulateTargetElr."""
@@ -227,7 +227,7 @@ def test_who_is_to_lead(
     assert new.leader_epoch - old.leader_epoch == (leader != old.leader)
 
 
-def test_leadership_goes_back_to_the_first_of_the_list() -> None:
+def test_leadership_returns_to_the_preferred_replica_at_the_imbalance_check() -> None:
     """leader.imbalance.check.interval.seconds"""
     link = cluster(leader_imbalance_check_interval_us=60 * S)
     link.cut([[0], [1, 2]])
@@ -239,7 +239,7 @@ def test_leadership_goes_back_to_the_first_of_the_list() -> None:
     assert [replica(link, node).leads for node in range(3)] == [True, False, False]
 
 
-def test_a_killed_broker_comes_back_out_of_sync_and_catches_up() -> None:
+def test_a_restarted_broker_re_registers_catches_up_and_rejoins_the_isr() -> None:
     """ClusterControlManager.registerBroker: refused while its predecessor's session lives, then taken
     out of the sets before it is unfenced."""
     link = cluster()
@@ -255,7 +255,7 @@ def test_a_killed_broker_comes_back_out_of_sync_and_catches_up() -> None:
 
 
 # ---- who is in sync ------------------------------------------------------------------------------
-def test_only_where_the_controller_reaches_all_the_leader_decides_who_lags() -> None:
+def test_the_leader_drops_an_unfenced_follower_from_the_isr_after_replica_lag_time_max() -> None:
     """Partition.maybeShrinkIsr: behind for replica.lag.time.max.ms, looked at each half of it."""
     link = cluster(6, controllers=(3, 4, 5), acks=1)
     link.run_for(S)
@@ -269,7 +269,7 @@ def test_only_where_the_controller_reaches_all_the_leader_decides_who_lags() -> 
     assert replica(link, 0).isr == {0, 2} and replica(link, 0).leads
 
 
-def test_a_follower_joins_when_it_has_reached_the_high_watermark_and_lives() -> None:
+def test_a_follower_joins_the_isr_only_at_the_high_watermark_with_a_valid_broker_epoch() -> None:
     """Partition.canAddReplicaToIsr, isReplicaIsrEligible: not fenced, and the process that is
     registered."""
     link = cluster()
@@ -287,7 +287,7 @@ def batch(sequence: int, count: int = 1, epoch: int = 0) -> Batch:
     return Batch(0, 0, 7, epoch, sequence, tuple(range(count)))
 
 
-def test_a_batch_that_is_sent_again_is_recognised() -> None:
+def test_producer_sequence_numbers_detect_duplicate_and_out_of_order_batches() -> None:
     """ProducerAppendInfo.checkSequence, ProducerStateEntry: the last five batches."""
     log = Log()
     assert log.check(batch(40)) == ("", -1)  # of an unknown producer any will do
@@ -302,7 +302,7 @@ def test_a_batch_that_is_sent_again_is_recognised() -> None:
     assert log.check(batch(0, epoch=-1)) == (FENCED_PRODUCER, -1)
 
 
-def test_where_two_logs_part_is_found_in_the_end() -> None:
+def test_truncation_by_leader_epoch_ends_at_the_common_log_prefix() -> None:
     """divergingEpoch: whatever two leaders have written, a follower that goes back as it is told ends
     with the part that both have."""
     draw = random.Random(1)
@@ -328,7 +328,7 @@ def epochs(log: list[int]) -> Epochs:
     return found
 
 
-def test_a_controller_without_others_leads_at_once_and_for_good() -> None:
+def test_a_lone_controller_elects_itself_immediately_and_stays_leader() -> None:
     """KafkaRaftClient.initialize, LeaderState.timeUntilCheckQuorumExpires"""
     link = FakeLink(Kafka, 1, KafkaSettings(start_us=0, start_jitter_us=0))
     quorum = link.replica(0).quorum
@@ -341,7 +341,7 @@ def test_a_controller_without_others_leads_at_once_and_for_good() -> None:
     assert (quorum.state, quorum.epoch) == ("leader", 2)
 
 
-def test_a_controller_that_nobody_asked_is_elected_again() -> None:
+def test_a_resigned_controller_is_re_elected_when_the_other_controller_restarts() -> None:
     """QuorumState.transitionToUnattached: from Resigned in the next epoch. In its own the other one,
     whose log is shorter, would wait for it for ever."""
     link = cluster(2, broker_session_timeout_us=2 * S, start_us=0, start_jitter_us=0)
@@ -353,7 +353,9 @@ def test_a_controller_that_nobody_asked_is_elected_again() -> None:
 
 
 @pytest.mark.parametrize("name", ["replica_lag_time_max_us", "replica_socket_timeout_us"])
-def test_a_follower_may_wait_for_no_longer_than_its_leader_does(name: str) -> None:
+def test_replica_fetch_wait_max_must_not_exceed_the_lag_time_or_the_socket_timeout(
+    name: str,
+) -> None:
     """KafkaConfig.validateValues"""
     short = KafkaSettings(replica_fetch_wait_max_us=2 * S, **{name: S})
     assert [f"setting {name[:-3]}: '1s' is not accepted" in one for one in short.problems(3)] == [
@@ -362,7 +364,7 @@ def test_a_follower_may_wait_for_no_longer_than_its_leader_does(name: str) -> No
     assert not KafkaSettings(replica_fetch_wait_max_us=S, **{name: S}).problems(3)
 
 
-def test_a_late_answer_to_an_earlier_process_is_taken_for_none_of_its_successors() -> None:
+def test_a_late_response_to_a_crashed_process_is_ignored_after_the_restart() -> None:
     """An answer goes by the socket of its question, and that died with the process."""
 
     def asking(now: int, heard: list[Any]) -> tuple[Connections, Answer]:
@@ -389,7 +391,7 @@ def keeps_what_it_acknowledged(record: Record) -> None:
     assert not gone, f"lost: {', '.join(gone)}"
 
 
-def test_it_keeps_what_it_acknowledged_and_answers_again_whatever_goes_wrong() -> None:
+def test_acks_all_keeps_acknowledged_writes_and_recovers_under_random_faults() -> None:
     """With acks=all and a minimum of two; hosts that lose power lose what their disks did not have. A
     start takes up to 6.5 s here, and a silent connection 30 s."""
     more = {"settings": {"min_insync_replicas": 2}, "quiet_us": 60_000_000, "duration_us": 20 * S}

@@ -65,13 +65,13 @@ def took_s(op):
 
 # ---- who leads -----------------------------------------------------------------------------------
 @pytest.mark.parametrize("seed", range(4))
-def test_a_killed_primary_is_replaced_after_the_election_timeout_and_no_sooner(seed):
+def test_a_crashed_primary_is_replaced_only_after_the_election_timeout(seed):
     link = running(seed=seed)
     link.crash(0)
     assert 9.8 < until(link, lambda: primaries(link)) < 11.6
 
 
-def test_a_silent_primary_costs_10_to_12_or_20_to_23_seconds():
+def test_failover_from_an_isolated_primary_takes_10_to_12_or_20_to_23_seconds():
     """The winner waits for the heartbeat under way, or for a whole new one."""
     waits = []
     for seed in range(16):
@@ -82,7 +82,7 @@ def test_a_silent_primary_costs_10_to_12_or_20_to_23_seconds():
     assert min(waits) < 12 and max(waits) > 19
 
 
-def test_without_catch_up_the_winner_takes_writes_at_once():
+def test_without_catch_up_a_new_primary_accepts_writes_immediately():
     link = running(election_timeout="3s", catch_up_timeout="0s")
     link.cut("0|1,2")
     assert until(link, lambda: set(primaries(link)) - {0}) < 3.6
@@ -92,7 +92,7 @@ def test_without_catch_up_the_winner_takes_writes_at_once():
 
 
 @pytest.mark.parametrize(("limit", "kept"), [("none", 2), ("0s", 1)])
-def test_the_winner_copies_what_another_has_more(limit, kept):
+def test_a_new_primary_catches_up_from_a_more_advanced_secondary(limit, kept):
     """Three of five vote for who lacks a write; the fourth has it."""
     fixed = {"priorities": "1,0,1,0,0", "chaining_allowed": False}
     link = running(nodes=5, w=2, catch_up_timeout=limit, **fixed)
@@ -110,7 +110,7 @@ def test_a_primary_without_a_majority_steps_down_by_itself():
     assert 9.8 < until(link, lambda: 0 not in primaries(link)) <= 10.05
 
 
-def test_a_companion_keeps_a_cut_off_primary_in_office_for_twice_as_long():
+def test_a_reachable_secondary_doubles_the_step_down_time_of_a_minority_primary():
     """It reports all whom it has heard of within the time-out; a real 8.3.7 led for 19.8 s."""
     link = running(nodes=5, w=1)
     link.cut("0,1|2,3,4")
@@ -121,7 +121,7 @@ def test_a_companion_keeps_a_cut_off_primary_in_office_for_twice_as_long():
     assert 17.5 < (link.now - began) / S < 20.3
 
 
-def test_a_member_that_was_cut_off_raises_no_term():
+def test_an_isolated_secondary_does_not_raise_the_term():
     """The dry run, and no candidacy without a majority in sight."""
     link = running()
     link.cut("2|0,1")
@@ -131,7 +131,7 @@ def test_a_member_that_was_cut_off_raises_no_term():
     assert [link.replica(node).term for node in range(3)] == [1, 1, 1] and primaries(link) == [0]
 
 
-def test_whom_a_vote_is_refused():
+def test_a_vote_is_denied_for_a_stale_oplog_a_stale_term_or_a_term_already_voted_in():
     link = running(arbiters="2")
     voter, arbiter = link.replica(1), link.replica(2)
     last = voter.oplog.last
@@ -146,7 +146,7 @@ def test_whom_a_vote_is_refused():
     assert not grants(voter, 2, last) and grants(voter, 3, last)
 
 
-def test_a_vote_outlives_a_loss_of_power():
+def test_a_vote_survives_a_power_failure():
     link = running(sync_us=2_000, priorities="1,1,0")
     link.crash(0)
     until(link, lambda: primaries(link))
@@ -155,7 +155,7 @@ def test_a_vote_outlives_a_loss_of_power():
     assert link.replica(2).election.voted_in == 2
 
 
-def test_who_has_a_higher_priority_takes_the_lead_back():
+def test_a_restarted_member_with_higher_priority_takes_over_as_primary():
     for priorities, leads in (("3,1", 0), ("1", None)):
         link = running(priorities=priorities)
         link.crash(0)
@@ -191,9 +191,7 @@ def test_a_primary_rejects_writes_while_a_planned_step_down_waits_for_a_successo
 
 
 @pytest.mark.parametrize(("gap_s", "least_s", "most_s"), [(19, 5.9, 8.1), (3, 4.8, 5.1)])
-def test_a_primary_steps_down_when_one_member_is_overdue_and_the_others_are_down(
-    gap_s, least_s, most_s
-):
+def test_a_primary_steps_down_after_both_secondaries_time_out(gap_s, least_s, most_s):
     """If the first secondary is long overdue, the primary waits for the second one's timeout."""
     link = running(w=1, election_timeout="8s")
     link.crash(2)
@@ -202,7 +200,7 @@ def test_a_primary_steps_down_when_one_member_is_overdue_and_the_others_are_down
     assert least_s < until(link, lambda: not primaries(link)) < most_s
 
 
-def test_four_members_survive_no_more_than_three():
+def test_a_four_member_set_elects_no_primary_after_two_crashes():
     link = running(nodes=4)
     link.crash(0)
     link.crash(1)
@@ -210,7 +208,7 @@ def test_four_members_survive_no_more_than_three():
     assert primaries(link) == []
 
 
-def test_a_primary_whose_disk_hangs_stays_and_confirms_nothing():
+def test_a_primary_with_a_hung_disk_stays_primary_and_acknowledges_no_write():
     hangs = [{"kind": "slow", "nodes": [0], "factor": 100_000, "at": "2s"}]
     ops, record = told("3s write x = 1 at B\n40s read x at B", faults=hangs, disk="fsync-2ms")
     assert ops[0].type == "info" and [role for *_, role in record.roles].count("leader") == 1
@@ -228,12 +226,14 @@ def test_a_primary_whose_disk_hangs_stays_and_confirms_nothing():
         (9, {}, "majority", 4),  # seven vote
     ],
 )
-def test_the_default_write_concern_and_the_write_majority(nodes, settings, default, most):
+def test_default_write_concern_and_write_majority_depend_on_the_configuration(
+    nodes, settings, default, most
+):
     chosen = settings_of(MongoDB, settings)
     assert (chosen.default_w(nodes), chosen.write_majority(nodes)) == (default, most)
 
 
-def test_what_a_cut_off_primary_confirmed_alone_goes_into_a_file():
+def test_w_1_writes_of_an_isolated_primary_are_saved_to_a_rollback_file():
     link = running(w=1, j=True)
     link.cut("0|1,2")
     assert write(link, 0, 2).outcome == write(link, 0, 7, "y").outcome == "ok"
@@ -247,7 +247,7 @@ def test_what_a_cut_off_primary_confirmed_alone_goes_into_a_file():
     assert link.replica(0).oplog.rollback_file == [("x", 2)], "deletions are not kept"
 
 
-def test_a_member_that_would_have_to_roll_back_too_much_ends():
+def test_a_member_exits_if_its_rollback_exceeds_the_rollback_time_limit():
     link = running(w=1, rollback_time_limit="3s")
     link.cut("0|1,2")
     link.run_for(5 * S)
@@ -257,7 +257,7 @@ def test_a_member_that_would_have_to_roll_back_too_much_ends():
     assert until(link, lambda: not link.is_up(0)) < 15
 
 
-def test_with_an_arbiter_a_majority_write_hangs_though_a_primary_is_there():
+def test_with_an_arbiter_and_a_crashed_secondary_a_majority_write_hangs():
     link = running(arbiters="2", w="majority")
     link.crash(1)
     asked = link.request(0, "write", "x", 2)
@@ -265,7 +265,7 @@ def test_with_an_arbiter_a_majority_write_hangs_though_a_primary_is_there():
     assert asked not in link.replies and primaries(link) == [0]
 
 
-def test_wtimeout_undoes_nothing():
+def test_a_wtimeout_error_does_not_undo_the_write():
     link = running(w=3, wtimeout="1s")
     link.crash(2)
     answer = write(link, 0, 2)
@@ -274,13 +274,13 @@ def test_wtimeout_undoes_nothing():
 
 
 @pytest.mark.parametrize("settings", [{"w": 4}, {"w": 3, "arbiters": "1"}])
-def test_a_write_concern_above_the_data_bearing_members_fails_at_once_and_the_write_stays(settings):
+def test_an_unsatisfiable_write_concern_returns_an_error_but_the_write_is_applied(settings):
     ops, _ = told("1s ann writes y = 6\n2s ann reads y", settings=settings)
     assert (ops[0].type, ops[0].error, ops[1].result) == ("info", "UnsatisfiableWriteConcern", 6)
 
 
 @pytest.mark.parametrize(("settings", "kept"), [({"w": 1}, 1), ({"w": 1, "j": True}, 2), ({}, 2)])
-def test_only_a_journalled_write_outlives_a_loss_of_power(settings, kept):
+def test_only_a_journalled_write_survives_a_power_failure(settings, kept):
     link = running(nodes=1, sync_us=2_000, **settings)
     link.run_for(S)
     assert write(link, 0, 2).outcome == "ok"
@@ -289,14 +289,14 @@ def test_only_a_journalled_write_outlives_a_loss_of_power(settings, kept):
     assert read(link, 0).result == kept
 
 
-def test_nobody_answers_w_0_and_it_is_told_ok():
+def test_a_w_0_write_reports_success_even_if_no_member_receives_the_write():
     link = running(w=0)
     link.cut("0|1,2")
     assert write(link, 1, 2).outcome == "ok" and link.values("x") == [1, 1, 1]
 
 
 @pytest.mark.parametrize(("version", "shown"), [(7, 2), (8, 1)])
-def test_from_8_on_a_majority_need_not_show_what_it_has_confirmed(version, shown):
+def test_since_version_8_a_majority_write_is_acknowledged_before_secondaries_apply(version, shown):
     link = running(version=version, apply_time="50ms")
     write(link, 0, 2)
     assert link.values("x") == [2, shown, shown]
@@ -315,7 +315,7 @@ def test_a_primary_commits_no_entry_of_an_earlier_term_by_counting():
     assert primary.committed == committed < primary.oplog.durable
 
 
-def test_after_a_silent_source_a_majority_counts_by_heartbeats_for_half_a_minute():
+def test_after_a_failover_majority_writes_wait_for_heartbeats_for_about_30_s():
     """The secondary's cursor waits 10 and 7 s, and its report 30 s, as a real 8.3.7 showed."""
     link = running(catch_up_timeout="0s")
     link.cut("0|1,2")
@@ -326,7 +326,7 @@ def test_after_a_silent_source_a_majority_counts_by_heartbeats_for_half_a_minute
     assert 16.8 < ends[0] < 19.1 and ends[2] - ends[1] > 1.9 and ends[-1] - ends[-2] < 0.1
 
 
-def test_a_secondary_copies_from_another_unless_chaining_is_off():
+def test_a_secondary_replicates_from_another_secondary_unless_chaining_is_off():
     for allowed, value in ((True, 2), (False, 1)):
         link = running(chaining_allowed=allowed, priorities="1,0")
         link.cut_one_way(0, 2)
@@ -339,7 +339,9 @@ def test_a_secondary_copies_from_another_unless_chaining_is_off():
 @pytest.mark.parametrize(
     ("concern", "value"), [("local", 2), ("available", 2), ("majority", 1), ("snapshot", 1)]
 )
-def test_what_a_cut_off_primary_reads(concern, value):
+def test_read_concern_decides_whether_an_isolated_primary_returns_uncommitted_writes(
+    concern, value
+):
     link = running(w=1, read_concern=concern)
     link.cut("0|1,2")
     write(link, 0, 2)
@@ -353,7 +355,7 @@ def test_a_linearizable_read_hangs_until_the_primary_steps_down():
     assert answer.outcome == "fail" and 9.8 * S < answer.at - began < 10.1 * S
 
 
-def test_a_majority_read_can_be_old():
+def test_a_majority_read_can_be_stale():
     link = running(read_concern="majority", read_preference="primaryPreferred")
     link.cut("0|1,2")
     link.run_for(40 * S)
@@ -370,7 +372,7 @@ def test_a_causal_session_waits_for_its_own_write(causal, value):
 @pytest.mark.parametrize(
     ("concern", "outcome"), [("linearizable", "fail"), ("available", "fail"), ("snapshot", "ok")]
 )
-def test_a_causal_session_that_has_seen_a_result_may_not_use_every_read_concern(concern, outcome):
+def test_a_causal_session_rejects_unsupported_read_concerns_after_its_first_read(concern, outcome):
     session = {"causal_consistency": True, "read_concern": concern}
     steps = "1s write y = 8 at A\n2s bob reads y\n3s bob reads y"
     ops, _ = told(steps, clients=[{"name": "bob", "settings": session}])
@@ -379,7 +381,9 @@ def test_a_causal_session_that_has_seen_a_result_may_not_use_every_read_concern(
 
 
 @pytest.mark.parametrize(("concern", "seen"), [("local", [2, 1]), ("majority", [1, 1])])
-def test_under_a_cut_a_causal_session_goes_backwards_unless_it_reads_a_majoritys(concern, seen):
+def test_a_partition_breaks_monotonic_reads_of_a_causal_session_without_majority_reads(
+    concern, seen
+):
     """Jepsen, MongoDB 3.6.4."""
     steps = (
         "1s write x = 1 at A\n2s cut A|B,C\n3s write x = 2 at A\n4s ann reads x\n40s ann reads x"
@@ -390,7 +394,7 @@ def test_under_a_cut_a_causal_session_goes_backwards_unless_it_reads_a_majoritys
 
 
 @pytest.mark.parametrize(("staleness", "values"), [("0s", {1, 2}), ("90s", {2})])
-def test_a_secondary_that_is_too_far_behind_is_not_read(staleness, values):
+def test_max_staleness_excludes_a_lagging_secondary_from_reads(staleness, values):
     settings = {"read_preference": "secondary", "max_staleness": staleness}
     reads = "".join(f"{130 + at}s ann reads x\n" for at in range(8))
     steps = f"1s ann writes x = 1\n2s cut C|A,B\n3s ann writes x = 2\n{reads}"
@@ -410,7 +414,7 @@ PATIENT = {"workload": {"deadline": "60s"}, "duration": "70s"}
         ({"connect_timeout": "5s", "heartbeat_frequency": "2s"}, 9, 23),
     ],
 )
-def test_a_request_on_a_silent_connection_waits_for_the_monitor(settings, least, most):
+def test_a_request_to_an_unreachable_primary_waits_for_the_driver_monitor(settings, least, most):
     steps = "1s ann writes x = 1\n10s unplug A\n11s ann writes x = 2"
     ops, _ = told(steps, clients=[{"name": "ann", "settings": settings}], **PATIENT)
     assert ops[1].type == "ok" and least <= took_s(ops[1]) <= most
@@ -423,7 +427,7 @@ def test_a_socket_timeout_alone_sends_the_retry_to_the_same_member():
     assert ops[1].type == "info" and ops[1].node == 0
 
 
-def test_a_write_that_is_sent_again_is_done_once():
+def test_a_retryable_write_is_applied_exactly_once_across_a_failover():
     """The answer is lost with the primary, and the secondaries have the entry."""
     link = running()
     asked = link.request(1, "increment", "x", 10)
@@ -433,14 +437,14 @@ def test_a_write_that_is_sent_again_is_done_once():
     assert link.wait(asked).result == 11 and link.values("x") == [None, 11, 11]
 
 
-def test_without_retries_the_user_is_told_that_nobody_knows():
+def test_without_retryable_writes_a_step_down_leaves_the_write_outcome_unknown():
     link = running(retry_writes=False)
     link.cut("0|1,2")
     answer = write(link, 0, 2)
     assert (answer.outcome, answer.error) == ("info", "PrimarySteppedDown")
 
 
-def test_a_request_waits_30_s_for_a_primary_and_then_did_not_happen():
+def test_a_write_fails_definitely_after_waiting_30_s_for_a_primary():
     link = running()
     link.crash(0)
     link.crash(1)
@@ -449,7 +453,7 @@ def test_a_request_waits_30_s_for_a_primary_and_then_did_not_happen():
     assert (answer.outcome, answer.at - began) == ("fail", 30 * S)
 
 
-def test_a_driver_that_reaches_two_primaries_takes_the_later_one():
+def test_a_driver_that_reaches_two_primaries_uses_the_newer_primary():
     """The old one of five leads on beside its companion."""
     steps = "5s cut A,B|C,D,E\n" + "".join(f"{at}s write y = {at} at A\n" for at in range(6, 15))
     fields = {"nodes": 5, "settings": {"w": 1, "catch_up_timeout": "0s"}}
@@ -458,26 +462,26 @@ def test_a_driver_that_reaches_two_primaries_takes_the_later_one():
     assert [role for _, node, role in record.roles if node == 0] == ["leader"]
 
 
-def test_a_primary_of_an_earlier_election_does_not_win_a_driver_back():
+def test_a_driver_ignores_a_primary_from_an_earlier_term():
     topology = running().replica(2).driver.topology
     for node, term in ((1, 2), (0, 1)):
         topology.hear(topology.monitors[node], Greeting("", 0, "primary", term, 0, 0))
     assert topology.choose("primary") == 1
 
 
-def test_who_names_a_secondary_may_read_there_but_not_write():
+def test_a_client_connected_directly_to_a_secondary_can_read_but_not_write():
     ops, _ = told("1s ann writes x = 1\n2s ann reads x at B\n3s ann writes x = 2 at B")
     assert (ops[1].result, ops[1].node) == (1, 1)
     assert (ops[2].type, ops[2].error) == ("fail", NOT_PRIMARY)
 
 
-def test_a_write_on_a_condition():
+def test_only_the_first_of_two_conditional_inserts_succeeds():
     ops, _ = told("1s ann writes x = 1 if nothing\n2s bob writes x = 2 if nothing")
     assert [op.type for op in ops] == ["ok", "fail"]
 
 
 # ---- as a whole ----------------------------------------------------------------------------------
-def test_clients_outside_are_served_and_windows_leave_the_same_bytes():
+def test_remote_clients_fail_over_identically_with_and_without_lookahead_windows():
     scenario = from_dict(
         {
             "policy": "mongodb",
@@ -512,12 +516,12 @@ def test_clients_outside_are_served_and_windows_leave_the_same_bytes():
         ({"read_concern": "linearizable", "read_preference": "nearest"}, "only the primary"),
     ],
 )
-def test_what_mongodb_refuses_is_refused(settings, says):
+def test_settings_that_mongodb_would_reject_raise_an_input_error(settings, says):
     with pytest.raises(InputError, match=says):
         from_dict({"policy": "mongodb", "nodes": 3, "settings": settings})
 
 
-def test_a_story_says_when_a_primary_steps_down_and_what_it_rolls_back():
+def test_the_scenario_narration_reports_a_step_down_and_the_rolled_back_write():
     steps = "2s cut A|B,C for 25s\n3s write colour = red at A\n45s read colour at A"
     story = story_from_dict({"policy": "mongodb", "nodes": 3, "settings": {"w": 1}, "steps": steps})
     record = simulate(story.scenario(), 0)

@@ -43,7 +43,7 @@ RULES = {
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_a_schedule_follows_the_rule(rule: str) -> None:
+def test_transaction_schedules_produce_the_trace_expected_by_each_innodb_rule(rule: str) -> None:
     level, steps, trace = RULES[rule]
     assert run_schedule(steps, transaction_isolation=LEVELS[level])[0] == trace
 
@@ -62,7 +62,7 @@ def test_a_deadlock_lasts_until_the_timeout_without_detection() -> None:
     assert trace == "Ax3>30 Bx4>40 Ax4~!1205 Bx3~!1205"
 
 
-def test_the_measured_schedules_agree_exactly() -> None:
+def test_simulated_schedules_match_those_measured_on_real_mysql() -> None:
     with gzip.open(MYSQL / "schedules.csv.gz", "rt", encoding="utf-8") as file:
         runs = {
             (row["steps"], row["settings"], row["trace"], row["final"])

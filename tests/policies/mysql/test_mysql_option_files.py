@@ -40,7 +40,7 @@ loose-group_replication_consistency = BEFORE
     ],
     ids=["semisync with old names", "group", "semisync switched off"],
 )
-def test_an_option_file_gives_the_mode_and_the_settings(
+def test_an_option_file_determines_the_replication_mode_and_the_settings(
     tmp_path: Path, text: str, nodes: int, settings: dict[str, Any]
 ) -> None:
     (tmp_path / "my.cnf").write_text(text)
@@ -48,7 +48,7 @@ def test_an_option_file_gives_the_mode_and_the_settings(
     assert (config.policy, config.nodes, config.settings) == ("mysql", nodes, settings)
 
 
-def test_relaxed_durability_becomes_settings(tmp_path: Path) -> None:
+def test_durability_options_in_my_cnf_are_read_as_settings(tmp_path: Path) -> None:
     (tmp_path / "my.cnf").write_text("[mysqld]\nsync_binlog=0\ninnodb_flush_log_at_trx_commit=1\n")
     expected = {"sync_binlog": 0, "innodb_flush_log_at_trx_commit": 1}
     assert read_config(tmp_path / "my.cnf").settings == expected

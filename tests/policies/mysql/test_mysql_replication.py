@@ -24,7 +24,7 @@ from capray.scenario.stories.story import story_from_dict
 
 
 # ---- a source with replicas ----------------------------------------------------------------------
-def test_an_asynchronous_source_answers_alone_and_replicas_are_read_only() -> None:
+def test_an_async_source_acknowledges_without_replicas_and_replicas_are_read_only() -> None:
     link = cluster("async")
     link.cut("0|1,2")
     assert write_seconds(link, 2) == 0
@@ -49,14 +49,16 @@ def test_a_commit_waits_for_the_configured_number_of_replicas(count: int, second
     assert write_seconds(link, 2) == seconds
 
 
-def test_a_replica_acknowledges_before_it_applies() -> None:
+def test_a_semisync_replica_acknowledges_a_write_before_applying_the_write() -> None:
     link = cluster("semisync", sync_us=50_000)
     send_request(link, 0, "write", 2)
     assert link.values("x") == [2, 1, 1]
 
 
 @pytest.mark.parametrize(("point", "visible"), [("AFTER_SYNC", 1), ("AFTER_COMMIT", 3)])
-def test_only_after_commit_shows_and_unlocks_a_waiting_write(point: str, visible: int) -> None:
+def test_only_wait_point_after_commit_makes_an_unacknowledged_write_visible(
+    point: str, visible: int
+) -> None:
     link = cluster("semisync", rpl_semi_sync_source_wait_point=point)
     link.cut("0|1,2")
     writes = {link.request(0, "write", "x", value) for value in (2, 3)}
@@ -85,7 +87,7 @@ def test_a_restart_commits_a_write_that_no_replica_has() -> None:
     assert link.values("x") == [2, 1, 1]
 
 
-def test_a_replica_that_was_refused_waits_for_the_retry_interval() -> None:
+def test_a_replica_waits_for_source_connect_retry_after_a_refused_connection() -> None:
     link = cluster("async", source_connect_retry="25s")
     link.crash(0)
     link.run_for(2 * S)
@@ -97,7 +99,7 @@ def test_a_replica_that_was_refused_waits_for_the_retry_interval() -> None:
     assert link.values("x") == [2, 2, 2]
 
 
-def test_heartbeats_keep_an_idle_replica_connected_and_silence_ends_in_a_last_attempt() -> None:
+def test_heartbeats_keep_an_idle_replica_connected_and_a_partition_exhausts_its_retries() -> None:
     link = cluster(
         "async", replica_net_timeout="3s", source_connect_retry="2s", source_retry_count=4
     )
@@ -141,7 +143,7 @@ def test_the_most_advanced_replica_is_promoted(
     assert (link.roles[0], link.values("x")) == (old_role, values)
 
 
-def test_an_operator_in_the_minority_promotes_nobody() -> None:
+def test_no_replica_is_promoted_if_the_operator_is_on_the_minority_side() -> None:
     link = cluster("async", promote_after="2s")
     link.cut("2|0,1")
     link.run_for(10 * S)
@@ -150,7 +152,7 @@ def test_an_operator_in_the_minority_promotes_nobody() -> None:
 
 # ---- Group Replication ---------------------------------------------------------------------------
 @pytest.mark.parametrize(("timeout_s", "examined_s"), [(0, 0), (2, 15), (15, 15), (16, 30)])
-def test_a_silent_primary_is_expelled_at_the_next_examination(
+def test_an_isolated_primary_is_expelled_at_the_first_check_after_the_expel_timeout(
     timeout_s: int, examined_s: int
 ) -> None:
     link = group_cluster(member_expel_timeout=f"{timeout_s}s")
@@ -160,7 +162,7 @@ def test_a_silent_primary_is_expelled_at_the_next_examination(
     assert send_request(link, 1, "write", 3).outcome == "ok"
 
 
-def test_a_member_that_returns_before_the_examination_stays_and_commits() -> None:
+def test_a_primary_that_returns_before_expulsion_stays_primary_and_commits() -> None:
     link = group_cluster()
     link.cut("0|1,2")
     write = link.request(0, "write", "x", 2)
@@ -171,7 +173,7 @@ def test_a_member_that_returns_before_the_examination_stays_and_commits() -> Non
     assert (link.roles[0], link.values("x")) == ("leader", [2, 2, 2])
 
 
-def test_the_minority_serves_stale_reads_until_it_has_rejoined() -> None:
+def test_the_minority_side_serves_stale_reads_until_its_members_rejoin() -> None:
     link = group_cluster(nodes=5)
     link.cut("0,1|2,3,4")
     write = link.request(0, "write", "x", 2)
@@ -236,7 +238,7 @@ def test_the_exit_action_waits_until_all_attempts_to_rejoin_have_failed() -> Non
 
 
 @pytest.mark.parametrize(("level", "value"), [("EVENTUAL", 1), ("BEFORE", 2), ("AFTER", 2)])
-def test_before_and_after_make_a_secondary_show_an_acknowledged_write(
+def test_consistency_before_or_after_prevents_stale_reads_on_a_secondary(
     level: str, value: int
 ) -> None:
     link = group_cluster(sync_us=50_000, consistency=level)
@@ -244,7 +246,7 @@ def test_before_and_after_make_a_secondary_show_an_acknowledged_write(
     assert send_request(link, 2, "read").result == value
 
 
-def test_with_before_a_partitioned_member_answers_no_read() -> None:
+def test_with_consistency_before_a_partitioned_member_fails_reads() -> None:
     link = group_cluster(consistency="BEFORE", unreachable_majority_timeout="9s")
     link.cut("0|1,2")
     assert send_request(link, 0, "read").outcome == "fail"
@@ -252,13 +254,13 @@ def test_with_before_a_partitioned_member_answers_no_read() -> None:
     assert send_request(link, 0, "read").error.startswith("3796")
 
 
-def test_with_before_a_partitioned_primary_does_not_begin_a_write() -> None:
+def test_with_consistency_before_a_partitioned_primary_fails_writes_definitely() -> None:
     link = group_cluster(consistency="BEFORE", unreachable_majority_timeout="9s")
     link.cut("0|1,2")
     assert send_request(link, 0, "write", 2).outcome == "fail"
 
 
-def test_with_after_a_write_waits_until_a_silent_secondary_is_expelled() -> None:
+def test_with_consistency_after_a_write_waits_until_an_isolated_secondary_is_expelled() -> None:
     link = group_cluster(consistency="AFTER")
     link.cut("2|0,1")
     assert 20 <= write_seconds(link, 2) <= 22.1
@@ -327,7 +329,7 @@ def test_my_cnf_lines_use_the_units_of_mysql() -> None:
     assert render_config_files("mysql", settings) == {"my.cnf": lines}
 
 
-def test_choose_varies_only_the_settings_of_each_mode() -> None:
+def test_the_choose_command_varies_only_the_settings_of_each_replication_mode() -> None:
     candidates = enumerate_candidates(TuningQuestion(("mysql",), {"policy": "mysql", "nodes": 3}))
     modes = [candidate.moved["replication"] for candidate in candidates]
     assert modes == ["async"] + ["semisync"] * 2 + ["group"] * 3

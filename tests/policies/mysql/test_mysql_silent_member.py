@@ -42,7 +42,9 @@ def stalls(link: FakeLink, seconds: int) -> list[float]:
 
 # ---- the silent member's slots -------------------------------------------------------------------
 @pytest.mark.parametrize(("single_leader", "seconds"), [(False, 0.2), (True, 0)])
-def test_a_silent_secondary_slows_down_commits(single_leader: bool, seconds: float) -> None:
+def test_an_unreachable_secondary_slows_commits_unless_paxos_single_leader_is_on(
+    single_leader: bool, seconds: float
+) -> None:
     link = group_cluster(paxos_single_leader=single_leader)
     link.cut("2|0,1")
     link.run_for(2 * S)
@@ -52,7 +54,7 @@ def test_a_silent_secondary_slows_down_commits(single_leader: bool, seconds: flo
     assert write_seconds(link, 3) == 0
 
 
-def test_slots_are_filled_one_wait_later_until_the_lowest_member_is_presumed_dead() -> None:
+def test_filling_paxos_slots_is_slower_until_the_first_member_is_presumed_dead() -> None:
     link = group_cluster(consistency="BEFORE")
     send_request(link, 0, "write", 2)
     link.cut("0|1,2")
@@ -63,7 +65,7 @@ def test_slots_are_filled_one_wait_later_until_the_lowest_member_is_presumed_dea
 
 
 @pytest.mark.parametrize(("apart_us", "in_first_wait"), [(MS, 10), (0, 30)])
-def test_only_ten_rounds_are_decided_in_each_wait_but_simultaneous_commits_share_a_slot(
+def test_only_ten_paxos_rounds_finish_per_timeout_but_simultaneous_commits_share_a_slot(
     apart_us: int, in_first_wait: int
 ) -> None:
     link = group_cluster()
@@ -73,7 +75,7 @@ def test_only_ten_rounds_are_decided_in_each_wait_but_simultaneous_commits_share
     assert sum(latency < 0.3 for latency in took) == in_first_wait
 
 
-def test_commits_that_find_all_ten_proposers_busy_share_one_slot() -> None:
+def test_commits_are_batched_into_a_single_paxos_slot_if_all_ten_proposers_are_busy() -> None:
     link = group_cluster()
     link.cut("2|0,1")
     link.run_for(2 * S)
@@ -83,7 +85,7 @@ def test_commits_that_find_all_ten_proposers_busy_share_one_slot() -> None:
 
 
 @pytest.mark.parametrize(("median_s", "least_s", "most_s"), [(1, 12.3, 14.8), (25, 24.3, 29.3)])
-def test_the_timeout_follows_the_median_time_unless_that_is_over_four_seconds(
+def test_the_paxos_slot_timeout_follows_the_median_latency_up_to_four_seconds(
     median_s: int, least_s: float, most_s: float
 ) -> None:
     """The first wait is 0.1 s plus five to six medians, and a median over 4 s counts as 2 s."""
@@ -93,7 +95,7 @@ def test_the_timeout_follows_the_median_time_unless_that_is_over_four_seconds(
     assert all(least_s < slots._timeout_us(0, waits=2) / S < most_s for _ in range(20))
 
 
-def test_a_commit_that_was_held_when_its_primary_was_expelled_is_dropped() -> None:
+def test_a_pending_commit_of_an_expelled_primary_is_dropped() -> None:
     link = group_cluster(member_expel_timeout="0s")
     slots_of_first_view = link.replica(1).server.channel.slots
     link.cut("0|1,2")
@@ -103,14 +105,14 @@ def test_a_commit_that_was_held_when_its_primary_was_expelled_is_dropped() -> No
     assert link.values("x") == [1, 1, 1]
 
 
-def test_a_thousand_writes_can_wait_for_their_barriers_at_once() -> None:
+def test_a_thousand_concurrent_writes_with_consistency_before_finish_within_a_second() -> None:
     link = cluster("group", group_replication_consistency="BEFORE", max_connections=2000)
     link.cut("2|0,1")
     link.run_for(2 * S)
     assert max(latencies_s(link, 0, "write", 1000, 0)) < 1
 
 
-def test_an_expulsion_waits_for_the_slots_twice(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_expulsion_takes_two_paxos_slot_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Slots, "_timeout_us", lambda *_: 2_900 * MS)
     link = group_cluster(member_expel_timeout="0s")
     send_request(link, 0, "write", 2)
@@ -119,7 +121,9 @@ def test_an_expulsion_waits_for_the_slots_twice(monkeypatch: pytest.MonkeyPatch)
 
 
 @pytest.mark.parametrize(("rate", "is_late"), [(5, False), (30, True)])
-def test_with_before_a_busy_group_fails_over_much_later(rate: int, is_late: bool) -> None:
+def test_with_consistency_before_a_busy_group_fails_over_much_later(
+    rate: int, is_late: bool
+) -> None:
     """Real groups took 6.7 s at 5 and at 10 requests per second, and over 60 s at 20."""
     settings = {
         "replication": "group",
@@ -135,7 +139,7 @@ def test_with_before_a_busy_group_fails_over_much_later(rate: int, is_late: bool
     assert promoted_at == ([] if is_late else [pytest.approx(7.5 * S, abs=S)])
 
 
-def test_two_silent_members_are_expelled_at_the_same_tick() -> None:
+def test_two_unreachable_members_are_expelled_together() -> None:
     link = group_cluster(nodes=5, member_expel_timeout="0s")
     send_request(link, 0, "write", 2)
     link.cut("0,1|2,3,4")
@@ -167,7 +171,7 @@ def test_no_member_reconnects_to_an_expelled_member_if_no_send_was_waiting() -> 
 
 
 @pytest.mark.parametrize("host", [True, False], ids=["no response", "refused"])
-def test_attempts_to_reach_an_expelled_member_stall_commits_unless_they_are_refused(
+def test_reconnecting_to_an_expelled_member_stalls_commits_only_if_its_host_is_down(
     host: bool,
 ) -> None:
     link = group_cluster(member_expel_timeout="0s")

@@ -96,7 +96,7 @@ def heard(
 
 
 @pytest.mark.parametrize("form", [Election, PaperElection])
-def test_the_highest_ballot_heard_leads(form: type[Election]) -> None:
+def test_the_server_with_the_highest_ballot_is_elected(form: type[Election]) -> None:
     """Paper, section 5: of the quorum-connected servers' ballots the highest is elected."""
     low, high = form(0, 3), form(2, 3)
     assert heard(low, ((1, 1), (1, 1), True), ((1, 2), (1, 2), True)) is None
@@ -117,7 +117,7 @@ def test_only_a_quorum_connected_server_raises_its_ballot(form: type[Election]) 
     assert election.ballot == (5, 0)
 
 
-def test_who_hears_a_content_server_does_not_stand() -> None:
+def test_a_server_with_a_happy_neighbour_raises_its_ballot_only_in_the_papers_election() -> None:
     """ble.rs, `happy`: "A happy node either sees that it is, is connected to, or sees evidence of
     a potential leader for the cluster."  In the paper's form it stands all the same."""
     for form, ballot in ((Election, (1, 0)), (PaperElection, (5, 0))):
@@ -127,7 +127,7 @@ def test_who_hears_a_content_server_does_not_stand() -> None:
         assert election.ballot == ballot
 
 
-def test_a_leader_that_a_majority_cannot_follow_is_not_content() -> None:
+def test_a_leader_without_a_majority_of_potential_followers_clears_its_happy_flag() -> None:
     """ble.rs, update_happiness: potential followers are those that follow no higher ballot."""
     election = Election(0, 5)
     heard(election, ((0, 1), (1, 0), True))
@@ -138,7 +138,7 @@ def test_a_leader_that_a_majority_cannot_follow_is_not_content() -> None:
     assert election.happy
 
 
-def test_an_answer_to_an_earlier_round_is_too_late() -> None:
+def test_a_heartbeat_reply_from_an_earlier_round_is_ignored() -> None:
     """ble.rs, handle_reply: only a reply of the present round counts."""
     election = Election(0, 3)
     heard(election)
@@ -146,7 +146,7 @@ def test_an_answer_to_an_earlier_round_is_too_late() -> None:
     assert election.replies == []
 
 
-def test_a_restarted_leader_does_not_lead_on_with_its_old_ballot() -> None:
+def test_a_restarted_leader_cannot_keep_leading_with_its_old_ballot() -> None:
     """ble.rs: "Prevents a recovered server from retaining BLE leadership with the same ballot." """
     election = Election(0, 3, recovered=(4, 0))
     assert (election.ballot, election.leader) == ((0, 0), (4, 0))
@@ -154,7 +154,7 @@ def test_a_restarted_leader_does_not_lead_on_with_its_old_ballot() -> None:
     assert heard(election, ((1, 1), (4, 0), False), ((1, 2), (4, 0), False)) == (5, 0)
 
 
-def test_who_died_with_a_promise_that_nobody_else_gave_waits_for_the_next_election() -> None:
+def test_a_recovered_server_with_a_higher_promise_waits_until_all_neighbours_are_unhappy() -> None:
     """ble.rs, check_takeover: a server stands only if "all_neighbors_unhappy"."""
     election = Election(0, 3, recovered=(4, 0))
     for _ in range(9):
@@ -164,7 +164,7 @@ def test_who_died_with_a_promise_that_nobody_else_gave_waits_for_the_next_electi
 
 
 @pytest.mark.parametrize("form", [Election, PaperElection])
-def test_a_server_stands_above_what_it_has_promised(form: type[Election]) -> None:
+def test_a_candidate_picks_a_ballot_above_its_promised_ballot(form: type[Election]) -> None:
     """ble.rs, hb_timeout: "Sync leader with Paxos promise in case ballot didn't make it"."""
     election = form(0, 3)
     unhappy = ((1, 1), (7, 2), False), ((1, 2), (7, 2), False)
@@ -174,7 +174,7 @@ def test_a_server_stands_above_what_it_has_promised(form: type[Election]) -> Non
 
 
 # ---- a leader prepares ---------------------------------------------------------------------------
-def test_a_leader_goes_on_with_the_log_of_the_highest_ballot_and_of_these_the_longest() -> None:
+def test_a_new_leader_adopts_the_longest_log_of_the_highest_ballot() -> None:
     """The TLA+ specification, GetMaxPromise: "Either the highest ballot or highest ballot AND
     longest log."  What the leader had not decided itself is cut off."""
     paxos = leading(log_of((2, 1), "a", "old", "old", decided=1), nodes=5)
@@ -184,7 +184,7 @@ def test_a_leader_goes_on_with_the_log_of_the_highest_ballot_and_of_these_the_lo
     assert (paxos.phase, paxos.log.accepted_in, paxos.log.decided) == (ACCEPT, (5, 0), 2)
 
 
-def test_each_follower_gets_what_its_log_lacks() -> None:
+def test_accept_sync_sends_each_follower_only_its_missing_log_suffix() -> None:
     """leader.rs, send_accsync: logs of one ballot agree as far as the shorter goes, and others as
     far as they are decided."""
     paxos = leading(log_of((3, 1), "a", "b", "c", decided=1), nodes=5)
@@ -199,7 +199,7 @@ def test_each_follower_gets_what_its_log_lacks() -> None:
     assert [(to, each.start) for to, each in paxos.take_outgoing()] == [(3, 0)]
 
 
-def test_a_follower_sends_what_its_leader_lacks() -> None:
+def test_a_promise_carries_the_log_suffix_that_the_leader_lacks() -> None:
     """follower.rs, handle_prepare: after the leader's decided index where its own ballot is higher,
     after the leader's log where it is the same, nothing where it is lower."""
     for accepted_in, start in (((2, 1), 1), ((3, 1), 2), ((4, 1), 3)):
@@ -209,7 +209,7 @@ def test_a_follower_sends_what_its_leader_lacks() -> None:
         assert (to, promise.start, promise.entries) == (1, start, paxos.log.suffix(start))
 
 
-def test_a_promise_is_kept() -> None:
+def test_a_follower_rejects_ballots_below_its_promise() -> None:
     """follower.rs: a lower ballot's Prepare is ignored, and its leader told of the higher one."""
     paxos = server()
     paxos.on_prepare(1, Prepare((5, 1), NO_BALLOT, 0, 0))
@@ -220,7 +220,7 @@ def test_a_promise_is_kept() -> None:
     assert paxos.log.promise == (5, 1) and not paxos.log.entries
 
 
-def test_a_leader_does_not_ask_again_who_has_promised_a_higher_ballot() -> None:
+def test_a_leader_does_not_resend_prepare_to_a_server_that_promised_a_higher_ballot() -> None:
     """util.rs, PromisedHigher: "Promised to a leader who's ballot is greater than mine"."""
     paxos = leading()
     paxos.on_not_accepted(1, NotAccepted((6, 1)))
@@ -238,7 +238,7 @@ def accepting(nodes: int = 3) -> SequencePaxos:
     return paxos
 
 
-def test_an_entry_is_decided_when_a_majority_has_accepted_it() -> None:
+def test_an_entry_is_decided_once_accepted_by_a_majority() -> None:
     """The TLA+ specification, IsChosen; all before it is decided with it."""
     paxos = accepting(nodes=5)
     paxos.propose(entries("a", "b", "c"))
@@ -251,7 +251,7 @@ def test_an_entry_is_decided_when_a_majority_has_accepted_it() -> None:
     assert paxos.log.decided == 2
 
 
-def test_one_batch_is_one_message() -> None:
+def test_consecutive_proposals_are_batched_into_a_single_message() -> None:
     """leader.rs, send_acceptdecide: "Modify existing AcceptDecide message to follower"."""
     paxos = accepting()
     paxos.propose(entries("a"))
@@ -262,7 +262,7 @@ def test_one_batch_is_one_message() -> None:
     assert paxos.take_outgoing() == []
 
 
-def test_a_leader_keeps_proposals_until_it_is_prepared() -> None:
+def test_a_leader_buffers_proposals_until_the_prepare_phase_ends() -> None:
     """leader.rs, handle_majority_promises: what was buffered follows the log that is adopted."""
     paxos = leading(log_of((1, 0), "a"))
     paxos.propose(entries("b"))
@@ -271,7 +271,7 @@ def test_a_leader_keeps_proposals_until_it_is_prepared() -> None:
     assert values(paxos.log) == ["a", "b"]
 
 
-def test_proposals_wait_for_a_leader_and_go_to_it() -> None:
+def test_a_follower_buffers_proposals_and_forwards_them_once_a_leader_is_known() -> None:
     """docs, "Reading and Writing": "If the calling node is not the leader, the entry will be
     forwarded." """
     paxos = server()
@@ -291,7 +291,7 @@ def following() -> SequencePaxos:
     return paxos
 
 
-def test_who_misses_a_message_accepts_nothing_until_it_is_prepared_anew() -> None:
+def test_a_follower_that_misses_a_message_accepts_nothing_until_prepared_again() -> None:
     """follower.rs, handle_sequence_num: DroppedPreceding."""
     paxos = following()
     paxos.on_accept_decide(1, AcceptDecide(entries("c"), (5, 1), 1, 3, 0))
@@ -305,7 +305,7 @@ def test_who_misses_a_message_accepts_nothing_until_it_is_prepared_anew() -> Non
     assert (values(paxos.log), paxos.log.decided) == (["a", "b", "c", "d"], 3)
 
 
-def test_a_message_that_comes_twice_counts_once() -> None:
+def test_a_duplicate_accept_message_is_applied_once() -> None:
     """util.rs, check_msg_status: Outdated."""
     paxos = following()
     for _ in range(2):
@@ -329,7 +329,7 @@ def test_a_new_session_with_the_leader_begins_with_a_prepare() -> None:
     assert leader.take_outgoing() == []
 
 
-def test_what_has_been_decided_stays_decided() -> None:
+def test_the_decided_index_never_decreases() -> None:
     """A leader that did not decide it yet sends a lower index to a follower that did."""
     paxos = server(log_of((3, 1), "a", "b", decided=2))
     paxos.on_prepare(1, Prepare((5, 1), (3, 1), 2, 0))
@@ -337,7 +337,7 @@ def test_what_has_been_decided_stays_decided() -> None:
     assert paxos.log.decided == 2
 
 
-def test_what_has_had_no_answer_is_said_again() -> None:
+def test_unacknowledged_prepare_phase_messages_are_resent() -> None:
     """mod.rs, resend_message_timeout: Prepare, Promise, PrepareReq."""
     paxos = leading()
     paxos.resend()
@@ -355,7 +355,7 @@ def test_what_has_had_no_answer_is_said_again() -> None:
 
 
 # ---- a cluster -----------------------------------------------------------------------------------
-def test_a_write_as_a_transcript() -> None:
+def test_a_write_at_a_follower_is_forwarded_accepted_decided_and_then_acknowledged() -> None:
     """To the leader, to everybody's disk, decided, and answered where it was asked."""
     link = cluster()
     link.log.clear()
@@ -376,7 +376,7 @@ def test_a_write_as_a_transcript() -> None:
     assert link.values("x") == ["a"] * 3
 
 
-def test_a_read_goes_through_the_log() -> None:
+def test_a_read_at_any_server_sees_the_latest_acknowledged_write() -> None:
     """It sees every write that was answered before it, wherever it is asked."""
     link = cluster()
     assert link.wait(link.request(1, "read", "x")).result is None
@@ -386,7 +386,7 @@ def test_a_read_goes_through_the_log() -> None:
     assert link.wait(link.request(2, "read", "x")).result is None
 
 
-def test_a_promise_is_on_disk_before_it_is_said() -> None:
+def test_a_promise_is_persisted_before_being_sent() -> None:
     """storage/mod.rs: a storage call returns when it is done; nothing else happens meanwhile."""
     link = FakeLink(OmniPaxos, nodes=3, sync_us=50_000)
     link.run_for(3 * S)
@@ -404,7 +404,7 @@ def test_a_promise_is_on_disk_before_it_is_said() -> None:
     assert Promised(promise) in link.journal(follower)
 
 
-def test_what_comes_in_while_the_disk_is_busy_shares_the_next_sync() -> None:
+def test_writes_that_arrive_during_a_disk_sync_share_the_next_sync() -> None:
     link = FakeLink(OmniPaxos, nodes=3, sync_us=20_000)
     link.run_for(3 * S)
     at = leader(link)
@@ -417,7 +417,7 @@ def test_what_comes_in_while_the_disk_is_busy_shares_the_next_sync() -> None:
     assert len(sent) == 2 and len(link.journal(at)) - before >= 10
 
 
-def test_all_restart_and_nothing_is_lost() -> None:
+def test_an_acknowledged_write_survives_a_power_failure_of_all_hosts() -> None:
     """mod.rs: "if we recover a promise from storage then we must do failure recovery"."""
     link = cluster()
     link.wait(link.request(0, "write", "x", "a"))
@@ -431,7 +431,9 @@ def test_all_restart_and_nothing_is_lost() -> None:
 
 
 @pytest.mark.parametrize("form", FORMS)
-def test_a_hub_leads_where_the_old_leader_lives_but_has_lost_its_quorum(form: str) -> None:
+def test_the_only_quorum_connected_server_takes_over_from_a_leader_without_a_quorum(
+    form: str,
+) -> None:
     """Abstract: "guaranteed recovery in at most four election timeouts under extreme partial
     network partitions".  All links but those of node 0 are cut."""
     link = cluster(5, election=form)
@@ -443,7 +445,7 @@ def test_a_hub_leads_where_the_old_leader_lives_but_has_lost_its_quorum(form: st
 
 
 @pytest.mark.parametrize("form", FORMS)
-def test_a_hub_whose_log_is_behind_leads(form: str) -> None:
+def test_the_only_quorum_connected_server_is_elected_despite_an_outdated_log(form: str) -> None:
     """Blog: "There must be no strict requirements to become a leader besides being
     quorum-connected."  Node 0 has missed what the others have decided."""
     link = cluster(5, election=form)
@@ -459,7 +461,7 @@ def test_a_hub_whose_log_is_behind_leads(form: str) -> None:
 
 
 @pytest.mark.parametrize(("form", "changes"), [("0.2.2", 0), ("paper", 1)])
-def test_a_chain_has_a_stable_leader(form: str, changes: int) -> None:
+def test_leadership_is_stable_in_a_chained_partial_partition(form: str, changes: int) -> None:
     """Blog: heartbeats tell of nobody else's ballot, so that two ends of a chain do not depose each
     other.  In the library's form the middle one's word is enough, and nobody stands."""
     link = cluster(election=form)
@@ -471,7 +473,7 @@ def test_a_chain_has_a_stable_leader(form: str, changes: int) -> None:
     assert link.wait(link.request(1, "write", "x", "a"), S).outcome == "ok"
 
 
-def test_a_silent_peer_is_dialled_and_prepared_anew() -> None:
+def test_a_partitioned_follower_reconnects_and_resynchronizes_through_a_new_prepare() -> None:
     """docs, "Communication", reconnected(): after a long cut a new session begins."""
     link = cluster()
     at = leader(link)
@@ -491,12 +493,12 @@ def test_a_silent_peer_is_dialled_and_prepared_anew() -> None:
         ({"session_timeout_us": 700_000}, "at least two rounds of heartbeats, which is 1s"),
     ],
 )
-def test_what_is_refused(given: dict[str, Any], complaint: str) -> None:
+def test_invalid_settings_raise_an_input_error(given: dict[str, Any], complaint: str) -> None:
     with pytest.raises(InputError, match=complaint):
         FakeLink(OmniPaxos, nodes=3, settings=OmniPaxosSettings(**given))
 
 
-def test_a_server_without_others_decides_alone() -> None:
+def test_a_single_server_cluster_serves_reads_and_writes() -> None:
     """And answers when its disk is done."""
     link = cluster(1)
     assert link.wait(link.request(0, "write", "x", "a")).at > 3 * S

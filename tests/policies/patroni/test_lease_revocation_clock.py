@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from capray.policies.patroni.etcd_member import EXPIRY_US, EtcdMember
 
 
-def test_the_deadline_of_a_revocation_is_on_the_monotonic_clock():
+def test_the_lease_revocation_deadline_uses_the_monotonic_clock():
     deadlines = []
     member = SimpleNamespace(
         node=0, now=-60_000_000, elapsed=5, propose=lambda deadline, _: deadlines.append(deadline)

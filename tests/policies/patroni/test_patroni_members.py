@@ -25,7 +25,7 @@ def leaders(record: Record) -> list[int]:
     return [node for _, node, role in record.roles or () if role == "leader"]
 
 
-def test_a_new_member_copies_the_leader_by_itself() -> None:
+def test_a_new_member_bootstraps_from_the_primary_automatically() -> None:
     """bootstrap: "trying to bootstrap from leader"."""
     record = trial("10s add D", **ONE_GB)
     [(node, at)] = membership_events(record, "caught up")
@@ -34,7 +34,7 @@ def test_a_new_member_copies_the_leader_by_itself() -> None:
     assert row["moved_bytes"] > 1_000_000_000 and row["spare_members"] == 1
 
 
-def test_a_newcomer_can_be_promoted_once_it_has_the_data() -> None:
+def test_a_new_member_can_be_promoted_after_catching_up() -> None:
     record = trial(
         "10s add D",
         "30s crash B",
@@ -48,7 +48,7 @@ def test_a_newcomer_can_be_promoted_once_it_has_the_data() -> None:
     assert leaders(record) == [0, 3]
 
 
-def test_a_wiped_standby_is_made_anew_while_its_etcd_stays_down() -> None:
+def test_a_wiped_standby_is_rebuilt_while_its_etcd_member_stays_down() -> None:
     """ "has already been bootstrapped": two of three are left of etcd, and one more stops it."""
     record = trial("10s wipe B", "40s crash C", nodes=3, seconds=70, **ONE_GB)
     assert [node for node, _ in membership_events(record, "caught up")] == [1]
@@ -56,7 +56,7 @@ def test_a_wiped_standby_is_made_anew_while_its_etcd_stays_down() -> None:
     assert 50 * S <= last <= 62 * S and measure(record)["lost_writes"] == 0
 
 
-def test_a_wiped_primary_gives_the_key_back_and_another_leads_at_once() -> None:
+def test_a_wiped_primary_releases_the_leader_key_for_an_immediate_failover() -> None:
     """_run_cycle: "released leader key voluntarily as data dir empty and currently leader"."""
     record = trial("10s wipe A for 1s", nodes=3)
     assert leaders(record)[0] == 0 and leaders(record)[1] in (1, 2)
@@ -65,14 +65,14 @@ def test_a_wiped_primary_gives_the_key_back_and_another_leads_at_once() -> None:
 
 
 @pytest.mark.parametrize("leaves", ["A", "B"])
-def test_who_is_stopped_gives_back_what_it_has(leaves: str) -> None:
+def test_removing_a_member_loses_no_write_and_fails_over_only_for_the_primary(leaves: str) -> None:
     """shutdown: the leader key is free as soon as the old primary is down, and nothing is lost."""
     record = trial(f"20s remove {leaves}", nodes=3, synchronous_mode=False)
     assert (len(leaders(record)) == 2) == (leaves == "A")
     assert measure(record)["lost_writes"] == 0
 
 
-def test_an_old_host_is_replaced_by_a_new_one() -> None:
+def test_replacing_a_member_stops_the_old_node_and_catches_up_the_new_node() -> None:
     record = trial("20s replace B by D", **ONE_GB)
     assert [node for node, _ in membership_events(record, "caught up")] == [3] and is_up_to_date(
         record, 3

@@ -34,7 +34,7 @@ def replica(cluster: Cluster, node: int) -> Any:
         ({"ttl": "12s", "retry_timeout": "2s", "version": "3.0.2"}, (12, 10, 2), ""),
     ],
 )
-def test_timeouts_are_adjusted_with_a_note(
+def test_invalid_ttl_loop_wait_and_retry_timeout_are_adjusted_with_a_warning(
     given: dict[str, str], used: tuple[int, int, int], note: str
 ) -> None:
     """config.py, _validate_and_adjust_timeouts, which exists since Patroni 3.2.0."""
@@ -72,7 +72,7 @@ def test_the_common_ancestor_is_where_the_histories_first_differ(
     assert log.common_ancestor(other_forks, other) == shared
 
 
-def test_a_server_on_a_newer_timeline_is_rewound_and_stays_so_after_a_crash() -> None:
+def test_a_server_on_a_newer_timeline_is_rewound_and_the_rewind_survives_a_crash() -> None:
     """rewind.py, _check_timeline_and_lsn: a local timeline above the primary's needs a rewind."""
     quick = {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s"}
     cluster = Cluster("patroni", 3, standbys=(2,), use_pg_rewind=True, **quick)

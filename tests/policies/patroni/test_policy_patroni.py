@@ -53,7 +53,7 @@ def etcd_leader(cluster: Cluster) -> int:
     return leads[0]
 
 
-def test_a_new_process_gives_its_calls_no_number_that_an_earlier_one_gave() -> None:
+def test_a_restarted_agent_does_not_reuse_etcd_request_ids() -> None:
     """etcd may answer a call after seconds, and by then on the connection of the next process."""
     it = cluster()
     before = replica(it, 1).agent.client.number
@@ -62,7 +62,7 @@ def test_a_new_process_gives_its_calls_no_number_that_an_earlier_one_gave() -> N
 
 
 @pytest.mark.parametrize("node", [0, 2])
-def test_no_pool_keeps_a_connection_with_a_server_that_was_stopped(node: int) -> None:
+def test_stopping_a_server_closes_its_pooled_client_connections(node: int) -> None:
     """PostgreSQL 15 manual, 19.5: a shutdown ends every session. So the next query gets a new
     connection, and that finds the new primary."""
     it = cluster()
@@ -74,7 +74,7 @@ def test_no_pool_keeps_a_connection_with_a_server_that_was_stopped(node: int) ->
     assert it.read(node, "x").result == "on a connection that stays"
 
 
-def test_a_watch_whose_member_dies_goes_on_at_the_first_that_runs() -> None:
+def test_a_watch_moves_to_the_next_running_etcd_member_after_a_crash() -> None:
     """KVCache._build_cache: when the watch ends the copy is not ready, and is made anew. Else a
     standby, which writes nothing, would never hear of another leader."""
     it = Cluster("patroni", 7, standbys=(1,), etcd=(2, 3, 4, 5, 6)).advance("5s")
@@ -87,7 +87,7 @@ def test_a_watch_whose_member_dies_goes_on_at_the_first_that_runs() -> None:
 
 
 # ---- the primary is cut off ----------------------------------------------------------------------
-def test_a_primary_without_etcd_steps_down_after_its_next_turn_and_retry_timeout() -> None:
+def test_a_primary_without_etcd_demotes_itself_within_loop_wait_plus_retry_timeout() -> None:
     """_run_cycle, update_lock, _handle_dcs_error: "demoting self because DCS is not accessible and I
     was a leader": 0 to loop_wait, and retry_timeout (measured: 9.8 to 19.8 s)."""
     it = cluster().partition("0|1,2")
@@ -95,7 +95,7 @@ def test_a_primary_without_etcd_steps_down_after_its_next_turn_and_retry_timeout
 
 
 @pytest.mark.parametrize(("leader_is_cut_off", "least", "most"), [(False, 22, 33), (True, 33, 37)])
-def test_its_successor_comes_when_the_leader_keys_lease_is_over(
+def test_a_standby_is_promoted_after_the_lease_of_the_leader_key_expires(
     leader_is_cut_off: bool, least: int, most: int
 ) -> None:
     """ttl after the last renewal, up to 0.5 s until etcd looks, 2 s in which the silent member is
@@ -107,7 +107,7 @@ def test_its_successor_comes_when_the_leader_keys_lease_is_over(
     assert least <= until(it, lambda: primaries(it) and 0 not in primaries(it)) <= most
 
 
-def test_a_fast_shutdown_waits_for_silent_standbys_until_wal_sender_timeout() -> None:
+def test_a_fast_shutdown_waits_for_unreachable_standbys_until_wal_sender_timeout() -> None:
     """walsender.c, WalSndDone: "we wait for all the WAL to be replicated"; then it starts as a standby
     of nobody (demote('offline'), follow(None))."""
     it = cluster(start="100ms", start_jitter="0s").partition("0|1,2")
@@ -119,7 +119,7 @@ def test_a_fast_shutdown_waits_for_silent_standbys_until_wal_sender_timeout() ->
 
 
 @pytest.mark.parametrize(("rewinds", "in_the_end"), [(True, "after"), (False, "lost")])
-def test_an_old_primary_drops_its_branch_by_pg_rewind_or_serves_it_for_good(
+def test_an_old_primary_discards_diverged_writes_only_with_pg_rewind(
     rewinds: bool, in_the_end: str
 ) -> None:
     """rewind.py: use_pg_rewind; without it the server asks every 5 s for a timeline that "forked off
@@ -134,7 +134,9 @@ def test_an_old_primary_drops_its_branch_by_pg_rewind_or_serves_it_for_good(
 
 
 @pytest.mark.parametrize(("version", "kept"), [("3.0.2", False), ("4.1.5", True)])
-def test_who_gets_the_key_back_at_heal(version: str, kept: bool) -> None:
+def test_an_old_primary_retakes_the_leader_key_after_a_partition_in_3_0_2_but_not_4_1_5(
+    version: str, kept: bool
+) -> None:
     """etcd3.py, _update_leader: 3.0.2 puts the leader key without a condition, 4.1.5 only where nobody
     else has it. An old primary whose server is up again before its own etcd has caught up still
     reads that it leads."""
@@ -151,7 +153,9 @@ def test_who_gets_the_key_back_at_heal(version: str, kept: bool) -> None:
 
 
 @pytest.mark.parametrize(("most", "promoted"), [(1_000, []), (1_000_000, [1])])
-def test_a_standby_that_lacks_too_much_is_not_promoted(most: int, promoted: list[int]) -> None:
+def test_a_standby_beyond_maximum_lag_on_failover_is_not_promoted(
+    most: int, promoted: list[int]
+) -> None:
     """is_lagging: maximum_lag_on_failover, against the position that the primary last wrote into the
     store; here etcd stands apart, and the two servers do not reach each other for a while."""
     it = Cluster("patroni", 5, standbys=(1,), etcd=(2, 3, 4), maximum_lag_on_failover=most)
@@ -164,7 +168,9 @@ def test_a_standby_that_lacks_too_much_is_not_promoted(most: int, promoted: list
 
 # ---- etcd ----------------------------------------------------------------------------------------
 @pytest.mark.parametrize("failsafe", [False, True])
-def test_without_a_majority_of_etcd_nobody_leads_unless_all_members_agree(failsafe: bool) -> None:
+def test_without_an_etcd_quorum_the_primary_stays_writable_only_in_failsafe_mode(
+    failsafe: bool,
+) -> None:
     """_handle_dcs_error, check_failsafe_topology: "continue to run as a leader because failsafe mode
     is enabled and all members are accessible"."""
     it = Cluster("patroni", 6, standbys=(1, 2), etcd=(3, 4, 5), failsafe_mode=failsafe)
@@ -180,7 +186,7 @@ def apart(**settings: Any) -> Cluster:
 
 
 @pytest.mark.parametrize(("dead_for", "goes_on"), [("10s", False), ("45s", True)])
-def test_a_dead_member_is_off_the_list_of_failsafe_mode_once_its_lease_is_over(
+def test_failsafe_mode_stops_requiring_a_dead_member_once_its_lease_expires(
     dead_for: str, goes_on: bool
 ) -> None:
     """etcd3.py, touch_member: the member's key goes with its lease; ha.py, _failsafe_config: "ret =
@@ -191,7 +197,9 @@ def test_a_dead_member_is_off_the_list_of_failsafe_mode_once_its_lease_is_over(
 
 
 @pytest.mark.parametrize("failsafe", [False, True])
-def test_who_hears_a_primary_that_lacks_etcd_does_not_race_against_it(failsafe: bool) -> None:
+def test_failsafe_mode_prevents_failover_from_a_reachable_primary_that_lost_etcd(
+    failsafe: bool,
+) -> None:
     """ha.py, load_cluster_from_dcs: "If failsafe mode is enabled we want to inject the "real" leader to
     the cluster"."""
     it = apart(failsafe_mode=failsafe)
@@ -208,7 +216,7 @@ def test_who_hears_a_primary_that_lacks_etcd_does_not_race_against_it(failsafe: 
     ("version", "wal_kept", "returns"),
     [("3.0.2", "10s", False), ("3.0.2", "0s", True), ("4.1.5", "10s", True)],
 )
-def test_who_was_away_for_longer_than_ttl_has_no_replication_slot(
+def test_a_member_down_longer_than_ttl_loses_its_replication_slot_in_3_0_2_but_not_4_1_5(
     version: str, wal_kept: str, returns: bool
 ) -> None:
     """dcs/__init__.py, get_replication_slots: one "for m in self.members"; 4.1.5 keeps it for
@@ -219,14 +227,14 @@ def test_who_was_away_for_longer_than_ttl_has_no_replication_slot(
     assert (it.data("x")[2] == "missed") == returns
 
 
-def test_three_machines_each_cut_off_accept_no_write() -> None:
+def test_three_mutually_isolated_nodes_accept_no_write() -> None:
     """A manager that needs a quorum: nobody may write, and nobody is promoted."""
     it = cluster().partition("0|1|2").advance("95s")
     assert [it.write(node, "x", node).type for node in range(3)] == ["fail", "fail", "fail"]
     assert [it.write(node, "x", node).type for node in range(3)] == ["fail"] * 3
 
 
-def test_what_all_hosts_refused_moves_no_client_away_from_the_primary() -> None:
+def test_a_request_rejected_by_all_hosts_does_not_move_a_client_away_from_the_primary() -> None:
     """A client that begins with the primary is served over slow links too, though asking all four hosts
     would take longer than it waits (found by `capray search patroni`)."""
     link = {"floor": "100ms", "latency": {"shape": "exponential", "mean": "5ms"}}
@@ -237,7 +245,7 @@ def test_what_all_hosts_refused_moves_no_client_away_from_the_primary() -> None:
     assert {op.node: op.type for op in record.history if op.final} == dict.fromkeys(range(4), "ok")
 
 
-def test_a_killed_postmaster_costs_no_failover() -> None:
+def test_a_killed_postmaster_is_restarted_without_a_failover() -> None:
     """recover: whoever holds the key starts its server again, and promotes it (measured: 4.7 to 22.4 s
     without a write)."""
     it = Cluster("patroni", 3, kill_at="30s", use_pg_rewind=True)
@@ -249,7 +257,7 @@ def test_a_killed_postmaster_costs_no_failover() -> None:
 
 
 # ---- synchronous mode ----------------------------------------------------------------------------
-def test_a_clock_set_back_only_lengthens_one_nap() -> None:
+def test_a_backward_clock_jump_does_not_lose_the_leader_key() -> None:
     """__main__.py, schedule_next_run: the nap is reckoned by time.time(), and slept by a clock that
     nobody sets. So the leader key is kept."""
     it = cluster()
@@ -260,7 +268,7 @@ def test_a_clock_set_back_only_lengthens_one_nap() -> None:
 
 
 @pytest.mark.parametrize(("commit", "kept"), [("off", "before"), ("on", "last")])
-def test_a_killed_postmaster_takes_what_the_log_writer_had_not_written(
+def test_killing_the_postmaster_loses_unflushed_asynchronous_commits(
     commit: str, kept: str
 ) -> None:
     """Manual 30.4: "An immediate-mode shutdown is equivalent to a server crash, and will therefore
@@ -275,9 +283,7 @@ def test_a_killed_postmaster_takes_what_the_log_writer_had_not_written(
     assert replica(it, 1).peek("x") == kept
 
 
-def test_in_synchronous_mode_a_cut_off_primary_acknowledges_nothing_and_its_standby_follows_it() -> (
-    None
-):
+def test_in_synchronous_mode_an_isolated_primary_blocks_and_the_sync_standby_is_promoted() -> None:
     """ "a standby will only be promoted if it is certain that the standby contains all transactions
     that may have returned a successful commit status to client"."""
     it = cluster(synchronous_mode=True, use_pg_rewind=True)
@@ -288,7 +294,7 @@ def test_in_synchronous_mode_a_cut_off_primary_acknowledges_nothing_and_its_stan
     assert primaries(it) == [synchronous]
 
 
-def test_a_silent_synchronous_standby_is_dropped_when_its_lease_is_over() -> None:
+def test_an_unreachable_synchronous_standby_is_replaced_when_its_lease_expires() -> None:
     """sync.py, current_state: "members.get(app_name)", "if member and member.is_running". Its
     connection would count for wal_sender_timeout, 60 s."""
     it = apart(synchronous_mode=True)
@@ -302,7 +308,9 @@ def test_a_silent_synchronous_standby_is_dropped_when_its_lease_is_over() -> Non
 
 
 @pytest.mark.parametrize(("strict", "answers"), [(False, True), (True, False)])
-def test_without_standbys_commits_wait_only_in_the_strict_mode(strict: bool, answers: bool) -> None:
+def test_without_standbys_commits_block_only_with_synchronous_mode_strict(
+    strict: bool, answers: bool
+) -> None:
     """process_sync_replication: "No standbys available!", synchronous_standby_names = '*'; else the
     requirement is dropped at the next turn."""
     it = Cluster(
@@ -328,7 +336,7 @@ def test_without_standbys_commits_wait_only_in_the_strict_mode(strict: bool, ans
         (3, 0.9, (0, 0, 0)),
     ],
 )
-def test_how_the_time_is_shared_out_among_etcds_members(
+def test_the_retry_timeout_is_divided_among_the_etcd_members(
     members: int, left_s: float, asked: tuple[int, int, int]
 ) -> None:
     """etcd.py, _calculate_timeouts: "No retries for clusters with 3 or more nodes", and at least a
@@ -347,7 +355,9 @@ def test_how_the_time_is_shared_out_among_etcds_members(
         ({"standby": 0}, "standby"),
     ],
 )
-def test_bad_settings_are_named(settings: dict[str, Any], field: str) -> None:
+def test_invalid_settings_are_rejected_with_the_name_of_the_setting(
+    settings: dict[str, Any], field: str
+) -> None:
     with pytest.raises(InputError, match=field):
         Cluster("patroni", 3, **settings)
 

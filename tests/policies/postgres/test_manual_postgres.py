@@ -27,9 +27,7 @@ def servers(sync_us: int, **settings: Any) -> FakeLink:
 
 
 # ---- 27.2.2, 27.2.5: standby server operation, streaming -----------------------------------------
-def test_when_promoted_wal_immediately_available_is_restored_but_no_attempt_is_made_to_connect_to_the_primary() -> (
-    None
-):
+def test_promotion_replays_received_wal_without_contacting_the_primary() -> None:
     """27.2.2: "Before failover, any WAL immediately available in the archive or in pg_wal will be
     restored, but no attempt is made to connect to the primary": what has come is not on the disk
     yet when the promotion comes; what the primary writes afterwards is not asked for."""
@@ -48,7 +46,7 @@ def test_when_promoted_wal_immediately_available_is_restored_but_no_attempt_is_m
     assert len(log_lines(link, "1 -> 0 StartReplication")) == asked
 
 
-def test_the_standby_streams_wal_records_as_they_are_generated() -> None:
+def test_a_wal_record_is_streamed_to_the_standby_immediately() -> None:
     """27.2.5: "the primary ... streams WAL records to the standby as they're generated, without
     waiting for the WAL file to be filled.\"
     """
@@ -58,7 +56,7 @@ def test_the_standby_streams_wal_records_as_they_are_generated() -> None:
     assert link.replica(1).server.flushed == 1
 
 
-def test_the_standby_reports_at_least_every_ten_seconds_though_nothing_is_written() -> None:
+def test_an_idle_standby_reports_its_status_every_ten_seconds() -> None:
     """20.6.3, wal_receiver_status_interval: "the minimum frequency for the WAL receiver process on
     the standby to send information about replication progress to the primary"; "The default value
     is 10 seconds.\"
@@ -70,7 +68,7 @@ def test_the_standby_reports_at_least_every_ten_seconds_though_nothing_is_writte
 
 
 # ---- 27.2.8: synchronous replication -------------------------------------------------------------
-def test_by_default_transactions_that_were_committed_may_not_have_been_replicated() -> None:
+def test_asynchronous_replication_loses_acknowledged_writes_at_failover() -> None:
     """27.2.8: "PostgreSQL streaming replication is asynchronous by default. If the primary server
     crashes then some transactions that were committed may not have been replicated to the standby
     server, causing data loss. The amount of data loss is proportional to the replication delay at
@@ -86,7 +84,7 @@ def test_by_default_transactions_that_were_committed_may_not_have_been_replicate
         assert link.roles[1] == "leader" and link.values("x")[1] == "replicated"
 
 
-def test_the_minimum_wait_time_is_the_round_trip_between_primary_and_standby() -> None:
+def test_synchronous_replication_adds_a_round_trip_to_commit_latency() -> None:
     """27.2.8."""
     took = []
     for synchronous in (False, True):
@@ -115,7 +113,7 @@ def test_read_only_transactions_need_not_wait_for_replies_from_standby_servers()
         ("remote_apply", True, True),
     ],
 )
-def test_remote_write_could_lose_the_data_in_an_operating_system_crash_though_not_a_postgresql_crash(
+def test_with_remote_write_a_standby_loses_data_in_a_host_crash_but_not_a_process_crash(
     mode: Any, host: bool, kept: bool
 ) -> None:
     """27.2.8.1, of remote_write: "a weaker guarantee of durability than on does: the standby could
@@ -130,7 +128,7 @@ def test_remote_write_could_lose_the_data_in_an_operating_system_crash_though_no
     assert (link.values("x")[1] == "a") == kept
 
 
-def test_remote_apply_makes_it_visible_to_queries_on_the_standby_before_it_is_answered() -> None:
+def test_with_remote_apply_an_acknowledged_write_is_visible_on_the_standby() -> None:
     """20.5.1: "applied it, so that it has become visible to queries on the standby(s)"; 27.2.8.1:
     "In simple cases, this allows for load balancing with causal consistency.\"
     """
@@ -144,7 +142,7 @@ def test_remote_apply_makes_it_visible_to_queries_on_the_standby_before_it_is_an
         )
 
 
-def test_local_waits_for_the_local_flush_and_not_for_replication() -> None:
+def test_synchronous_commit_local_waits_for_the_local_flush_but_not_for_replication() -> None:
     """20.5.1: "causes commits to wait for local flush to disk, but not for replication.\""""
     link = servers(5_000, synchronous=True, synchronous_commit="local")
     link.cut([[1]])
@@ -154,7 +152,7 @@ def test_local_waits_for_the_local_flush_and_not_for_replication() -> None:
     assert send_request(link, 0, "read") == ("ok", "a")
 
 
-def test_a_commit_may_never_be_completed_if_the_synchronous_standby_should_crash() -> None:
+def test_a_commit_blocks_indefinitely_while_the_synchronous_standby_is_down() -> None:
     """27.2.8.4: "Such transaction commits may never be completed if any one of the synchronous
     standbys should crash.\"
     """
@@ -165,7 +163,7 @@ def test_a_commit_may_never_be_completed_if_the_synchronous_standby_should_crash
     assert waits not in link.replies and send_request(link, 0, "read") == ("ok", None)
 
 
-def test_a_standby_that_attaches_becomes_synchronous_once_it_has_caught_up() -> None:
+def test_a_restarted_synchronous_standby_releases_waiting_commits_after_catching_up() -> None:
     """27.2.8.4: "Once the lag between standby and primary reaches zero for the first time we move
     to real-time streaming state ... The standby is only able to become a synchronous standby once
     it has reached streaming state": commits of its absence are answered when it has them all."""
@@ -179,9 +177,7 @@ def test_a_standby_that_attaches_becomes_synchronous_once_it_has_caught_up() -> 
 
 
 # ---- 27.3: failover ------------------------------------------------------------------------------
-def test_if_the_standby_fails_then_no_failover_need_take_place_and_it_can_be_restarted_even_some_time_later() -> (
-    None
-):
+def test_a_crashed_standby_causes_no_failover_and_catches_up_after_a_restart() -> None:
     """27.3: "If the standby server fails then no failover need take place. If the standby server
     can be restarted, even some time later, then the recovery process can also be restarted
     immediately, taking advantage of restartable recovery.\"
@@ -226,7 +222,7 @@ def test_data_on_the_standby_is_eventually_consistent_with_the_primary() -> None
     assert send_request(link, 1, "read")[1] == "a"
 
 
-def test_sessions_remain_connected_while_the_server_changes_mode() -> None:
+def test_sessions_on_a_standby_stay_connected_through_promotion() -> None:
     """27.4.1: "If failover or switchover occurs, the database will switch to normal processing
     mode. Sessions will remain connected while the server changes mode.\"
     """
@@ -265,7 +261,7 @@ def writers_of_one_row(seed: int) -> list[Any]:
     return [version.value for version in link.versions if version.node == 0]
 
 
-def test_a_rows_writers_race_for_it_when_its_holder_ends() -> None:
+def test_writers_blocked_on_a_row_race_for_the_lock_when_the_holder_finishes() -> None:
     """README.tuplock and heapam.c: the first that waits has the tuple's lock, and the row next;
     those who find its new version wait for its writer, and wake together. Where the last wins, the
     one before it is cancelled meanwhile."""
@@ -276,7 +272,7 @@ def test_a_rows_writers_race_for_it_when_its_holder_ends() -> None:
 
 
 @pytest.mark.parametrize(("rate", "committed"), [(1, 0.92), (3, 0.64), (10, 0.25)])
-def test_of_writes_that_are_cancelled_in_their_wait_as_many_are_committed_as_on_a_real_server(
+def test_the_fraction_of_cancelled_writes_that_commit_matches_a_real_server(
     rate: int, committed: float
 ) -> None:
     """15.18 whose synchronous standby is away, `rate` writes a second of each of five keys, each

@@ -26,7 +26,7 @@ from capray.simulation.trial import simulate
 FULL = bool(os.environ.get("CAPRAY_FULL"))
 
 
-def test_without_a_standby_it_is_one_server() -> None:
+def test_without_a_standby_only_the_primarys_side_of_a_partition_stays_available() -> None:
     """tests/data/README.md: only the server's own side goes on."""
     link = cluster(standby=-1)
     assert send_request(link, 2, "write", value="a") == ("ok", None) and send_request(
@@ -42,7 +42,7 @@ def test_without_a_standby_it_is_one_server() -> None:
     assert Postgres.placement("x", 3, link.settings) == (0,)
 
 
-def test_a_synchronous_commit_as_a_transcript() -> None:
+def test_a_synchronous_commit_is_acknowledged_after_the_standby_reports_its_flush() -> None:
     """27.2.8: "each commit of a write transaction will wait until confirmation is received that the
     commit has been written to the write-ahead log on disk of both the primary and standby server".
     """
@@ -66,7 +66,7 @@ def test_a_synchronous_commit_as_a_transcript() -> None:
     ("mode", "us"),
     [("off", 500), ("local", 600), ("remote_write", 1_100), ("on", 1_200)],
 )
-def test_each_synchronous_commit_waits_for_what_it_names(mode: str, us: int) -> None:
+def test_commit_latency_depends_on_the_synchronous_commit_level(mode: str, us: int) -> None:
     """20.5.1, synchronous_commit; `remote_apply` takes as much longer as the standby's replay."""
     link = cluster(synchronous=True, synchronous_commit=mode)
     link.run_for(1 * S)
@@ -103,9 +103,7 @@ def test_a_standby_may_show_a_commit_that_the_primary_does_not_show_yet() -> Non
     )
 
 
-def test_a_synchronous_commit_without_its_standby_waits_and_cancelled_it_is_committed_locally() -> (
-    None
-):
+def test_cancelling_a_blocked_synchronous_commit_leaves_the_write_committed_locally() -> None:
     """27.2.8: "each commit of a write transaction will wait"; syncrep.c, when the wait is
     cancelled: "The transaction has already committed locally, but might not have been replicated to
     the standby"."""
@@ -126,9 +124,7 @@ def test_a_synchronous_commit_without_its_standby_waits_and_cancelled_it_is_comm
     assert link.values("x") == ["a", "a", None]
 
 
-def test_a_query_that_times_out_ends_itself_alone_and_is_cancelled_also_where_nothing_else_was_heard() -> (
-    None
-):
+def test_a_query_timeout_cancels_only_that_query_and_not_others_in_the_pool() -> None:
     """Each of a pool's queries has a connection of its own, and a CancelRequest another (manual
     55.2.8). Measured on 15.18: 2 operations a second and node, the synchronous standby cut off for
     10 s: 53 of 56 writes of unknown outcome were committed, 52 of them by a cancelled wait."""
@@ -148,7 +144,7 @@ def test_a_query_that_times_out_ends_itself_alone_and_is_cancelled_also_where_no
     assert link.wait(second).outcome == "ok"
 
 
-def test_a_waiting_commit_holds_its_rows_lock() -> None:
+def test_a_commit_waiting_for_the_standby_holds_its_row_lock() -> None:
     """27.2.8.3: "transaction locks continue to be held until the transfer is confirmed"."""
     link = cluster(synchronous=True)
     link.run_for(1 * S)
@@ -161,7 +157,7 @@ def test_a_waiting_commit_holds_its_rows_lock() -> None:
     assert [each.value for each in link.versions if each.node == 0] == ["a", "b"]
 
 
-def test_a_commit_whose_client_went_away_without_a_cancel_goes_on_waiting() -> None:
+def test_a_synchronous_commit_keeps_waiting_after_its_client_crashes() -> None:
     """Seen on 15.18: psql killed, its backend still in wait_event SyncRep, the row locked, the old
     value read; recovery from a crash shows the new one."""
     link = cluster(synchronous=True, query_timeout_us=60 * S)
@@ -181,7 +177,7 @@ def test_a_commit_whose_client_went_away_without_a_cancel_goes_on_waiting() -> N
 
 
 @pytest.mark.parametrize("host", [False, True])
-def test_a_commit_that_waited_for_the_standby_when_the_primary_crashed_is_committed(
+def test_a_commit_waiting_for_the_standby_becomes_visible_after_crash_recovery(
     host: bool,
 ) -> None:
     """27.2.8.4: after a restart "waiting transactions will be marked fully committed once the
@@ -196,7 +192,7 @@ def test_a_commit_that_waited_for_the_standby_when_the_primary_crashed_is_commit
     assert send_request(link, 0, "read") == ("ok", "a")
 
 
-def test_a_standby_that_was_away_catches_up_from_where_it_was() -> None:
+def test_a_restarted_standby_resumes_streaming_from_its_last_lsn() -> None:
     """27.2.2: "the standby tries to connect to the primary server and start streaming WAL from the
     last valid record found in archive or pg_wal"; wal_retrieve_retry_interval 5 s."""
     link = cluster()
@@ -219,7 +215,7 @@ def test_a_standby_that_was_away_catches_up_from_where_it_was() -> None:
     assert link.replica(0).server.streams, "it connects again after 5 s"
 
 
-def test_silence_ends_replication_connections_after_their_time_outs() -> None:
+def test_a_partition_closes_replication_connections_after_the_wal_timeouts() -> None:
     """20.6: wal_sender_timeout and wal_receiver_timeout: "Terminate replication connections that
     are inactive for longer than this amount of time"; each asks for an answer once half of it is
     over."""
@@ -252,7 +248,7 @@ def test_idle_replication_stays_open() -> None:
     assert not log_lines(link, "closes") and link.replica(1).server.streams
 
 
-def test_nobody_promotes_by_itself_unless_told_to() -> None:
+def test_by_default_no_standby_is_promoted_automatically() -> None:
     """27.3: "PostgreSQL does not provide the system software required to identify a failure on the
     primary and notify the standby"."""
     link = cluster()
@@ -262,7 +258,7 @@ def test_nobody_promotes_by_itself_unless_told_to() -> None:
     assert send_request(link, 1, "write", value="a")[0] in ("fail", "info")
 
 
-def test_an_operator_promotes_the_standby_and_the_clients_find_it() -> None:
+def test_clients_find_the_new_primary_after_a_manual_promotion() -> None:
     """34.1.2, target_session_attrs=read-write: "session must accept read-write transactions by
     default"; 34.1.1.3: hosts are tried in the given order."""
     link = cluster(promote_at_us=10 * S)
@@ -277,7 +273,7 @@ def test_an_operator_promotes_the_standby_and_the_clients_find_it() -> None:
     assert link.versions[-1].order[0] == 2, "on a new timeline"
 
 
-def test_a_pool_that_was_not_used_for_two_minutes_does_not_rest_on_a_silent_connection() -> None:
+def test_pool_keepalive_evicts_a_dead_connection_after_two_minutes() -> None:
     """HikariCP's README: "keepaliveTime": 2 minutes, "validationTimeout": 5 s."""
     link = cluster(promotion="automatic")
     link.run_for(1 * S)
@@ -305,9 +301,7 @@ def split(link: FakeLink) -> None:
         link.run_for(500_000)
 
 
-def test_automatic_promotion_without_a_witness_splits_the_brain_and_the_old_primarys_branch_is_lost() -> (
-    None
-):
+def test_automatic_promotion_without_a_witness_causes_split_brain_and_lost_writes() -> None:
     """27.3: "If the primary server fails and the standby server becomes the new primary, and then
     the old primary restarts, you must have a mechanism for informing the old primary that it is no
     longer the primary"."""
@@ -335,7 +329,7 @@ def test_automatic_promotion_without_a_witness_splits_the_brain_and_the_old_prim
     ]
 
 
-def test_a_synchronous_standby_loses_nothing_that_was_acknowledged() -> None:
+def test_failover_to_a_synchronous_standby_loses_no_acknowledged_write() -> None:
     """27.2.8.4: "The guarantee we offer is that the application will not receive explicit
     acknowledgment of the successful commit of a transaction until the WAL data is known to be
     safely received by all the synchronous standbys.\"
@@ -361,7 +355,7 @@ def test_a_synchronous_standby_loses_nothing_that_was_acknowledged() -> None:
 
 
 @pytest.mark.parametrize(("after_promotion", "outcome"), [("wait", "info"), ("alone", "ok")])
-def test_a_promoted_server_goes_on_waiting_for_a_standby(
+def test_a_promoted_server_blocks_commits_unless_configured_to_run_without_a_standby(
     after_promotion: str, outcome: str
 ) -> None:
     """27.2.8.4: "Such transaction commits may never be completed if any one of the synchronous
@@ -379,7 +373,7 @@ def test_a_promoted_server_goes_on_waiting_for_a_standby(
     assert link.roles[0] == "follower" and send_request(link, 2, "write", value="b")[0] == "ok"
 
 
-def test_without_a_rewind_two_primaries_stay() -> None:
+def test_without_a_rewind_split_brain_persists_after_the_partition_heals() -> None:
     """27.3: "to avoid situations where both systems think they are the primary, which will lead to
     confusion and ultimately data loss": nobody does it here."""
     link = cluster(promotion="automatic", rejoin="never")
@@ -389,9 +383,7 @@ def test_without_a_rewind_two_primaries_stay() -> None:
     assert link.roles[0] == link.roles[1] == "leader"
 
 
-def test_a_commit_that_the_standby_had_when_the_cut_came_is_shown_by_the_old_primary_once_it_follows() -> (
-    None
-):
+def test_a_commit_replicated_before_the_partition_survives_the_old_primarys_rewind() -> None:
     """pg_rewind: what lies before the point of divergence stays; a commit record there is replayed
     like any other."""
     link = cluster(promotion="automatic", synchronous=True)
@@ -410,7 +402,7 @@ def test_a_commit_that_the_standby_had_when_the_cut_came_is_shown_by_the_old_pri
 
 
 @pytest.mark.parametrize("node", [0, 1])
-def test_roles_and_branches_survive_a_crash_of_either_server(node: int) -> None:
+def test_roles_and_timelines_survive_a_crash_of_either_server(node: int) -> None:
     """26.3.5: the timeline history says from which timeline a log branched off, and where;
     standby.signal says who is a standby."""
     link = cluster(promotion="automatic")
@@ -434,15 +426,18 @@ def test_roles_and_branches_survive_a_crash_of_either_server(node: int) -> None:
 @pytest.mark.parametrize(
     ("mutant", "story"),
     [
-        (AnswersBeforeTheStandby, test_a_synchronous_standby_loses_nothing_that_was_acknowledged),
+        (
+            AnswersBeforeTheStandby,
+            test_failover_to_a_synchronous_standby_loses_no_acknowledged_write,
+        ),
         (
             ForgetsToTruncate,
-            test_automatic_promotion_without_a_witness_splits_the_brain_and_the_old_primarys_branch_is_lost,
+            test_automatic_promotion_without_a_witness_causes_split_brain_and_lost_writes,
         ),
-        (ForgetsItsPromotion, lambda: test_roles_and_branches_survive_a_crash_of_either_server(1)),
+        (ForgetsItsPromotion, lambda: test_roles_and_timelines_survive_a_crash_of_either_server(1)),
     ],
 )
-def test_the_stories_kill_mutants(
+def test_protocol_mutants_fail_the_scenario_tests(
     mutant: type[Postgres], story: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(cluster, "__defaults__", (3, mutant))
@@ -493,7 +488,7 @@ def trouble(seed: int, settings: PostgresSettings, steps: int = 60) -> FakeLink:
         PostgresSettings(standby=1, synchronous=True),
     ],
 )
-def test_with_one_primary_it_is_linearizable_through_cuts_and_crashes(
+def test_a_single_primary_is_linearizable_through_partitions_and_crashes(
     settings: PostgresSettings,
 ) -> None:
     for seed in range(60 if FULL else 20):
@@ -508,7 +503,7 @@ def test_with_one_primary_it_is_linearizable_through_cuts_and_crashes(
             assert all(link.values(key)[0] == link.values(key)[1] for key in "xy"), f"seed {seed}"
 
 
-def test_one_server_does_in_the_engine_what_the_measured_one_did() -> None:
+def test_single_server_availability_in_a_partition_matches_real_postgresql() -> None:
     """The recorded run of tests/data/README.md: availability in the cut by side and kind,
     unknown writes, recovery."""
     measured = json.loads((REAL_SERVERS / "index.json").read_text())["postgres_leader_cut_D10"][
@@ -549,12 +544,14 @@ def test_one_server_does_in_the_engine_what_the_measured_one_did() -> None:
         ({"monitor_interval": "0s"}, "monitor_interval"),
     ],
 )
-def test_bad_settings_are_named(settings: dict[str, Any], field: str) -> None:
+def test_invalid_settings_are_rejected_with_the_name_of_the_setting(
+    settings: dict[str, Any], field: str
+) -> None:
     with pytest.raises(InputError, match=field):
         Cluster("postgres", 3, **settings)
 
 
-def test_datagrams_are_refused_for_a_protocol_of_byte_streams():
+def test_the_datagram_transport_is_rejected():
     from capray.errors import InputError
     from capray.scenario.scenario import from_dict
 
@@ -568,7 +565,7 @@ def test_datagrams_are_refused_for_a_protocol_of_byte_streams():
         )
 
 
-def test_queries_that_ask_a_standby_at_once_all_find_the_primary() -> None:
+def test_concurrent_queries_that_first_reach_a_standby_all_find_the_primary() -> None:
     """34.1.1.3: "Each host will be tried in turn until a connection is successfully established";
     one query is not forgotten because another has gone on before it."""
     link = cluster(4, standby=1, promote_at_us=2 * S)
@@ -579,7 +576,7 @@ def test_queries_that_ask_a_standby_at_once_all_find_the_primary() -> None:
     assert [link.wait(one).outcome for one in asked] == ["ok"] * 3
 
 
-def test_a_request_begins_where_the_last_was_taken_or_after_who_was_silent() -> None:
+def test_the_driver_starts_at_the_last_working_host_and_moves_on_from_an_unreachable_host() -> None:
     """34.1.1.3: hosts are tried in their order; a host that says no costs a round trip each time, one
     that says nothing the whole time-out."""
     link = cluster(4, standby=1)

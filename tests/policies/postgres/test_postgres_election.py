@@ -38,7 +38,7 @@ def promoted(link: FakeLink) -> list[int]:
         ({"priorities": (100, 0, 0, 0)}, None),
     ],
 )
-def test_as_far_ahead_the_highest_priority_wins_then_the_lowest_number(
+def test_at_equal_lsn_the_highest_priority_wins_and_then_the_lowest_node_id(
     settings: dict[str, Any], wins: int | None
 ) -> None:
     """do_election: "LSN is same - tiebreak on priority, then node_id"; "don't check 0-priority nodes"."""
@@ -48,7 +48,7 @@ def test_as_far_ahead_the_highest_priority_wins_then_the_lowest_number(
     assert promoted(link) == ([] if wins is None else [wins])
 
 
-def test_who_has_most_of_the_log_wins_and_the_others_follow_it() -> None:
+def test_the_standby_with_the_highest_lsn_is_promoted_and_the_others_follow() -> None:
     """ "other node is ahead"; notify_follow_primary: each is a standby of the new primary's."""
     link = cluster(priorities=(100, 200, 100, 100))
     link.cut([[1], [0, 2, 3]], mode="drop")
@@ -65,7 +65,9 @@ def test_who_has_most_of_the_log_wins_and_the_others_follow_it() -> None:
 
 
 @pytest.mark.parametrize(("dead", "elects"), [((), True), ((3,), True), ((2, 3), False)])
-def test_half_of_the_standbys_are_no_majority(dead: tuple[int, ...], elects: bool) -> None:
+def test_promotion_needs_more_than_half_of_the_standbys(
+    dead: tuple[int, ...], elects: bool
+) -> None:
     """ "unable to reach a qualified majority of nodes": visible_nodes <= shared_upstream_nodes / 2.0."""
     link = cluster()
     for node in dead:
@@ -75,7 +77,7 @@ def test_half_of_the_standbys_are_no_majority(dead: tuple[int, ...], elects: boo
     assert promoted(link) == [1] * elects
 
 
-def test_with_two_standbys_a_dead_one_forbids_the_promotion_of_the_other() -> None:
+def test_with_two_standbys_a_dead_standby_blocks_promotion_of_the_other() -> None:
     """The same rule, as it meets clusters of three: 1 <= 2 / 2."""
     link = cluster(standbys=2)
     link.crash(2, host=True)
@@ -85,7 +87,9 @@ def test_with_two_standbys_a_dead_one_forbids_the_promotion_of_the_other() -> No
 
 
 @pytest.mark.parametrize(("third", "elects"), [("south", False), ("north", True)])
-def test_a_location_that_nobody_sees_is_taken_for_cut_off(third: str, elects: bool) -> None:
+def test_no_standby_is_promoted_if_the_primarys_whole_location_is_unreachable(
+    third: str, elects: bool
+) -> None:
     """ "no nodes from the primary location visible - assuming network split"."""
     link = cluster(locations=("north", "south", "south", third))
     link.cut([[0]])
@@ -93,7 +97,7 @@ def test_a_location_that_nobody_sees_is_taken_for_cut_off(third: str, elects: bo
     assert promoted(link) == [1] * elects
 
 
-def test_who_was_not_told_finds_the_new_primary_later() -> None:
+def test_a_standby_that_missed_the_election_finds_the_new_primary_later() -> None:
     """Degraded monitoring: "unable to connect to former primary - check if another node has been
     promoted"."""
     link = cluster()
@@ -106,6 +110,6 @@ def test_who_was_not_told_finds_the_new_primary_later() -> None:
     assert link.replica(3).server.upstream == 1
 
 
-def test_priorities_are_one_a_node() -> None:
+def test_priorities_must_have_an_entry_for_each_node() -> None:
     with pytest.raises(InputError, match="priorities"):
         cluster(priorities=(1, 2))

@@ -16,7 +16,7 @@ from capray.replica import Stream
 S = 1_000_000
 
 
-def test_on_leaves_stale_reads_at_the_standby_and_remote_apply_none_and_is_slower() -> None:
+def test_remote_apply_prevents_stale_standby_reads_but_commits_more_slowly_than_on() -> None:
     """20.5.1: `on` waits until the standby has "flushed it to disk", `remote_apply` until it has
     "applied it, so that it has become visible to queries"."""
     stale, took = reads_after_commits("on", 600)
@@ -26,7 +26,7 @@ def test_on_leaves_stale_reads_at_the_standby_and_remote_apply_none_and_is_slowe
     assert reads_after_commits("remote_write", 100)[0] > 0.2, "its disk is still writing"
 
 
-def test_a_replay_takes_what_was_measured() -> None:
+def test_the_measured_replay_delays_are_sorted_percentiles_with_a_long_tail() -> None:
     """From the standby's flush to the row's being visible there."""
     assert len(REPLAY_US) == 100 and sorted(REPLAY_US) == list(REPLAY_US)
     assert REPLAY_US[50] < 200 and REPLAY_US[-1] > 5_000
@@ -53,7 +53,7 @@ def conflict(**settings: Any) -> Cluster:
 
 
 @pytest.mark.parametrize(("delay", "until"), [("30s", 32), ("5s", 7), ("100s", 61)])
-def test_a_query_holds_up_the_whole_replay_for_max_standby_streaming_delay(
+def test_a_conflicting_query_delays_replay_for_max_standby_streaming_delay(
     delay: str, until: int
 ) -> None:
     """27.4.2: "once the delay specified by max_standby_archive_delay or
@@ -67,20 +67,20 @@ def test_a_query_holds_up_the_whole_replay_for_max_standby_streaming_delay(
     assert cluster.read(1, "x").result == "new"
 
 
-def test_with_remote_apply_commits_wait_for_that_query_and_no_read_is_stale() -> None:
+def test_with_remote_apply_a_commit_waits_for_a_conflicting_standby_query() -> None:
     """15.20: "every commit at the primary hangs, up to 30.8 s"."""
     write = conflict(synchronous_commit="remote_apply").write(0, "x", "new")
     assert write.type == "ok" and 28 * S < write.complete - write.invoke < 30 * S
 
 
-def test_with_hot_standby_feedback_vacuum_leaves_what_the_query_needs() -> None:
+def test_hot_standby_feedback_prevents_replay_delays_from_query_conflicts() -> None:
     """20.6.3: it "can be used to eliminate query cancels caused by cleanup records"."""
     cluster = conflict(hot_standby_feedback=True)
     assert cluster.write(0, "x", "new").type == "ok"
     assert cluster.advance("20ms").read(1, "x").result == "new"
 
 
-def test_no_process_waits_for_a_processor_where_the_machine_is_not_busy() -> None:
+def test_process_wakeup_delays_are_long_only_on_a_busy_machine() -> None:
     stream = Stream(0, "waking")
     longest = {
         busy: max(sample_wakeup_delay_us(stream, busy) for _ in range(500))

@@ -21,7 +21,7 @@ def promoted_at(link: FakeLink) -> list[int]:
 
 
 @pytest.mark.parametrize("phase", [0, 500_000, 1_900_000])
-def test_a_silent_primary_is_replaced_after_66_to_68_seconds(phase: int) -> None:
+def test_an_unreachable_primary_is_replaced_after_66_to_68_seconds(phase: int) -> None:
     """try_primary_reconnect: param_set_ine(&conninfo_params, "connect_timeout", "2"), six attempts
     and ten seconds between two; one look of the monitor's before them, one of the promotion's
     after them, and up to monitor_interval_secs before it all."""
@@ -33,7 +33,7 @@ def test_a_silent_primary_is_replaced_after_66_to_68_seconds(phase: int) -> None
     assert 66 * S <= at - 10 * S - phase <= 68 * S + 2_000
 
 
-def test_a_primary_that_refuses_is_replaced_after_50_to_52_seconds() -> None:
+def test_a_primary_that_refuses_connections_is_replaced_after_50_to_52_seconds() -> None:
     """The same six attempts and five pauses, where each is answered at once."""
     link = cluster(promotion="automatic")
     link.run(10 * S)
@@ -43,7 +43,7 @@ def test_a_primary_that_refuses_is_replaced_after_50_to_52_seconds() -> None:
     assert 50 * S <= at - 10 * S <= 52 * S + 10_000
 
 
-def test_a_primary_that_answers_in_time_is_not_replaced() -> None:
+def test_a_primary_that_becomes_reachable_before_promotion_is_not_replaced() -> None:
     """do_standby_promote: "this replication cluster already has an active primary server"."""
     link = cluster(promotion="automatic")
     link.run(10 * S)
@@ -54,7 +54,7 @@ def test_a_primary_that_answers_in_time_is_not_replaced() -> None:
     assert not promoted_at(link)
 
 
-def test_repmgr_never_brings_the_old_primary_back() -> None:
+def test_repmgr_does_not_demote_the_old_primary_after_the_partition_heals() -> None:
     """Two primaries after heal, for good: "repmgr node rejoin" is a command of its operator's."""
     link = cluster(promotion="automatic", rejoin="never")
     link.cut([[0]])
@@ -66,7 +66,7 @@ def test_repmgr_never_brings_the_old_primary_back() -> None:
 
 
 @pytest.mark.parametrize("length", [70, 90, 125, 180])
-def test_a_standby_is_back_at_the_next_syn_after_a_long_cut(length: int) -> None:
+def test_a_standby_reconnects_at_the_next_tcp_syn_after_a_long_partition(length: int) -> None:
     """libpqrcv_connect waits without a time-out for as long as the kernel dials, which after
     wal_receiver_timeout, 60 s, it begins to: 0 to 64 s after heal."""
     cut = {"kind": "partition", "shape": "0|1", "at": "25s", "for": length * S}
@@ -83,7 +83,7 @@ def test_a_standby_is_back_at_the_next_syn_after_a_long_cut(length: int) -> None
     assert receiver.state == STREAMS
 
 
-def test_the_retry_interval_is_a_least_distance_between_attempts() -> None:
+def test_reconnection_attempts_are_spaced_by_wal_retrieve_retry_interval() -> None:
     """xlogrecovery.c, WaitForWALToBecomeAvailable: a failure more than
     wal_retrieve_retry_interval after the last one is followed by an attempt at once, another by one
     when it is over."""
@@ -98,7 +98,7 @@ def test_the_retry_interval_is_a_least_distance_between_attempts() -> None:
 
 
 @pytest.mark.parametrize("set_by", [-9 * S, 7 * S])
-def test_a_clock_that_is_set_does_not_stop_repmgr(set_by: int) -> None:
+def test_clock_skew_does_not_change_the_failover_time(set_by: int) -> None:
     """repmgrd sleeps (do_standby_monitoring, `sleep(config_file_options.monitor_interval_secs)`):
     by the clock that nobody sets."""
     found = []
@@ -114,7 +114,9 @@ def test_a_clock_that_is_set_does_not_stop_repmgr(set_by: int) -> None:
 
 
 @pytest.mark.parametrize("placement", ["beside", "outside"])
-def test_client_traffic_does_not_delay_a_failover_by_silence(placement: str) -> None:
+def test_client_traffic_does_not_delay_a_failover_triggered_by_failover_timeout(
+    placement: str,
+) -> None:
     scenario = {
         "policy": "postgres",
         "nodes": 2,

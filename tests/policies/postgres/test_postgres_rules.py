@@ -57,7 +57,7 @@ def log_of(*timelines: int) -> list[Entry]:
     ("timeline", "lsn", "sent"),
     [(2, 4, []), (2, 2, [3, 4]), (1, 2, [3, 4]), (1, 3, None), (2, 5, None), (3, 2, None)],
 )
-def test_a_walsender_starts_only_within_its_own_history(
+def test_a_walsender_streams_only_from_a_position_in_its_own_timeline_history(
     timeline: int, lsn: int, sent: list[int] | None
 ) -> None:
     """walsender.c, StartReplication: "requested starting point %X/%X on timeline %u is not in this
@@ -82,7 +82,7 @@ def test_a_standby_sends_no_wal() -> None:
     assert not taken(standby, Wal)
 
 
-def test_a_standby_takes_over_no_log_of_an_older_timeline_and_a_primary_none_at_all() -> None:
+def test_a_standby_ignores_wal_of_an_older_timeline_and_a_primary_ignores_all_wal() -> None:
     """27.2.4: recovery_target_timeline is latest, "to make the standby server follow the timeline
     change"; xlogrecovery.c: "new timeline %u is not a child of database system timeline %u"."""
     standby = server(1)
@@ -98,7 +98,7 @@ def test_a_standby_takes_over_no_log_of_an_older_timeline_and_a_primary_none_at_
 
 
 @pytest.mark.parametrize("first", [1, 3])
-def test_a_standby_takes_no_log_of_another_branch_whose_timeline_has_the_same_number(
+def test_a_standby_rejects_diverged_wal_with_the_same_timeline_id(
     first: int,
 ) -> None:
     """Two servers were promoted that knew nothing of each other. xlogreader.c: "record with
@@ -115,7 +115,7 @@ def test_a_standby_takes_no_log_of_another_branch_whose_timeline_has_the_same_nu
 
 
 @pytest.mark.parametrize(("timeline", "kept"), [(1, 3), (2, 5), (3, 6)])
-def test_a_rewind_keeps_what_both_logs_share(timeline: int, kept: int) -> None:
+def test_a_rewind_keeps_the_common_prefix_of_both_logs(timeline: int, kept: int) -> None:
     """pg_rewind: up to where the source's timeline history forked off from the target's: by the
     forks after the target's own timeline."""
     log = Log()
@@ -130,7 +130,7 @@ def test_a_rewind_keeps_what_both_logs_share(timeline: int, kept: int) -> None:
 
 
 @pytest.mark.parametrize(("on_disk", "told"), [(True, VERSION), (False, WHEN_SYNCED)])
-def test_a_commit_that_a_stop_shows_overtakes_no_news_that_waits_for_the_disk(
+def test_a_commit_made_visible_by_shutdown_is_recorded_after_pending_disk_writes(
     on_disk: bool, told: int
 ) -> None:
     """Else the record has an older value of a row after the newer one, and keeps both."""
@@ -144,7 +144,7 @@ def test_a_commit_that_a_stop_shows_overtakes_no_news_that_waits_for_the_disk(
     assert primary.peek("x") == "waits for the standby"
 
 
-def test_what_was_never_visible_is_not_told_as_dropped() -> None:
+def test_a_rewind_reports_only_previously_visible_writes_as_discarded() -> None:
     """A record that the record of versions never heard of: logged, and waiting for the standby."""
     log = Log()
     log.entries = [(1, "x", "a"), (1, "x", "b"), (1, "y", "c")]
@@ -152,9 +152,7 @@ def test_what_was_never_visible_is_not_told_as_dropped() -> None:
     assert log.rewind(2, ((2, 0),), 0) == [("x", "a", (1, 1))]
 
 
-def test_a_commit_that_the_standby_had_is_shown_when_its_primary_follows_and_one_that_it_had_not_is_dropped() -> (
-    None
-):
+def test_a_demoted_primary_keeps_replicated_pending_commits_and_drops_the_rest() -> None:
     """27.2.8: what waits for its standby is committed already on the primary's own disk, and where
     the standby has it, in the history that both share."""
     primary = server(0, synchronous=True, rejoin="rewind")
@@ -174,7 +172,7 @@ def test_a_commit_that_the_standby_had_is_shown_when_its_primary_follows_and_one
     )
 
 
-def test_a_promoted_server_that_a_standby_has_joined_is_not_alone_after_a_restart() -> None:
+def test_a_promoted_server_remembers_after_a_restart_that_a_standby_has_joined() -> None:
     """27.3: after failover "the former primary" may be rebuilt as a standby: who has one waits for
     it again, also as a process of its own."""
     link = FakeLink(Postgres, 3, PostgresSettings(standby=1, promote_at_us=2 * S, rejoin="rewind"))
@@ -190,7 +188,7 @@ def test_a_promoted_server_that_a_standby_has_joined_is_not_alone_after_a_restar
     assert not link.replica(1).server.alone
 
 
-def test_a_standby_asks_for_an_answer_after_half_of_its_time_out_and_not_before() -> None:
+def test_a_standby_pings_the_primary_after_half_of_wal_receiver_timeout() -> None:
     """walreceiver.c: "If we haven't heard anything from the server for more than
     wal_receiver_timeout / 2, ping the server."
     """
@@ -214,7 +212,7 @@ def test_a_standby_asks_for_an_answer_after_half_of_its_time_out_and_not_before(
         (0, "manual", ((2, 0),), True),
     ],
 )
-def test_managers_look_at_the_other_server_where_there_is_something_to_manage(
+def test_failover_monitoring_runs_only_on_an_automatic_standby_or_after_a_timeline_fork(
     node: int, promotion: Any, forks: Any, looks: bool
 ) -> None:
     """repmgrd monitors a standby's upstream where failover is automatic; without it nothing is
@@ -229,7 +227,7 @@ def test_managers_look_at_the_other_server_where_there_is_something_to_manage(
 
 
 @pytest.mark.parametrize("commit", ["off", "on"])
-def test_a_rewound_server_has_one_log_in_memory_and_on_disk(commit: str) -> None:
+def test_a_rewound_server_still_matches_the_new_primarys_log_after_a_restart(commit: str) -> None:
     """pg_rewind: "The result is equivalent to replacing the target data directory with the source
     one". Its last records were still to be written when the branch was dropped."""
     settings = PostgresSettings(

@@ -41,13 +41,15 @@ def cluster(names: str, **settings: Any) -> FakeLink:
         ('any 1 ("1", 2)', Names(True, 1, (1, 2))),
     ],
 )
-def test_the_setting_is_read_as_postgresql_conf_has_it(text: str, names: Names | None) -> None:
+def test_synchronous_standby_names_is_parsed_with_postgresql_conf_syntax(
+    text: str, names: Names | None
+) -> None:
     """20.6.2: "[FIRST] num_sync ( standby_name [, ...] )", "ANY num_sync ( ... )", or a list."""
     assert parse(text) == names
 
 
 @pytest.mark.parametrize("text", ["FIRST (1)", "ANY 0 (1)", "one", "1,", "ANY 1 ()", "ANY 1 (7)"])
-def test_a_setting_that_cannot_be_is_refused_by_name(text: str) -> None:
+def test_invalid_synchronous_standby_names_are_rejected(text: str) -> None:
     with pytest.raises(InputError, match="synchronous_standby_names"):
         cluster(text)
 
@@ -63,7 +65,7 @@ def brute_force(names: Names, positions: dict[int, int]) -> int:
     return max(reached, default=0)
 
 
-def test_what_is_confirmed_agrees_with_the_manuals_words() -> None:
+def test_the_confirmed_lsn_for_first_and_any_matches_a_brute_force_model() -> None:
     dice = Stream(1, "names")
     for _ in range(2000):
         nodes = tuple(sorted(range(1, 6), key=lambda _: dice.word()))[: dice.below(6)]
@@ -84,7 +86,9 @@ def test_what_is_confirmed_agrees_with_the_manuals_words() -> None:
         ("2, 3", 1, True),
     ],
 )
-def test_whether_commits_go_on_without_a_standby(names: str, cut: int, answered: bool) -> None:
+def test_synchronous_standby_names_decides_whether_an_isolated_standby_blocks_commits(
+    names: str, cut: int, answered: bool
+) -> None:
     """20.6.2: FIRST waits for those "whose names appear earlier in the list", ANY for "at least
     num_sync listed standbys"."""
     link = cluster(names)
@@ -94,7 +98,7 @@ def test_whether_commits_go_on_without_a_standby(names: str, cut: int, answered:
     assert (write in link.replies) == answered
 
 
-def test_a_silent_first_standby_holds_up_commits_until_the_next_ones_word() -> None:
+def test_an_unreachable_first_standby_blocks_commits_until_the_next_standby_takes_over() -> None:
     """It counts until wal_sender_timeout; then the next one is synchronous, and releases those who
     wait by its next message, up to wal_receiver_status_interval later, since nobody writes. 15.20:
     63.9 to 64.5 s after the cut, in three runs."""
@@ -117,7 +121,7 @@ def test_an_asynchronous_standby_shows_a_waiting_commit_before_the_primary_does(
     assert (send_request(link, 0, "read")[1], send_request(link, 2, "read")[1]) == ("old", "new")
 
 
-def test_emptying_the_names_releases_whoever_waits() -> None:
+def test_emptying_synchronous_standby_names_releases_waiting_commits() -> None:
     """SyncRepUpdateSyncStandbysDefined: "If synchronous_standby_names has been reset to empty, it's
     futile for backends to continue waiting."; the client is told ok."""
     link = cluster("FIRST 1 (1)")
@@ -129,7 +133,7 @@ def test_emptying_the_names_releases_whoever_waits() -> None:
     assert link.replies[write].outcome == "ok"
 
 
-def test_off_answers_before_the_log_is_on_any_disk() -> None:
+def test_synchronous_commit_off_acknowledges_a_write_before_the_wal_flush() -> None:
     """20.5.1: "the maximum delay is three times wal_writer_delay", and what a crash takes was
     acknowledged."""
     for after, kept in ((100_000, "old"), (600_000, "new")):
@@ -141,7 +145,7 @@ def test_off_answers_before_the_log_is_on_any_disk() -> None:
         assert send_request(link, 0, "read") == ("ok", kept)
 
 
-def test_the_others_follow_the_standby_that_an_operator_has_promoted() -> None:
+def test_all_servers_follow_a_manually_promoted_standby() -> None:
     """27.2.4: recovery_target_timeline is latest, "to make the standby server follow the timeline
     change"; the old primary is rewound when it meets the new one."""
     link = FakeLink(Postgres, 3, PostgresSettings(standbys=(1, 2), promote_at_us=20 * S))
@@ -159,7 +163,7 @@ def test_the_others_follow_the_standby_that_an_operator_has_promoted() -> None:
     assert link.roles[0] == "follower" and link.values("x") == ["new"] * 3
 
 
-def test_a_standby_streams_again_after_a_paused_primary_has_answered_it_too_late() -> None:
+def test_a_standby_resumes_streaming_after_a_late_reply_from_a_paused_primary() -> None:
     """The answer opens anew the connection that the standby had closed."""
     times = {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s"}
     steps = "1s cut isolate-leader for 26s\n29s write x = 1 at B\n30s pause leader for 33s\n"

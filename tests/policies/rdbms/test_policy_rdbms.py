@@ -18,7 +18,7 @@ def database(
     return FakeLink(policy, nodes, RdbmsSettings(**settings), sync_us=sync_us)
 
 
-def test_a_write_and_a_read_from_another_node_as_a_transcript() -> None:
+def test_a_remote_write_and_read_produce_the_expected_message_sequence() -> None:
     link = database()
     link.wait(link.request(1, "write", "x", "a"))
     link.wait(link.request(2, "read", "x"))
@@ -47,7 +47,7 @@ def test_only_the_server_holds_data_and_a_missing_key_reads_as_none() -> None:
     assert link.roles[2] == "leader"
 
 
-def test_a_record_is_on_disk_before_its_write_is_seen_or_answered() -> None:
+def test_a_write_is_not_visible_or_acknowledged_before_its_log_flush() -> None:
     """Gray and Reuter, ch. 10, force-log-at-commit: the log is durable before the transaction is
     declared committed."""
     link = database()
@@ -59,9 +59,7 @@ def test_a_record_is_on_disk_before_its_write_is_seen_or_answered() -> None:
     assert link.wait(link.request(0, "read", "x")).result is None
 
 
-def test_row_level_locks_do_not_affect_data_querying_they_block_only_writers_to_the_same_row() -> (
-    None
-):
+def test_row_locks_block_only_writers_of_the_same_row_and_not_readers() -> None:
     """PostgreSQL manual 13.3.2: "Row-level locks do not affect data querying; they block only
     writers and lockers to the same row"; 13.2.1: a SELECT "never sees ... uncommitted data.\"
     """
@@ -75,7 +73,7 @@ def test_row_level_locks_do_not_affect_data_querying_they_block_only_writers_to_
     )
 
 
-def test_the_log_alone_needs_to_be_flushed_and_what_it_holds_is_redone() -> None:
+def test_crash_recovery_rebuilds_the_data_from_the_log_alone() -> None:
     """PostgreSQL manual 30.3 (WAL): "in the event of a crash we will be able to recover the
     database using the log: any changes that have not been applied to the data pages can be redone
     from the log records": nothing else is on the disk."""
@@ -88,7 +86,7 @@ def test_the_log_alone_needs_to_be_flushed_and_what_it_holds_is_redone() -> None
     assert link.values("x")[0] == 2
 
 
-def test_a_client_that_loses_its_connection_cannot_know_whether_its_commit_happened() -> None:
+def test_a_lost_connection_leaves_the_outcome_of_a_commit_unknown() -> None:
     """Gray and Reuter, 10.4: what a restart finds in the log is committed, answered or not; so the
     client is told `info`, whether the server died before its record was on the disk (2.25 ms after
     it was asked) or after, with only the answer lost."""
@@ -106,7 +104,7 @@ def test_a_client_that_loses_its_connection_cannot_know_whether_its_commit_happe
         assert link.wait(link.request(1, "read", "x")).result == kept
 
 
-def test_concurrent_commits_share_a_flush_and_one_row_is_written_by_one_at_a_time() -> None:
+def test_concurrent_writes_commit_in_log_order_and_writers_of_a_row_are_serialized() -> None:
     """PostgreSQL manual 13.3.2: "FOR UPDATE ... prevents them from being locked, modified or
     deleted by other transactions until the current transaction ends"; 30.5: "commit_delay": group
     commit."""
@@ -120,7 +118,7 @@ def test_concurrent_commits_share_a_flush_and_one_row_is_written_by_one_at_a_tim
     ]
 
 
-def test_in_a_cut_the_servers_side_has_everything_and_the_other_nothing() -> None:
+def test_only_the_servers_side_of_a_partition_stays_available() -> None:
     """real_servers.toml, PostgreSQL: only the server's own side goes on."""
     link = database(nodes=5)
     link.cut([[0, 1], [2, 3, 4]])
@@ -139,7 +137,7 @@ def test_in_a_cut_the_servers_side_has_everything_and_the_other_nothing() -> Non
     assert link.wait(link.request(3, "read", "x")).result == "a", "what its driver closed was lost"
 
 
-def test_a_cut_leaves_as_many_unknown_writes_as_the_pool_had_connections() -> None:
+def test_a_partition_leaves_as_many_indeterminate_writes_as_the_pool_has_connections() -> None:
     """real_servers.toml, PostgreSQL: 1 `info` and 288 `fail` among the writes of 3 cut-off
     clients."""
     link = database(nodes=2)
@@ -151,7 +149,7 @@ def test_a_cut_leaves_as_many_unknown_writes_as_the_pool_had_connections() -> No
     assert sorted(link.replies[each].outcome for each in cut_off) == ["fail"] * 5 + ["info"] * 3
 
 
-def test_what_was_sent_into_a_short_cut_is_answered_after_it() -> None:
+def test_a_write_sent_during_a_short_partition_succeeds_after_the_partition_heals() -> None:
     """tcp(7): a segment is sent again until it is acknowledged."""
     link = database()
     link.cut([[0]])
@@ -183,7 +181,7 @@ def test_a_reset_with_a_query_in_flight_leaves_a_write_unknown_and_fails_a_read(
     assert link.wait(link.request(1, "write", "x", "c")).outcome == "ok"
 
 
-def test_after_a_crash_of_process_or_host_every_acknowledged_write_is_there() -> None:
+def test_acknowledged_writes_survive_a_process_or_host_crash() -> None:
     """Gray and Reuter, 10.4: restart: the effects of committed transactions are redone from the
     log."""
     for host in (False, True):
@@ -199,7 +197,7 @@ def test_after_a_crash_of_process_or_host_every_acknowledged_write_is_there() ->
         assert link.versions[-1].order == (6,) and link.versions[-1].superseded == (4,)
 
 
-def test_a_crashed_host_is_silence_until_the_driver_gives_up() -> None:
+def test_a_host_crash_is_detected_only_by_the_drivers_timeouts() -> None:
     """tcp(7): a host that dies tells nobody; the driver's own time-outs end the wait."""
     link = database()
     link.crash(0, host=True)
@@ -209,7 +207,7 @@ def test_a_crashed_host_is_silence_until_the_driver_gives_up() -> None:
     assert link.wait(later).at == 1_900_000 and link.replies[later].outcome == "fail"
 
 
-def test_a_query_given_up_while_the_server_answers_others_costs_only_itself() -> None:
+def test_a_query_that_times_out_does_not_fail_other_queries() -> None:
     """PostgreSQL manual 34.7, "Canceling Queries in Progress": no guarantee that it takes effect;
     one that waits for a lock is dropped."""
     link = database(sync_us=700_000)
@@ -229,7 +227,7 @@ def test_a_query_given_up_while_the_server_answers_others_costs_only_itself() ->
     )
 
 
-def test_a_restarted_client_node_dials_again() -> None:
+def test_a_restarted_client_node_reconnects() -> None:
     link = database()
     write = link.request(1, "write", "x", "a")
     link.crash(1)
@@ -238,7 +236,7 @@ def test_a_restarted_client_node_dials_again() -> None:
     assert link.wait(link.request(1, "write", "x", "b")).outcome == "ok"
 
 
-def test_one_that_restarts_in_a_cut_has_sent_nothing() -> None:
+def test_a_write_from_a_client_restarted_during_a_partition_fails_definitely() -> None:
     """It has no connection yet, so its write certainly did not happen."""
     link = database()
     link.crash(1)
@@ -248,7 +246,7 @@ def test_one_that_restarts_in_a_cut_has_sent_nothing() -> None:
 
 
 @pytest.mark.parametrize("connection", [0, 1])
-def test_what_was_sent_before_a_connection_was_given_up_lands_after_the_cut(
+def test_a_timed_out_write_can_still_commit_after_the_partition_heals(
     connection: int,
 ) -> None:
     """A write that its client gave up can still take effect, because its system goes on
@@ -265,7 +263,7 @@ def test_what_was_sent_before_a_connection_was_given_up_lands_after_the_cut(
     assert link.values("xy"[connection])[0] == "cut"
 
 
-def test_a_server_dials_no_client_that_has_hung_up() -> None:
+def test_a_server_does_not_reconnect_to_a_client_that_closed_its_connection() -> None:
     """tcp(7): an answer on a closed connection is lost."""
     link = database(sync_us=1_500_000)
     writes = [link.request(1, "write", key, "late") for key in "xy"]
@@ -277,7 +275,7 @@ def test_a_server_dials_no_client_that_has_hung_up() -> None:
     assert not [line for line in link.log[at:] if " connected" in line]
 
 
-def test_another_nodes_end_costs_no_query_its_connection() -> None:
+def test_a_crash_of_another_client_node_does_not_affect_queries_in_flight() -> None:
     """Each query has a connection for itself, whatever happens on those with other nodes."""
     link = database(sync_us=300_000)
     first = link.request(1, "write", "x", "a")
@@ -301,7 +299,7 @@ class WithoutNames(Rdbms):
 
 
 @pytest.mark.parametrize("crashes", [False, True])
-def test_a_policy_without_names_for_its_connections_can_use_the_driver(crashes: bool) -> None:
+def test_the_driver_works_with_a_policy_that_uses_unnamed_connections(crashes: bool) -> None:
     link = database(policy=WithoutNames)
     if crashes:
         link.crash(0)
@@ -331,15 +329,15 @@ class NoLock(Rdbms):
 @pytest.mark.parametrize(
     ("mutant", "story"),
     [
-        (ReadsUncommitted, test_a_record_is_on_disk_before_its_write_is_seen_or_answered),
+        (ReadsUncommitted, test_a_write_is_not_visible_or_acknowledged_before_its_log_flush),
         (
             AnswersBeforeTheLog,
-            test_after_a_crash_of_process_or_host_every_acknowledged_write_is_there,
+            test_acknowledged_writes_survive_a_process_or_host_crash,
         ),
-        (NoLock, test_concurrent_commits_share_a_flush_and_one_row_is_written_by_one_at_a_time),
+        (NoLock, test_concurrent_writes_commit_in_log_order_and_writers_of_a_row_are_serialized),
     ],
 )
-def test_the_stories_kill_mutants(
+def test_protocol_mutants_fail_the_scenario_tests(
     mutant: type[Rdbms], story: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(f"{__name__}.Rdbms", mutant)
@@ -351,6 +349,8 @@ def test_the_stories_kill_mutants(
 @pytest.mark.parametrize(
     "settings", [{"server": 3}, {"server": -1}, {"query_timeout_us": 0}, {"connect_timeout_us": 0}]
 )
-def test_what_is_out_of_range_is_refused_by_name(settings: dict[str, Any]) -> None:
+def test_out_of_range_settings_are_rejected_with_the_name_of_the_setting(
+    settings: dict[str, Any],
+) -> None:
     with pytest.raises(InputError, match=next(iter(settings)).removesuffix("_us")):
         database(**settings)

@@ -37,7 +37,7 @@ def test_the_replication_offset_is_incremented_even_if_no_replica_is_connected()
     assert link.replica(0).server.offset == 3
 
 
-def test_replicas_ping_the_master_every_second_acknowledging_the_amount_processed() -> None:
+def test_replicas_acknowledge_their_replication_offset_every_second() -> None:
     """Replication, "Allow writes only with N attached replicas": "Redis replicas ping the master
     every second, acknowledging the amount of replication stream processed.\"
     """
@@ -53,9 +53,7 @@ def test_replicas_ping_the_master_every_second_acknowledging_the_amount_processe
     )
 
 
-def test_one_background_save_serves_all_concurrent_synchronization_requests_and_queries_go_on() -> (
-    None
-):
+def test_concurrent_full_syncs_share_a_background_save_and_do_not_block_queries() -> None:
     """Replication: "If the master receives multiple concurrent replica synchronization requests, it
     performs a single background save in to serve all of them"; "the master will continue to handle
     queries when one or more replicas perform the initial synchronization or a partial
@@ -79,7 +77,7 @@ def test_one_background_save_serves_all_concurrent_synchronization_requests_and_
     assert at_ms(one) == at_ms(other) and link.values("x") == ["meanwhile"] * 3
 
 
-def test_a_replica_that_lost_its_link_still_replies_possibly_with_out_of_date_data() -> None:
+def test_a_disconnected_replica_serves_stale_reads() -> None:
     """redis.conf: "if replica-serve-stale-data is set to 'yes' (the default) the replica will still
     reply to client requests, possibly with out of date data": where a Sentinel is wrong, its
     clients read it."""
@@ -92,7 +90,7 @@ def test_a_replica_that_lost_its_link_still_replies_possibly_with_out_of_date_da
     assert send_request(link, 2, "read") == ("ok", "old")
 
 
-def test_a_promoted_replica_starts_a_new_history_and_the_others_go_on_without_a_full_sync() -> None:
+def test_a_promoted_replica_gets_a_new_replication_id_and_others_resync_partially() -> None:
     """Replication, "Replication ID explained": "after a failover, replicas connecting to the newly
     promoted master don't have to perform a full sync"; "it sets its secondary ID to its main ID ...
     Later it will select a new random replication ID, because a new history begins.\"
@@ -113,7 +111,7 @@ def test_a_promoted_replica_starts_a_new_history_and_the_others_go_on_without_a_
     )
 
 
-def test_the_n_replicas_need_to_be_in_online_state() -> None:
+def test_min_replicas_to_write_counts_only_online_replicas() -> None:
     """redis.conf, min-replicas-to-write: "The N replicas need to be in "online" state": one that
     waits for its full synchronisation does not count."""
     link = cluster(2, min_replicas_to_write=1, repl_backlog_size=100)
@@ -131,7 +129,9 @@ def test_the_n_replicas_need_to_be_in_online_state() -> None:
     "off",
     [{"min_replicas_to_write": 0}, {"min_replicas_to_write": 2, "min_replicas_max_lag_us": 0}],
 )
-def test_setting_one_or_the_other_of_the_two_to_0_disables_the_feature(off: dict[str, int]) -> None:
+def test_zero_min_replicas_to_write_or_zero_max_lag_disables_the_replica_check(
+    off: dict[str, int],
+) -> None:
     """redis.conf, min-replicas-to-write: "Setting one or the other to 0 disables the feature.\""""
     link = cluster(3, down_after_us=1000 * S, **off)
     link.cut([[0]])
@@ -139,7 +139,7 @@ def test_setting_one_or_the_other_of_the_two_to_0_disables_the_feature(off: dict
     assert send_request(link, 0, "write", value="a")[0] == "ok"
 
 
-def test_a_master_restarted_from_scratch_has_a_new_history_that_nobody_can_go_on_in() -> None:
+def test_a_restarted_primary_gets_a_new_replication_id_and_forces_a_full_sync() -> None:
     """Replication, "Replication ID explained": "Every time an instance restarts from scratch as a
     master ... a new replication ID is generated": what its append-only file does not hold, its
     offset, no replica may rely on."""
@@ -178,7 +178,7 @@ def written(
 
 
 @pytest.mark.parametrize(("appendonly", "waits"), [("always", True), ("everysec", False)])
-def test_with_appendonly_always_nobody_reads_what_is_not_on_disk(
+def test_with_appendfsync_always_a_read_waits_for_the_pending_fsync(
     appendonly: Any, waits: bool
 ) -> None:
     """Persistence: "appendfsync always: fsync every time new commands are appended to the AOF";
@@ -211,7 +211,7 @@ def test_appendfsync_everysec_may_lose_1_second_of_data() -> None:
     ) == (0, "last")
 
 
-def test_snapshotting_is_not_very_durable() -> None:
+def test_rdb_snapshots_lose_writes_since_the_last_save_point() -> None:
     """Persistence: "If your computer running Redis stops, your power line fails, or you
     accidentally kill -9 your instance, the latest data written to Redis will be lost": all of it
     before the first save point; redis.conf: "After 300 seconds (5 minutes) if at least 100 changes
@@ -222,7 +222,7 @@ def test_snapshotting_is_not_very_durable() -> None:
     ) == (0, "last")
 
 
-def test_a_replica_saves_on_disk_the_database_file_that_it_is_sent() -> None:
+def test_a_replica_persists_the_rdb_file_received_in_a_full_sync() -> None:
     """Replication: "the master transfers the database file to the replica, which saves it on disk,
     and then loads it into memory.\"
     """
@@ -246,9 +246,7 @@ def test_a_replica_saves_on_disk_the_database_file_that_it_is_sent() -> None:
     )
 
 
-def test_a_replica_restarted_from_its_rdb_file_resynchronizes_partially_and_from_the_aof_file_fully() -> (
-    None
-):
+def test_a_replica_resyncs_partially_after_an_rdb_restart_and_fully_after_an_aof_restart() -> None:
     """Replication, "Partial sync after restarts and failovers": replicas "are able to store in the
     RDB file the information needed to resync with their master"; "It is not possible to partially
     sync a replica that restarted via the AOF file.\"
@@ -270,7 +268,7 @@ def test_a_replica_restarted_from_its_rdb_file_resynchronizes_partially_and_from
         )[1] == 99
 
 
-def test_the_configuration_is_rewritten_when_a_replica_is_promoted() -> None:
+def test_a_promoted_replica_is_still_a_primary_after_a_restart() -> None:
     """sentinelSendSlaveOf: "we send a transaction performing the following tasks: 1) Reconfigure
     the instance according to the specified host/port params. 2) Rewrite the configuration": so that
     who was promoted wakes as a primary."""
@@ -283,7 +281,7 @@ def test_the_configuration_is_rewritten_when_a_replica_is_promoted() -> None:
     assert link.replica(1).server.master == NOBODY
 
 
-def test_a_sentinels_configuration_is_rewritten_when_it_has_promoted_a_replica() -> None:
+def test_a_sentinel_persists_its_configuration_after_promoting_a_replica() -> None:
     """Sentinel, "Configuring Sentinel": "The configuration is also rewritten every time a replica
     is promoted to master during a failover": who led it and loses power at once wakes with the new
     primary."""
@@ -304,7 +302,7 @@ def test_a_sentinels_configuration_is_rewritten_when_it_has_promoted_a_replica()
 
 
 # ---- Sentinel: down, subjectively and objectively ------------------------------------------------
-def test_sdown_requires_that_no_acceptable_reply_is_received_for_the_whole_interval() -> None:
+def test_sdown_requires_no_valid_reply_for_the_whole_down_after_interval() -> None:
     """Sentinel, "SDOWN and ODOWN failure state": "if the interval is 30000 milliseconds (30
     seconds) and we receive an acceptable ping reply every 29 seconds, the instance is considered to
     be working.\"
@@ -340,7 +338,7 @@ def test_odown_only_applies_to_masters() -> None:
         )
 
 
-def test_if_the_acknowledge_is_later_missing_the_flag_is_cleared() -> None:
+def test_odown_is_cleared_when_other_sentinels_stop_confirming_the_failure() -> None:
     """Sentinel: "if a given Sentinel gets reports that a master is not working from enough
     Sentinels in a given time range, the SDOWN is promoted to ODOWN. If this acknowledge is later
     missing, the flag is cleared.\"
@@ -356,7 +354,7 @@ def test_if_the_acknowledge_is_later_missing_the_flag_is_cleared() -> None:
     assert link.replica(3).sentinel.redis[0].s_down and not link.replica(3).sentinel.o_down
 
 
-def test_a_logical_master_that_advertises_itself_as_a_replica_is_considered_to_be_down() -> None:
+def test_a_primary_that_reports_the_replica_role_is_failed_over() -> None:
     """Sentinel: "a logical master that advertises itself as a replica in the INFO output is
     considered to be down": for down-after and two periods of INFO (sentinel.c); then another is
     promoted."""
@@ -387,12 +385,12 @@ def test_a_sentinel_pings_each_second_asks_info_each_ten_and_publishes_its_hello
 
 # ---- Sentinel: quorum, authorisation, epochs -----------------------------------------------------
 @pytest.mark.parametrize(("quorum", "fails_over"), [(4, True), (5, False)])
-def test_above_the_majority_the_quorum_is_also_what_must_authorize(
+def test_a_quorum_above_the_majority_must_be_met_for_a_failover(
     quorum: int, fails_over: bool
 ) -> None:
     """Sentinel, "Quorum": "If instead the quorum is configured to 5, all the Sentinels must agree
     about the master error condition, and the authorization from all Sentinels is required": four
-    are left of five. (Who is elected with which votes: test_who_is_elected_against_counting.)"""
+    are left of five. (Who is elected with which votes: test_the_elected_sentinel_matches_a_brute_force_vote_count.)"""
     link = cluster(5, quorum=quorum)
     link.run_for(S)
     link.crash(0, host=True)
@@ -401,7 +399,7 @@ def test_above_the_majority_the_quorum_is_also_what_must_authorize(
     assert fails_over or not any(link.replica(node).sentinel.o_down for node in range(1, 5))
 
 
-def test_of_two_sentinels_the_one_left_can_not_authorize_a_failover() -> None:
+def test_the_survivor_of_two_sentinels_cannot_authorize_a_failover() -> None:
     """Sentinel, example 1, "just two Sentinels, DON'T DO THIS": "The Sentinel running in the other
     box S2 will not be able to authorize a failover, so the system will become not available.\"
     """
@@ -413,7 +411,7 @@ def test_of_two_sentinels_the_one_left_can_not_authorize_a_failover() -> None:
         assert bool(changes_to_role(link, "leader", S)) == fails_over
 
 
-def test_a_sentinel_that_voted_another_waits_two_times_failover_timeout() -> None:
+def test_a_sentinel_that_voted_for_another_waits_twice_the_failover_timeout() -> None:
     """Sentinel, "Configuration epochs": "if a Sentinel voted another Sentinel for the failover of a
     given master, it will wait some time to try to failover the same master again. This delay is the
     2 * failover-timeout you can configure in sentinel.conf.\"
@@ -427,9 +425,7 @@ def test_a_sentinel_that_voted_another_waits_two_times_failover_timeout() -> Non
     )
 
 
-def test_every_failover_has_a_different_configuration_epoch_and_all_converge_to_the_higher() -> (
-    None
-):
+def test_each_failover_has_a_higher_config_epoch_and_all_sentinels_converge() -> None:
     """Sentinel, "Configuration epochs" and "propagation": "every configuration of every failover is
     versioned with a unique version"; "a set of Sentinels that are able to communicate will all
     converge to the same configuration with the higher version number.\"
@@ -452,7 +448,7 @@ def test_every_failover_has_a_different_configuration_epoch_and_all_converge_to_
     assert epochs[0] < epochs[1]
 
 
-def test_the_greater_version_always_wins_over_smaller_versions() -> None:
+def test_a_sentinel_adopts_only_a_configuration_with_a_higher_epoch() -> None:
     """Sentinel, "Configuration propagation"; "If the receiving Sentinel has a configuration for a
     given master which is older than the one received, it updates to the new configuration
     immediately" ("Sentinels and replicas auto discovery")."""
@@ -465,9 +461,7 @@ def test_the_greater_version_always_wins_over_smaller_versions() -> None:
 
 
 # ---- Sentinel: the failover ----------------------------------------------------------------------
-def test_a_failover_is_successful_once_info_shows_the_switch_and_from_then_on_clients_are_told() -> (
-    None
-):
+def test_a_sentinel_announces_the_new_primary_once_info_confirms_the_promotion() -> None:
     """Sentinel, "Configuration propagation": "it requires that the Sentinel was able to send the
     REPLICAOF NO ONE command to the selected replica, and that the switch to master was later
     observed in the INFO output"; "even if the reconfiguration of the replicas is in progress, the
@@ -506,9 +500,7 @@ def test_a_replica_in_sdown_state_is_not_selected_to_be_promoted() -> None:
     assert new in (2, 3, 4)
 
 
-def test_a_replica_disconnected_for_ten_times_down_after_and_the_time_of_sdown_is_disregarded() -> (
-    None
-):
+def test_a_replica_disconnected_for_over_ten_times_down_after_is_not_promoted() -> None:
     """Sentinel, "Replica selection and priority": "a replica whose the INFO output suggests it has
     been disconnected from the master for more than: (down-after-milliseconds * 10) +
     milliseconds_since_master_is_in_SDOWN_state Is considered to be unreliable and is disregarded
@@ -531,9 +523,7 @@ def test_a_replica_disconnected_for_ten_times_down_after_and_the_time_of_sdown_i
 
 
 # ---- Sentinel: reconfiguration outside the failover procedure ------------------------------------
-def test_a_replica_partitioned_away_is_reconfigured_once_reachable_after_exactly_failover_timeout() -> (
-    None
-):
+def test_a_partitioned_replica_is_reconfigured_a_failover_timeout_after_reconnecting() -> None:
     """Sentinel: "Replicas partitioned away during a partition are reconfigured once reachable";
     sentinel.conf: "The time needed for a replica replicating to a wrong master ... is exactly the
     failover timeout (counting since the moment a Sentinel detected the misconfiguration)": at the
@@ -553,9 +543,7 @@ def test_a_replica_partitioned_away_is_reconfigured_once_reachable_after_exactly
     assert {link.replica(node).server.master for node in range(1, 5)} == {new, NOBODY}
 
 
-def test_a_replica_connected_to_a_wrong_master_is_set_right_once_that_was_observed_for_some_time() -> (
-    None
-):
+def test_a_replica_of_the_wrong_primary_is_reconfigured_after_failover_timeout() -> None:
     """Sentinel: "Replicas connected to a wrong master, will be reconfigured to replicate with the
     right master. For Sentinels to reconfigure replicas, the wrong configuration must be observed
     for some time, that is greater than the period used to broadcast new configurations"."""
@@ -569,9 +557,7 @@ def test_a_replica_connected_to_a_wrong_master_is_set_right_once_that_was_observ
     assert [link.replica(node).server.master for node in range(5)] == [NOBODY, 0, 0, 0, 0]
 
 
-def test_a_replica_of_priority_zero_is_reconfigured_after_a_failover_too_it_only_never_becomes_a_master() -> (
-    None
-):
+def test_a_replica_with_priority_zero_follows_each_new_primary_but_is_never_promoted() -> None:
     """Sentinel, "Replica selection and priority": "a replica configured in this way will still be
     reconfigured by Sentinels in order to replicate with the new master after a failover, the only
     difference is that it will never become a master itself"."""
@@ -592,7 +578,7 @@ def test_a_replica_of_priority_zero_is_reconfigured_after_a_failover_too_it_only
         assert link.replica(at).server.master == new
 
 
-def test_sentinel_works_even_if_not_all_the_sentinel_processes_are_working() -> None:
+def test_failover_works_only_while_a_majority_of_sentinels_is_running() -> None:
     """Sentinel, "Sentinel as a distributed system": "Sentinel works even if not all the Sentinel
     processes are working"; and with a minority of them it does not."""
     for down, working in (((0, 4), True), ((0, 3, 4), False)):
@@ -605,7 +591,7 @@ def test_sentinel_works_even_if_not_all_the_sentinel_processes_are_working() -> 
 
 
 # ---- Sentinel: TILT ------------------------------------------------------------------------------
-def test_in_tilt_mode_a_sentinel_replies_negatively_and_after_thirty_seconds_no_more() -> None:
+def test_a_sentinel_in_tilt_mode_reports_the_primary_as_up_for_thirty_seconds() -> None:
     """Sentinel, "TILT mode": "It starts to reply negatively to SENTINEL is-master-down-by-addr
     requests as the ability to detect a failure is no longer trusted"; "If everything appears to be
     normal for 30 second, the TILT mode is exited.\"

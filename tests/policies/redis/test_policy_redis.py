@@ -23,7 +23,7 @@ from capray.replica.testing import FakeLink
 
 
 # ---- replication ---------------------------------------------------------------------------------
-def test_a_write_is_answered_before_any_replica_has_it() -> None:
+def test_a_write_is_acknowledged_without_waiting_for_any_replica() -> None:
     """Replication: "Redis uses by default asynchronous replication"; "the master does not wait
     every time for a command to be processed by the replicas"."""
     link = cluster(3)
@@ -58,7 +58,7 @@ def test_every_client_reads_and_writes_at_the_primary_that_its_own_sentinel_name
     assert all(" -> 0 " in line for line in log_lines(link, "Update("))
 
 
-def test_a_replica_refuses_writes() -> None:
+def test_a_replica_rejects_writes() -> None:
     """Replication: "Since Redis 2.6, replicas support a read-only mode that is enabled by default"."""
     link = cluster()
     link.replica(2).sentinel.master = 3  # a Sentinel that is wrong
@@ -66,7 +66,7 @@ def test_a_replica_refuses_writes() -> None:
     assert reply.outcome == "fail" and "READONLY" in (reply.error or "")
 
 
-def test_a_replica_that_was_away_for_a_while_resynchronises_partially() -> None:
+def test_a_briefly_disconnected_replica_resynchronises_partially() -> None:
     """Replication: "When the link between the master and the replica breaks ... the replica
     reconnects and attempts to proceed with a partial resynchronization"."""
     link = cluster(3)
@@ -82,7 +82,7 @@ def test_a_replica_that_was_away_for_a_while_resynchronises_partially() -> None:
     assert log_lines(link, "0 -> 2 Continue") and link.values("x") == ["b", "b", "b"]
 
 
-def test_when_the_backlog_does_not_reach_back_it_is_a_full_resynchronisation() -> None:
+def test_a_replica_behind_the_backlog_needs_a_full_resynchronisation() -> None:
     """Replication: "if there is not enough backlog in the master buffers ... then a full
     resynchronization happens"; redis.conf, repl-diskless-sync-delay: 5 s."""
     link = cluster(3, repl_backlog_size=300)
@@ -103,7 +103,7 @@ def test_when_the_backlog_does_not_reach_back_it_is_a_full_resynchronisation() -
     )
 
 
-def test_a_full_resynchronisation_of_five_seconds_delay_begins_after_four_to_six() -> None:
+def test_a_diskless_sync_delay_of_5_s_starts_the_full_sync_after_4_to_6_s() -> None:
     """replication.c 7.0, shouldStartChildReplication(): whole seconds, looked at once a second. 69
     of them in our own runs of Redis 7.0.15: 4.06 to 5.79 s, mean 4.97."""
     waits = []
@@ -122,7 +122,7 @@ def test_a_full_resynchronisation_of_five_seconds_delay_begins_after_four_to_six
     assert 4 < min(waits) < 4.7 and 5.3 < max(waits) < 6, waits
 
 
-def test_silent_replication_links_are_closed_after_repl_timeout() -> None:
+def test_unresponsive_replication_links_are_closed_after_repl_timeout() -> None:
     """redis.conf, repl-timeout: "Master timeout from the point of view of replicas (data, pings)";
     "Replica timeout from the point of view of masters (REPLCONF ACK pings)"."""
     link = cluster(3, down_after_us=1000 * S)
@@ -148,7 +148,7 @@ def test_an_idle_primary_pings_its_replicas_every_ten_seconds() -> None:
     ) and link.replica(1).server.offset in (9, 10)
 
 
-def test_a_primary_without_enough_replicas_in_touch_stops_taking_writes_after_max_lag() -> None:
+def test_an_isolated_primary_rejects_writes_after_min_replicas_max_lag() -> None:
     """Replication: "If there are at least N replicas, with a lag less than M seconds, then the
     write will be accepted"."""
     link = cluster(3, min_replicas_to_write=1, down_after_us=1000 * S)
@@ -179,7 +179,7 @@ def brute_shared(one: list[tuple[int, int]], other: list[tuple[int, int]]) -> in
     return count
 
 
-def test_shared_history_against_one_written_out() -> None:
+def test_the_shared_replication_offset_matches_a_brute_force_comparison() -> None:
     dice = Stream(1, "shared")
     for _ in range(500):
         common, tails = 1 + dice.below(3), []
@@ -268,7 +268,7 @@ def test_split_brain_the_majority_fails_over_and_the_deposed_primary_loses_its_w
     assert {link.replica(node).sentinel.master for node in range(5)} == {new}
 
 
-def test_where_the_primary_is_with_the_majority_nothing_fails_over() -> None:
+def test_no_failover_happens_if_the_primary_is_on_the_majority_side() -> None:
     """Sentinel: "aka no failover in the minority partition"."""
     link = cluster()
     link.run_for(10 * S)
@@ -289,7 +289,7 @@ def test_where_the_primary_is_with_the_majority_nothing_fails_over() -> None:
     )
 
 
-def test_the_quorum_detects_and_only_a_majority_authorises() -> None:
+def test_the_quorum_detects_a_failure_but_only_a_majority_authorises_a_failover() -> None:
     """Sentinel, "Configuring Sentinel": "the quorum is only used to detect the failure. In order to
     actually perform a failover, one of the Sentinels need to be elected leader ... This only
     happens with the vote of the majority of the Sentinel processes"."""
@@ -305,7 +305,7 @@ def test_the_quorum_detects_and_only_a_majority_authorises() -> None:
     assert leaders(link) == [0] and not log_lines(link, "ReplicaOf")
 
 
-def test_one_sentinel_that_sees_nothing_does_not_make_the_primary_objectively_down() -> None:
+def test_a_single_sentinels_sdown_does_not_make_the_primary_objectively_down() -> None:
     """Sentinel: the ODOWN condition "is reached when enough Sentinels (at least the number
     configured as the quorum parameter of the monitored master) have an SDOWN condition, and get
     feedback from other Sentinels"."""
@@ -320,7 +320,7 @@ def test_one_sentinel_that_sees_nothing_does_not_make_the_primary_objectively_do
     )
 
 
-def test_a_sentinel_votes_once_an_epoch_first_come_first_served_and_remembers() -> None:
+def test_a_sentinel_votes_once_per_epoch_even_across_a_crash() -> None:
     """sentinel.c: "Vote for the sentinel with 'req_runid' or return the old vote if already voted
     for the specified 'req_epoch' or one greater"; and Sentinel: "Sentinel state is persisted in the
     sentinel configuration file"."""
@@ -339,7 +339,7 @@ def test_a_sentinel_votes_once_an_epoch_first_come_first_served_and_remembers() 
     assert sentinel.vote(7, 3) == (4, 7) and sentinel.vote(8, 3) == (3, 8)
 
 
-def test_who_is_elected_against_counting() -> None:
+def test_the_elected_sentinel_matches_a_brute_force_vote_count() -> None:
     dice = Stream(2, "votes")
     for _ in range(2000):
         voters = 1 + dice.below(7)
@@ -395,9 +395,7 @@ def test_priority_zero_everywhere_means_no_failover() -> None:
 
 
 @pytest.mark.parametrize(("slots", "at_once"), [(1, 1), (3, 3)])
-def test_replicas_are_told_of_the_new_primary_parallel_syncs_at_a_time(
-    slots: int, at_once: int
-) -> None:
+def test_replicas_are_reconfigured_in_batches_of_parallel_syncs(slots: int, at_once: int) -> None:
     """Sentinel: "parallel-syncs sets the number of replicas that can be reconfigured to use the new
     master after a failover at the same time"."""
     link = cluster(parallel_syncs=slots)
@@ -416,7 +414,7 @@ def test_replicas_are_told_of_the_new_primary_parallel_syncs_at_a_time(
     assert {link.replica(node).server.master for node in range(1, 5) if node != new} == {new}
 
 
-def test_a_slot_given_to_a_replica_that_is_cut_off_is_held() -> None:
+def test_a_partitioned_replica_holds_its_parallel_syncs_slot_and_leaves_others_stale() -> None:
     """tests/data/README.md, Redis: parallel-syncs is 1, and the majority's other replica waits
     for the slot."""
     stale = []
@@ -428,7 +426,7 @@ def test_a_slot_given_to_a_replica_that_is_cut_off_is_held() -> None:
     assert stale == [2, 1], "it was first in the table of one Sentinel, second in that of another"
 
 
-def test_one_failover_at_a_time_and_a_pause_of_twice_failover_timeout() -> None:
+def test_a_failed_failover_is_retried_only_after_twice_the_failover_timeout() -> None:
     """sentinel.conf: "The time needed to re-start a failover after a previous failover was already
     tried against the same master by a given Sentinel, is two times the failover timeout"."""
     link = cluster(failover_timeout_us=20 * S, replica_priorities=(0,) * 5)
@@ -458,7 +456,7 @@ def test_a_restarted_cluster_of_sentinels_keeps_the_configuration() -> None:
             )
 
 
-def test_redis_2_6_waits_before_it_fails_over() -> None:
+def test_redis_2_6_adds_a_random_delay_before_a_failover() -> None:
     """sentinel.c 2.6: a failover start delay of 5000 + U(0, 10000) ms."""
     seen = []
     for seed in range(3):
@@ -474,7 +472,7 @@ def test_redis_2_6_waits_before_it_fails_over() -> None:
     )
 
 
-def test_a_sentinel_whose_clock_jumps_acts_on_nothing_for_thirty_seconds() -> None:
+def test_a_clock_jump_puts_a_sentinel_in_tilt_mode_and_delays_failover() -> None:
     """Sentinel, "TILT mode": "the Sentinel will continue to monitor everything, but: It stops
     acting at all"."""
     link = cluster()
@@ -489,7 +487,7 @@ def test_a_sentinel_whose_clock_jumps_acts_on_nothing_for_thirty_seconds() -> No
     assert len(leaders(link)) == 2
 
 
-def test_a_primary_that_comes_back_empty_within_down_after_takes_its_data_from_everybody() -> None:
+def test_a_primary_restarted_without_persistence_empties_its_replicas() -> None:
     """Replication, "Safety of replication when master has persistence turned off": "Nodes B and C
     will replicate from node A, which is empty, so they'll effectively destroy their copy of the
     data"."""
@@ -525,12 +523,14 @@ def test_a_primary_that_comes_back_empty_within_down_after_takes_its_data_from_e
         ({"replica_priorities": (1, 2)}, "replica_priorities"),
     ],
 )
-def test_bad_settings_are_named(settings: dict[str, Any], field: str) -> None:
+def test_invalid_settings_are_rejected_with_the_name_of_the_setting(
+    settings: dict[str, Any], field: str
+) -> None:
     with pytest.raises(InputError, match=field):
         cluster(**settings)
 
 
-def test_a_cluster_of_one_has_nobody_to_follow() -> None:
+def test_a_single_node_cluster_serves_reads_and_writes() -> None:
     link = cluster(1, quorum=1)
     assert send_request(link, 0, "write", value="a") == ("ok", None) and send_request(
         link, 0, "read"
@@ -539,7 +539,7 @@ def test_a_cluster_of_one_has_nobody_to_follow() -> None:
 
 
 # ---- broken on purpose ---------------------------------------------------------------------------
-def test_mutants_are_killed_by_the_stories(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_protocol_mutants_fail_the_scenario_tests(monkeypatch: pytest.MonkeyPatch) -> None:
     """A vote not written down; a leader without a majority; a branch kept; a configuration taken
     whatever its epoch; acting in TILT."""
     stories: list[tuple[type, str, Any, Any]] = [
@@ -547,13 +547,13 @@ def test_mutants_are_killed_by_the_stories(monkeypatch: pytest.MonkeyPatch) -> N
             Sentinel,
             "flush",
             lambda self: None,
-            test_a_sentinel_votes_once_an_epoch_first_come_first_served_and_remembers,
+            test_a_sentinel_votes_once_per_epoch_even_across_a_crash,
         ),
         (
             Failover,
             "_leader",
             lambda self: self.owner.node,
-            test_the_quorum_detects_and_only_a_majority_authorises,
+            test_the_quorum_detects_a_failure_but_only_a_majority_authorises_a_failover,
         ),
         (
             Server,
@@ -577,7 +577,7 @@ def test_mutants_are_killed_by_the_stories(monkeypatch: pytest.MonkeyPatch) -> N
             Server,
             "_count_good",
             lambda self: None,
-            test_a_primary_without_enough_replicas_in_touch_stops_taking_writes_after_max_lag,
+            test_an_isolated_primary_rejects_writes_after_min_replicas_max_lag,
         ),
     ]
     for cls, name, broken, story in stories:
@@ -592,7 +592,7 @@ def test_mutants_are_killed_by_the_stories(monkeypatch: pytest.MonkeyPatch) -> N
     ("seed", "appendonly", "backlog"),
     [(0, "always", 1 << 20), (1, "no", 600), (2, "everysec", 600), (34, "always", 600)],
 )
-def test_after_any_trouble_there_is_one_primary_and_all_agree(
+def test_replicas_converge_on_a_single_primary_after_random_faults(
     seed: int, appendonly: str, backlog: int
 ) -> None:
     link = cluster(

@@ -40,7 +40,7 @@ def trial(
     )
 
 
-def test_the_engine_shows_what_the_real_servers_did() -> None:
+def test_availability_failover_time_and_lost_writes_match_real_redis() -> None:
     """The recorded runs of tests/data/README.md: availability within 3 points or inside the
     spread, failover within 0.5 s, losses and staleness."""
     index = json.loads((REAL_SERVERS / "index.json").read_text())
@@ -92,7 +92,9 @@ def only_writes(placement: str) -> Record:
 
 
 @pytest.mark.parametrize(("placement", "own"), [("beside", 0), ("outside", 3)])
-def test_jepsens_arithmetic(placement: str, own: int) -> None:
+def test_the_number_of_lost_writes_matches_the_formula_for_jepsens_2013_test(
+    placement: str, own: int
+) -> None:
     """Jepsen 2013, Redis: with clients outside the cut r x (2 D + 3 T) are lost; with clients
     beside their node, which are cut with it, r x 2 D."""
     record, beside = only_writes(placement), only_writes("beside")
@@ -111,7 +113,7 @@ def test_jepsens_arithmetic(placement: str, own: int) -> None:
     assert 0.9 * expected < lost < 1.15 * expected
 
 
-def test_min_replicas_bounds_the_loss_by_about_max_lag() -> None:
+def test_min_replicas_to_write_limits_data_loss_to_about_max_lag() -> None:
     """Replication: "at least the time window for data loss is restricted to a given number of
     seconds.\"
     """
@@ -132,13 +134,13 @@ def test_min_replicas_bounds_the_loss_by_about_max_lag() -> None:
     } >= {"NOREPLICAS"}
 
 
-def test_both_engines_give_the_same_bytes() -> None:
+def test_digests_are_identical_with_and_without_lookahead_windows() -> None:
     scenario = trial(cut_s=8, after_s=5, workload={"rate": 4})
     assert simulate_in_windows(scenario, 3).digest() == simulate(scenario, 3).digest()
 
 
 @pytest.mark.parametrize("kind", ["crash-process", "crash-host", "pause", "slow"])
-def test_a_primary_that_dies_otherwise_is_replaced_too(kind: str) -> None:
+def test_a_crashed_paused_or_slow_primary_is_replaced(kind: str) -> None:
     fault: dict[str, Any] = {
         "kind": kind,
         "nodes": [0],

@@ -50,9 +50,7 @@ class Node:
         return [type(effect[2]).__name__ for effect in self.owner.effects if effect[0] == SEND_ON]
 
 
-def test_a_command_link_is_dialled_after_half_of_down_after_and_anew_after_fifteen_seconds() -> (
-    None
-):
+def test_an_unresponsive_command_link_reconnects_at_half_of_down_after_and_15_s_later() -> None:
     node = Node(sentinel=True)
     node.run(21)
     assert node.dials == {"sentinel of 0": [3.1, 18.2]}
@@ -64,7 +62,7 @@ def test_a_subscription_is_closed_after_six_seconds_of_silence() -> None:
     assert node.dials == {"commands of 0": [3.1], "hellos of 0": [6.1]}
 
 
-def test_a_dial_that_gets_through_opens_its_link_alone_and_a_ping_goes_first() -> None:
+def test_command_and_pubsub_links_open_independently_and_send_ping_or_subscribe_first() -> None:
     node = Node()
     node.run(7)
     node.watched.connected(connection_name("hellos", 0), node.owner.now)

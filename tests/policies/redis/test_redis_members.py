@@ -28,7 +28,7 @@ def primaries(record: Record) -> list[int]:
 
 
 @pytest.mark.parametrize("reset", [False, True])
-def test_sentinels_never_forget_who_was_taken_away(reset: bool) -> None:
+def test_removed_sentinels_count_towards_the_majority_until_sentinel_reset(reset: bool) -> None:
     """ "Sentinels never forget already seen Sentinels ... since we don't want to dynamically change the
     majority needed to authorize a failover": of five, two were taken away; the primary dies, and
     two living Sentinels are no majority of five. After SENTINEL RESET they are one of three."""
@@ -37,7 +37,7 @@ def test_sentinels_never_forget_who_was_taken_away(reset: bool) -> None:
     assert (len(primaries(record)) == 2) == reset
 
 
-def test_a_newcomer_is_known_by_its_first_hello_and_can_be_promoted() -> None:
+def test_a_new_sentinel_is_discovered_by_its_hello_and_counts_towards_the_majority() -> None:
     record = trial("6s add D", "10s crash B", "20s crash A", nodes=4, reset_sentinels=True)
     met = [one for one in record.members if one.what == "counts" and one.node == 0]
     assert met[0].voters == (0, 1, 2, 3) and met[0].at < 9 * S
@@ -46,7 +46,7 @@ def test_a_newcomer_is_known_by_its_first_hello_and_can_be_promoted() -> None:
     assert len(primaries(record)) == 2
 
 
-def test_a_primary_that_comes_back_empty_empties_its_replicas() -> None:
+def test_a_wiped_primary_empties_its_replicas() -> None:
     """Redis replication, "Safety of replication when master has persistence turned off": "nodes B and C
     will replicate from node A, which is empty, so they'll effectively destroy their copy of the data".
     """

@@ -42,9 +42,7 @@ def sent(node: Redis, kind: type) -> list[tuple[int, Any]]:
     return found
 
 
-def test_other_sentinels_are_asked_each_second_at_once_when_forced_and_never_where_disconnected() -> (
-    None
-):
+def test_is_master_down_requests_are_rate_limited_and_skip_disconnected_sentinels() -> None:
     """sentinelAskMasterStateToOtherSentinels: only where "2) Sentinel is connected. 3) We did not
     receive the info within SENTINEL_ASK_PERIOD ms", or at once where SENTINEL_ASK_FORCED; and one
     that has not answered is not asked again within half of it."""
@@ -64,7 +62,7 @@ def test_other_sentinels_are_asked_each_second_at_once_when_forced_and_never_whe
     assert [to for to, _ in sent(node, IsMasterDown)] == [1, 2, 4]
 
 
-def test_what_other_sentinels_said_long_ago_makes_no_primary_objectively_down() -> None:
+def test_expired_reports_from_other_sentinels_do_not_trigger_odown() -> None:
     """sentinelAskMasterStateToOtherSentinels: "If the master state from other sentinel is too old,
     we clear it", also where it then asks nobody because it hears the primary. Two that were cut off
     together told each other; later one of them alone hears nothing of it."""
@@ -87,7 +85,7 @@ def test_what_other_sentinels_said_long_ago_makes_no_primary_objectively_down() 
     )
 
 
-def test_a_returned_primary_is_not_promoted_for_the_branch_that_it_will_discard() -> None:
+def test_replica_selection_ignores_the_offset_reported_by_an_old_primary() -> None:
     """sentinelRefreshInstanceInfo reads slave_repl_offset and slave_priority of what says that it
     is a slave: how far a master is, it does not look."""
     node = cluster(3).replica(0)
@@ -102,10 +100,10 @@ def test_a_returned_primary_is_not_promoted_for_the_branch_that_it_will_discard(
     ) == (100, 0, 8)
 
 
-def test_a_replica_that_never_reached_its_primary_was_not_without_it_for_too_long() -> None:
+def test_a_replica_that_never_connected_to_its_primary_can_still_be_promoted() -> None:
     """INFO's master_link_down_since_seconds: "Never connected, repl is down since EVER" is -1,
     which is more than no limit. (Of one that goes on running, after as long a time:
-    test_a_replica_disconnected_for_ten_times_down_after_and_the_time_of_sdown_is_disregarded.)"""
+    test_a_replica_disconnected_for_over_ten_times_down_after_is_not_promoted.)"""
     link = cluster(
         3,
         down_after_us=S,
@@ -123,7 +121,7 @@ def test_a_replica_that_never_reached_its_primary_was_not_without_it_for_too_lon
     assert [node for node, _ in changes_to_role(link, "leader", S)] == [1]
 
 
-def test_a_failover_that_has_changed_nothing_is_cancelled_after_failover_timeout() -> None:
+def test_an_unconfirmed_promotion_is_cancelled_after_failover_timeout() -> None:
     """sentinel.conf: "The time needed to cancel a failover that is already in progress but did not
     produced any configuration change (SLAVEOF NO ONE yet not acknowledged by the promoted
     replica)"."""
@@ -147,7 +145,7 @@ def test_a_failover_that_has_changed_nothing_is_cancelled_after_failover_timeout
     ) == (NONE, NOBODY, False, 0, 0)
 
 
-def test_after_failover_timeout_replicas_are_reconfigured_whatever_parallel_syncs() -> None:
+def test_after_failover_timeout_replicas_are_reconfigured_regardless_of_parallel_syncs() -> None:
     """sentinel.conf: "The maximum time a failover in progress waits for all the replicas to be
     reconfigured as replicas of the new master. However even after this time the replicas will be
     reconfigured by the Sentinels anyway, but not with the exact parallel-syncs progression as
@@ -167,9 +165,7 @@ def test_after_failover_timeout_replicas_are_reconfigured_whatever_parallel_sync
     )
 
 
-def test_a_replica_told_in_vain_for_ten_seconds_counts_as_done_and_is_told_again_where_it_is_connected() -> (
-    None
-):
+def test_replicaof_is_resent_to_connected_replicas_after_ten_seconds_without_progress() -> None:
     """sentinelFailoverReconfNextSlave: "If too much time elapsed without the slave moving forward
     to the next state, consider it reconfigured even if it is not": what follows there in the loop
     then tells it once more, "Nothing to do for instances that are disconnected"."""
@@ -190,7 +186,7 @@ def test_a_replica_told_in_vain_for_ten_seconds_counts_as_done_and_is_told_again
     )
 
 
-def test_in_tilt_mode_info_is_read_and_nothing_is_done_about_it() -> None:
+def test_in_tilt_mode_a_sentinel_records_info_replies_but_reconfigures_nothing() -> None:
     """sentinelRefreshInstanceInfo: "None of the following conditions are processed when in tilt
     mode, so return asap": here of a replica that says it is a master."""
     for tilt in (True, False):
@@ -207,7 +203,7 @@ def test_in_tilt_mode_info_is_read_and_nothing_is_done_about_it() -> None:
         assert (sentinel.redis[1].master, sentinel.redis[1].runid) == (NOBODY, 8)
 
 
-def test_a_published_hello_goes_to_all_who_have_subscribed_where_it_is_news() -> None:
+def test_a_hello_is_relayed_only_for_a_newer_epoch_or_after_a_new_subscription() -> None:
     """Sentinel, "Sentinels and replicas auto discovery": hellos go by the Redis's channel. What
     every Sentinel has heard of this Redis is not told again, but after somebody subscribed."""
     node = cluster(3).replica(0)
@@ -232,7 +228,7 @@ def test_a_published_hello_goes_to_all_who_have_subscribed_where_it_is_news() ->
     assert relayed(2, 2) == 0 and node.published == (2, 2)
 
 
-def test_an_answer_to_a_command_that_was_given_up_is_ignored() -> None:
+def test_a_reply_to_an_abandoned_command_or_from_the_wrong_server_is_ignored() -> None:
     """A pool closes the connection of a command that it gives up: the answer finds nobody; nor does
     one of another server."""
     link = cluster(3)
@@ -247,7 +243,7 @@ def test_an_answer_to_a_command_that_was_given_up_is_ignored() -> None:
     )
 
 
-def test_a_key_is_deleted_also_where_the_clock_was_set_back_meanwhile() -> None:
+def test_a_key_with_a_ttl_still_expires_after_the_clock_is_set_back() -> None:
     """expire.c, activeExpireCycle: it comes round again and again."""
     redis = Redis(0, 1, RedisSettings(), Stream(0, "replica", 0))
     redis.on_start()
@@ -264,7 +260,7 @@ def test_a_key_is_deleted_also_where_the_clock_was_set_back_meanwhile() -> None:
     assert redis.peek("seat") is None
 
 
-def test_what_came_with_a_snapshot_is_told_of_as_dropped_too() -> None:
+def test_values_loaded_from_a_snapshot_are_recorded_as_discarded_after_an_empty_resync() -> None:
     """A replica was behind, and got x = 1 with the whole data set; its primary then came back empty.
     It holds nothing, and the record must not take it for one that holds 1 again."""
     steps = [

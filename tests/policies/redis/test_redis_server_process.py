@@ -46,7 +46,7 @@ def test_two_nodes_fail_over_if_only_redis_dies_but_not_if_its_sentinel_dies_too
 
 
 @pytest.mark.parametrize(("appendonly", "value"), [("no", None), ("always", 7)])
-def test_a_primary_that_restarts_before_a_failover_has_only_what_its_files_hold(
+def test_a_primary_restarted_before_a_failover_keeps_only_its_persisted_data(
     appendonly: str, value: int | None
 ) -> None:
     """ "Safety of replication when master has persistence turned off": the replicas become empty."""
@@ -71,7 +71,7 @@ def test_a_killed_replica_is_not_promoted_and_its_sentinel_still_votes() -> None
     assert roles_of(record, 1)[-1] == "down"
 
 
-def test_a_sentinel_on_a_node_of_its_own_votes_and_holds_no_data() -> None:
+def test_a_sentinel_only_node_votes_and_holds_no_data() -> None:
     steps = "1s write x = 6 at B\n2s ann reads x at B\n3s crash A\n10s read x at B"
     operations, record = run(steps, 3, sentinel_only="1")
     assert [(op.type, op.result) for op in operations[1:]] == [("fail", None), ("ok", 6)]

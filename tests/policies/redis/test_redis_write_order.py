@@ -26,7 +26,7 @@ def test_fresh_reads_are_not_stale_after_a_primary_restarts_empty() -> None:
     assert row["stale_reads_ordered"] == row["stale_reads"]
 
 
-def test_a_replaced_primary_never_outranks_its_successor_by_restarting() -> None:
+def test_a_restarted_old_primarys_writes_are_ordered_before_its_successors_writes() -> None:
     link = FakeLink(Redis, 3, RedisSettings(down_after_us=S, appendonly="always"))
 
     def write(node: int, value: str) -> None:

@@ -31,7 +31,7 @@ def outcomes(link: FakeLink, *requests: int) -> list[str]:
     return [link.replies[each].outcome if each in link.replies else "waits" for each in requests]
 
 
-def test_a_commit_as_a_transcript() -> None:
+def test_a_write_follows_the_two_phase_commit_message_sequence() -> None:
     """Gray 1978, 5.8.3.3: prepare and vote, then commit and acknowledgement; each is on disk before
     it is said."""
     link = FakeLink(WriteAll, nodes=3)
@@ -67,7 +67,7 @@ def test_reads_are_local_and_see_the_last_write_at_any_cluster_size(nodes: int) 
     ] == [("a", (1,), ()), ("b", (2,), ("a",))]
 
 
-def test_a_read_of_a_key_with_a_prepared_write_waits_and_others_do_not() -> None:
+def test_a_prepared_write_blocks_reads_of_its_key_only() -> None:
     """BHG 7.1, strictness: nothing is read that a transaction has written which has not committed;
     and its old value may be overwritten already elsewhere."""
     link = FakeLink(WriteAll, nodes=2)
@@ -79,7 +79,7 @@ def test_a_read_of_a_key_with_a_prepared_write_waits_and_others_do_not() -> None
     assert link.wait(waits).result == "b"
 
 
-def test_under_a_cut_writes_are_refused_everywhere_and_reads_served_everywhere() -> None:
+def test_during_a_partition_writes_fail_and_reads_succeed_on_every_node() -> None:
     """The thought experiment's C choice: "not prepared everywhere is aborted and refused"."""
     link = FakeLink(WriteAll, nodes=5)
     link.wait(link.request(0, "write", "x", "a"))
@@ -98,7 +98,7 @@ def test_under_a_cut_writes_are_refused_everywhere_and_reads_served_everywhere()
     assert link.wait(link.request(3, "write", "x", "b")).outcome == "ok"
 
 
-def test_decided_but_unconfirmed_is_info_and_lands_after_the_cut() -> None:
+def test_a_commit_without_all_acknowledgements_is_indeterminate_and_completes_later() -> None:
     """BHG 7.4: the decision is made once the commit record is written; it is told until all have
     it."""
     link = FakeLink(WriteAll, nodes=3)
@@ -137,9 +137,7 @@ def test_cooperative_termination_finds_the_commit_at_another_participant() -> No
     assert lines(link, "1 -> 2 Commit")
 
 
-def test_cooperative_termination_aborts_where_someone_has_not_voted_and_that_one_never_will() -> (
-    None
-):
+def test_cooperative_termination_aborts_if_a_participant_has_not_voted() -> None:
     """BHG 7.4: a process that is asked and has not voted can decide Abort by itself, and says so."""
     link = FakeLink(WriteAll, nodes=3)
     link.cut_one_way(0, 2)
@@ -157,7 +155,7 @@ def test_cooperative_termination_aborts_where_someone_has_not_voted_and_that_one
     assert not lines(link, "2 -> 0 Vote", "yes=True")
 
 
-def test_all_voted_and_no_coordinator_blocks_until_it_is_back() -> None:
+def test_prepared_participants_block_until_the_coordinator_restarts() -> None:
     """BHG 7.3: a process is blocked if it voted Yes and all that it can ask are uncertain too."""
     link = FakeLink(WriteAll, nodes=3)
     link.wait(link.request(0, "write", "x", "a"))
@@ -173,7 +171,7 @@ def test_all_voted_and_no_coordinator_blocks_until_it_is_back() -> None:
     )
 
 
-def test_a_commit_record_that_was_synced_binds_the_coordinator_that_wakes() -> None:
+def test_a_restarted_coordinator_completes_a_commit_whose_record_was_synced() -> None:
     """BHG 7.4: the coordinator writes commit in its log before it sends COMMIT; once it is there,
     that is the decision."""
     link = FakeLink(WriteAll, nodes=3)
@@ -190,7 +188,7 @@ def test_a_commit_record_that_was_synced_binds_the_coordinator_that_wakes() -> N
 
 
 @pytest.mark.parametrize("host", [False, True])
-def test_a_participant_wakes_in_doubt_with_its_lock(host: bool) -> None:
+def test_a_restarted_participant_stays_in_doubt_and_keeps_its_lock(host: bool) -> None:
     """BHG 7.4, recovery: a process that failed in its uncertainty period cannot decide by itself
     when it recovers; it asks as in the termination protocol."""
     link = FakeLink(WriteAll, nodes=2)
@@ -211,7 +209,7 @@ def test_a_participant_wakes_in_doubt_with_its_lock(host: bool) -> None:
     assert link.wait(link.request(1, "write", "x", "c")).outcome == "ok"
 
 
-def test_concurrent_writes_of_one_key_from_everywhere_all_commit_without_deadlock() -> None:
+def test_concurrent_writes_of_a_key_from_all_nodes_commit_without_deadlock() -> None:
     """Rosenkrantz, Stearns and Lewis 1978: waiting only ever goes from older to younger, so there
     is no cycle; a restarted one keeps its age."""
     link = FakeLink(WriteAll, nodes=5)
@@ -224,7 +222,7 @@ def test_concurrent_writes_of_one_key_from_everywhere_all_commit_without_deadloc
     assert orders == [orders[0]] * 5 and len(orders[0]) == 10
 
 
-def test_an_older_write_waits_and_a_younger_one_gives_way() -> None:
+def test_wait_die_makes_an_older_write_wait_and_a_younger_write_retry() -> None:
     """Rosenkrantz, Stearns and Lewis 1978, WAIT-DIE: a requester that is older waits, one that is
     younger dies, and restarts with its old age."""
     link = FakeLink(WriteAll, nodes=3)
@@ -241,7 +239,7 @@ def test_an_older_write_waits_and_a_younger_one_gives_way() -> None:
     assert link.values("x") == ["young"] * 3
 
 
-def test_a_write_is_refused_at_its_time_out_also_while_it_waits_for_its_turn() -> None:
+def test_a_write_fails_at_its_prepare_timeout_even_while_queued_for_a_lock() -> None:
     link = FakeLink(WriteAll, nodes=2, settings=WriteAllSettings(prepare_timeout_us=100_000))
     link.cut([[0], [1]])
     first = link.request(0, "write", "x", "a")
@@ -253,7 +251,7 @@ def test_a_write_is_refused_at_its_time_out_also_while_it_waits_for_its_turn() -
     assert outcomes(link, second) == ["fail"]
 
 
-def test_a_late_vote_does_not_revive_a_refused_write() -> None:
+def test_a_late_vote_does_not_revive_an_aborted_write() -> None:
     """BHG 7.3, AC2: "A process cannot reverse its decision after it has reached one.\""""
     link = FakeLink(WriteAll, nodes=2)
     link.request(0, "write", "x", "a")
@@ -266,7 +264,7 @@ def test_a_late_vote_does_not_revive_a_refused_write() -> None:
     assert lines(link, "1 -> 0 Vote", "yes=True") and not lines(link, "Commit")
 
 
-def test_a_lost_confirmation_is_asked_for_again() -> None:
+def test_the_coordinator_resends_a_commit_whose_acknowledgement_was_lost() -> None:
     """Mohan, Lindsay and Obermarck 1986: the coordinator remembers a commit until every subordinate
     has acknowledged it."""
     link = FakeLink(WriteAll, nodes=2)
@@ -289,7 +287,7 @@ def decisions(link: FakeLink, node: int) -> list[tuple[str, Any]]:
     ]
 
 
-def test_ac1_ac2_all_processes_reach_the_same_decision_and_none_reverses_it() -> None:
+def test_all_nodes_reach_the_same_decision_and_never_reverse_a_decision() -> None:
     """BHG 7.3, AC1: "All processes that reach a decision reach the same one"; AC2: "A process
     cannot reverse its decision after it has reached one.\"
     """
@@ -315,7 +313,7 @@ def test_ac1_ac2_all_processes_reach_the_same_decision_and_none_reverses_it() ->
     )
 
 
-def test_ac3_commit_can_only_be_reached_if_all_processes_voted_yes() -> None:
+def test_a_write_commits_only_if_all_participants_voted_yes() -> None:
     """BHG 7.3, AC3: "The Commit decision can only be reached if all processes voted Yes": each vote
     is on disk before the decision is."""
     link = FakeLink(WriteAll, nodes=3)
@@ -338,7 +336,7 @@ def test_ac3_commit_can_only_be_reached_if_all_processes_voted_yes() -> None:
     )
 
 
-def test_ac4_without_failures_the_decision_will_be_to_commit() -> None:
+def test_every_write_commits_in_the_absence_of_failures() -> None:
     """BHG 7.3, AC4: "If there are no failures and all processes voted Yes, then the decision will
     be to Commit.\"
     """
@@ -348,7 +346,7 @@ def test_ac4_without_failures_the_decision_will_be_to_commit() -> None:
     assert link.values("x") == [4] * 5
 
 
-def test_ac5_once_all_failures_are_repaired_all_processes_eventually_reach_a_decision() -> None:
+def test_all_nodes_reach_a_decision_once_crashed_nodes_restart() -> None:
     """BHG 7.3, AC5: "if all existing failures are repaired and no new failures occur for
     sufficiently long, then all processes will eventually reach a decision": wherever a write was
     when its coordinator's host, and then a participant, died."""
@@ -371,7 +369,7 @@ def test_ac5_once_all_failures_are_repaired_all_processes_eventually_reach_a_dec
         )
 
 
-def test_a_commit_takes_four_messages_a_participant_and_an_abort_is_never_acknowledged() -> None:
+def test_a_commit_takes_four_messages_per_participant_and_an_abort_is_not_acknowledged() -> None:
     """Mohan, Lindsay and Obermarck 1986, presumed abort: a commit costs prepare, vote, commit and
     acknowledgement; of an abort nothing is forced to the log, no subordinate acknowledges it, and
     who asks later is told abort because nothing is known."""
@@ -396,7 +394,7 @@ def test_a_commit_takes_four_messages_a_participant_and_an_abort_is_never_acknow
 @pytest.mark.parametrize(
     "name", ["prepare_timeout", "confirm_timeout", "inquiry_interval", "retry"]
 )
-def test_times_must_be_positive(name: str) -> None:
+def test_timeouts_and_intervals_must_be_positive(name: str) -> None:
     with pytest.raises(InputError, match=name):
         FakeLink(WriteAll, nodes=2, settings=WriteAllSettings(**{f"{name}_us": 0}))
 
@@ -405,7 +403,9 @@ def test_times_must_be_positive(name: str) -> None:
 
 
 @pytest.mark.parametrize("seed", range(8 if FULL else 1))
-def test_linearizable_in_the_engine_under_cuts_of_all_shapes_and_crashes(seed: int) -> None:
+def test_history_stays_linearizable_under_varied_partition_topologies_and_crashes(
+    seed: int,
+) -> None:
     shapes = ["majority", "one-way", "ring", "bridge", "isolate", "halves"]
     cuts = tuple(
         Fault(at_us=(2 + 3 * i) * S, for_us=1_100_000 + 177_000 * i, shape=shape)
@@ -434,7 +434,7 @@ def test_linearizable_in_the_engine_under_cuts_of_all_shapes_and_crashes(seed: i
     assert min(sum(each.type == what for each in history) for what in ("ok", "fail", "info")) > 0
 
 
-def test_naive_write_all_leaves_the_refused_value_on_one_side() -> None:
+def test_naive_write_all_exposes_a_failed_write_and_is_not_linearizable() -> None:
     """ "A naive write-to-all that leaves the refused value on one side is not the C choice." """
     link = FakeLink(NaiveWriteAll, nodes=2)
     link.cut([[0], [1]], mode="drop")

@@ -45,7 +45,7 @@ def prepare(coordinator: int, age: int, key: str = "x") -> Prepare:
     return Prepare((coordinator, 1, 1), (age, coordinator, 1), key, f"of {coordinator}")
 
 
-def test_writes_of_one_node_wait_for_their_turn_at_home_and_each_commits() -> None:
+def test_writes_of_the_same_key_queue_at_their_coordinator_and_all_commit() -> None:
     """A write waits for its key at home, where it still holds nothing: the next begins when the
     decision before it is logged."""
     link = FakeLink(WriteAll, nodes=3)
@@ -56,7 +56,7 @@ def test_writes_of_one_node_wait_for_their_turn_at_home_and_each_commits() -> No
     ] * 3
 
 
-def test_of_those_who_wait_as_older_the_youngest_is_next() -> None:
+def test_wait_die_grants_a_released_lock_to_the_youngest_waiter() -> None:
     """Rosenkrantz, Stearns and Lewis 1978, WAIT-DIE: waiting only ever goes from older to younger.
     Were the oldest next, the others would wait for an older."""
     replica = participant(2, 4)
@@ -71,7 +71,7 @@ def test_of_those_who_wait_as_older_the_youngest_is_next() -> None:
     assert [to for to, _ in sent(replica, Vote)] == [3, 1, 0]
 
 
-def test_who_has_refused_a_write_never_votes_for_it_not_even_where_it_was_waiting() -> None:
+def test_a_participant_that_aborted_a_write_never_votes_yes_for_that_write() -> None:
     """BHG 7.4: a process that is asked and has not voted can decide Abort by itself: it tells who
     asked, and the coordinator, which may still wait for its vote."""
     replica = participant(2, 4)
@@ -88,7 +88,7 @@ def test_who_has_refused_a_write_never_votes_for_it_not_even_where_it_was_waitin
     )
 
 
-def test_a_refusal_ends_the_attempt_and_the_next_one_commits() -> None:
+def test_an_attempt_aborted_by_a_participant_is_retried_and_commits() -> None:
     """As above, on the wire: the coordinator is well, and its prepare late at one participant;
     another is in doubt for an interval, and asks around."""
 
@@ -114,7 +114,7 @@ def test_a_refusal_ends_the_attempt_and_the_next_one_commits() -> None:
     assert len(committed) == 1 and committed != {1}, "of the attempts one, and not the refused one"
 
 
-def test_a_prepare_that_comes_twice_is_voted_on_once() -> None:
+def test_a_duplicate_prepare_gets_a_single_vote() -> None:
     """Also where its write has been committed meanwhile: the lock is not taken again."""
     replica = participant(1, 2)
     replica.on_message(0, prepare(0, 0))
@@ -126,9 +126,7 @@ def test_a_prepare_that_comes_twice_is_voted_on_once() -> None:
     )
 
 
-def test_a_participant_that_died_before_it_voted_is_asked_again_and_one_that_had_voted_is_not() -> (
-    None
-):
+def test_prepare_is_retried_only_if_a_participant_crashed_before_voting() -> None:
     """BHG 7.4: a vote is on disk before it is sent, so it survives its process; one that was not
     given yet is lost with the prepare."""
     link = FakeLink(WriteAll, nodes=3)
@@ -154,9 +152,7 @@ def test_a_participant_that_died_before_it_voted_is_asked_again_and_one_that_had
     )
 
 
-def test_a_commit_is_told_again_to_who_has_not_confirmed_it_and_comes_back_and_to_nobody_else() -> (
-    None
-):
+def test_a_commit_is_resent_only_to_participants_that_have_not_acknowledged() -> None:
     """Mohan, Lindsay and Obermarck 1986: a commit is told again to the subordinates that have not
     acknowledged it."""
     link = FakeLink(WriteAll, nodes=3)
@@ -176,7 +172,7 @@ def test_a_commit_is_told_again_to_who_has_not_confirmed_it_and_comes_back_and_t
     assert len(lines(link, "0 -> 2 Commit")) > 1 and len(lines(link, "0 -> 1 Commit")) == 1
 
 
-def test_who_is_in_doubt_asks_a_coordinator_that_comes_back_at_once() -> None:
+def test_an_in_doubt_participant_queries_a_restarted_coordinator_immediately() -> None:
     """BHG 7.4: it asks when it can; a coordinator without a commit record answers abort."""
     link = FakeLink(WriteAll, nodes=3)
     link.wait(link.request(0, "write", "x", "a"))
@@ -190,7 +186,7 @@ def test_who_is_in_doubt_asks_a_coordinator_that_comes_back_at_once() -> None:
     assert link.wait(read).result == "a" and link.now < 20_000, "not an inquiry interval later"
 
 
-def test_who_wakes_in_doubt_asks_again_each_interval() -> None:
+def test_a_participant_restarted_in_doubt_repeats_its_inquiry_every_interval() -> None:
     """Those that it asked first did not know either; one learns it, and cannot know who else waits."""
     link = FakeLink(WriteAll, nodes=3)
     link.request(0, "write", "x", "a")
@@ -207,7 +203,7 @@ def test_who_wakes_in_doubt_asks_again_each_interval() -> None:
     assert link.values("x") == ["a"] * 3 and lines(link, "1 -> 2 Commit")
 
 
-def test_new_doubts_do_not_put_off_the_question() -> None:
+def test_new_prepares_do_not_postpone_the_inquiry_timer() -> None:
     """Each inquiry interval, however many writes come meanwhile: one timer runs."""
     replica = participant(1, 3)
     for number, key in enumerate("abc"):
@@ -217,7 +213,7 @@ def test_new_doubts_do_not_put_off_the_question() -> None:
     ]
 
 
-def test_a_coordinator_that_wakes_has_forgotten_what_all_have_confirmed() -> None:
+def test_a_restarted_coordinator_does_not_resend_fully_acknowledged_commits() -> None:
     """Mohan, Lindsay and Obermarck 1986: with the last acknowledgement the coordinator writes an
     end record, and forgets."""
     link = FakeLink(WriteAll, nodes=2)
@@ -229,7 +225,7 @@ def test_a_coordinator_that_wakes_has_forgotten_what_all_have_confirmed() -> Non
     assert len(lines(link, "Commit(")) == 1
 
 
-def test_neither_an_end_nor_an_abort_is_forced_to_the_log() -> None:
+def test_end_and_abort_records_are_not_forced_to_disk() -> None:
     """Mohan, Lindsay and Obermarck 1986, presumed abort: they are written, but not forced: what is
     lost with the host is told again, or presumed."""
     link = FakeLink(WriteAll, nodes=2)

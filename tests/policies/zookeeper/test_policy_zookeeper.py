@@ -51,7 +51,7 @@ from capray.simulation.trial import simulate
 
 
 # ---- election ------------------------------------------------------------------------------------
-def test_an_ensemble_of_three_starts_in_a_finalise_wait_and_a_few_round_trips() -> None:
+def test_startup_runs_election_discovery_and_synchronization_in_about_200_ms() -> None:
     """DSN 2011, section IV: discovery, synchronization, broadcast; Leader.java: FOLLOWERINFO,
     LEADERINFO, ACKEPOCH, DIFF, NEWLEADER, UPTODATE."""
     link = FakeLink(ZooKeeper, 3, settings=ZooKeeperSettings(leader_port_us=0))
@@ -104,7 +104,7 @@ def test_votes_are_compared_by_epoch_then_zxid_then_server(
     assert (server.election.vote.leader == theirs[2]) is changes
 
 
-def test_a_quorum_of_votes_starts_the_finalise_wait_and_a_better_vote_ends_it() -> None:
+def test_a_quorum_of_votes_starts_the_finalize_wait_and_a_better_vote_cancels_the_wait() -> None:
     """FastLeaderElection: "Verify if there is any change in the proposed leader", for finalizeWait
     = 200 ms after each notification."""
     server = standalone_server(5)
@@ -141,7 +141,7 @@ def test_votes_are_sent_again_after_a_pause_that_doubles_from_200_ms_to_60_s() -
     assert sent == [2] * 12
 
 
-def test_one_who_looks_joins_an_ensemble_whose_leader_says_that_it_leads() -> None:
+def test_a_looking_server_joins_an_ensemble_only_after_hearing_from_the_leader() -> None:
     """checkLeader: "If I'm not the leader and I haven't received a message from leader stating that
     it is leading, then predicate is false"."""
     server = standalone_server(5)
@@ -188,7 +188,7 @@ def test_the_last_vote_is_sent_again_on_a_new_connection() -> None:
 @pytest.mark.parametrize(
     ("cut_s", "least", "most"), [(20, 2.9, 4.6), (30, 6.5, 8.2), (60, 4.6, 4.9)]
 )
-def test_an_isolated_server_is_back_when_its_vote_is_sent_again(
+def test_an_isolated_server_rejoins_when_tcp_retransmits_its_vote(
     cut_s: int, least: float, most: float
 ) -> None:
     """As five servers 3.8.0 were: TCP sends again what it sent into the cut, after pauses that
@@ -220,7 +220,7 @@ def test_a_new_epoch_is_above_every_epoch_that_a_quorum_has_accepted() -> None:
     ]
 
 
-def test_a_follower_that_is_ahead_of_the_leader_is_turned_away() -> None:
+def test_a_follower_ahead_of_the_leader_is_disconnected() -> None:
     """Leader.waitForEpochAck: "Follower is ahead of the leader"."""
     server = standalone_server(5)
     server.current = 3
@@ -234,7 +234,7 @@ def test_a_follower_that_is_ahead_of_the_leader_is_turned_away() -> None:
     assert (CLOSE, 1) in drain_effects(server)
 
 
-def test_an_epoch_is_accepted_once_even_across_a_crash() -> None:
+def test_the_accepted_epoch_survives_a_host_crash_and_is_not_reused() -> None:
     """DSN 2011, phase 1: a follower whose f.p is below e' makes it e' and acknowledges
     NEWEPOCH(e'); f.p is in stable storage."""
     link = ensemble()
@@ -267,7 +267,7 @@ def test_an_epoch_is_accepted_once_even_across_a_crash() -> None:
         ([], (0, 0), "Diff 0"),
     ],
 )
-def test_how_a_learner_is_synchronised(
+def test_the_leader_chooses_diff_trunc_or_snap_from_the_learners_last_zxid(
     leader: list[tuple[int, int]], peer: tuple[int, int], plan: str
 ) -> None:
     """LearnerHandler.syncFollower, its cases in their order."""
@@ -285,7 +285,7 @@ def test_how_a_learner_is_synchronised(
     ("on_disk", "restarted", "plan"),
     [(True, False, Diff), (True, True, Snap), (False, False, Snap)],
 )
-def test_a_learner_far_behind_is_read_the_newest_log_file(
+def test_a_learner_far_behind_gets_a_diff_only_from_the_newest_transaction_log(
     on_disk: bool, restarted: bool, plan: type[Any]
 ) -> None:
     """LearnerHandler.syncFollower: "Use txnlog and committedLog to sync"; a process's own file is
@@ -310,7 +310,7 @@ def test_a_learner_far_behind_is_read_the_newest_log_file(
     keep=st.integers(1, 10),
     on_disk=st.booleans(),
 )
-def test_after_any_plan_the_learner_has_the_leaders_tree(
+def test_after_diff_trunc_or_snap_the_learner_has_the_leaders_tree(
     common: int, leader_more: int, peer_more: int, jump: bool, keep: int, on_disk: bool
 ) -> None:
     """DSN 2011, phase 2: a follower accepts all transactions of the initial history: whatever it
@@ -339,7 +339,7 @@ def test_after_any_plan_the_learner_has_the_leaders_tree(
     assert own.tree == leader.tree and own.last_zxid() == leader.last_zxid()
 
 
-def test_what_a_deposed_leader_had_proposed_alone_is_dropped_and_was_never_seen() -> None:
+def test_an_isolated_leaders_uncommitted_proposal_is_dropped_and_never_visible() -> None:
     """DSN 2011, total order and agreement: a proposal without a quorum is abandoned with its epoch."""
     link = ensemble()
     link.cut([[2], [0, 1]])
@@ -359,7 +359,7 @@ def test_what_a_deposed_leader_had_proposed_alone_is_dropped_and_was_never_seen(
     )
 
 
-def test_what_a_crashed_leader_had_logged_alone_is_truncated_on_disk_too() -> None:
+def test_a_crashed_leaders_unreplicated_proposal_is_truncated_durably() -> None:
     """Learner.syncWithLeader, TRUNC: "we need to truncate the log to the lastzxid of the leader"."""
     link = ensemble()
     link.cut([[2], [0, 1]], mode="drop")
@@ -377,7 +377,7 @@ def test_what_a_crashed_leader_had_logged_alone_is_truncated_on_disk_too() -> No
     assert "lost" not in [txn.value for txn in link.replica(2).db.log]
 
 
-def test_a_learner_that_joins_gets_what_is_outstanding_and_its_acknowledgements_count() -> None:
+def test_a_joining_learner_receives_outstanding_proposals_and_counts_towards_quorum() -> None:
     """startForwarding: "Queue up any outstanding requests enabling the receipt of new requests"."""
     link = ensemble(3, sync_us=30_000)
     link.crash(0)
@@ -401,7 +401,7 @@ def test_a_learner_that_joins_gets_what_is_outstanding_and_its_acknowledgements_
 
 
 # ---- broadcast -----------------------------------------------------------------------------------
-def test_a_write_at_a_follower_as_a_transcript() -> None:
+def test_a_write_at_a_follower_is_forwarded_proposed_committed_and_then_acknowledged() -> None:
     """ATC 2010, 4.2: "All requests that update ZooKeeper state are forwarded to the leader"; "The
     server that receives the client request responds to the client when it delivers the
     corresponding state change. Zab uses by default simple majority quorums to decide on a
@@ -422,7 +422,7 @@ def test_a_write_at_a_follower_as_a_transcript() -> None:
     ]
 
 
-def test_a_write_is_on_a_quorum_of_disks_before_it_is_answered() -> None:
+def test_a_write_is_acknowledged_only_after_a_quorum_has_synced_the_proposal() -> None:
     """ATC 2010, 4: "we force writes to be on the disk media before they are applied to the
     in-memory database"; so a crash of every host loses nothing acknowledged."""
     link = ensemble(sync_us=20_000)
@@ -454,7 +454,7 @@ def test_every_server_applies_the_same_writes_in_the_same_order() -> None:
     )
 
 
-def test_a_minority_of_crashed_servers_costs_nothing_and_a_majority_everything() -> None:
+def test_writes_succeed_with_a_minority_of_servers_crashed_but_not_with_a_majority() -> None:
     link = ensemble(5)
     link.crash(0)
     link.crash(1)
@@ -470,7 +470,7 @@ def test_a_minority_of_crashed_servers_costs_nothing_and_a_majority_everything()
 
 
 @pytest.mark.parametrize("nodes", [1, 2, 4])
-def test_ensembles_of_other_sizes(nodes: int) -> None:
+def test_ensembles_of_various_sizes_serve_reads_and_writes(nodes: int) -> None:
     link = ensemble(nodes)
     assert link.wait(link.request(0, "write", "x", "a")).outcome == "ok"
     assert link.wait(link.request(0, "read", "x")).result == "a"
@@ -480,7 +480,7 @@ def test_ensembles_of_other_sizes(nodes: int) -> None:
 
 
 # ---- silence -------------------------------------------------------------------------------------
-def test_a_follower_in_the_minority_serves_reads_for_sync_limit_ticks_then_refuses() -> None:
+def test_a_minority_follower_serves_stale_reads_until_sync_limit_expires() -> None:
     """Administrator's Guide, syncLimit: "If followers fall too far behind a leader, they will be
     dropped"; tests/data/README.md: 10.0 s."""
     link = ensemble(5)
@@ -501,9 +501,7 @@ def test_a_follower_in_the_minority_serves_reads_for_sync_limit_ticks_then_refus
     assert link.wait(link.request(0, "read", "x")).result == "new"
 
 
-def test_a_cut_off_leader_serves_on_until_its_next_tick_and_the_majority_elects_another_after_sync_limit() -> (
-    None
-):
+def test_a_minority_leader_steps_down_and_is_replaced_after_sync_limit() -> None:
     """Leader.lead: "Lost quorum of last committed and/or last proposed", looked at once a tick."""
     link = ensemble(5)
     link.run(3 * SECOND)
@@ -520,9 +518,7 @@ def test_a_cut_off_leader_serves_on_until_its_next_tick_and_the_majority_elects_
     assert link.wait(link.request(1, "write", "x", "after")).outcome == "ok"
 
 
-def test_a_cut_shorter_than_sync_limit_causes_no_election_and_its_writes_are_applied_after_heal() -> (
-    None
-):
+def test_a_partition_shorter_than_sync_limit_delays_writes_but_causes_no_election() -> None:
     """tests/data/README.md, ZooKeeper: writes stall meanwhile, and land after heal."""
     link = ensemble(5)
     link.cut([[4, 0], [1, 2, 3]])
@@ -555,7 +551,7 @@ def test_a_learner_that_answers_pings_but_acknowledges_nothing_is_dropped() -> N
 
 
 @pytest.mark.parametrize("jump_us", [-30 * SECOND, 30 * SECOND])
-def test_a_clock_that_is_set_disturbs_nothing(jump_us: int) -> None:
+def test_clock_skew_causes_no_election_or_session_expiry(jump_us: int) -> None:
     """Time.currentElapsedTime: "uses elapsed time from an arbitrary epoch more like
     System.nanoTime()" (ZOOKEEPER-1366)."""
     link = ensemble(3)
@@ -571,7 +567,7 @@ def test_a_clock_that_is_set_disturbs_nothing(jump_us: int) -> None:
 
 
 # ---- clients -------------------------------------------------------------------------------------
-def test_a_local_read_may_be_stale_and_a_sync_before_it_asks_the_leader() -> None:
+def test_a_partitioned_follower_serves_local_reads_but_blocks_reads_after_sync() -> None:
     """Programmer's Guide: "ZooKeeper does not guarantee that at every instance in time, two
     different clients will have identical views"; with sync, a cut-off follower's read hangs; the
     cut-off leader's does not ask anybody."""
@@ -588,7 +584,7 @@ def test_a_local_read_may_be_stale_and_a_sync_before_it_asks_the_leader() -> Non
         assert link.wait(link.request(4, "read", "x")).result == "old"
 
 
-def test_sync_and_read_sees_what_was_committed_before() -> None:
+def test_a_read_after_sync_sees_all_previously_committed_writes() -> None:
     """Programmer's Guide: "Client B should call the sync() method from the ZooKeeper API method
     before it performs its read"; ATC 2010, 4.4: "To guarantee that a given read operation returns
     the latest updated value, a client calls sync followed by the read operation"."""
@@ -603,7 +599,7 @@ def test_sync_and_read_sees_what_was_committed_before() -> None:
     assert link.replies[write].outcome == "ok"
 
 
-def test_on_a_shared_session_a_stuck_write_blocks_the_reads_behind_it() -> None:
+def test_on_a_shared_session_a_stuck_write_blocks_later_reads() -> None:
     """tests/data/README.md, ZooKeeper: a session is first in, first out."""
     for sessions, answered in (("split", True), ("shared", False)):
         link = ensemble(3, sessions=sessions)
@@ -616,9 +612,7 @@ def test_on_a_shared_session_a_stuck_write_blocks_the_reads_behind_it() -> None:
         assert link.wait(read).outcome == "ok"
 
 
-def test_when_a_server_stops_serving_a_pending_write_is_unknown_and_a_pending_read_has_failed() -> (
-    None
-):
+def test_connection_loss_leaves_a_pending_write_unknown_and_fails_a_pending_read() -> None:
     """Programmer's Guide, connectionloss: "The ZooKeeper client disconnects from a server when
     there are pending operations to that server"; FAQ: "It doesn't necessarily mean that the request
     failed"."""
@@ -630,7 +624,7 @@ def test_when_a_server_stops_serving_a_pending_write_is_unknown_and_a_pending_re
     assert [link.replies[request].error for request in (write, read)] == ["connection loss"] * 2
 
 
-def test_before_the_first_connection_a_request_waits_and_after_it_is_refused() -> None:
+def test_requests_wait_for_the_first_connection_but_fail_fast_after_a_disconnect() -> None:
     """kazoo's start() blocks until connected; the measured clients (real_servers/index.json): "ops
     while not CONNECTED fail at once"."""
     link = FakeLink(ZooKeeper, 3)
@@ -643,7 +637,7 @@ def test_before_the_first_connection_a_request_waits_and_after_it_is_refused() -
     assert link.replies[late].outcome == "fail"
 
 
-def test_a_session_unheard_of_for_its_time_out_is_closed_and_its_client_opens_another() -> None:
+def test_a_partitioned_clients_session_expires_and_the_client_opens_a_new_session() -> None:
     """Programmer's Guide, "ZooKeeper Sessions": "Expirations happens when the cluster does not hear
     from the client within the specified session timeout period"; the client "will not be notified
     of the session expiration until/unless it is able to re-establish a connection to the cluster".
@@ -686,7 +680,7 @@ def test_sessions_survive_the_election_of_another_leader() -> None:
         ({"tick_phase_us": 2_000_000}, "tick_phase"),
     ],
 )
-def test_settings_that_make_no_sense_are_refused(wrong: dict[str, int], says: str) -> None:
+def test_invalid_settings_are_rejected(wrong: dict[str, int], says: str) -> None:
     with pytest.raises(InputError, match=says):
         FakeLink(ZooKeeper, 3, ZooKeeperSettings(**wrong))
 
@@ -751,7 +745,7 @@ def heal_a_deposed_leader(policy: type[ZooKeeper]) -> list[Any]:
         (heal_a_deposed_leader, TruncationForgotten, ["kept", "kept", "kept"]),
     ],
 )
-def test_each_story_tells_the_broken_variant_from_the_sound_policy(
+def test_scenario_tests_distinguish_protocol_mutants_from_the_correct_policy(
     story: Any, broken: type[ZooKeeper], sound: Any
 ) -> None:
     assert story(ZooKeeper) == sound
@@ -790,7 +784,7 @@ def share(record: Record, nodes: tuple[int, ...], f: str, since: int, until: int
 
 
 @pytest.mark.parametrize("variant", ["leader_cut", "follower_cut"])
-def test_availability_in_a_cut_of_ten_seconds_is_that_of_real_servers(variant: str) -> None:
+def test_availability_in_a_ten_second_partition_matches_real_zookeeper(variant: str) -> None:
     entry = json.loads((REAL_SERVERS / "index.json").read_text())[f"zookeeper_{variant}_D10"]
     record = run(
         {"leader_cut": "leader-minority", "follower_cut": "majority"}[variant],
@@ -818,7 +812,7 @@ def test_availability_in_a_cut_of_ten_seconds_is_that_of_real_servers(variant: s
     assert (last - cut) / SECOND == pytest.approx(entry["median"]["min_last_ok_r"], abs=0.1)
 
 
-def test_the_recorded_run_of_real_servers_breaks_no_rule_that_the_policy_keeps() -> None:
+def test_the_recorded_real_zookeeper_history_never_reads_a_failed_write() -> None:
     """No acknowledged write was lost there, and failed writes were never read; test_every_policy.py
     asks the same of runs here."""
     path = REAL_SERVERS / "zookeeper_leader_cut_D10.jsonl.gz"
@@ -828,7 +822,7 @@ def test_the_recorded_run_of_real_servers_breaks_no_rule_that_the_policy_keeps()
     assert failed and not failed & {o["result"] for o in history if o["f"] == "read"}
 
 
-def test_the_same_trial_gives_the_same_bytes() -> None:
+def test_rerunning_a_trial_gives_the_same_digest() -> None:
     assert (
         run("leader-minority", 12 * SECOND, 4).digest()
         == run("leader-minority", 12 * SECOND, 4).digest()

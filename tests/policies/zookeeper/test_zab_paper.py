@@ -65,7 +65,7 @@ def write(server: ZooKeeper, src: int, value: str) -> None:
 @pytest.mark.parametrize(
     ("accepted", "epoch", "answer"), [(3, 5, (4, 5)), (5, 5, (-1, 5)), (6, 5, None)]
 )
-def test_a_follower_accepts_an_epoch_that_is_not_older_than_one_it_has_accepted(
+def test_a_follower_rejects_an_epoch_older_than_its_accepted_epoch(
     accepted: int, epoch: int, answer: tuple[int, int] | None
 ) -> None:
     """Phase 1, follower: it acknowledges NEWEPOCH(e') where f.p < e', and makes f.p e'.
@@ -83,7 +83,7 @@ def test_a_follower_accepts_an_epoch_that_is_not_older_than_one_it_has_accepted(
 
 
 # ---- phase 2: synchronisation --------------------------------------------------------------------
-def test_a_leader_becomes_active_when_a_quorum_is_in_step() -> None:
+def test_a_leader_becomes_active_once_a_quorum_is_synchronized() -> None:
     """Internals, "Guarantees, Properties, and Definitions": "A leader becomes active only when a
     quorum of followers (The leader counts as a follower as well. You can always vote for yourself )
     has synced up with the leader"."""
@@ -96,7 +96,7 @@ def test_a_leader_becomes_active_when_a_quorum_is_in_step() -> None:
     assert server.serving and [to for to, _ in drain_messages(server, UpToDate)] == [1, 2]
 
 
-def test_a_follower_that_comes_before_its_leaders_port_is_open_tries_again() -> None:
+def test_a_follower_retries_if_the_leaders_port_is_not_yet_open() -> None:
     """Learner.connectToLeader: "Unexpected exception, tries={}, ... connecting to {}", again after
     leaderConnectDelayDuringRetryMs, 100. So did the followers of 9 of 15 elections of real servers
     3.8.0: those that came within 6 ms of their leader's."""
@@ -121,7 +121,7 @@ def test_a_follower_that_comes_before_its_leaders_port_is_open_tries_again() -> 
     assert (SET_TIMER, (follower.learner.register,), 100_000) in drain_effects(follower)
 
 
-def test_a_leader_without_a_quorum_in_step_gives_up_after_init_limit() -> None:
+def test_a_leader_without_a_synchronized_quorum_steps_down_after_init_limit() -> None:
     """Administrator's Guide, initLimit: "Amount of time, in ticks (see tickTime), to allow
     followers to connect and sync to a leader." (Three real servers 3.8.0 of which one followed
     another leader stood still for just those 20 s.)"""
@@ -136,7 +136,7 @@ def test_a_leader_without_a_quorum_in_step_gives_up_after_init_limit() -> None:
     assert server.state == LOOKING and server.leader is None
 
 
-def test_a_follower_that_is_not_in_step_within_init_limit_looks_for_another_leader() -> None:
+def test_a_follower_not_synchronized_within_init_limit_starts_a_new_election() -> None:
     server = standalone_server(3)
     server.on_start()
     server.elected(1)
@@ -148,7 +148,7 @@ def test_a_follower_that_is_not_in_step_within_init_limit_looks_for_another_lead
     assert server.state == LOOKING and server.learner is None
 
 
-def test_a_new_leaders_history_is_acknowledged_when_it_is_on_disk() -> None:
+def test_a_follower_acknowledges_newleader_only_after_persisting_the_new_epoch() -> None:
     """Phase 2, follower: where f.p = e' it sets f.a to e' and accepts the leader's history, in one
     step, and acknowledges NEWLEADER(e', I_e')."""
     server = standalone_server(3)
@@ -165,7 +165,7 @@ def test_a_new_leaders_history_is_acknowledged_when_it_is_on_disk() -> None:
     assert server.db.done == 0 and not server.serving  # committed with UPTODATE
 
 
-def test_a_late_learner_is_sent_what_is_outstanding_before_new_leader() -> None:
+def test_a_late_learner_receives_outstanding_proposals_before_newleader() -> None:
     """LearnerHandler.syncFollower ends with startForwarding, "Queue up any outstanding requests
     enabling the receipt of new requests"; then NEWLEADER is queued."""
     server = broadcasting_leader()
@@ -197,7 +197,7 @@ def in_step(**settings: Any) -> ZooKeeper:
     return server
 
 
-def test_what_is_outstanding_is_logged_with_new_leader_and_committed_later() -> None:
+def test_outstanding_proposals_are_logged_at_newleader_and_committed_later() -> None:
     """ZOOKEEPER-3911: "make sure sync the uncommitted logs before commit them (ACK NEWLEADER)";
     from then on the socket times out after syncLimit."""
     server = in_step()
@@ -216,7 +216,7 @@ def test_what_is_outstanding_is_logged_with_new_leader_and_committed_later() -> 
     ("fails", "next_comes", "joins"),
     [(True, False, False), (True, True, True), (False, False, True)],
 )
-def test_a_learner_fails_on_a_commit_before_up_to_date(
+def test_a_commit_before_uptodate_can_fail_a_learner_as_in_zookeeper_4394(
     fails: bool, next_comes: bool, joins: bool
 ) -> None:
     """ZOOKEEPER-4394, pull request 2152: "NullPointerException when follower receives COMMIT after
@@ -246,7 +246,7 @@ def test_a_leader_proposes_in_increasing_order_of_zxid_in_its_epoch_to_all_follo
     assert {epoch_of(message.zxid) for _, message in proposed} == {1}
 
 
-def test_a_proposal_is_committed_when_a_quorum_has_it_and_all_before_it() -> None:
+def test_proposals_commit_in_zxid_order_once_acknowledged_by_a_quorum() -> None:
     """Phase 3, leader: when a quorum of followers has acknowledged a proposal, it sends COMMIT to
     all; Leader.tryToCommit: "make sure that ops are committed in order"; Internals: "COMMITs are
     processed in order"."""
@@ -265,7 +265,7 @@ def test_a_proposal_is_committed_when_a_quorum_has_it_and_all_before_it() -> Non
     assert server.peek("x") == "b"
 
 
-def test_an_acknowledgement_from_no_follower_of_its_own_counts_for_nothing() -> None:
+def test_an_acknowledgement_from_a_server_that_has_not_joined_is_ignored() -> None:
     server = broadcasting_leader()
     write(server, 1, "a")
     for src in (0, 1):
@@ -274,7 +274,7 @@ def test_an_acknowledgement_from_no_follower_of_its_own_counts_for_nothing() -> 
     assert drain_messages(server, Commit) == []
 
 
-def test_a_follower_acknowledges_what_it_has_logged_and_commits_in_order() -> None:
+def test_a_follower_acknowledges_logged_proposals_and_commits_only_in_order() -> None:
     """Phase 3, follower: it accepts proposals in the order in which they come, and commits one when
     COMMIT has come and all before it are committed. FollowerZooKeeperServer.commit: "Committing
     zxid 0x" ... " but next pending txn 0x" ends the process; ours looks for a leader anew."""
@@ -289,7 +289,7 @@ def test_a_follower_acknowledges_what_it_has_logged_and_commits_in_order() -> No
     assert server.peek("k") == "1.1" and server.state == LOOKING
 
 
-def test_a_follower_takes_proposals_of_its_leader_alone() -> None:
+def test_a_follower_accepts_proposals_only_from_its_leader() -> None:
     """Phase 3, follower: it accepts proposals from its leader: what another server sends is not
     taken."""
     server = following()
@@ -299,7 +299,7 @@ def test_a_follower_takes_proposals_of_its_leader_alone() -> None:
 
 
 # ---- guarantees ----------------------------------------------------------------------------------
-def test_updates_of_a_client_are_applied_in_the_order_in_which_they_were_sent() -> None:
+def test_a_clients_updates_are_applied_in_fifo_order() -> None:
     """Programmer's Guide, Sequential Consistency: "Updates from a client will be applied in the
     order that they were sent."
     """
@@ -313,7 +313,7 @@ def test_updates_of_a_client_are_applied_in_the_order_in_which_they_were_sent() 
         )
 
 
-def test_what_was_applied_persists_whoever_leads() -> None:
+def test_an_acknowledged_write_survives_repeated_leader_crashes() -> None:
     """Programmer's Guide, Reliability: "Once an update has been applied, it will persist from that
     time forward until a client overwrites the update."
     """
@@ -332,7 +332,9 @@ def test_what_was_applied_persists_whoever_leads() -> None:
 
 
 @pytest.mark.parametrize(("asked_s", "granted_s"), [(1, 4), (10, 10), (60, 40)])
-def test_a_sessions_time_out_is_granted_within_2_and_20_ticks(asked_s: int, granted_s: int) -> None:
+def test_the_granted_session_timeout_is_clamped_to_2_to_20_ticks(
+    asked_s: int, granted_s: int
+) -> None:
     """Programmer's Guide: "The current implementation requires that the timeout be a minimum of 2
     times the tickTime ... and a maximum of 20 times the tickTime."
     """
@@ -342,7 +344,7 @@ def test_a_sessions_time_out_is_granted_within_2_and_20_ticks(asked_s: int, gran
     )
 
 
-def test_what_a_power_outage_takes_from_all_servers_at_once_is_none_of_what_was_answered() -> None:
+def test_an_acknowledged_write_survives_a_power_failure_of_all_servers() -> None:
     """Internals: "we must be able to recover from correlated failures such as power outages";
     "Acknowledgement means the server has recorded the proposal to persistent storage"."""
     link = ensemble(3, sync_us=2_000)
@@ -357,9 +359,7 @@ def test_what_a_power_outage_takes_from_all_servers_at_once_is_none_of_what_was_
     assert link.replies[unanswered].outcome == "info" and link.values("x") == ["a"] * 3
 
 
-def test_what_a_new_leader_had_seen_of_an_earlier_epoch_is_committed_before_it_becomes_active() -> (
-    None
-):
+def test_a_new_leader_commits_proposals_of_earlier_epochs_before_becoming_active() -> None:
     """Internals, Summary: "any uncommitted proposals from a previous epoch seen by a new leader
     will be committed by that leader before it becomes active"; so is what the old leader alone had
     delivered: "If a message m, is delivered by one server, message m will be eventually delivered

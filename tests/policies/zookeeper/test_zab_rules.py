@@ -53,7 +53,7 @@ TICK = 2 * SECOND
 
 
 # ---- election ------------------------------------------------------------------------------------
-def test_what_was_heard_in_an_earlier_election_counts_no_more() -> None:
+def test_votes_from_an_earlier_election_are_discarded() -> None:
     """FastLeaderElection.lookForLeader: recvset and outofelection are the call's own: a new look
     begins with none."""
     server = standalone_server(5)
@@ -68,7 +68,7 @@ def test_what_was_heard_in_an_earlier_election_counts_no_more() -> None:
     assert server.state == FOLLOWING
 
 
-def test_a_leader_that_says_so_in_this_round_is_followed_with_those_who_still_vote_for_it() -> None:
+def test_a_leading_notification_counts_with_the_votes_of_the_same_round() -> None:
     """lookForLeader, case LEADING: "Consider all notifications from the same epoch together": votes
     of this round and the leader's own word."""
     server = standalone_server(5)
@@ -79,7 +79,7 @@ def test_a_leader_that_says_so_in_this_round_is_followed_with_those_who_still_vo
     assert server.state == FOLLOWING and server.learner is not None and server.learner.leader == 4
 
 
-def test_a_server_that_does_not_look_counts_no_votes() -> None:
+def test_a_following_server_replies_to_votes_without_counting_them() -> None:
     """FastLeaderElection.WorkerReceiver: who is not looking answers a looking one with its vote,
     and hands nothing to its own election."""
     server = looking_server()
@@ -94,7 +94,7 @@ def test_a_server_that_does_not_look_counts_no_votes() -> None:
     assert [to for to, _ in drain_messages(server, type(before))] == [2]
 
 
-def test_in_a_newer_round_a_server_votes_anew_from_its_own_history() -> None:
+def test_a_newer_election_round_resets_a_servers_vote() -> None:
     """lookForLeader: "if (n.electionEpoch > logicalclock.get()) ... updateProposal" with the better
     of the notification and its own initial vote: what it had come to in the older round is void."""
     server = standalone_server(5)
@@ -113,7 +113,7 @@ def test_in_a_newer_round_a_server_votes_anew_from_its_own_history() -> None:
     assert (server.election.vote.leader, server.election.vote.round) == (2, 5)
 
 
-def test_the_last_vote_goes_out_once_when_the_connection_stands() -> None:
+def test_the_last_vote_is_sent_once_per_established_connection() -> None:
     """QuorumCnxManager: one queue for each peer, whose last vote is kept, and sent when the
     connection stands."""
     server = standalone_server(3)
@@ -134,7 +134,7 @@ def armed(server: ZooKeeper) -> list[int]:
     return [effect[2] for effect in drain_effects(server) if effect[:2] == limit]
 
 
-def test_each_phase_of_a_new_leader_has_init_limit_ticks() -> None:
+def test_each_leader_activation_phase_times_out_after_init_limit_ticks() -> None:
     """Leader.getEpochToPropose, waitForEpochAck, waitForNewLeaderAck: each waits
     "self.getInitLimit() * self.getTickTime()", and throws where no quorum came."""
     server = standalone_server(3)
@@ -152,7 +152,7 @@ def test_each_phase_of_a_new_leader_has_init_limit_ticks() -> None:
     assert (CANCEL_TIMER, (server.leader.on_init_limit,)) in drain_effects(server)
 
 
-def test_a_leader_that_nobody_connects_to_looks_again() -> None:
+def test_a_leader_without_followers_starts_a_new_election_after_init_limit() -> None:
     server = standalone_server(3)
     server.on_start()
     server.elected(0)
@@ -161,7 +161,7 @@ def test_a_leader_that_nobody_connects_to_looks_again() -> None:
     assert server.state == LOOKING and server.leader is None
 
 
-def test_a_learner_has_init_limit_and_sync_limit_ticks_to_come_in_step() -> None:
+def test_a_learner_has_init_limit_plus_sync_limit_ticks_to_synchronize() -> None:
     """LearnerHandler.run: "tickOfNextAckDeadline = learnerMaster.getTickOfInitialAckDeadline()",
     self.tick + initLimit + syncLimit: so long it counts as in step."""
     server = broadcasting_leader(3)
@@ -176,7 +176,7 @@ def test_a_learner_has_init_limit_and_sync_limit_ticks_to_come_in_step() -> None
     assert ticks // 2 in (15, 16)
 
 
-def test_a_learner_that_connects_and_says_no_more_is_dropped_after_init_limit() -> None:
+def test_a_learner_that_stalls_after_connecting_is_dropped_after_init_limit() -> None:
     """LearnerHandler: the socket's time-out is tickTime x initLimit until the learner is in step."""
     server = standalone_server(3)
     server.on_start()
@@ -190,7 +190,7 @@ def test_a_learner_that_connects_and_says_no_more_is_dropped_after_init_limit() 
     assert not server.leader.learners
 
 
-def test_a_learner_that_is_silent_for_sync_limit_is_dropped() -> None:
+def test_an_unresponsive_learner_is_dropped_after_sync_limit() -> None:
     """LearnerHandler: sock.setSoTimeout(syncLimit x tickTime): its read throws, and the leader
     forgets it."""
     server = broadcasting_leader(5)
@@ -202,7 +202,7 @@ def test_a_learner_that_is_silent_for_sync_limit_is_dropped() -> None:
     assert set(server.leader.learners) == {2}
 
 
-def test_only_who_is_in_step_is_timed_for_a_proposal() -> None:
+def test_the_proposal_timeout_applies_only_to_synchronized_learners() -> None:
     """LearnerHandler.SyncLimitCheck: "start()" is called when NEWLEADER was acknowledged;
     updateProposal does nothing before."""
     server = broadcasting_leader(5)
@@ -214,7 +214,7 @@ def test_only_who_is_in_step_is_timed_for_a_proposal() -> None:
     assert timed == {1: make_zxid(1, 2), 2: make_zxid(1, 2), 3: 0}
 
 
-def test_the_oldest_proposal_without_an_acknowledgement_is_the_one_that_is_timed() -> None:
+def test_the_sync_limit_check_times_the_oldest_unacknowledged_proposal() -> None:
     """SyncLimitCheck.updateAck: the current one's acknowledgement makes the next one current; the
     next one's, "ACK for 0x{} received before ACK for 0x{}", leaves no next."""
     peer = standalone_server(3)
@@ -237,7 +237,7 @@ def test_the_oldest_proposal_without_an_acknowledgement_is_the_one_that_is_timed
     "refused",
     [lambda server: server.on_message(1, NotLeading()), lambda server: server.on_disconnected(1)],
 )
-def test_a_follower_tries_its_leader_five_times(refused: Any) -> None:
+def test_a_follower_tries_to_connect_to_its_leader_five_times(refused: Any) -> None:
     """Learner.connectToLeader: "for (int tries = 0; tries < 5 && socket.get() == null; tries++)", a
     port or a host that refuses; then "Unexpected exception, retries exceeded"."""
     server = standalone_server(3)
@@ -254,7 +254,7 @@ def test_a_follower_tries_its_leader_five_times(refused: Any) -> None:
     assert server.state == LOOKING and server.learner is None
 
 
-def test_a_follower_that_is_in_step_does_not_try_again_when_the_connection_ends() -> None:
+def test_a_registered_follower_starts_an_election_when_its_leader_disconnects() -> None:
     server = standalone_server(3)
     server.on_start()
     server.elected(1)
@@ -263,7 +263,7 @@ def test_a_follower_that_is_in_step_does_not_try_again_when_the_connection_ends(
     assert server.state == LOOKING
 
 
-def test_an_acknowledgement_of_another_epoch_is_no_acknowledgement_of_this_one() -> None:
+def test_ackepoch_for_a_different_epoch_is_ignored() -> None:
     """DSN 2011, phase 1: acknowledgements of NEWEPOCH(e'): of this epoch."""
     server = standalone_server(3)
     server.on_start()
@@ -276,7 +276,7 @@ def test_an_acknowledgement_of_another_epoch_is_no_acknowledgement_of_this_one()
     assert server.current == 5
 
 
-def test_a_commit_that_comes_before_new_leader_is_applied_when_the_learner_serves() -> None:
+def test_a_commit_received_before_newleader_is_applied_once_the_learner_serves() -> None:
     """Learner.syncWithLeader: until UPTODATE commits go to packetsCommitted, and are applied after
     it."""
     server = standalone_server(3)
@@ -291,7 +291,7 @@ def test_a_commit_that_comes_before_new_leader_is_applied_when_the_learner_serve
     assert server.serving and server.peek("k") == "1.1" and server.state == FOLLOWING
 
 
-def test_a_session_that_reconnects_has_its_whole_time_again() -> None:
+def test_revalidating_a_session_resets_its_timeout() -> None:
     """Leader.revalidateSession asks checkIfValidGlobalSession, which is touchSession: the client
     was heard of."""
     server = broadcasting_leader(3)
@@ -308,7 +308,7 @@ def test_a_session_that_reconnects_has_its_whole_time_again() -> None:
     assert [to for to, _ in drain_messages(server, Ping)][-2:] == [1, 2]
 
 
-def test_a_leader_counts_only_those_who_have_acknowledged_its_epoch() -> None:
+def test_a_leader_adopts_its_epoch_only_after_ackepoch_from_a_quorum() -> None:
     """DSN 2011, phase 1: acknowledgements of the new epoch from a quorum: of five, itself and one
     are none."""
     server = standalone_server(5)
@@ -322,7 +322,7 @@ def test_a_leader_counts_only_those_who_have_acknowledged_its_epoch() -> None:
     assert server.current == 1 and elected_leader(5).current == 1
 
 
-def test_only_a_connected_clients_session_is_heard_of() -> None:
+def test_only_sessions_of_connected_clients_are_kept_alive() -> None:
     """LearnerHandler.ping, and Learner.ping: the sessions that were touched: a client without a
     connection is not heard of."""
     server = ensemble(3).replica(0)
@@ -344,7 +344,7 @@ def told() -> tuple[Database, list[Any], list[Any]]:
 
 
 @pytest.mark.parametrize("kept", range(6))
-def test_a_truncation_drops_just_what_is_newer_and_what_nobody_saw_was_never_discarded(
+def test_truncation_drops_newer_transactions_and_reports_only_applied_ones_as_discarded(
     kept: int,
 ) -> None:
     """ZKDatabase.truncateLog: "Truncate the ZKDatabase to the specified zxid"."""
@@ -372,7 +372,7 @@ def test_a_truncation_drops_just_what_is_newer_and_what_nobody_saw_was_never_dis
         (0, 1, False),
     ],
 )
-def test_what_follows_in_a_log_is_the_next_of_its_epoch_or_the_first_of_a_newer_one(
+def test_the_next_zxid_must_be_consecutive_or_the_first_of_a_newer_epoch(
     epoch: int, counter: int, follows: bool
 ) -> None:
     """Learner.syncWithLeader: "Got zxid 0x{} expected 0x{}", lastQueued + 1: a warning there, over
@@ -383,7 +383,7 @@ def test_what_follows_in_a_log_is_the_next_of_its_epoch_or_the_first_of_a_newer_
     )
 
 
-def test_a_snapshot_discards_what_it_does_not_hold_and_nothing_that_it_does() -> None:
+def test_a_snapshot_discards_only_transactions_beyond_its_zxid() -> None:
     """LearnerHandler: a SNAP replaces the learner's tree: what it had applied beyond it is gone,
     what is up to it is in it."""
     db, applied, discarded = told()
@@ -398,7 +398,7 @@ def test_a_snapshot_discards_what_it_does_not_hold_and_nothing_that_it_does() ->
     )
 
 
-def test_what_is_dropped_from_memory_leaves_its_last_zxid() -> None:
+def test_evicting_transactions_from_the_in_memory_log_keeps_the_last_evicted_zxid() -> None:
     """ZKDatabase.addCommittedProposal: "if (committedLog.size() > commitLogCount) {
     committedLog.remove(); minCommittedLog = committedLog.peek().packet.getZxid(); }"."""
     db, _, _ = told()
@@ -413,7 +413,7 @@ def test_what_is_dropped_from_memory_leaves_its_last_zxid() -> None:
     assert db.last_zxid() == make_zxid(1, 2)
 
 
-def test_memory_serves_a_learner_that_the_newest_file_does_not_reach() -> None:
+def test_the_in_memory_log_provides_a_diff_that_the_newest_log_file_does_not_cover() -> None:
     """LearnerHandler.syncFollower: the committedLog first; the file only where the learner is
     before it."""
     leader = database([], 500, on_disk=True)
@@ -427,7 +427,7 @@ def test_memory_serves_a_learner_that_the_newest_file_does_not_reach() -> None:
     )
 
 
-def test_an_ensemble_goes_on_when_a_server_was_elected_that_holds_a_proposal_alone() -> None:
+def test_a_re_elected_leader_commits_a_proposal_that_no_other_server_had_logged() -> None:
     """DSN 2011, phase 2: a new leader's whole history is committed, also what only it had logged."""
     link = ensemble(3)
     link.wait(link.request(2, "write", "x", "a"))
@@ -446,7 +446,7 @@ def test_an_ensemble_goes_on_when_a_server_was_elected_that_holds_a_proposal_alo
     )
 
 
-def test_a_log_that_is_replayed_is_told_with_all_that_it_replaced() -> None:
+def test_log_replay_records_the_final_value_with_all_superseded_values() -> None:
     """Another server may have applied any of it, and died since: what that one showed was replaced, and
     is not lost."""
     told: list[Any] = []

@@ -39,7 +39,7 @@ def ensembles(record: Record, node: int) -> list[tuple[float, tuple[int, ...]]]:
     ]
 
 
-def test_a_newcomer_follows_first_and_votes_when_it_is_in_step() -> None:
+def test_a_new_server_becomes_a_voter_once_synchronized() -> None:
     """zookeeperReconfig.md: "After connecting to the current leader, joiners become non-voting
     followers"; Leader.isQuorumSynced."""
     record = trial("6s add D", reconfig_enabled=True)
@@ -55,20 +55,20 @@ def test_a_newcomer_follows_first_and_votes_when_it_is_in_step() -> None:
         (("6s crash A", "20s replace A by D", "40s crash B"), True),
     ],
 )
-def test_whether_a_further_loss_is_survived_depends_on_the_order(
+def test_the_order_of_add_and_remove_decides_whether_another_crash_is_tolerated(
     steps: tuple[str, ...], survives: bool
 ) -> None:
     record = trial(*steps, reconfig_enabled=True)
     assert (last_write(record) > 59) == survives
 
 
-def test_without_a_quorum_of_the_new_ensemble_it_is_refused() -> None:
+def test_reconfig_is_rejected_without_a_quorum_of_the_new_ensemble() -> None:
     """PrepRequestProcessor: NewConfigNoQuorum. The newcomer's machine is down, and one of three."""
     record = trial("1s crash-host D", "6s crash A", "20s add D", reconfig_enabled=True)
     assert record.faults[-1].note == NO_QUORUM and last_write(record) > 59
 
 
-def test_most_still_restart_all_with_another_configuration() -> None:
+def test_without_reconfig_enabled_adding_a_server_uses_a_rolling_restart() -> None:
     """reconfigEnabled is false in 3.8. One after another, the leader last."""
     record = trial("6s add D")
     assert [ensembles(record, node)[0][0] for node in (0, 1, 2)] == [6.0, 16.0, 36.0]
@@ -76,7 +76,7 @@ def test_most_still_restart_all_with_another_configuration() -> None:
     assert last_write(record) > 59
 
 
-def test_an_empty_disk_is_taken_without_a_question() -> None:
+def test_a_server_with_a_wiped_disk_rejoins_and_serves_within_seconds() -> None:
     """Measured: a server that came back without its data served 2.7 s after its start, like one that
     kept it."""
     record = trial("6s wipe A", nodes=3, duration="20s")
@@ -85,7 +85,7 @@ def test_an_empty_disk_is_taken_without_a_question() -> None:
     assert not any(one.what == "exits" for one in record.members)
 
 
-def test_a_server_that_forgot_votes_for_one_that_never_knew() -> None:
+def test_a_quorum_of_a_wiped_server_and_a_stale_server_loses_an_acknowledged_write() -> None:
     """B misses a write that A and C took; C forgets it while A is away: B and C are a quorum."""
     steps = (
         *("3s crash B", "8s write x = 1 at A", "12s crash A", "13s wipe C", "14s restart B"),
@@ -98,7 +98,7 @@ def test_a_server_that_forgot_votes_for_one_that_never_knew() -> None:
     assert linearizable_register(record.history).status == "invalid"
 
 
-def test_both_loops_leave_the_same_bytes() -> None:
+def test_membership_changes_are_identical_with_and_without_lookahead_windows() -> None:
     steps = ["2s crash A", "8s replace A by D", "12s wipe D for 1s"]
     load = {"rate": 10, "keys": 2}
     plain = {"policy": "zookeeper", "nodes": 4, "duration": "15s", "workload": load}

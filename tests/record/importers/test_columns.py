@@ -116,13 +116,15 @@ def told(tmp_path: Path, text: str, name: str = "h.csv", **options: Any) -> tupl
         "fence",
     ],
 )
-def test_a_log_is_judged_under_whatever_names(tmp_path: Path, text: str) -> None:
+def test_a_history_gets_the_same_verdict_under_any_common_column_names(
+    tmp_path: Path, text: str
+) -> None:
     assert told(tmp_path, text.replace("{}", "12"), initial="null")[0] == 0
     status, said = told(tmp_path, text.replace("{}", "99"), initial="null")
     assert (status, "99" in said) == (1, True), said
 
 
-def test_columns_can_be_told(tmp_path: Path) -> None:
+def test_the_columns_option_maps_unrecognized_column_names_to_fields(tmp_path: Path) -> None:
     odd = TABLE.replace("client,op", "baker,what").replace("{}", "12")
     status, said = told(tmp_path, odd)
     assert status == 2 and "process is missing. The row has invoke, complete, baker" in said
@@ -133,7 +135,7 @@ def test_columns_can_be_told(tmp_path: Path) -> None:
     assert "takes FIELD=COLUMN" in told(tmp_path, odd, columns="baker")[1]
 
 
-def test_a_field_that_is_not_looked_at_is_said(tmp_path: Path) -> None:
+def test_an_ignored_field_produces_a_warning(tmp_path: Path) -> None:
     row = {"process": 1, "f": "write", "thing": "bun", "value": 1, "invoke": 1, "complete": 2}
     (tmp_path / "h.jsonl").write_text(lines(row))
     with pytest.warns(match="These fields are ignored: thing"):
@@ -144,7 +146,7 @@ def test_a_field_that_is_not_looked_at_is_said(tmp_path: Path) -> None:
         assert read_history(tmp_path / "h.jsonl", {"key": "thing"})[0].key == "bun"
 
 
-def test_outcomes_have_other_words(tmp_path: Path) -> None:
+def test_outcome_synonyms_map_to_ok_info_and_fail(tmp_path: Path) -> None:
     text = "process,f,value,status,invoke,complete\n"
     words = ("Success", "timeout", "ERROR", "rejected", "timed out")
     text += "".join(f"{i},write,{i},{word},{i}0,{i}5\n" for i, word in enumerate(words))
@@ -159,7 +161,9 @@ def test_outcomes_have_other_words(tmp_path: Path) -> None:
     ]
 
 
-def test_an_answer_is_an_outcome_where_nothing_else_tells_it(tmp_path: Path) -> None:
+def test_timeout_is_an_outcome_in_the_result_column_unless_written_as_a_value(
+    tmp_path: Path,
+) -> None:
     """A write that timed out may have happened; `timeout` that was written is a value."""
     late = TABLE.replace("12,ok", "12,timeout")
     (tmp_path / "h.csv").write_text(late.format("12"))
@@ -168,7 +172,7 @@ def test_an_answer_is_an_outcome_where_nothing_else_tells_it(tmp_path: Path) -> 
     assert [op.type for op in read_history(tmp_path / "h.csv")] == ["ok", "ok"]
 
 
-def test_nanoseconds_keep_their_order(tmp_path: Path) -> None:
+def test_nanosecond_timestamps_keep_their_order_after_rounding(tmp_path: Path) -> None:
     """What ended 200 ns before another began was not at the same time."""
     text = "process,f,value,start_ns,end_ns\n0,write,1,1000,1200\n1,write,2,1400,1900\n"
     (tmp_path / "h.csv").write_text(text)
@@ -191,12 +195,16 @@ def test_nanoseconds_keep_their_order(tmp_path: Path) -> None:
         ([None, ""], "start", None),
     ],
 )
-def test_times_have_units(cells: list[Any], name: str, meant: int | None) -> None:
+def test_timestamps_in_different_units_are_converted_to_nanoseconds(
+    cells: list[Any], name: str, meant: int | None
+) -> None:
     assert parse_times_ns(cells, name, "us")[0] == meant
 
 
 @given(st.integers(1_300_000_000, 2_400_000_000), st.sampled_from(["s", "ms", "us", "ns"]))
-def test_a_day_of_ours_is_known_in_any_unit(second: int, unit: str) -> None:
+def test_the_unit_of_an_epoch_timestamp_is_inferred_from_its_magnitude(
+    second: int, unit: str
+) -> None:
     scale = {"s": 1, "ms": 1000, "us": 10**6, "ns": 10**9}[unit]
     assert parse_times_ns([second * scale], "t", "us") == [second * 10**9]
 
@@ -213,12 +221,14 @@ def test_a_day_of_ours_is_known_in_any_unit(second: int, unit: str) -> None:
         ("hello\n", "nor a row of a table; capray reads JSON Lines"),
     ],
 )
-def test_a_table_that_is_none_is_named(tmp_path: Path, text: str, says: str) -> None:
+def test_a_malformed_table_is_rejected_with_a_single_line_error(
+    tmp_path: Path, text: str, says: str
+) -> None:
     status, said = told(tmp_path, text)
     assert status == 2 and says in said and said.count("\n") == 1, said
 
 
-def test_a_table_of_many_lines_is_one_table(
+def test_a_table_read_in_chunks_keeps_its_value_types_and_line_numbers(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Lines are read some thousand at a time: what a column holds may change between them."""
@@ -231,7 +241,7 @@ def test_a_table_of_many_lines_is_one_table(
     assert "h.csv:10: " in told(tmp_path, text.replace("read,11,", ",11,"))[1]
 
 
-def test_a_history_that_cannot_fit_is_refused_at_once(
+def test_a_history_too_large_for_memory_is_rejected_up_front(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("capray.record.memory_guard.free_bytes", lambda: 1000)
@@ -293,12 +303,14 @@ def ops(*rows: tuple[str, Any, Any]) -> str:
         ([("add", 5, 5), ("decrement", 2, 4), ("read", None, 3)], 1),
     ],
 )
-def test_answers_of_updates_count(tmp_path: Path, rows: list[Any], status: int) -> None:
+def test_the_results_of_update_operations_affect_the_verdict(
+    tmp_path: Path, rows: list[Any], status: int
+) -> None:
     found, said = told(tmp_path, ops(*rows), "h.jsonl")
     assert found == status, said
 
 
-def test_an_answer_that_is_passed_over_is_said(tmp_path: Path) -> None:
+def test_the_output_notes_that_put_results_were_not_checked(tmp_path: Path) -> None:
     said = told(tmp_path, ops(("put", "a", "old"), ("get", None, "a")), "h.jsonl")[1]
     assert "The results of put operations were not checked" in said
 
@@ -306,7 +318,7 @@ def test_an_answer_that_is_passed_over_is_said(tmp_path: Path) -> None:
 # ---- initial values, several logs, what is printed -----------------------------------------------
 
 
-def test_logs_of_one_run_are_judged_as_one(tmp_path: Path) -> None:
+def test_the_together_option_checks_several_files_as_a_single_history(tmp_path: Path) -> None:
     head = "process,f,value,result,invoke,complete\n"
     files = [tmp_path / "ann.csv", tmp_path / "bob.csv"]
     files[0].write_text(head + "1,write,71,,100,180\n1,write,72,,300,340\n")
@@ -326,7 +338,7 @@ def test_logs_of_one_run_are_judged_as_one(tmp_path: Path) -> None:
         read_merged_history(files)
 
 
-def test_json_is_json_on_any_terminal(tmp_path: Path) -> None:
+def test_json_output_is_valid_in_any_terminal_encoding(tmp_path: Path) -> None:
     (tmp_path / "h.csv").write_text(TABLE.format("é"), encoding="utf-8")
     for encoding in ("ascii", "utf-8", "latin-1"):
         done = subprocess.run(

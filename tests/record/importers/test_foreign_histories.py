@@ -63,7 +63,7 @@ NAMED = events(
 
 
 @pytest.mark.parametrize("time", [0, None])
-def test_where_times_are_equal_the_order_of_the_events_counts(
+def test_event_order_decides_when_timestamps_are_equal_or_missing(
     tmp_path: Path, time: int | None
 ) -> None:
     text = events(*STALE, "1 invoke read nil", "1 ok read 1", time=time)
@@ -72,7 +72,9 @@ def test_where_times_are_equal_the_order_of_the_events_counts(
 
 
 @pytest.mark.parametrize("consistency", ["linearizable", "ladder"])
-def test_a_process_takes_turns_where_its_operations_touch(tmp_path: Path, consistency: str) -> None:
+def test_back_to_back_operations_are_ordered_only_within_the_same_process(
+    tmp_path: Path, consistency: str
+) -> None:
     """A clock of milliseconds: each operation begins when the former ended."""
     ops = [{"value": 1}, {"value": 2}, {"f": "read", "result": 1}]
     own = [{**op, "process": 0, "invoke": i, "complete": i + 1} for i, op in enumerate(ops)]
@@ -82,26 +84,28 @@ def test_a_process_takes_turns_where_its_operations_touch(tmp_path: Path, consis
     assert told(tmp_path, rows(*others), "h.jsonl", consistency=consistency)[0] == 0
 
 
-def test_times_that_would_turn_a_process_round_give_way_to_the_order(tmp_path: Path) -> None:
+def test_event_order_overrides_timestamps_that_run_backwards_within_a_process(
+    tmp_path: Path,
+) -> None:
     text = events(*STALE).replace(":time 1000000", ":time -1")
     assert told(tmp_path, text)[0] == 1
 
 
-def test_only_the_nemesis_is_no_client(tmp_path: Path) -> None:
+def test_named_processes_are_clients_except_for_the_nemesis(tmp_path: Path) -> None:
     status, said = told(tmp_path, NAMED)
     assert status == 1 and "process client-0 write 1" in said and "process :b" in said
     crash = '{:process :nemesis :type :info :f :kill :value #object[a.b 0x3f1a2b "x"] :time 5}\n'
     assert told(tmp_path, crash + events(*STALE[:2]))[0] == 0
 
 
-def test_reads_may_be_invoked_with_their_answer(tmp_path: Path) -> None:
+def test_a_read_invocation_may_carry_its_result_as_in_knossos(tmp_path: Path) -> None:
     """As Knossos' `complete` writes them."""
     good = events("0 invoke write 1", "0 ok write 1", "1 invoke read 1", "1 ok read 1")
     assert told(tmp_path, good)[0] == 0
     assert told(tmp_path, good.replace(":read :value 1", ":read :value 2"))[0] == 1
 
 
-def test_a_write_may_learn_its_value_from_the_answer(tmp_path: Path) -> None:
+def test_a_write_invoked_with_nil_takes_its_value_from_the_completion(tmp_path: Path) -> None:
     text = events("0 invoke write nil", "0 ok write 5", "1 invoke read nil", "1 ok read 5")
     assert told(tmp_path, text)[0] == 0
     assert told(tmp_path, text.replace(":read :value 5", ":read :value 4"), initial="null")[0] == 1
@@ -132,7 +136,9 @@ def test_keys_may_be_vectors(tmp_path: Path) -> None:
         ("10", "0xA"),
     ],
 )
-def test_equal_values_may_be_written_otherwise(tmp_path: Path, written: str, read: str) -> None:
+def test_equal_edn_values_match_despite_different_notation(
+    tmp_path: Path, written: str, read: str
+) -> None:
     text = events(
         f"0 invoke write {written}",
         f"0 ok write {written}",
@@ -164,14 +170,14 @@ def test_equal_values_may_be_written_otherwise(tmp_path: Path, written: str, rea
         "#_ #_ 1 2 3",
     ],
 )
-def test_what_clojure_prints_is_read_in_a_field_that_is_not_looked_at(
+def test_clojure_specific_syntax_is_accepted_in_an_ignored_field(
     tmp_path: Path, value: str
 ) -> None:
     text = events(*STALE[:2]).replace("}", f" :exception {value}}}")
     assert told(tmp_path, text)[0] == 0
 
 
-def test_edn_values() -> None:
+def test_edn_values_are_parsed_and_round_trip() -> None:
     text = r"{:a #:n{:x 1 :_/y 2 :m/z 3} :b ##NaN :c 1/2 :d [\newline \"] :e #_ 5 6 :f 3N 7 [8]}"
     [(line, value)] = forms("; a comment\n" + text)
     assert line == 2
@@ -190,7 +196,9 @@ def test_edn_values() -> None:
 # ---- values, initial values ----------------------------------------------------------------------
 
 
-def test_another_key_s_value_is_not_taken_for_the_initial_one(tmp_path: Path) -> None:
+def test_a_value_written_to_another_key_is_not_inferred_as_the_initial_value(
+    tmp_path: Path,
+) -> None:
     """Key c gives back what key a was given."""
     text = rows(
         {"key": "a", "value": 1}, {"key": "b", "value": 2}, {"key": "c", "f": "read", "result": 1}
@@ -200,12 +208,12 @@ def test_another_key_s_value_is_not_taken_for_the_initial_one(tmp_path: Path) ->
     assert "The history would be valid if the initial value were 1, not null (--initial)" in said
 
 
-def test_a_value_that_is_taken_for_the_initial_one_is_named(tmp_path: Path) -> None:
+def test_an_inferred_initial_value_is_reported(tmp_path: Path) -> None:
     status, said = told(tmp_path, rows({"f": "read", "result": 3}, {"value": 4}), "h.jsonl")
     assert status == 0 and "3 was read before any operation wrote it" in said
 
 
-def test_a_history_that_nothing_can_contradict_says_so(tmp_path: Path) -> None:
+def test_a_history_without_successful_reads_is_reported_as_uninformative(tmp_path: Path) -> None:
     text = rows({"value": 1, "type": "info", "complete": None}, {"f": "read", "type": "fail"})
     status, said = told(tmp_path, text, "h.jsonl")
     assert status == 1 and "None of the 2 operations succeeded" in said
@@ -239,7 +247,7 @@ def test_a_history_that_nothing_can_contradict_says_so(tmp_path: Path) -> None:
         ([{"f": "add", "value": "a"}, {"f": "read", "result": ["a"]}], 0, "The model is set ("),
     ],
 )
-def test_values_that_a_model_takes_and_does_not(
+def test_each_model_accepts_or_rejects_operations_and_values_with_an_explanation(
     tmp_path: Path, operations: list[dict[str, Any]], status: int, says: str
 ) -> None:
     found, said = told(tmp_path, rows(*operations), "h.jsonl")
@@ -294,7 +302,7 @@ IDS = events(
         (events("0 invoke broadcast 1", "0 ok broadcast 1"), 2, "checks Maelstrom's broadcast"),
     ],
 )
-def test_workloads_of_jepsen_s_and_maelstrom_s(
+def test_jepsen_and_maelstrom_workloads_get_the_expected_model_and_verdict(
     tmp_path: Path, text: str, status: int, says: str
 ) -> None:
     found, said = told(tmp_path, text)
@@ -304,7 +312,7 @@ def test_workloads_of_jepsen_s_and_maelstrom_s(
 # ---- what would make it valid --------------------------------------------------------------------
 
 
-def test_what_people_do_wrong_most_is_told_after_invalid(tmp_path: Path) -> None:
+def test_an_invalid_verdict_hints_at_common_recording_mistakes(tmp_path: Path) -> None:
     def excuse(*operations: dict[str, Any]) -> str:
         status, said = told(tmp_path, rows(*operations), "h.jsonl")
         assert status == 1
@@ -324,7 +332,9 @@ def test_what_people_do_wrong_most_is_told_after_invalid(tmp_path: Path) -> None
     assert not excuse(*apart, {**last, "result": 0})
 
 
-def test_accents_that_look_the_same_are_told(tmp_path: Path) -> None:
+def test_keys_and_values_that_differ_only_in_unicode_normalization_are_flagged(
+    tmp_path: Path,
+) -> None:
     """Stores compare bytes: an accent may be a sign of its own, or one with its letter."""
     one, two = "caf\u00e9", "cafe\u0301"
     table = f"client,op,key,value,result,start,end\n1,write,{one},1,,1,2\n2,write,{two},2,,3,4\n"
@@ -335,7 +345,7 @@ def test_accents_that_look_the_same_are_told(tmp_path: Path) -> None:
     assert "after Unicode normalization" in told(tmp_path, read, "h.jsonl")[1]
 
 
-def test_a_read_of_nil_can_be_asked_to_say_nothing(tmp_path: Path) -> None:
+def test_the_nil_unknown_option_treats_a_nil_read_as_unknown(tmp_path: Path) -> None:
     text = events(*STALE).replace(":read :value 0", ":read :value nil")
     assert told(tmp_path, text)[0] == 1
     assert told(tmp_path, text, nil_unknown=True)[0] == 0
@@ -370,7 +380,9 @@ JSONL = rows({"value": 1}, {"f": "read", "result": 1})
         ),
     ],
 )
-def test_a_file_is_read_as_it_was_saved(tmp_path: Path, name: str, data: bytes) -> None:
+def test_a_file_is_read_regardless_of_encoding_byte_order_mark_or_name(
+    tmp_path: Path, name: str, data: bytes
+) -> None:
     status, said = told(tmp_path, data, name)
     assert status == 0 and "2 operations on 1 key" in said
 
@@ -396,7 +408,9 @@ def test_events_may_be_json_lines(tmp_path: Path) -> None:
         ("PK\x03\x04", "a zip archive or a spreadsheet"),
     ],
 )
-def test_a_form_that_is_not_read_is_named(tmp_path: Path, text: str, says: str) -> None:
+def test_an_unsupported_file_format_is_named_in_the_error(
+    tmp_path: Path, text: str, says: str
+) -> None:
     status, said = told(tmp_path, text, "history.txt")
     assert status == 2 and says in said and said.count("\n") == 1
 
@@ -405,7 +419,7 @@ def _broken_step(state: Any, call: Any) -> Any:
     raise KeyError(call.f)
 
 
-def test_nothing_ends_in_a_traceback_and_later_files_are_checked(
+def test_a_bad_file_or_model_gives_no_traceback_and_later_files_are_still_checked(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     from capray.checkers.specs.builtin import Model
@@ -422,7 +436,7 @@ def test_nothing_ends_in_a_traceback_and_later_files_are_checked(
     assert status == 2 and "h.jsonl: cannot be checked: KeyError: 'write'" in said
 
 
-def test_a_terminal_without_unicode_gets_the_answer(tmp_path: Path) -> None:
+def test_an_ascii_terminal_gets_the_verdict_with_unicode_escaped(tmp_path: Path) -> None:
     (tmp_path / "h.jsonl").write_text(rows({"value": "é"}, {"f": "read"}), encoding="utf-8")
     done = subprocess.run(
         [sys.executable, "-m", "capray", "check", str(tmp_path / "h.jsonl")],
@@ -434,7 +448,7 @@ def test_a_terminal_without_unicode_gets_the_answer(tmp_path: Path) -> None:
     assert done.returncode == 1 and "writes x = \\xe9" in done.stdout and not done.stderr
 
 
-def test_ties_of_one_process_come_back_from_edn(tmp_path: Path) -> None:
+def test_tied_timestamps_within_a_process_round_trip_through_edn(tmp_path: Path) -> None:
     """Its next operation begins in the microsecond in which the former ended."""
     ops = [
         operation(process, "write", begin, end, key=None, value=value)
@@ -444,7 +458,7 @@ def test_ties_of_one_process_come_back_from_edn(tmp_path: Path) -> None:
     assert read_history(tmp_path / "h.edn") == ops
 
 
-def test_nodes_may_have_names(tmp_path: Path) -> None:
+def test_node_names_are_mapped_to_node_numbers(tmp_path: Path) -> None:
     def nodes(*names: str) -> list[int | None]:
         (tmp_path / "h.jsonl").write_text(rows(*[{"node": name} for name in names]))
         return [op.node for op in read_history(tmp_path / "h.jsonl")]
@@ -456,7 +470,9 @@ def test_nodes_may_have_names(tmp_path: Path) -> None:
         nodes([1])  # type: ignore[arg-type]
 
 
-def test_a_queue_without_order_is_told(tmp_path: Path) -> None:
+def test_a_queue_that_only_reorders_items_gets_a_hint_about_jepsens_total_queue(
+    tmp_path: Path,
+) -> None:
     ops = [("enqueue", 1), ("enqueue", 2), ("dequeue", 2), ("dequeue", 1)]
     text = "".join(
         events(
@@ -480,7 +496,7 @@ def test_a_queue_without_order_is_told(tmp_path: Path) -> None:
         ("3", "0", "2", ""),
     ],
 )
-def test_what_jepsen_and_maelstrom_ask_is_told_beside_the_verdict(
+def test_an_invalid_verdict_notes_a_weaker_jepsen_or_maelstrom_check_that_passes(
     tmp_path: Path, added: str, first: str, last: str, holds: str
 ) -> None:
     reads = ["1 invoke read nil", f"1 ok read {first}", "1 invoke read nil", f"1 ok read {last}"]

@@ -67,7 +67,9 @@ def as_events(ops: list[Operation], folder: Path) -> Iterator[tuple[str, bytes]]
 # each is judged in 14 forms
 @settings(max_examples=settings.default.max_examples // 2)
 @given(st.sampled_from(sorted(KINDS)), st.integers(0, 10**6), st.integers(1, 3))
-def test_every_form_gets_one_verdict(model: str, seed: int, keys: int) -> None:
+def test_a_history_gets_the_same_verdict_in_every_file_format(
+    model: str, seed: int, keys: int
+) -> None:
     ops = random_history(MODELS[model], seed, keys=keys)
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
@@ -89,7 +91,9 @@ VALUES = st.recursive(
 @example([(":ok", ["nil", 1], False)])  # words that look like none
 @example([(":ok", ["null", None], False)])
 @given(st.lists(st.tuples(st.sampled_from([":ok", ":info"]), VALUES, st.booleans()), min_size=1))
-def test_lines_are_read_as_the_whole_reader_reads_them(events: list[tuple[str, Any, bool]]) -> None:
+def test_the_fast_line_reader_agrees_with_the_full_edn_parser(
+    events: list[tuple[str, Any, bool]],
+) -> None:
     """By patterns, as JSON, or form by form: whatever stands in a value."""
     text = "".join(
         dumps({":type": kind, ":value": value, **({":error": ":late"} if late else {}), ":time": 7})

@@ -54,7 +54,7 @@ def test_each_send_and_poll_is_an_operation(tmp_path: Path) -> None:
     assert check(ops).status == "valid"
 
 
-def test_they_are_read_quickly_as_the_whole_reader_reads_them() -> None:
+def test_the_fast_parser_for_sends_and_polls_agrees_with_the_full_edn_parser() -> None:
     cells = [
         "[[:send 3 5]]",
         "[[:send :x [0 -5]] [:poll {:x [[0 :a] [1 nil]], :y []}] [:poll]]",
@@ -78,7 +78,9 @@ def test_they_are_read_quickly_as_the_whole_reader_reads_them() -> None:
         (":info, :process 1", ":fail, :process 1", "a refused record was written"),
     ],
 )
-def test_what_is_wrong_is_found(tmp_path: Path, was: str, instead: str, says: str) -> None:
+def test_anomalies_such_as_lost_records_are_detected_in_a_jepsen_kafka_history(
+    tmp_path: Path, was: str, instead: str, says: str
+) -> None:
     assert was in RUN
     (tmp_path / "history.edn").write_text(RUN.replace(was, instead))
     evidence = check(read_history(tmp_path / "history.edn")).evidence

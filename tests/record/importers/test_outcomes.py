@@ -39,14 +39,14 @@ def told(tmp_path: Path, text: str, name: str = "h.csv", **options: str) -> tupl
         ("outcome", "ok", "DEADLINE_EXCEEDED"),
     ],
 )
-def test_a_log_says_in_its_own_way_that_a_write_failed(
+def test_a_failed_write_is_recognized_from_various_outcome_columns(
     tmp_path: Path, column: str, well: str, badly: str
 ) -> None:
     assert told(tmp_path, LAMP.format(column, well, badly))[0] == 0
     assert told(tmp_path, LAMP.format(column, well, well))[0] == 1
 
 
-def test_what_went_wrong_somehow_may_have_happened() -> None:
+def test_an_unrecognized_error_message_makes_the_outcome_indeterminate() -> None:
     ends = {"timeout": "info", "rejected": "fail", "out of memory": "info", None: "", "<nil>": ""}
     assert {error: outcome_of_error(error) for error in ends} == ends
     assert [parse_outcome(word) for word in ("Timed out", "FAILED", "queued")] == [
@@ -65,7 +65,7 @@ def test_what_went_wrong_somehow_may_have_happened() -> None:
         ("answer", "on", "out", "result"),
     ],
 )
-def test_a_column_that_might_change_the_verdict_is_taken_or_refused(
+def test_an_unused_column_that_could_change_the_verdict_must_be_mapped_or_ignored(
     tmp_path: Path, column: str, well: str, badly: str, field: str
 ) -> None:
     """Beside it stands a column of each usual name, but for its own field's."""
@@ -78,7 +78,7 @@ def test_a_column_that_might_change_the_verdict_is_taken_or_refused(
     assert told(tmp_path, same)[0] == 1, "where it tells nothing new it is passed over"
 
 
-def test_two_columns_may_tell_one_outcome(tmp_path: Path) -> None:
+def test_two_outcome_columns_are_accepted_unless_they_contradict_each_other(tmp_path: Path) -> None:
     """The second may say the same, but not that the first is wrong."""
     both = LAMP.replace("{0}", "status,ok").replace("{1}", "done,true")
     assert told(tmp_path, both.replace("{2}", "timeout,false"))[0] == 0
@@ -89,7 +89,7 @@ def test_two_columns_may_tell_one_outcome(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("names", "well"), [("type,status", "ok"), ("kind,outcome", "ok"), ("event,ok", "true")]
 )
-def test_a_column_called_type_may_have_the_operations(
+def test_a_column_named_type_may_hold_the_operation_names(
     tmp_path: Path, names: str, well: str
 ) -> None:
     text = f"start,end,client,{names},value,result\n5,9,ann,write,{well},on,\n"
@@ -107,7 +107,7 @@ def test_a_column_called_type_may_have_the_operations(
         ("began,duration", "2026-01-31T08:00:00.100Z,30ms", "2026-01-31T08:00:00.{}Z,5ms"),
     ],
 )
-def test_an_end_may_be_told_by_how_long_it_took(
+def test_a_duration_column_may_replace_the_start_or_end_time(
     tmp_path: Path, names: str, first: str, second: str
 ) -> None:
     """The lamp is seen off while it is lit, or after that."""
@@ -116,14 +116,16 @@ def test_an_end_may_be_told_by_how_long_it_took(
     assert told(tmp_path, text.format(170), initial="off")[0] == 1
 
 
-def test_a_length_without_a_unit_is_refused_beside_dates(tmp_path: Path) -> None:
+def test_a_duration_without_a_unit_is_rejected_if_start_times_are_dates(tmp_path: Path) -> None:
     text = "start,took,client,op,value\n2026-01-31T08:00:00Z,30,ann,write,on\n"
     status, said = told(tmp_path, text)
     assert status == 2 and "took: 30 is not accepted; it takes a duration with a unit" in said
 
 
 @pytest.mark.parametrize("clock", ["t", "when", "at", "wall_ms"])
-def test_events_go_by_their_clock_whatever_it_is_called(tmp_path: Path, clock: str) -> None:
+def test_events_are_ordered_by_their_timestamp_column_under_various_names(
+    tmp_path: Path, clock: str
+) -> None:
     """The second write stands last in the file, and came before the read."""
     text = f"{clock},client,event,op,value\n1000000,ann,invoke,write,on\n2000000,ann,ok,write,on\n"
     text += "7000000,cleo,invoke,read,\n8000000,cleo,ok,read,on\n"
@@ -136,19 +138,21 @@ def test_events_go_by_their_clock_whatever_it_is_called(tmp_path: Path, clock: s
 @pytest.mark.parametrize(
     ("write", "read"), [("PUT", "GET"), ("Put", "Get"), ("SET", "GET"), ("insert", "select")]
 )
-def test_operations_are_called_as_stores_call_them(tmp_path: Path, write: str, read: str) -> None:
+def test_put_get_set_insert_and_select_are_recognized_as_writes_and_reads(
+    tmp_path: Path, write: str, read: str
+) -> None:
     text = LAMP.format("error", "", "").replace("write", write).replace("read", read)
     status, said = told(tmp_path, text)
     assert status == 1 and "on" in said
     assert told(tmp_path, text.replace(",,on,", ",,off,"))[0] == 0
 
 
-def test_a_lab_s_appends_are_judged(tmp_path: Path) -> None:
+def test_a_put_append_get_history_is_checked_as_string_concatenation(tmp_path: Path) -> None:
     text = "call,return,client,op,value,output\n1,2,0,Put,a,\n3,4,1,Append,b,\n5,6,2,Get,,{}\n"
     assert [told(tmp_path, text.format(note))[0] for note in ("ab", "ba")] == [0, 1]
 
 
-def test_a_compare_and_set_may_stand_beside_its_key(tmp_path: Path) -> None:
+def test_a_compare_and_set_may_be_written_as_a_key_old_new_triple(tmp_path: Path) -> None:
     events = [(0, ":write [7 1]"), (1, ":cas [7 1 2]"), (2, ":read [7 {}]")]
     text = "".join(
         f"{{:process {process} :type {kind} :f {asked.replace(' ', ' :value ', 1)}}}\n"
@@ -160,7 +164,7 @@ def test_a_compare_and_set_may_stand_beside_its_key(tmp_path: Path) -> None:
     assert {op.key for op in read_history(tmp_path / "h.edn")} == {"7"}
 
 
-def test_remarks_between_events_are_said_and_passed_over(tmp_path: Path) -> None:
+def test_lines_without_a_process_or_operation_are_skipped_with_a_warning(tmp_path: Path) -> None:
     text = '{"time": 1, "type": "info", "note": "warm"}\n'
     for process, f, value in ((0, "write", 4), (1, "read", 4)):
         for kind in ("invoke", "ok"):
@@ -171,7 +175,7 @@ def test_remarks_between_events_are_said_and_passed_over(tmp_path: Path) -> None
         assert told(tmp_path, text, "h.jsonl")[0] == 0
 
 
-def test_jepsen_s_own_log_has_its_time_zone(tmp_path: Path) -> None:
+def test_a_jepsen_log_with_a_time_zone_in_its_timestamps_is_parsed(tmp_path: Path) -> None:
     head = "2026-02-03 11:12:13,014{GMT}\tINFO\t[jepsen worker 3] jepsen.util: "
     text = "".join(
         f"{head}{event}\n"

@@ -123,7 +123,7 @@ def anomalies(folder: Path, text: str, **options: Any) -> list[str]:
 
 @QUICK
 @given(sessions=SESSIONS)
-def test_every_format_returns_the_transactions_that_were_written(
+def test_transactions_round_trip_through_every_format(
     tmp_path_factory: pytest.TempPathFactory, sessions: Sessions
 ) -> None:
     sessions[0][0] = sessions[0][0][0], True
@@ -148,7 +148,9 @@ def test_every_format_returns_the_transactions_that_were_written(
 @given(
     st.sampled_from(list(WRITERS)[:4]), st.integers(0, 400), st.text('[]{}(),:=!-"1x\n', max_size=3)
 )
-def test_a_damaged_file_is_read_or_refused(name: str, position: int, junk: str) -> None:
+def test_a_corrupted_file_is_either_parsed_or_rejected_with_a_single_line_error(
+    name: str, position: int, junk: str
+) -> None:
     text = WRITERS[name]([[([["w", 1, 2], ["r", 2, 0]], True)], [([["r", 1, 2]], False)]])
     position %= len(text)
     try:
@@ -160,7 +162,9 @@ def test_a_damaged_file_is_read_or_refused(name: str, position: int, junk: str) 
 
 
 @pytest.mark.parametrize("name", WRITERS)
-def test_reading_takes_a_linear_number_of_calls(tmp_path: Path, name: str) -> None:
+def test_parsing_cost_grows_linearly_with_the_number_of_transactions(
+    tmp_path: Path, name: str
+) -> None:
     def calls(count: int) -> int:
         session = [([["r", 1, n], ["w", 1, n + 1]], True) for n in range(count)]
         (tmp_path / "h").write_text(WRITERS[name]([session, session]))
@@ -184,7 +188,7 @@ def test_every_format_keeps_the_order_of_a_session(tmp_path: Path, name: str) ->
     assert levels["strong-session-snapshot-isolation"] == "invalid"
 
 
-def test_plume_starts_every_key_at_zero(tmp_path: Path) -> None:
+def test_the_plume_format_starts_every_key_at_zero(tmp_path: Path) -> None:
     assert anomalies(tmp_path, "w(4,8,0,0)\nr(4,0,1,1)\n") == []
     assert anomalies(tmp_path, "w(4,8,0,0)\nr(4,9,1,1)\n") == ["garbage read"]
     assert anomalies(tmp_path, "w(4,8,0,-1)\nr(4,8,1,1)\n") == ["aborted read"]
@@ -214,7 +218,7 @@ def statement_log(*rows: str) -> str:
         (["7,a,delete,y", ",a,commit"], "ok", 2),
     ],
 )
-def test_the_last_rows_decide_the_outcome(
+def test_the_last_statements_of_a_transaction_decide_its_outcome(
     tmp_path: Path, ending: list[str], outcome: str, writes: int
 ) -> None:
     other = ("8,b,begin", "8,b,commit", ",b,update,z,1")
@@ -233,7 +237,7 @@ def test_a_transaction_column_joins_rows_without_begin_and_commit(tmp_path: Path
     assert "h:6: f: 'incr'" in run_check(tmp_path, statement_log(*rows, "q,b,incr,x,1"))["error"]
 
 
-def test_statements_may_be_events(tmp_path: Path) -> None:
+def test_statements_may_be_logged_as_invoke_and_ok_events(tmp_path: Path) -> None:
     rows = [(0, "read", 3), (1, "read", 3), (0, "write", 4), (1, "write", 5)]
     text = "".join(
         f"{{:process {process} :txn {process} :type :{kind} :f :{f} :key 1 :value {value}}}\n"
@@ -243,7 +247,7 @@ def test_statements_may_be_events(tmp_path: Path) -> None:
     assert anomalies(tmp_path, text, initial="3") == ["lost update"]
 
 
-def test_ids_that_never_repeat_are_no_transactions(tmp_path: Path) -> None:
+def test_a_transaction_column_whose_ids_never_repeat_is_ignored(tmp_path: Path) -> None:
     with pytest.warns(InputWarning, match="field tx is ignored"):
         report = run_check(tmp_path, statement_log("1,a,write,x,4", "2,a,read,x,,4"))
     assert report["model"] == "register"
@@ -270,7 +274,9 @@ def test_a_read_of_an_uncommitted_write_is_found(
     assert anomalies(tmp_path, "\n".join(map(json.dumps, rows))) == ["aborted read"]
 
 
-def test_the_memory_estimate_counts_steps(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_memory_estimate_counts_the_reads_and_writes_inside_transactions(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(memory_guard, "free_bytes", lambda: 200_000)
     memory_guard.require_enough_memory('{"f":"read"}\n' * 100, "h")
     with pytest.raises(InputError, match="400 reads and writes.*Do not split transactions by key"):

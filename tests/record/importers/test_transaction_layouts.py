@@ -33,7 +33,9 @@ WRITE_SKEW = [
     ],
 )  # fmt: skip
 @pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
-def test_unreadable_layout_is_named(tmp_path: Path, text: str, layout: str) -> None:
+def test_an_unsupported_transaction_layout_is_named_in_the_error(
+    tmp_path: Path, text: str, layout: str
+) -> None:
     (file := tmp_path / "history.txt").write_text(text)
     with pytest.raises(InputError, match=f"this layout of transactions. The file has {layout}"):
         read_history(file)
@@ -55,13 +57,15 @@ def test_missing_column_is_named_although_the_file_has_sql(tmp_path: Path) -> No
         (":read-committed", "read-committed", "valid"),
     ],
 )
-def test_elle_names_are_accepted(tmp_path: Path, name: str, level: str, status: str) -> None:
+def test_elles_names_for_isolation_levels_are_accepted(
+    tmp_path: Path, name: str, level: str, status: str
+) -> None:
     verdict = check(WRITE_SKEW, name)
     assert (verdict.consistency, verdict.status) == (level, status)
     write_history(file := tmp_path / "h.jsonl", WRITE_SKEW)
     assert check_file(file, consistency=name)[0].verdict == status
 
 
-def test_unsupported_elle_model_names_a_level_that_implies_it() -> None:
+def test_the_error_for_an_unsupported_elle_model_suggests_a_stronger_level() -> None:
     with pytest.raises(InputError, match="such as snapshot-isolation, which implies read-atomic"):
         check(WRITE_SKEW, "read-atomic")

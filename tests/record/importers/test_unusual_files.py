@@ -80,7 +80,7 @@ FORMS = {
 
 
 @pytest.mark.parametrize("form", FORMS)
-def test_each_form_is_judged_as_it_was_meant(tmp_path: Path, form: str) -> None:
+def test_a_stale_read_is_detected_in_every_unusual_file_format(tmp_path: Path, form: str) -> None:
     text = re.sub('["\u201c]{}["\u201d]', "{}", FORMS[form])
     assert told(tmp_path, text.replace("{}", "45"))[0] == 0
     status, said = told(tmp_path, text.replace("{}", "30"))
@@ -88,7 +88,7 @@ def test_each_form_is_judged_as_it_was_meant(tmp_path: Path, form: str) -> None:
 
 
 @given(st.lists(st.lists(st.text("ab1.", max_size=5), min_size=3, max_size=3), max_size=5))
-def test_a_framed_table_keeps_its_cells_and_its_lines(rows: list[list[str]]) -> None:
+def test_stripping_table_borders_preserves_cells_and_rows(rows: list[list[str]]) -> None:
     lines = ["| " + " | ".join(row) + " |" for row in (["x", "y", "z"], *rows)]
     found = strip_table_borders(framed(lines, "|---|---|---|")).split("\n")
     assert [[cell.strip() for cell in line.split("\t")] for line in found[2:-1]] == rows
@@ -102,14 +102,18 @@ kim,5,6,read,101,,ida
 
 
 @pytest.mark.parametrize("name", ["room", "id", "row", "sku"])
-def test_a_column_that_names_the_object_is_not_passed_over(tmp_path: Path, name: str) -> None:
+def test_a_column_that_looks_like_a_key_must_be_mapped_or_ignored(
+    tmp_path: Path, name: str
+) -> None:
     status, said = told(tmp_path, ROOMS.format(name))
     assert status == 2 and f"--columns key={name} to use the field" in said
     assert told(tmp_path, ROOMS.format(name), columns=f"key={name}")[0] == 0
     assert told(tmp_path, ROOMS.format(name), columns=f"other={name}")[0] == 1
 
 
-def test_a_column_that_names_no_object_stops_nothing(tmp_path: Path) -> None:
+def test_an_extra_column_that_does_not_look_like_a_key_does_not_block_the_check(
+    tmp_path: Path,
+) -> None:
     """A number for each request; one under which others' values are read."""
     assert told(tmp_path, ROOMS.format("ticket").replace("read,101", "read,309"))[0] == 1
     assert (
@@ -118,12 +122,14 @@ def test_a_column_that_names_no_object_stops_nothing(tmp_path: Path) -> None:
     )
 
 
-def test_a_lock_s_name_is_a_key_too(tmp_path: Path) -> None:
+def test_a_column_of_lock_names_is_suggested_as_the_key(tmp_path: Path) -> None:
     text = "who,start,end,op,door\nida,1,2,acquire,a\njoe,3,4,acquire,b\nida,5,6,release,a\n"
     assert "key=door" in told(tmp_path, text + "ida,7,8,acquire,c\n")[1]
 
 
-def test_a_line_that_is_still_being_written_is_no_answer(tmp_path: Path) -> None:
+def test_a_truncated_last_line_is_reported_instead_of_causing_a_false_violation(
+    tmp_path: Path,
+) -> None:
     whole = CSV.replace("\n", ",ok\n").replace("result,ok", "result,status")
     status, said = told(tmp_path, whole[: whole.index("{}")] + "4")
     assert status == 0 and "h.txt:4: the last line is cut off" in said
@@ -133,7 +139,7 @@ def test_a_line_that_is_still_being_written_is_no_answer(tmp_path: Path) -> None
     assert "The last line is incomplete" in told(tmp_path, lines[:-9])[1]
 
 
-def test_the_ways_out_lead_to_a_verdict(tmp_path: Path) -> None:
+def test_following_the_suggested_columns_options_leads_to_a_verdict(tmp_path: Path) -> None:
     """Whichever is followed, no refusal comes twice."""
     text = "who,start,end,op,value,result,ok,state,wall_us\n"
     text += "ida,10,20,write,1,,true,timeout,19\njoe,30,40,read,,1,false,done,2\n"
@@ -146,7 +152,7 @@ def test_the_ways_out_lead_to_a_verdict(tmp_path: Path) -> None:
         assert len(seen) >= 2
 
 
-def test_one_time_a_line_is_said_to_be_what_it_is(tmp_path: Path) -> None:
+def test_a_lone_timestamp_column_must_be_mapped_to_invoke_or_complete(tmp_path: Path) -> None:
     text = "when,who,op,value,result,took\n9:00:02,ida,write,1,,1.5s\n9:00:03,joe,read,,0,2s\n"
     status, said = told(tmp_path, text, initial="0")
     assert status == 2 and "complete=when" in said and "invoke=when" in said
@@ -159,7 +165,9 @@ def test_one_time_a_line_is_said_to_be_what_it_is(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("name", "put", "get"), [("Type", "put", "get"), ("OpType", "Put", "Get"), ("Op", 1, 0)]
 )
-def test_porcupine_s_input_has_many_words(tmp_path: Path, name: str, put: Any, get: Any) -> None:
+def test_porcupine_operation_types_are_recognized_under_various_names(
+    tmp_path: Path, name: str, put: Any, get: Any
+) -> None:
     rows = [
         {"Input": {name: put, "Key": "jam", "Value": "a"}, "Output": {"Value": ""}},
         {"Input": {name: get, "Key": "jam", "Value": ""}, "Output": {"Value": "{}"}},
@@ -169,19 +177,21 @@ def test_porcupine_s_input_has_many_words(tmp_path: Path, name: str, put: Any, g
     assert [told(tmp_path, text.replace("{}", found))[0] for found in ("a", "")] == [0, 1]
 
 
-def test_an_action_may_be_a_call_or_a_return(tmp_path: Path) -> None:
+def test_an_action_column_may_mark_calls_and_returns(tmp_path: Path) -> None:
     text = "who,action,op,value\nida,call,write,3\nida,return,write,3\n"
     text += "joe,call,read,\njoe,return,read,{}\n"
     assert [told(tmp_path, text.format(found))[0] for found in (3, "")] == [0, 1]
 
 
 @pytest.mark.parametrize("names", ["old,new", "expected,value", "from,to"])
-def test_a_cas_may_have_two_columns(tmp_path: Path, names: str) -> None:
+def test_a_cas_may_give_its_old_and_new_values_in_separate_columns(
+    tmp_path: Path, names: str
+) -> None:
     text = f"who,start,end,op,{names},result\nida,1,2,write,,3,\njoe,3,4,CAS,{{}},9,true\n"
     assert [told(tmp_path, text.format(old), initial="0")[0] for old in (3, 4)] == [0, 1]
 
 
-def test_an_operation_of_another_name_can_be_told(tmp_path: Path) -> None:
+def test_the_columns_option_maps_an_unknown_operation_name(tmp_path: Path) -> None:
     text = "who,start,end,op,value,result\nida,1,2,add,5,\njoe,3,4,list-all,,[]\n"
     assert "--columns read=list-all" in told(tmp_path, text)[1]
     assert "A read missed 5" in told(tmp_path, text, columns="read=list-all")[1]
@@ -198,21 +208,25 @@ def test_an_operation_of_another_name_can_be_told(tmp_path: Path) -> None:
         ('sent hello\nalpha {"alpha":1, "beta":2}\n', "vector clocks"),
     ],
 )
-def test_what_is_no_history_is_named(tmp_path: Path, text: str | bytes, says: str) -> None:
+def test_a_file_that_is_not_a_history_is_rejected_with_its_file_type(
+    tmp_path: Path, text: str | bytes, says: str
+) -> None:
     status, said = told(tmp_path, text)
     assert status == 2 and says in said and said.count("\n") == 1, said
 
 
-def test_no_note_stands_above_a_refusal(tmp_path: Path) -> None:
+def test_a_rejected_file_prints_only_the_error_without_notes(tmp_path: Path) -> None:
     assert told(tmp_path, "who,op,colour\nida,read,red\n")[1].count("\n") == 1
 
 
-def test_the_folder_of_a_run_is_its_history(tmp_path: Path) -> None:
+def test_a_directory_is_read_through_the_history_file_inside(tmp_path: Path) -> None:
     (tmp_path / "history.csv").write_text(CSV.format(45))
     assert len(read_history(tmp_path)) == 3
 
 
-def test_what_is_wrong_is_told_as_it_is(tmp_path: Path) -> None:
+def test_violation_messages_describe_type_mismatches_stale_reads_and_duplicates(
+    tmp_path: Path,
+) -> None:
     assert (
         'returned the string "45", but the number 45' in told(tmp_path, CSV.format('"""45"""'))[1]
     )
@@ -229,12 +243,12 @@ def test_what_is_wrong_is_told_as_it_is(tmp_path: Path) -> None:
     )
 
 
-def test_a_figure_is_said_to_be_there(tmp_path: Path) -> None:
+def test_the_output_ends_with_the_path_of_the_requested_figure(tmp_path: Path) -> None:
     said = told(tmp_path, CSV.format(30), figure=str(tmp_path / "f.html"))[1]
     assert said.endswith(f"Page: {tmp_path / 'f.html'}\n") and "--figure" not in said
 
 
-def test_nulls_that_are_left_out_take_the_short_way(
+def test_json_lines_that_omit_null_fields_use_the_fast_path(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delattr("capray.record.history_files.read_table")
@@ -244,7 +258,7 @@ def test_nulls_that_are_left_out_take_the_short_way(
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="limits are read from /proc")
-def test_a_limit_of_the_shell_is_counted() -> None:
+def test_the_free_memory_estimate_respects_the_address_space_limit() -> None:
     code = "import resource as r, capray.text_files as t; r.setrlimit(r.RLIMIT_AS, (1 << 30, 1 << 30));"
     free = subprocess.check_output([sys.executable, "-c", f"{code} print(t.free_bytes())"])
     assert 0 < int(free) < 1 << 30

@@ -64,7 +64,7 @@ def test_each_varied_axis_gets_panels_and_its_title_names_the_fixed_values() -> 
     assert {"Partition duration (s), 7 nodes", "Nodes, 8 s partition"} <= texts_of(curves)
 
 
-def test_the_duration_axis_is_linear_in_both_forms() -> None:
+def test_the_duration_axis_is_linear_in_both_plotly_and_svg() -> None:
     curves = load_curves(grid(), metrics=["availability_during"])
     figure = plot_curves_figure(curves)
     assert figure["data"][0]["x"] == [4, 8, 32] and figure["layout"]["xaxis"]["type"] == "linear"
@@ -99,14 +99,14 @@ def test_a_setting_is_an_axis_and_other_settings_are_held_at_their_lowest_value(
     assert "timeout = 2s" in panels["rate"].axis.fixed
 
 
-def test_a_configuration_with_one_point_gets_no_row_and_the_caption_says_so() -> None:
+def test_a_configuration_with_a_single_point_is_omitted_and_noted_in_the_caption() -> None:
     curves = load_curves(grid("first") + trials("lone", 7, 8) + grid("second"))
     assert [line.label for line in curves.printed_lines] == ["first", "second"]
     assert "omits 1 configuration with only one point" in curves.caption
 
 
 @pytest.mark.parametrize("width", [900, 372])
-def test_a_row_has_both_sides_and_labels_from_the_settings_and_the_results(width: int) -> None:
+def test_a_panel_shows_minority_and_majority_sides_with_timeout_and_loss_labels(width: int) -> None:
     variant = Variant(label="mine", policy="redis", settings={"down_after": "7s"})
     sweep = Sweep(name="", variants=(variant,), grids=(Grid(nodes=(7,), durations=("6s", "8s")),))
     sides = {"availability_during_minority": 1.0, "availability_during_majority": 0.25}
@@ -127,12 +127,12 @@ def test_a_threshold_between_distant_durations_is_given_as_a_range() -> None:
     assert "already at 4 s" in texts_of(load_curves(grid()))
 
 
-def test_an_anomaly_that_no_trial_had_gets_a_sentence_instead_of_a_column() -> None:
+def test_an_anomaly_absent_from_all_trials_gets_a_caption_note_instead_of_a_column() -> None:
     curves = load_curves([row | {"lost_writes_during": 0} for row in grid()])
     assert "Lost writes" not in texts_of(curves) and "No plotted trial lost" in curves.caption
 
 
-def test_a_line_follows_its_only_seed_and_further_seeds_are_drawn_singly() -> None:
+def test_a_line_uses_the_seed_common_to_all_points_and_plots_extra_seeds_separately() -> None:
     rows = [row for row in grid() if not row["seed"] or row["duration"] == "32s"]
     [panel], _ = load_curves(rows, metrics=["availability_during"]).panels
     assert [point.estimate.mean for point in panel.points["mine"]] == [0.03, 0.07, 0.31]
@@ -153,7 +153,7 @@ def slow_to_converge() -> Rows:
 
 
 @pytest.mark.parametrize("overlay", [True, False])
-def test_trials_that_never_converged_are_counted_and_leave_no_mean(
+def test_points_with_unconverged_trials_show_their_count_instead_of_a_mean(
     tmp_path: Path, overlay: bool
 ) -> None:
     figure = capray.plot_curves(slow_to_converge(), metrics=["convergence"], overlay=overlay)
@@ -187,7 +187,7 @@ def test_a_mean_that_omits_trials_is_labelled_with_their_number(tmp_path: Path) 
     assert {"2 of 3", "milliseconds"} <= texts_of(path)
 
 
-def test_a_figure_for_a_paper_has_its_width_font_titles_and_a_fitted_axis(tmp_path: Path) -> None:
+def test_a_print_figure_uses_the_given_width_font_and_titles(tmp_path: Path) -> None:
     rows = [row | {"stale_share_ordered_after": 0.023} for row in grid()]
     figure = capray.plot_curves(
         rows, metrics=["stale_share_ordered_after"], width=252, font="Serif"
@@ -204,20 +204,20 @@ def test_a_figure_for_a_paper_has_its_width_font_titles_and_a_fitted_axis(tmp_pa
         figure.save(tmp_path / "paper.svg")
 
 
-def test_a_configuration_keeps_its_colour_among_others() -> None:
+def test_a_configurations_colour_does_not_depend_on_the_other_configurations() -> None:
     alone = assign_configuration_styles({"my etcd": "etcd"})
     among_others = assign_configuration_styles({"first": "abd", "my etcd": "etcd"})
     assert alone["my etcd"] == among_others["my etcd"] != among_others["first"]
     assert alone["my etcd"].colour == LINES["blue"]
 
 
-def test_a_name_that_depends_on_the_cluster_size_is_given_for_all_sizes() -> None:
+def test_a_name_that_varies_with_cluster_size_is_generalized_to_rf_n() -> None:
     rows = [row | {"name": f"Store, RF={row['nodes']}"} for row in grid() if row["nodes"] > 3]
     curves = load_curves(rows + trials("mine", 3, 8))
     assert [line.name for line in curves.lines] == ["Store, RF=n"]
 
 
-def test_files_need_no_extra_and_a_label_stays_text(
+def test_svg_csv_and_html_export_work_without_kaleido_and_escape_labels(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(sys.modules, "kaleido", None)
@@ -251,7 +251,7 @@ def test_bad_input_is_refused_and_nothing_is_written(
     assert not list(tmp_path.iterdir())
 
 
-def test_a_pdf_without_the_extra_is_refused_before_the_results_are_read(
+def test_pdf_export_without_kaleido_fails_before_the_results_are_read(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setitem(sys.modules, "kaleido", None)
@@ -259,7 +259,7 @@ def test_a_pdf_without_the_extra_is_refused_before_the_results_are_read(
     assert status == 2 and "pdf files need the extra `png`" in error
 
 
-def test_a_comparison_has_one_panel_for_each_configuration_with_both_results() -> None:
+def test_a_comparison_has_a_panel_for_each_configuration_present_in_both_results() -> None:
     first = [row | {"name": "My store"} for row in grid("old label")] + grid("only in the first")
     second = [row | {"availability_during": 0.9} for row in grid("new label")]
     html = render_comparison_panels((first, second), ("mon", "tue"), {"old label": "new label"})

@@ -35,12 +35,12 @@ def figure() -> go.Figure:
 
 
 @pytest.mark.parametrize("name", ["x.html", "x.HTM", "x", "/dev/stdout"])
-def test_a_page_needs_nothing(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_html_output_does_not_need_kaleido(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "kaleido", None)
     assert resolve_file_format(Path(name)) == "html"
 
 
-def test_a_picture_names_the_extra_that_it_needs_and_another_name_what_is_accepted(
+def test_errors_name_the_missing_png_extra_or_the_accepted_file_extensions(
     figure: go.Figure, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(sys.modules, "kaleido", None)
@@ -53,7 +53,7 @@ def test_a_picture_names_the_extra_that_it_needs_and_another_name_what_is_accept
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_picture_is_a_still_without_menus_and_fetches_nothing(
+def test_an_exported_image_has_no_menus_and_does_not_load_mathjax(
     figure: go.Figure, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     kaleido = pytest.importorskip("kaleido", reason="pictures need the extra `png`")
@@ -79,7 +79,7 @@ def test_a_picture_is_a_still_without_menus_and_fetches_nothing(
 @pytest.mark.parametrize(
     ("kind", "begins"), [("png", b"\x89PNG"), ("pdf", b"%PDF"), ("svg", b"<svg")]
 )
-def test_each_file_is_what_its_name_says(
+def test_each_exported_file_has_the_format_of_its_extension(
     figure: go.Figure, tmp_path: Path, kind: str, begins: bytes
 ) -> None:
     pytest.importorskip("kaleido", reason="pictures need the extra `png`")
@@ -91,7 +91,7 @@ def test_each_file_is_what_its_name_says(
     assert path.read_bytes().startswith(begins)
 
 
-def test_own_svg_is_as_wide_as_a_column_and_in_the_papers_type() -> None:
+def test_an_svg_gets_the_requested_width_and_font() -> None:
     from capray.report.figures.static.canvas import FONT
 
     made = apply_picture_format(SVG.format(FONT), PictureFormat(186, 'Mine "One"'))
@@ -99,7 +99,7 @@ def test_own_svg_is_as_wide_as_a_column_and_in_the_papers_type() -> None:
     assert apply_picture_format(SVG, PictureFormat()) == SVG
 
 
-def test_each_figure_has_its_numbers_beside_it() -> None:
+def test_a_figures_csv_data_matches_the_plotted_values() -> None:
     results = Results(RESULTS)
     drawn, numbers = build_print_figures(results.rows(), results.manifest())
     assert {"headline", "headline-narrow-dark", "signature", "lengths"} <= set(drawn)
@@ -115,7 +115,7 @@ def test_each_figure_has_its_numbers_beside_it() -> None:
     assert f">{percent}% stale reads<" in drawn["headline"]
 
 
-def test_an_interval_ends_where_its_measure_does() -> None:
+def test_confidence_intervals_are_clipped_to_the_valid_range_of_the_metric() -> None:
     """Of three seeds Student's t leaves a wide one: a share stays between 0 and 1, a count from 0."""
     rows = [
         {"label": "a", "nodes": 5, "duration": "20s", "duration_us": 1, "seed": seed}
@@ -129,14 +129,14 @@ def test_an_interval_ends_where_its_measure_does() -> None:
     assert float(own["low"]) < 0 and float(own["high"]) > 1
 
 
-def test_a_format_or_a_width_that_is_none_is_refused() -> None:
+def test_an_invalid_format_or_width_is_rejected() -> None:
     with pytest.raises(InputError, match="format: 'gif'"):
         save_figures(RESULTS, "gif")
     with pytest.raises(InputError, match="width"):
         save_figures(RESULTS, "svg", width=3)
 
 
-def test_figures_are_named_after_metrics_and_their_earlier_names_still_open(tmp_path, monkeypatch):
+def test_figures_are_named_after_metrics_and_their_old_file_names_still_work(tmp_path, monkeypatch):
     keys = ("allowed", "answered", "lengths", "signature", "sizes")
     figures = ({key: f"<svg>{key}</svg>" for key in keys}, {key: f"{key}\n" for key in keys})
     monkeypatch.setattr("capray.report.figures.for_print.build_print_figures", lambda *_: figures)

@@ -46,7 +46,7 @@ def row(label: str, seed: int = 0, us: int = 20 * S, **shares: float | None) -> 
 
 
 # ---- names beside their points -------------------------------------------------------------------
-def test_marks_that_would_touch_share_a_label_and_names_cover_nothing() -> None:
+def test_overlapping_markers_share_a_label_and_labels_overlap_nothing() -> None:
     places = [(300.0, 200.0), (301.0, 203.0), (300.0, 199.0), (305.0, 100.0), (20.0, 20.0)]
     groups = group_overlapping_marks(places, 20)
     assert sorted(groups) == [[0, 1, 2], [3], [4]]
@@ -60,7 +60,7 @@ def test_marks_that_would_touch_share_a_label_and_names_cover_nothing() -> None:
         taken.append(spot.box)
 
 
-def test_the_narrow_plane_has_numbers_alone() -> None:
+def test_the_narrow_cap_plot_numbers_its_markers_without_name_labels() -> None:
     rows = [row(name, minority=0.0) for name in ("one", "two")]
     wide, narrow = build_cap_plane_dict(rows, S), build_cap_plane_dict(rows, S, NARROW)
     assert wide is not None and narrow is not None
@@ -86,13 +86,13 @@ def variant(policy: str = "etcd", shape: str = "majority", **settings: Any) -> d
         ([variant(election_timeout="1s")], False),
     ],
 )
-def test_a_sweep_over_time_outs_is_known_by_its_variants(
+def test_a_timeout_sweep_is_detected_from_its_configurations(
     variants: list[dict[str, Any]], asked: bool
 ) -> None:
     assert is_timeout_sweep({"spec": {"variants": variants}}) is asked
 
 
-def test_times_are_drawn_in_seconds_over_the_longest_cut() -> None:
+def test_failover_times_are_plotted_in_seconds_for_the_longest_partition() -> None:
     rows = [
         row(name, seed, us, failover_write_us=wait * S, gap_write_us=None)
         for name, wait in (("short", 1), ("long", 4))
@@ -107,7 +107,7 @@ def test_times_are_drawn_in_seconds_over_the_longest_cut() -> None:
     assert plot_outage_vs_timeout(rows, 30 * S) is None
 
 
-def test_a_single_runs_page_calls_its_store_as_the_terminal_does() -> None:
+def test_a_single_trial_report_uses_the_same_database_name_as_the_terminal() -> None:
     from capray.report.pages.sweep_page import add_display_names
 
     ran = {"policy": "cassandra", "settings": {"read_consistency": "ONE"}}

@@ -81,7 +81,7 @@ def record() -> Record:
     )
 
 
-def test_the_timeline_has_a_stroke_for_each_operation_in_its_nodes_lane_and_its_outcomes_row(
+def test_the_timeline_draws_each_operation_by_node_and_outcome(
     record: Record,
 ) -> None:
     figure = timeline(record)
@@ -136,13 +136,13 @@ def test_the_timeline_draws_divergence_only_where_versions_are_known(record: Rec
     )
 
 
-def test_without_hover_the_timeline_is_the_same_picture_in_fewer_bytes(record: Record) -> None:
+def test_disabling_hover_shrinks_the_timeline_without_changing_its_data(record: Record) -> None:
     full, lean = timeline(record), timeline(record, hover=False)
     assert [list(trace.x) for trace in full.data] == [list(trace.x) for trace in lean.data]
     assert len(lean.to_json()) < len(full.to_json())
 
 
-def test_messages_go_from_lifeline_to_lifeline_and_the_lost_ones_say_why(record: Record) -> None:
+def test_the_spacetime_diagram_draws_messages_and_explains_dropped_messages(record: Record) -> None:
     figure = spacetime(record, (1_100_000, 1_110_000))
     by_name = {trace.name: trace for trace in figure.data if trace.name}
     write = by_name["write (1)"]
@@ -158,7 +158,7 @@ def test_messages_go_from_lifeline_to_lifeline_and_the_lost_ones_say_why(record:
     assert "dropped: blocked by the partition" in said and "Put (write) n0 -&gt; n2" in said
 
 
-def test_a_window_without_messages_is_refused_in_one_line(record: Record) -> None:
+def test_a_time_window_without_traced_messages_is_rejected(record: Record) -> None:
     with pytest.raises(InputError, match="window.*traced from 1100000 to 1100400"):
         spacetime(record, (0, 5))
     record.trace = []
@@ -166,7 +166,7 @@ def test_a_window_without_messages_is_refused_in_one_line(record: Record) -> Non
         spacetime(record)
 
 
-def test_a_diagram_of_few_messages_begins_where_they_were_traced() -> None:
+def test_a_sparse_spacetime_diagram_stays_within_the_traced_window() -> None:
     raw = {"policy": "write-all", "nodes": 2, "faults": [{"shape": "0|1", "at": "5s", "for": "9s"}]}
     traced = (4_700_000, 5_900_000)
     drawn = spacetime(simulate(from_dict({**raw, "trace_us": traced}), 0))
@@ -175,7 +175,7 @@ def test_a_diagram_of_few_messages_begins_where_they_were_traced() -> None:
     assert traced[0] - 30_000 <= start < start + length <= traced[1] + 30_000
 
 
-def test_a_client_on_a_machine_of_its_own_has_a_line_for_its_messages() -> None:
+def test_a_client_on_its_own_node_gets_a_lane_in_the_spacetime_diagram() -> None:
     scenario = {
         "policy": "etcd",
         "nodes": 3,

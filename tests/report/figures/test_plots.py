@@ -137,7 +137,9 @@ def figures(rows: list[dict[str, Any]]) -> dict[str, Any]:
 
 
 # ---- rows -> points ------------------------------------------------------------------------------
-def test_a_point_is_the_mean_over_seeds_with_students_interval(rows: list[dict[str, Any]]) -> None:
+def test_a_point_is_the_mean_over_seeds_with_a_student_t_interval(
+    rows: list[dict[str, Any]],
+) -> None:
     point = next(p for p in build_series(rows, "ap", 5) if p.duration == "20s")
     # 0.50, 0.52, 0.54, 0.56: mean 0.53, s = 0.02582, t(3) = 3.18245
     found = estimate(point.rows, "stale_share_during")
@@ -149,7 +151,7 @@ def test_a_point_is_the_mean_over_seeds_with_students_interval(rows: list[dict[s
     )
 
 
-def test_rows_of_one_seed_are_averaged_first_so_the_interval_is_over_seeds_only(
+def test_trials_are_averaged_per_seed_before_computing_the_confidence_interval(
     rows: list[dict[str, Any]],
 ) -> None:
     several = estimate(
@@ -166,7 +168,7 @@ def test_rows_of_one_seed_are_averaged_first_so_the_interval_is_over_seeds_only(
     assert (several.trials, once.trials) == (12, 4)
 
 
-def test_one_trial_has_no_interval_and_what_was_not_measured_no_point() -> None:
+def test_a_single_trial_has_no_interval_and_an_unmeasured_metric_has_no_point() -> None:
     alone = estimate([cp(2, 0)], "availability_during")
     assert alone is not None and (alone.low, alone.high) == (None, None)
     assert estimate([cp(2, 0)], "convergence_us") is None
@@ -184,7 +186,7 @@ def test_one_trial_has_no_interval_and_what_was_not_measured_no_point() -> None:
         ("stale_share", None),
     ],
 )
-def test_without_a_cut_a_narrowed_measure_is_the_one_over_the_whole_trial(
+def test_without_a_partition_a_per_phase_metric_falls_back_to_the_whole_trial(
     column: str, expected: float | None
 ) -> None:
     healthy = {
@@ -199,7 +201,7 @@ def test_without_a_cut_a_narrowed_measure_is_the_one_over_the_whole_trial(
     assert measure_value({**healthy, "duration_us": 5}, column) is None
 
 
-def test_verdicts_become_a_share_with_wilsons_interval() -> None:
+def test_linearizability_verdicts_become_a_fraction_with_a_wilson_interval() -> None:
     found = share_linearizable(
         [{"linearizable": verdict} for verdict in ("valid", "valid", "invalid", "unknown", None)]
     )
@@ -209,9 +211,7 @@ def test_verdicts_become_a_share_with_wilsons_interval() -> None:
     assert share_linearizable([{"linearizable": "unknown"}]) is None
 
 
-def test_one_label_under_several_shapes_becomes_several_lines_that_share_the_healthy_trials() -> (
-    None
-):
+def test_each_partition_shape_gets_its_own_line_sharing_the_no_partition_trials() -> None:
     made = normalize_rows(
         [
             row("p", 0, 0),
@@ -236,7 +236,7 @@ def test_the_order_of_the_lines_does_not_depend_on_the_order_in_which_trials_end
     assert backwards.to_json() == figures["lengths"].to_json()
 
 
-def test_the_size_with_most_durations_opens_and_of_those_the_nearest_to_five() -> None:
+def test_the_default_cluster_size_has_the_most_durations_then_is_nearest_to_five() -> None:
     assert (
         main_size(
             [
@@ -253,7 +253,7 @@ def test_the_size_with_most_durations_opens_and_of_those_the_nearest_to_five() -
 
 
 # ---- axes ----------------------------------------------------------------------------------------
-def test_the_log_like_axis_shows_zero_and_then_doublings() -> None:
+def test_the_symlog_axis_is_linear_near_zero_and_logarithmic_above() -> None:
     scale = SymlogScale.of_durations([0, 1 * S, 2 * S, 20 * S])
     assert [scale(x * S) for x in (0, 1, 2, 4)] == [0, 1, 2, 3]
     assert scale(S / 2) == 0.5  # straight below the unit: continuous, and 0 has a place
@@ -270,7 +270,7 @@ def test_crowded_ticks_are_thinned_but_the_ends_stay() -> None:
     ]
 
 
-def test_a_name_for_all_sizes_says_no_number_of_one_of_them() -> None:
+def test_a_name_shared_by_several_cluster_sizes_omits_size_specific_numbers() -> None:
     def names(*nodes: int) -> list[dict[str, Any]]:
         names = (
             "{} machines must agree",
@@ -287,7 +287,7 @@ def test_a_name_for_all_sizes_says_no_number_of_one_of_them() -> None:
     ]
 
 
-def test_twelve_lines_differ_in_colour_marker_or_dash_and_in_more_than_colour() -> None:
+def test_twelve_lines_get_distinct_colours_and_distinct_marker_dash_pairs() -> None:
     made = list(assign_line_styles([str(i) for i in range(12)]).values())
     assert len({look.colour for look in made}) == 12
     assert len({(look.marker, look.dash) for look in made}) == 12
@@ -316,7 +316,7 @@ def visible(figure: Any) -> list[Any]:
     return [trace for trace in figure.data if trace.visible is not False]
 
 
-def test_every_measure_is_drawn_against_what_was_swept_one_at_a_time(
+def test_metrics_are_plotted_separately_against_partition_duration_and_cluster_size(
     figures: dict[str, Any],
 ) -> None:
     """The cut's length at the size with most lengths, the size under the cut that a page speaks of."""
@@ -340,17 +340,17 @@ def chosen(figure: Any, column: str) -> dict[str, Any]:
     return {trace.name: trace for trace, yes in seen if yes}
 
 
-def test_intervals_are_drawn_and_cut_off_where_a_share_ends(figures: dict[str, Any]) -> None:
+def test_constant_full_availability_has_zero_length_error_bars(figures: dict[str, Any]) -> None:
     served = chosen(figures["lengths"], "availability_during")["ap"]
     assert list(served.error_y.array) == [0.0] * 4 and max(served.y) == 1
 
 
-def test_a_measure_that_is_null_is_left_out_not_zero(figures: dict[str, Any]) -> None:
+def test_a_null_metric_is_omitted_instead_of_plotted_as_zero(figures: dict[str, Any]) -> None:
     ages = chosen(figures["lengths"], "staleness_max_us")
     assert {name: len(trace.x) for name, trace in ages.items()} == {"ap": 3, "cp": 0}
 
 
-def test_a_bar_ends_where_a_share_or_an_axis_ends() -> None:
+def test_error_bars_are_clipped_to_the_range_of_the_metric_or_axis() -> None:
     near = [
         Estimate(0.95, 0.8, 1.1, 4),
         Estimate(0.02, -0.1, 0.14, 4),
@@ -367,7 +367,7 @@ def test_a_bar_ends_where_a_share_or_an_axis_ends() -> None:
     }
 
 
-def test_what_ring_and_cut_allow_stands_beside_what_was_measured(
+def test_the_theoretical_availability_bound_is_plotted_beside_the_measured_value(
     rows: list[dict[str, Any]],
 ) -> None:
     own = [r for r in normalize_rows(rows) if r["nodes"] == 5]
@@ -380,7 +380,7 @@ def test_what_ring_and_cut_allow_stands_beside_what_was_measured(
     assert said[3:] == [f"{n} s: 75% of reads succeeded, 4 trials" for n in (2, 20)]
 
 
-def test_a_store_that_was_swept_at_one_length_has_a_dash_there() -> None:
+def test_a_line_with_a_single_duration_is_drawn_as_a_dash() -> None:
     """A line of one point has no length, and would not be seen."""
     where = PanelSubject("PostgreSQL", "postgres", 5, ["2s", "20s"])
     served = PanelLine("answered", 4, "answered", {"20s": Estimate(0.5, 0.4, 0.6, 3)})
@@ -389,7 +389,7 @@ def test_a_store_that_was_swept_at_one_length_has_a_dash_there() -> None:
 
 
 # ---- the signature and the triangle --------------------------------------------------------------
-def test_the_signature_joins_healthy_to_partitioned_and_hollows_what_was_not_linearizable(
+def test_the_availability_vs_staleness_plot_draws_non_linearizable_points_hollow(
     figures: dict[str, Any],
 ) -> None:
     points = {
@@ -412,12 +412,14 @@ def test_the_signature_joins_healthy_to_partitioned_and_hollows_what_was_not_lin
     assert points["ap", "partitioned"].customdata[0][6] == 8
 
 
-def test_partitioned_means_longer_than_the_deadline(rows: list[dict[str, Any]]) -> None:
+def test_a_trial_counts_as_partitioned_only_if_the_partition_outlasts_the_timeout(
+    rows: list[dict[str, Any]],
+) -> None:
     assert {r["duration"] for r in partitioned_rows(rows, S)} == {"2s", "20s"}
     assert {r["duration"] for r in partitioned_rows(rows, 5 * S)} == {"20s"}
 
 
-def test_points_that_coincide_stay_at_their_value() -> None:
+def test_coinciding_points_are_not_jittered() -> None:
     twins = [
         {**cp(seconds, seed), "label": label}
         for label in ("a", "b", "c")
@@ -434,7 +436,7 @@ def test_points_that_coincide_stay_at_their_value() -> None:
     assert [trace.y[0] for trace in points] == pytest.approx([0, 0, 0])
 
 
-def test_a_store_that_is_both_under_a_cut_is_reported_as_a_counterexample(
+def test_staying_available_and_linearizable_in_a_partition_is_a_cap_counterexample(
     rows: list[dict[str, Any]],
 ) -> None:
     assert counterexamples(rows, S) == []
@@ -446,7 +448,7 @@ def test_a_store_that_is_both_under_a_cut_is_reported_as_a_counterexample(
     assert counterexamples([*rows, {**magic[0], "linearizable": "invalid"}], S) == []
 
 
-def test_healthy_is_taken_from_before_the_cut_where_every_trial_was_cut() -> None:
+def test_the_healthy_point_uses_pre_partition_data_if_every_trial_was_partitioned() -> None:
     [trial] = [{**cp(20, 0), "stale_share_before": 0.0, "availability_worst_node_before": 0.98}]
     points = {
         trace.customdata[0][2]: trace
@@ -467,14 +469,16 @@ def test_healthy_is_taken_from_before_the_cut_where_every_trial_was_cut() -> Non
         (1, 0, 1, (0.75, math.sqrt(3) / 4)),
     ],
 )
-def test_the_triangle_places_by_the_barycentric_mean(
+def test_the_cap_triangle_places_points_by_barycentric_coordinates(
     c: float, a: float, p: float, spot: tuple[float, float]
 ) -> None:
     assert Shares(c, a, p).spot() == pytest.approx(spot)
     assert Shares(0, 0, 0).spot() is None
 
 
-def test_the_triangle_takes_the_least_largest_side_over_the_shapes(figures: dict[str, Any]) -> None:
+def test_the_cap_triangle_uses_the_worst_largest_side_availability_over_all_shapes(
+    figures: dict[str, Any],
+) -> None:
     cut = [
         cp(20, 0),
         {**cp(20, 1), "shape": "leader-minority", "availability_during_largest": 0.25},
@@ -494,7 +498,7 @@ def test_names_are_shown_as_text_not_as_markup(rows: list[dict[str, Any]]) -> No
     )
 
 
-def test_a_single_trial_and_no_trial_make_what_they_can() -> None:
+def test_zero_trials_give_no_figures_and_a_single_trial_gives_a_single_figure() -> None:
     assert plots.plot_sweep_figures([]) == {}
     assert set(plots.plot_sweep_figures([cp(20, 0)])) == {"signature"}
     [(name, figure)] = plots.plot_sweep_figures([cp(0, 0)]).items()
@@ -503,7 +507,7 @@ def test_a_single_trial_and_no_trial_make_what_they_can() -> None:
     assert "[" not in healthy.customdata[0][5]  # one trial has no interval
 
 
-def test_variants_whose_names_end_in_brackets_have_a_colour_each() -> None:
+def test_configurations_whose_names_differ_only_in_brackets_get_distinct_colours() -> None:
     """`Redis [AOF]` and `Redis [RDB]` are two variants of one result, not one of two results."""
     from capray.report.figures.interactive.measure_vs_axis import Axis, plot_measures_vs_axis
     from capray.report.pages.labels_and_captions import MeasureColumn
@@ -520,7 +524,7 @@ def test_variants_whose_names_end_in_brackets_have_a_colour_each() -> None:
     assert len(set(colours({**one, OF_RESULT: "AOF"}, {**other, OF_RESULT: "RDB"}))) == 1
 
 
-def test_lines_of_two_results_share_their_colour_and_no_two_of_many_lines_look_alike() -> None:
+def test_compared_results_share_a_colour_per_configuration_but_differ_in_dash() -> None:
     from capray.report.figures.interactive.style import assign_line_styles, hollow_marker
 
     lines = {"ap [old]": "old", "ap [new]": "new", "cp [old]": "old", "cp [new]": "new"}
@@ -546,7 +550,7 @@ def test_lines_of_two_results_share_their_colour_and_no_two_of_many_lines_look_a
     )
 
 
-def test_a_measure_is_drawn_against_each_setting_that_was_swept() -> None:
+def test_a_metric_is_plotted_against_each_swept_setting() -> None:
     """A line for each store and each value of the others; times in the order of their lengths."""
     rows = [
         {

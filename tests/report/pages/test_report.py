@@ -132,7 +132,7 @@ def text(page: Path) -> str:
 
 
 # ---- the page as a file --------------------------------------------------------------------------
-def test_the_page_says_what_was_run(text: str) -> None:
+def test_the_report_states_the_command_engine_and_sweep_parameters(text: str) -> None:
     for said in (
         "d1" * 16,
         "capray sweep two.toml --seeds 3",
@@ -145,7 +145,7 @@ def test_the_page_says_what_was_run(text: str) -> None:
     assert "two <b>sides" not in text and "two &lt;b&gt;sides" in text
 
 
-def test_the_page_says_where_the_trials_ran(
+def test_the_report_states_which_engine_ran_the_trials(
     rows: list[dict[str, Any]], manifest: dict[str, Any], tmp_path: Path
 ) -> None:
     finished = {**manifest, "ran_on": {"actors": 18, "tasks": 36, "local": 0}, "machines": 2}
@@ -154,7 +154,7 @@ def test_the_page_says_where_the_trials_ran(
     assert "</h1><p class=kicker id=subtitle>18 trials ran on Ray node actors" in page
 
 
-def test_the_page_needs_nothing_from_anywhere(text: str) -> None:
+def test_the_report_loads_no_external_resources(text: str) -> None:
     assert "default-src 'none'" in text  # the browser itself refuses to fetch
     assert (
         not re.search(r"(src|href)=['\"]?(https?:)?//", text)
@@ -178,7 +178,7 @@ def test_every_trial_is_in_the_table_once_in_a_fixed_order(
     }
 
 
-def test_every_column_of_figures_and_summary_is_defined_and_every_figure_links_to_its_rows(
+def test_every_plotted_metric_is_defined_and_every_figure_links_to_its_trials(
     text: str,
 ) -> None:
     columns = [name for caption in CAPTIONS.values() for name in caption.columns] + [
@@ -207,14 +207,16 @@ def test_every_column_of_figures_and_summary_is_defined_and_every_figure_links_t
         ("label", None),
     ],
 )
-def test_a_column_belongs_to_the_longest_measure_that_its_name_begins_with(
+def test_a_column_maps_to_the_metric_with_the_longest_matching_prefix(
     column: str, measure: str | None
 ) -> None:
     found = definition_of(column)
     assert (found.measure if found else None) == measure
 
 
-def test_the_numbers_are_those_of_the_cut_that_the_page_speaks_of_with_intervals(text: str) -> None:
+def test_the_summary_table_shows_the_selected_partition_with_confidence_intervals(
+    text: str,
+) -> None:
     section = text[text.index("<section id=numbers>") :]
     line = next(one for one in section.split("<tr>") if one.startswith("<td class=w>ap"))
     cells = [re.sub("<[^>]+>", "|", cell) for cell in re.findall(r"<td class=n>(.*?)</td>", line)]
@@ -230,7 +232,7 @@ def html_json(plain: str) -> str:
     return plain.replace('"', "&quot;")
 
 
-def test_the_theorem_is_held_against_the_rows(
+def test_the_report_checks_the_trials_for_cap_theorem_counterexamples(
     rows: list[dict[str, Any]], manifest: dict[str, Any], text: str, tmp_path: Path
 ) -> None:
     assert "This covers 6\ncombinations of configuration and cluster size, in 36 trials" in text
@@ -245,7 +247,7 @@ def test_the_theorem_is_held_against_the_rows(
     )
 
 
-def test_the_deadline_is_the_manifests(manifest: dict[str, Any]) -> None:
+def test_the_request_timeout_is_read_from_the_manifest(manifest: dict[str, Any]) -> None:
     assert sweep_page.deadline_of(manifest) == S
     assert sweep_page.deadline_of({"spec": {"base": {"workload": {"deadline_us": 5 * S}}}}) == 5 * S
     assert (
@@ -256,7 +258,7 @@ def test_the_deadline_is_the_manifests(manifest: dict[str, Any]) -> None:
 
 
 # ---- replay --------------------------------------------------------------------------------------
-def test_the_replay_command_carries_the_very_scenario_of_the_trial(
+def test_the_replay_command_contains_the_exact_scenario_of_the_trial(
     rows: list[dict[str, Any]], manifest: dict[str, Any]
 ) -> None:
     plain = json.loads(json.dumps(manifest))  # as it is read back from its file
@@ -267,7 +269,7 @@ def test_the_replay_command_carries_the_very_scenario_of_the_trial(
         assert from_dict(tomllib.loads(body.removesuffix("EOF"))).digest() == row["scenario"]
 
 
-def test_the_table_keeps_one_command_a_point_and_puts_the_seed_in(text: str) -> None:
+def test_the_table_keeps_a_replay_command_per_grid_point_with_a_seed_placeholder(text: str) -> None:
     replay = extract_embedded_data(text)["rows"]["columns"]["replay"]
     assert len(replay["words"]) == 18  # three policies, two sizes, three lengths
     assert all(
@@ -275,7 +277,7 @@ def test_the_table_keeps_one_command_a_point_and_puts_the_seed_in(text: str) -> 
     )
 
 
-def test_a_run_is_replayed_by_its_own_command_and_a_row_may_say_its_own() -> None:
+def test_the_replay_command_is_taken_from_the_row_or_the_run_manifest_if_present() -> None:
     assert (
         replay_command({"kind": "run", "command": "capray run --policy abd"}, {"seed": 1})
         == "capray run --policy abd"
@@ -289,7 +291,7 @@ def test_a_run_is_replayed_by_its_own_command_and_a_row_may_say_its_own() -> Non
     )
 
 
-def test_toml_is_what_tomllib_reads_back() -> None:
+def test_formatted_toml_round_trips_through_tomllib() -> None:
     raw = {
         "policy": 'a "b"\n',
         "nodes": 5,
@@ -342,7 +344,7 @@ def test_a_thousand_trials_of_four_hundred_columns_stay_under_ten_megabytes(wide
     assert {"label", "seed", "availability_during", "linearizable", "replay", "record"} <= set(kept)
 
 
-def test_a_very_large_sweep_is_shown_by_points_and_drawn_from_what_is_kept_of_its_rows(
+def test_a_very_large_sweep_is_tabulated_by_grid_point_with_unchanged_figures(
     rows: list[dict[str, Any]],
     manifest: dict[str, Any],
     tmp_path: Path,
@@ -379,7 +381,7 @@ def test_a_very_large_sweep_is_shown_by_points_and_drawn_from_what_is_kept_of_it
     assert said[0] and said[1] and said[0][0] == said[1][0]
 
 
-def test_figures_of_real_rows_are_the_same_from_what_is_kept_of_them() -> None:
+def test_dropping_unplotted_columns_does_not_change_the_figures() -> None:
     from capray.report.figures.interactive import sweep_figures as plots
     from capray.report.pages.first_screen import build_sweep_overview
     from capray.report.plot_series import normalize_rows, project_columns
@@ -397,7 +399,9 @@ def test_figures_of_real_rows_are_the_same_from_what_is_kept_of_them() -> None:
     )
 
 
-def test_the_page_of_one_uncut_trial_says_that_nothing_was_tested(tmp_path: Path) -> None:
+def test_a_report_without_a_partition_notes_that_the_cap_theorem_was_not_tested(
+    tmp_path: Path,
+) -> None:
     row = {
         "key": "x",
         "label": "abd",
@@ -418,7 +422,7 @@ def test_the_page_of_one_uncut_trial_says_that_nothing_was_tested(tmp_path: Path
     assert "do not test the CAP theorem" in (tmp_path / "one.html").read_text()
 
 
-def test_the_page_of_one_trial_begins_with_its_sentence_and_its_timeline(
+def test_a_single_trial_report_begins_with_its_headline_and_timeline(
     rows: list[dict[str, Any]],
     manifest: dict[str, Any],
     trials: list[tuple[str, Record]],
@@ -514,7 +518,7 @@ def test_the_page_opens_without_a_script_error(opened: Browser) -> None:
 DRAWN = "return [...document.querySelectorAll('.plot')].filter(box => box.querySelector('.main-svg')).map(box => box.id)"
 
 
-def test_the_answer_waits_for_no_script_and_the_rest_is_made_when_it_comes_near(
+def test_the_summary_is_static_and_other_figures_render_when_scrolled_into_view(
     opened: Browser,
 ) -> None:
     assert opened.js(DRAWN) == []
@@ -537,7 +541,7 @@ def test_the_answer_waits_for_no_script_and_the_rest_is_made_when_it_comes_near(
     assert opened.errors() == []
 
 
-def test_one_length_and_one_size_are_chosen_for_all_that_the_page_says(opened: Browser) -> None:
+def test_the_duration_and_size_menus_update_the_headline_figure_and_table(opened: Browser) -> None:
     """The sentence, its proof, the figure and the numbers."""
     said = "return ['heading', 'proof', 'dots', 'numbers-at'].map(id => document.getElementById(id).textContent)"
     before = opened.js(said)
@@ -553,7 +557,7 @@ def test_one_length_and_one_size_are_chosen_for_all_that_the_page_says(opened: B
     assert opened.errors() == []
 
 
-def test_a_length_that_a_size_was_not_cut_for_cannot_be_chosen_and_comes_back(
+def test_a_duration_is_disabled_while_the_selected_cluster_size_has_no_such_trials(
     browser: Browser, rows: list[dict[str, Any]], manifest: dict[str, Any], tmp_path: Path
 ) -> None:
     kept = [row for row in rows if (row["nodes"], row["duration"]) != (3, "20s")]
@@ -567,7 +571,7 @@ def test_a_length_that_a_size_was_not_cut_for_cannot_be_chosen_and_comes_back(
     assert browser.js(choose.format(5) + state) == ["20s", [], ""]
 
 
-def test_a_click_on_a_database_shows_it_second_by_second(opened: Browser) -> None:
+def test_clicking_a_database_shows_its_per_second_timeline(opened: Browser) -> None:
     for label in ("server", "cp"):
         opened.point(
             *opened.middle(f"document.querySelector('#dots [data-store={label}]')"),
@@ -583,13 +587,13 @@ def test_a_click_on_a_database_shows_it_second_by_second(opened: Browser) -> Non
     assert opened.errors() == []
 
 
-def test_all_is_drawn_before_the_page_is_printed(opened: Browser) -> None:
+def test_all_figures_are_rendered_before_printing(opened: Browser) -> None:
     opened.cdp("Page.printToPDF", pageRanges="1")
     assert opened.js(DRAWN) == ["timeline", "spacetime", "fig-lengths", "fig-sizes"]
     assert opened.errors() == []
 
 
-def test_a_link_into_the_page_lands_where_it_should(browser: Browser, page: Path) -> None:
+def test_anchor_links_scroll_to_their_targets(browser: Browser, page: Path) -> None:
     at_top = "return Math.abs(document.getElementById('{}').getBoundingClientRect().top) < 2 && document.querySelectorAll('#trials-table tr').length"
     browser.open("about:blank")  # else only the place in the page changes
     browser.open(page.as_uri() + "#def-stale_share")
@@ -615,7 +619,7 @@ def test_headings_of_the_summary_stay_in_their_columns(opened: Browser) -> None:
     assert wider == []
 
 
-def test_a_telephone_shows_figures_whole(browser: Browser, page: Path) -> None:
+def test_the_report_does_not_scroll_horizontally_on_a_phone(browser: Browser, page: Path) -> None:
     """Neither the page nor a figure's box scrolls sideways."""
     size = {"width": 400, "height": 850, "deviceScaleFactor": 1}
     browser.cdp("Emulation.setDeviceMetricsOverride", mobile=True, **size)
@@ -634,7 +638,7 @@ def test_a_telephone_shows_figures_whole(browser: Browser, page: Path) -> None:
         browser.cdp("Emulation.clearDeviceMetricsOverride")
 
 
-def test_the_page_shows_one_figure_one_dot_chart_and_one_trial_in_this_order(
+def test_the_report_initially_shows_the_curves_dot_chart_and_timeline_in_order(
     opened: Browser,
 ) -> None:
     visible = "[...document.querySelectorAll('main svg')].filter(svg => svg.checkVisibility())"
@@ -731,7 +735,7 @@ def processor_time(browser: Browser) -> float:
     return float(next(one["value"] for one in found if one["name"] == "TaskDuration"))
 
 
-def test_the_page_of_a_thousand_trials_opens_in_little_more_time_than_plotly_takes(
+def test_a_thousand_trial_report_loads_within_three_times_plotlys_own_cpu_time(
     browser: Browser, wide: Path, tmp_path: Path
 ) -> None:
     bare = tmp_path / "bare.html"
@@ -752,7 +756,7 @@ def test_the_page_of_a_thousand_trials_opens_in_little_more_time_than_plotly_tak
     assert browser.errors() == []
 
 
-def test_a_trial_that_is_not_linearizable_says_why_with_the_smallest_window() -> None:
+def test_only_a_non_linearizable_trial_gets_a_violation_figure() -> None:
     from capray.report.figures.violation import plot_record_violation
     from capray.scenario.scenario import from_dict
     from capray.simulation.trial import simulate

@@ -64,11 +64,13 @@ def told(first: list[dict[str, Any]], second: list[dict[str, Any]]) -> NarratedC
         ),
     ],
 )
-def test_what_changed_is_said_in_a_sentence(changes: dict[str, float], said: str) -> None:
+def test_the_comparison_summary_describes_the_significant_changes(
+    changes: dict[str, float], said: str
+) -> None:
     assert told(rows(), rows(**changes)).said == said
 
 
-def test_the_table_has_the_sentence_s_numbers_and_their_ranges() -> None:
+def test_the_change_table_matches_the_summary_and_gives_confidence_intervals() -> None:
     found = told(rows(), rows(availability_during_minority=0.3))
     assert "on the minority side fell from 90% to 30%" in found.said
     [change] = found.changes
@@ -77,7 +79,7 @@ def test_the_table_has_the_sentence_s_numbers_and_their_ranges() -> None:
     assert found.cut is not None and [store.name for store in found.cut.stores] == ["old", "new"]
 
 
-def test_of_many_points_the_one_that_changed_is_told() -> None:
+def test_the_summary_names_the_grid_point_that_changed() -> None:
     first = [*rows("a"), *rows("b"), *rows("b", "20s")]
     second = [*rows("a"), *rows("b", latency_p99_us=4000), *rows("b", "20s")]
     found = told(first, second)
@@ -85,7 +87,7 @@ def test_of_many_points_the_one_that_changed_is_told() -> None:
     assert found.ran.endswith("The results do not differ at the 2 other points.")
 
 
-def test_what_reads_alike_is_no_change() -> None:
+def test_a_difference_that_disappears_in_rounding_is_not_reported_as_a_change() -> None:
     """Four runs tell 2,001 us from 2,000 apart, and nobody cares."""
     slower = {"latency_p99_us": 2001, "availability_during_minority": 0.3}
     found = told(rows(), rows(**slower))
@@ -104,14 +106,14 @@ def test_what_reads_alike_is_no_change() -> None:
         (({"a": 1}, {"a": 1}), ("old", "new")),
     ],
 )
-def test_results_are_called_by_the_setting_in_which_they_differ(
+def test_compared_results_are_named_after_the_setting_that_differs(
     settings: tuple[dict[str, Any], dict[str, Any]], names: tuple[str, str]
 ) -> None:
     one, other = ({"spec": {"variants": [{"settings": some}]}} for some in settings)
     assert name_compared_results((one, other), ("old", "new")) == names
 
 
-def test_two_databases_are_called_by_their_names() -> None:
+def test_results_of_different_databases_are_named_after_the_databases() -> None:
     runs = [{"spec": {"scenario": {"policy": policy}}} for policy in ("etcd", "zookeeper")]
     assert name_compared_results((runs[0], runs[1]), ("old", "new")) == ("etcd", "ZooKeeper")
     other = [row | {"policy": "zookeeper"} for row in rows(stale_share_ordered_during=0.1)]

@@ -178,13 +178,13 @@ NOT_SEPARATED = "the partition did not separate the clients from the replicas th
         ),
     ],
 )
-def test_a_sweep_says_what_came_out_and_proves_it(
+def test_the_headline_states_the_sweep_result_with_supporting_evidence(
     rows: list[dict[str, Any]], bold: str, proof: str
 ) -> None:
     assert headline(cut_of(*rows)) == (bold, proof)
 
 
-def test_a_store_goes_by_its_plain_name_and_an_unknown_verdict_is_not_held_against_it() -> None:
+def test_the_headline_uses_display_names_and_an_unknown_verdict_is_not_an_anomaly() -> None:
     named = [
         {**EAGER, "name": "A store that answers at once"},
         {**SERVER, "linearizable": "unknown"},
@@ -204,12 +204,12 @@ def test_a_store_goes_by_its_plain_name_and_an_unknown_verdict_is_not_held_again
         ("incidents", "times drawn from incidents"),
     ],
 )
-def test_a_length_is_said_in_words(length: str, words: str) -> None:
+def test_a_partition_duration_is_spelled_out_in_words(length: str, words: str) -> None:
     assert spell_out_duration(length) == words
 
 
 # ---- where a side's numbers are ------------------------------------------------------------------
-def test_stored_results_without_staleness_by_side_take_the_historys_where_both_agree() -> None:
+def test_missing_per_side_staleness_falls_back_to_history_values_if_totals_agree() -> None:
     agreeing = {
         **EAGER,
         "stale_share_during": 0.47,
@@ -240,7 +240,7 @@ def test_stored_results_without_staleness_by_side_take_the_historys_where_both_a
         ("somebody's own", ("minority", "majority"), [2, 3]),
     ],
 )
-def test_sides_stand_with_their_machines_the_largest_last(
+def test_partition_sides_are_listed_with_node_counts_and_the_largest_last(
     shape: str, columns: tuple[str, ...], machines: list[int]
 ) -> None:
     bare = {
@@ -254,7 +254,7 @@ def test_sides_stand_with_their_machines_the_largest_last(
     assert [side.machines for side in store.sides] == machines
 
 
-def test_a_page_opens_with_the_size_most_was_measured_of_and_a_minute_or_twenty_seconds() -> None:
+def test_the_default_view_uses_the_most_measured_size_and_prefers_60_or_20_seconds() -> None:
     places = [
         (5, "0s", 0),
         (5, "10s", 10 * S),
@@ -270,14 +270,14 @@ def test_a_page_opens_with_the_size_most_was_measured_of_and_a_minute_or_twenty_
 
 
 # ---- the figure ----------------------------------------------------------------------------------
-def test_stores_stand_below_what_they_gave_up_the_most_out_of_date_first() -> None:
+def test_configurations_are_grouped_by_cap_tradeoff_with_the_stalest_first() -> None:
     svg = draw_headline_dots(cut_of(SLOW, NEITHER, SERVER, EAGER))
     places = [svg.index(f">{word}<") for word in (TWO, "eager", "neither", ONE, "server", "slow")]
     assert places == sorted(places)
     assert f"{BOTH}:" in svg and NONE_DID in svg and "partition for 20 s" in svg
 
 
-def test_the_theorem_is_named_only_where_it_was_put_to_the_test() -> None:
+def test_the_cap_conclusion_appears_only_if_the_sweep_tested_the_theorem() -> None:
     for rows in ([SLOW], [SLOW, SERVER], [MAGIC, SLOW], [uncut("a", 1.0), uncut("b", 1.0)]):
         assert NONE_DID not in draw_headline_dots(cut_of(*rows))
     short = [{**one, "duration": "1s", "duration_us": S} for one in (EAGER, SLOW)]
@@ -285,7 +285,7 @@ def test_the_theorem_is_named_only_where_it_was_put_to_the_test() -> None:
     assert NONE_DID in draw_headline_dots(cut_of(EAGER, SLOW))
 
 
-def test_what_is_out_of_date_at_all_has_a_dot() -> None:
+def test_any_nonzero_stale_read_fraction_gets_a_stale_dot() -> None:
     assert assign_dot_outcomes(OutcomeShares(0.5), 4) == [
         "answered",
         "answered",
@@ -301,7 +301,7 @@ def test_what_is_out_of_date_at_all_has_a_dot() -> None:
 
 @pytest.mark.parametrize("wide", [True, False])
 @pytest.mark.parametrize("shape", ["majority", "0,1|2,3|4", "isolate", "bridge"])
-def test_a_hundred_dots_stay_within_the_figure(shape: str, wide: bool) -> None:
+def test_all_dots_stay_within_the_figure_for_any_partition_shape(shape: str, wide: bool) -> None:
     """Whatever the sides; of thirty stores each has half as many."""
     bare = {
         name: value
@@ -338,7 +338,9 @@ def test_a_hundred_dots_stay_within_the_figure(shape: str, wide: bool) -> None:
         ("somebody's own", {}, ""),
     ],
 )
-def test_below_a_name_stands_why(policy: str, more: dict[str, Any], says: str) -> None:
+def test_each_configuration_is_shown_with_an_explanation_of_its_behaviour(
+    policy: str, more: dict[str, Any], says: str
+) -> None:
     store = cut_of(row(policy, **{"small": 0.5, "large": 1.0, **more}) | {"policy": policy}).stores[
         0
     ]
@@ -348,7 +350,7 @@ def test_below_a_name_stands_why(policy: str, more: dict[str, Any], says: str) -
     ).replace("&#x27;", "'")
 
 
-def test_every_reason_ends_before_the_dots() -> None:
+def test_every_explanation_fits_in_52_characters() -> None:
     assert (
         max(
             len(says.format(no_leader="100 min", oldest="100 min"))
@@ -359,19 +361,19 @@ def test_every_reason_ends_before_the_dots() -> None:
     )
 
 
-def test_machines_that_are_as_many_have_as_many_dots_in_whole_columns() -> None:
+def test_partition_sides_of_equal_size_get_equal_numbers_of_dots() -> None:
     two = {**SLOW, "nodes": 2, "shape": "halves"}
     cut = summarize_partition(normalize_rows([two]), 2, "20s", S)
     assert [side.machines for side in cut.stores[0].sides] == [1, 1]
     assert [block.dots for block in DotsDrawing(cut, WIDE, LIGHT).common] == [24, 24]
 
 
-def test_a_name_is_drawn_as_it_was_typed() -> None:
+def test_markup_in_a_configuration_name_is_escaped() -> None:
     svg = draw_headline_dots(cut_of({**EAGER, "label": '<b>"mine" & yours'}))
     assert "&lt;b&gt;&quot;mine&quot; &amp; yours" in svg and "<b>" not in svg
 
 
-def test_lost_writes_are_orange_dots_above_the_reads_and_the_legend_says_so() -> None:
+def test_lost_writes_appear_in_the_dot_chart_and_its_legend() -> None:
     losing = row("redis", 1.0, 0.4, lost_writes_during=30, operations_during_write=100)
     sides = {"lost_writes_during_minority": 30, "operations_during_minority_write": 40}
     svg = draw_headline_dots(cut_of({**losing, **sides}))
@@ -380,7 +382,7 @@ def test_lost_writes_are_orange_dots_above_the_reads_and_the_legend_says_so() ->
     assert "or lost" not in draw_headline_dots(cut_of(EAGER))
 
 
-def test_a_telephones_first_screen_has_both_kinds_and_the_answer() -> None:
+def test_the_first_phone_screen_shows_two_databases_per_group_and_the_conclusion() -> None:
     """Of each kind two databases, of different policies before others; the rest follows."""
     eager = [row(f"eager {i}", 1.0, 1.0, 0.5 - i / 10) for i in range(3)]
     first, others = draw_narrow(cut_of(*eager, NEITHER, SERVER, SLOW), LIGHT)
@@ -422,14 +424,14 @@ def test_the_summary_states_the_workload_and_the_other_cluster_sizes() -> None:
     assert "Workload: 3 requests/s per node" in draw_headline_dots(cut)
 
 
-def test_an_unknown_verdict_is_the_same_in_sentence_and_figure() -> None:
+def test_the_headline_and_figure_treat_an_unknown_verdict_consistently() -> None:
     cut = cut_of(MAGIC | {"linearizable": "unknown"}, SLOW)
     assert headline(cut)[0].endswith("partition, as far as could be checked.")
     assert cut.stores[-1].group == BOTH and NONE_DID not in draw_headline_dots(cut)
 
 
 @pytest.mark.parametrize("width", [80, 60])
-def test_a_terminal_has_the_rows_and_headings_of_the_figure(width: int) -> None:
+def test_the_terminal_table_has_the_same_rows_and_headings_as_the_figure(width: int) -> None:
     long = SLOW | {"name": "A database whose name leaves no room for numbers"}
     cut = cut_of(SERVER, long, LOG, EAGER, LOSER)
     lines = [line.plain for line in format_sweep_table(cut, (), width, " |")]
@@ -449,7 +451,7 @@ def table_of(*rows: dict[str, Any]) -> str:
     return "\n".join(line.plain for line in format_sweep_table(cut, (), 200, " |"))
 
 
-def test_the_table_shows_the_range_and_names_distinct_outcomes() -> None:
+def test_the_table_shows_ranges_and_describes_bimodal_outcomes() -> None:
     shares = (0.81, 0.82, 0.66, 0.80, 0.65, 0.81)
     split = [row("split", 0.3, x, seed=i, lost_writes=i % 3) for i, x in enumerate(shares)]
     even = [row("even", 0.3, 0.6 + i / 25, seed=i, lost_writes=0) for i in range(6)]
@@ -470,14 +472,14 @@ def test_the_table_gives_the_shortest_partition_that_lost_a_write() -> None:
     assert "from" not in table_of(LOSER, SLOW)
 
 
-def test_the_table_says_how_many_trials_a_mean_omits() -> None:
+def test_the_table_states_how_many_trials_a_mean_omits() -> None:
     silent = EAGER | {"seed": 1, "stale_share_ordered_during": None, "linearizable": "unknown"}
     text = table_of(EAGER, silent, SLOW)
     assert "eager, stale reads: the mean omits 1 of 2 trials without a value." in text
     assert "eager: 1 of 2 trials have no verdict." in text
 
 
-def test_a_panel_has_the_loss_and_says_where_there_is_one_length_only() -> None:
+def test_a_panel_shows_lost_writes_and_notes_if_only_a_single_duration_was_measured() -> None:
     short = normalize_rows([SLOW | {"duration": "2s", "duration_us": 2 * S}])
     loser, slow = draw_duration_panels(
         [summarize_partition(short, 5, "2s", S), cut_of(LOSER, SLOW)]

@@ -45,12 +45,14 @@ def sweep(faults: list[dict[str, Any]], length: str = "0s", **more: Any) -> Swee
         ([], None),
     ],
 )
-def test_what_was_asked_is_put_in_words(faults: list[dict[str, Any]], said: str | None) -> None:
+def test_the_faults_of_a_sweep_are_described_in_words(
+    faults: list[dict[str, Any]], said: str | None
+) -> None:
     manifest = {"kind": "sweep", "spec": sweep_to_dict(sweep(faults))}
     assert describe_sweep_faults(manifest).get(("register", 5, "0s")) == said
 
 
-def test_a_recorded_run_is_told_the_same_way() -> None:
+def test_the_faults_of_an_imported_run_are_described_in_words() -> None:
     crash = {"kind": "crash-process", "at": 0, "until": 4_000_000, "nodes": [1]}
     runs = [{"label": "real", "nodes": 3, "duration": "0s", "faults": [crash]}]
     said = describe_sweep_faults({"kind": "recorded", "spec": {"runs": runs}})
@@ -63,7 +65,7 @@ def told(asked: Sweep, folder: Path, capsys: pytest.CaptureFixture[str]) -> tupl
     return " ".join(capsys.readouterr().out.split()), (folder / "report.html").read_text()
 
 
-def test_terminal_and_page_name_what_broke_at_every_size(
+def test_the_terminal_and_report_describe_the_faults_for_every_cluster_size(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for said in told(sweep([POWER]), tmp_path, capsys):
@@ -72,7 +74,7 @@ def test_terminal_and_page_name_what_broke_at_every_size(
         assert "nothing cut" not in said
 
 
-def test_a_cut_and_other_faults_are_both_named(
+def test_the_summary_mentions_both_the_partition_and_the_other_faults(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     variants = [

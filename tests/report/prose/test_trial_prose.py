@@ -117,13 +117,13 @@ def down(kind: str, *nodes: int, until: int = 25) -> FaultWindow:
         ),
     ],
 )
-def test_a_trial_says_what_broke_and_what_people_met(
+def test_a_trial_summary_describes_the_faults_and_their_effect_on_clients(
     faults: list[FaultWindow], served: dict[str, tuple[int, int]], said: str
 ) -> None:
     assert describe_trial(summarize_trial(record(faults, **served))) == said
 
 
-def test_every_kind_of_fault_has_its_words_and_one_of_ones_own_its_name() -> None:
+def test_built_in_faults_have_descriptions_and_a_custom_fault_uses_its_class_name() -> None:
     assert set(WORDS) == set(KINDS)
     mine = down("storms:Storm", 0, until=9)
     said = describe_trial(summarize_trial(record([mine], read=ALL, write=ALL)))
@@ -144,7 +144,7 @@ def of_policy(policy: str, **settings: Any) -> Record:
     return simulate(scenario, 2)
 
 
-def test_writes_that_were_answered_and_lost_are_counted_and_orange() -> None:
+def test_lost_acknowledged_writes_appear_in_the_summary_and_the_figure() -> None:
     """The old primary of Redis goes on until the cut has healed, and then forgets all of it."""
     trial = summarize_trial(of_policy("redis"))
     said, svg = describe_trial(trial), draw_trial(trial, "a store")
@@ -152,7 +152,7 @@ def test_writes_that_were_answered_and_lost_are_counted_and_orange() -> None:
     assert f"{trial.rows.main.lost} writes were lost" in said and "stale or lost" in svg
 
 
-def test_every_fault_is_shown_and_said_above_the_requests() -> None:
+def test_the_trial_figure_shades_and_labels_every_fault() -> None:
     faults = [
         {"shape": "majority", "at": "2s", "for": "2s"},
         {"kind": "pause", "nodes": [0], "at": "6s", "for": "4s"},
@@ -169,7 +169,7 @@ def test_every_fault_is_shown_and_said_above_the_requests() -> None:
     ("policy", "settings"),
     [("cassandra", {"replication_factor": 5}), ("zookeeper", {}), ("redis", {})],
 )
-def test_sentence_and_rows_have_the_numbers_of_the_measures(
+def test_the_trial_summary_matches_the_measured_metrics(
     policy: str, settings: dict[str, Any]
 ) -> None:
     found = of_policy(policy, **settings)
@@ -198,7 +198,7 @@ def test_rejections_and_timeouts_are_shown_differently(error: str, result: str) 
     assert describe_response(failed[0]) == result
 
 
-def test_a_strip_says_the_share_of_the_rows() -> None:
+def test_a_timeline_phase_gives_stale_reads_as_a_fraction_of_successful_reads() -> None:
     """Of ten reads four have no answer, and four of the other six are out of date."""
     marks = ["stale", "answered", "missing", "stale", "missing"]
     marks += ["stale", "answered", "missing", "stale", "missing"]
@@ -207,7 +207,7 @@ def test_a_strip_says_the_share_of_the_rows() -> None:
     assert met.mark == "stale" and met.share == 4 / 6
 
 
-def test_updates_that_others_wrote_over_are_in_the_sentence() -> None:
+def test_the_summary_reports_updates_lost_to_concurrent_writers() -> None:
     """Each client reads, adds, and writes back without a condition."""
     workload = {"rate": 4, "keys": 1, "read_share": 0, "update_share": 1, "updates": "blind"}
     scenario = {"policy": "zookeeper", "nodes": 3, "duration": "9s", "workload": workload}
@@ -218,12 +218,12 @@ def test_updates_that_others_wrote_over_are_in_the_sentence() -> None:
     )
 
 
-def test_the_trial_in_which_most_happens_tells_most() -> None:
+def test_a_trial_with_mixed_outcomes_has_higher_outcome_entropy() -> None:
     half, whole = (summarize_trial(record([CUT], read=read, write=ALL)) for read in ((0, 15), ALL))
     assert outcome_entropy(half) > outcome_entropy(whole) == 0
 
 
-def test_a_story_says_what_became_of_an_answer(
+def test_scripted_scenario_output_marks_lost_writes_and_stale_reads(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     """The old primary of Redis says ok, and then forgets."""

@@ -72,11 +72,13 @@ def describe(history: list[Operation]) -> str:
         ),
     ],
 )  # fmt: skip
-def test_violation_of_linearizability(history: list[Operation], sentence: str) -> None:
+def test_a_linearizability_violation_is_described_in_a_sentence(
+    history: list[Operation], sentence: str
+) -> None:
     assert describe(history) == sentence
 
 
-def test_every_small_violation_has_a_sentence_about_its_requests() -> None:
+def test_every_small_non_linearizable_history_gets_a_description() -> None:
     described = 0
     for seed in range(400):
         dice = Random(seed)
@@ -92,7 +94,7 @@ def test_every_small_violation_has_a_sentence_about_its_requests() -> None:
     assert described > 100
 
 
-def test_violation_of_a_weaker_level() -> None:
+def test_a_monotonic_reads_violation_is_described_in_a_sentence() -> None:
     history = [write(0, 1, 1), read(1, 2, 1), read(1, 3, None)]
     evidence = check(history, "monotonic-reads").evidence
     assert describe_level_violation(history, "monotonic-reads", evidence) == (

@@ -130,7 +130,7 @@ def told(tmp_path: Path, ops: list[Operation], **options: Any) -> str:
     ],
     ids=lambda one: one.partition(" ")[0] if isinstance(one, str) else "",
 )
-def test_what_went_wrong_is_said_first(
+def test_the_output_starts_with_the_anomaly_and_marks_the_offending_operation(
     tmp_path: Path, rows: list[Row], problem: str, one_copy: str, marked: str
 ) -> None:
     said = told(tmp_path, history(*rows), initial=None if rows[0][0] != "write" else "null")
@@ -141,7 +141,7 @@ def test_what_went_wrong_is_said_first(
     assert lines == [f"\u25b6 {' '.join(marked.split())}"], said
 
 
-def test_any_other_history_is_one_that_has_no_order(tmp_path: Path) -> None:
+def test_an_unclassified_violation_is_reported_as_having_no_valid_order(tmp_path: Path) -> None:
     said = told(
         tmp_path, history(("acquire", None, None), ("release", None, None), ("release", None, None))
     )
@@ -151,7 +151,9 @@ def test_any_other_history_is_one_that_has_no_order(tmp_path: Path) -> None:
     )
 
 
-def test_a_value_that_was_found_once_is_not_lost(tmp_path: Path) -> None:
+def test_reading_an_old_value_after_the_new_value_is_a_stale_read_not_a_lost_write(
+    tmp_path: Path,
+) -> None:
     rows = [
         ("write", 5, None),
         ("write", 6, None),
@@ -162,14 +164,14 @@ def test_a_value_that_was_found_once_is_not_lost(tmp_path: Path) -> None:
     assert "A stale read returned 5." in told(tmp_path, history(*rows))
 
 
-def test_one_copy_may_have_had_a_choice(tmp_path: Path) -> None:
+def test_the_explanation_lists_every_value_a_linearizable_read_could_return(tmp_path: Path) -> None:
     """Two writes at one time came before the read: either may be the later one."""
     ops = history(("write", 4, None), ("write", 5, None), ("write", 6, None), ("read", None, 4))
     ops[2].invoke = ops[1].invoke
     assert "A linearizable store would have returned 6 or 5." in told(tmp_path, ops)
 
 
-def test_the_formal_proof_is_there_for_who_asks(tmp_path: Path) -> None:
+def test_the_formal_proof_is_printed_only_with_the_proof_option(tmp_path: Path) -> None:
     ops = history(("write", 1, None), ("write", 2, None), ("read", None, 1))
     assert "longest linearizable prefix" not in told(tmp_path, ops)
     said = told(tmp_path, ops, proof=True)
@@ -183,7 +185,7 @@ def test_the_formal_proof_is_there_for_who_asks(tmp_path: Path) -> None:
     assert weaker.startswith("h: invalid (not causal). ") and "linearizable store" not in weaker
 
 
-def test_values_are_said_as_people_say_them() -> None:
+def test_values_are_formatted_readably_and_truncated_if_long() -> None:
     values = [None, "", ":open", [1, 2], {":rent": 5}, "x" * 60, list(range(9))]
     assert [describe_value(value) for value in values] == [
         "nothing",
@@ -238,7 +240,7 @@ def test_json_output_keeps_the_checkers_own_description(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("last_read", "passes_set_full"), [([4], True), ([], False)])
-def test_an_invalid_set_history_may_have_a_successful_contains(
+def test_the_set_full_hint_handles_a_history_with_a_successful_contains(
     tmp_path: Path, last_read: list[int], passes_set_full: bool
 ) -> None:
     ops = history(*UNSEEN_ADD, ("contains", 4, True), ("read", None, last_read))

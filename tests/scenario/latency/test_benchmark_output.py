@@ -46,7 +46,9 @@ PERCENTILES = {
 
 
 @pytest.mark.parametrize("tool", PERCENTILES)
-def test_percentiles_are_no_samples(tmp_path: Path, tool: str) -> None:
+def test_percentile_output_is_read_as_a_distribution_not_as_samples(
+    tmp_path: Path, tool: str
+) -> None:
     read = samples(tmp_path, PERCENTILES[tool])
     assert isinstance(read, Empirical) and inverse_cdf_table(read).draw(1 << 63) == 3000
 
@@ -73,7 +75,7 @@ def test_percentiles_are_no_samples(tmp_path: Path, tool: str) -> None:
         "n,took_ms,ok\n1,0.7,y\n2,1.5,y\n3,1",
     ],
 )
-def test_single_times_in_any_form(tmp_path: Path, text: str) -> None:
+def test_latency_samples_are_read_from_various_text_formats(tmp_path: Path, text: str) -> None:
     assert samples(tmp_path, text).times_us == (700, 1500)
 
 
@@ -87,12 +89,16 @@ def test_single_times_in_any_form(tmp_path: Path, text: str) -> None:
         ('[{"rtt": 4}]', "this is JSON"),
     ],
 )
-def test_a_summary_is_named(tmp_path: Path, text: str, says: str) -> None:
+def test_unusable_tool_output_is_rejected_with_a_specific_hint(
+    tmp_path: Path, text: str, says: str
+) -> None:
     with pytest.raises(InputError, match=says):
         samples(tmp_path, text)
 
 
-def test_times_for_which_there_is_no_room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_sample_file_too_large_for_memory_is_rejected(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("capray.scenario.latency.sample_files.free_bytes", lambda: 1000)
     with pytest.raises(InputError, match="fewer lines, such as every tenth, because 50 lines need"):
         samples(tmp_path, "1ms\n" * 50)
@@ -122,7 +128,9 @@ def test_times_for_which_there_is_no_room(tmp_path: Path, monkeypatch: pytest.Mo
         ),
     ],
 )
-def test_places_keep_the_table_s_order(tmp_path: Path, text: str, options: dict[str, str]) -> None:
+def test_regions_keep_their_order_in_the_latency_table(
+    tmp_path: Path, text: str, options: dict[str, str]
+) -> None:
     (tmp_path / "far").write_text(text, encoding="utf-8")
     link = read_regions({"file": str(tmp_path / "far"), "round_trip": True, **options}, "x")
     assert link["names"] == ["Bern", "C\u00e1diz", "Riga"]
@@ -137,7 +145,7 @@ def test_a_long_log_of_pings_is_read(tmp_path: Path) -> None:
     assert link["regions"][0][1] == 10_000 and sum(link["between"]["a>b"]["counts"]) == 40_000
 
 
-def test_a_scenario_that_was_copied_from_a_page(tmp_path: Path) -> None:
+def test_toml_with_smart_quotes_is_accepted_and_a_history_file_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "s.toml").write_text("policy\u00a0= \u201cabd\u201d\n", encoding="utf-8")
     assert read_toml(tmp_path / "s.toml") == {"policy": "abd"}
     (tmp_path / "s.toml").write_text('{"process": 1, "f": "read"}\n')
@@ -148,7 +156,9 @@ def test_a_scenario_that_was_copied_from_a_page(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "at", ['"2026-05-04T12:00:01.5+02:00"', "2026-05-04T10:00:01.5Z", '"10:00:01.5"', "10:00:01.5"]
 )
-def test_a_fault_may_have_the_history_s_clock(tmp_path: Path, at: str) -> None:
+def test_a_fault_time_may_be_a_wall_clock_timestamp_like_those_in_the_history(
+    tmp_path: Path, at: str
+) -> None:
     (tmp_path / "h.csv").write_text(
         "who,op,value,start,end\n1,write,1,2026-05-04T10:00:00Z,2026-05-04T10:00:03Z\n"
     )

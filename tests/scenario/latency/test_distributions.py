@@ -121,7 +121,9 @@ def test_every_entry_is_the_smallest_integer_that_reaches_its_quantile(
 
 
 @pytest.mark.parametrize("distribution", EVERY, ids=lambda d: type(d).__name__)
-def test_tables_rise_join_and_start_at_the_least(distribution: AnyDistribution) -> None:
+def test_inverse_cdf_tables_are_monotonic_continuous_and_start_at_the_minimum(
+    distribution: AnyDistribution,
+) -> None:
     drawn = inverse_cdf_table(distribution)
     assert drawn.draw(0) == drawn.least == distribution.least()
     for level in drawn.levels:
@@ -133,7 +135,7 @@ def test_tables_rise_join_and_start_at_the_least(distribution: AnyDistribution) 
 
 
 @pytest.mark.parametrize("ulp", [-1, 1])
-def test_a_processor_whose_floats_are_an_ulp_off_builds_the_same_table(
+def test_a_floating_point_error_of_1_ulp_does_not_change_the_table(
     ulp: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Floating point only proposes: shift every survival value to its neighbour and nothing
@@ -154,7 +156,9 @@ def test_a_processor_whose_floats_are_an_ulp_off_builds_the_same_table(
         assert shifted.levels == honest.levels, kind
 
 
-def test_without_the_exact_decision_an_ulp_would_show(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_exact_arithmetic_an_error_of_1_ulp_changes_the_table(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """The test above can fail: uniform on [0, 4096] has a boundary on every entry."""
     distribution = Uniform(0, 4096)
     honest = inverse_cdf_table(distribution).levels
@@ -164,7 +168,7 @@ def test_without_the_exact_decision_an_ulp_would_show(monkeypatch: pytest.Monkey
     assert inverse_cdf_table.__wrapped__(distribution).levels != honest
 
 
-def test_a_long_flat_stretch_is_crossed_in_few_steps() -> None:
+def test_a_mixture_of_widely_spaced_constants_samples_each_constant_exactly() -> None:
     """Six incidents, each as likely: at one half the survival function is flat for 42 minutes of
     microseconds."""
     incidents = FIELD_DURATIONS["incidents"]
@@ -174,7 +178,7 @@ def test_a_long_flat_stretch_is_crossed_in_few_steps() -> None:
     ]  # type: ignore[union-attr]
 
 
-def test_a_mixture_is_its_parts_and_adds_its_constants() -> None:
+def test_a_mixture_weights_its_components_and_adds_their_offsets() -> None:
     both = inverse_cdf_table(
         Mixture((MixtureComponent(1, Constant(10), 5), MixtureComponent(3, Uniform(100, 200))))
     )
@@ -221,7 +225,9 @@ def test_presets_reproduce_the_means_they_cite() -> None:
     ],
     ids=str,
 )
-def test_what_cannot_be_is_named(distribution: AnyDistribution, names: str) -> None:
+def test_an_invalid_distribution_parameter_is_named_in_the_error(
+    distribution: AnyDistribution, names: str
+) -> None:
     (problem,) = distribution.problems()
     assert names in problem and "\n" not in problem
 
@@ -258,14 +264,16 @@ def test_quantiles_come_from_a_file_with_or_without_a_header(tmp_path: Path) -> 
         "# probability time_ms\n0.0 1.5e0\n5.0e-1 4\n1 90\n",  # numpy.savetxt
     ],
 )
-def test_quantiles_are_read_as_spreadsheets_save_them(tmp_path: Path, text: str) -> None:
+def test_quantile_files_are_read_in_common_spreadsheet_export_formats(
+    tmp_path: Path, text: str
+) -> None:
     file = tmp_path / "cdf.csv"
     file.write_text(text)
     assert read_quantiles(str(file), "x").points == ((0, 1500), (0.5, 4000), (1, 90_000))
 
 
 @pytest.mark.parametrize("text", ["0,1\n1,90\n", "probability,times\n0,1\n1,90\n"])
-def test_quantiles_without_a_unit_are_microseconds_and_that_is_said(
+def test_quantiles_without_a_unit_are_read_as_microseconds_with_a_warning(
     tmp_path: Path, text: str
 ) -> None:
     (tmp_path / "cdf.csv").write_text(text)
@@ -305,7 +313,7 @@ TIED = "quantile,time_ms\n0,1.5\n0.5,4\n0.9,4\n0.999,90\n1,90\n"
         ("," + TIED.replace("quantile", ""), ""),
     ],
 )
-def test_equal_times_are_an_atom(tmp_path: Path, text: str, unit: str) -> None:
+def test_quantiles_with_equal_times_form_a_point_mass(tmp_path: Path, text: str, unit: str) -> None:
     """Two fifths of the messages took 4 ms to the microsecond, one in a thousand 90 ms."""
     (tmp_path / "cdf").write_text(text.replace(",,", ","))
     read = read_quantiles(str(tmp_path / "cdf"), "x", unit)
@@ -336,7 +344,7 @@ Reply from 10.0.0.2: bytes=32 time=4ms TTL=57
 
 
 @pytest.mark.parametrize("tool", PINGS)
-def test_ping_prints_round_trips(tmp_path: Path, tool: str) -> None:
+def test_round_trip_times_from_ping_are_halved_to_get_latencies(tmp_path: Path, tool: str) -> None:
     (tmp_path / "log").write_text(PINGS[tool])
     assert read_samples(Samples(file=str(tmp_path / "log")), "x").times_us == (400, 2000)
 
@@ -349,7 +357,7 @@ def test_ping_prints_round_trips(tmp_path: Path, tool: str) -> None:
         ("at,time_ms\n1,0.4\n2,\n3,2\n4,timeout\n", "2 of 4 lines have no time"),
     ],
 )
-def test_what_is_no_measurement_is_passed_over_and_said(
+def test_skipped_or_ambiguous_data_in_a_sample_file_produces_a_warning(
     tmp_path: Path, text: str, says: str
 ) -> None:
     (tmp_path / "log.csv").write_text(text)
@@ -359,7 +367,7 @@ def test_what_is_no_measurement_is_passed_over_and_said(
     assert read.times_us == (400, 2000)
 
 
-def test_a_comma_that_may_stand_for_thousands_is_not_guessed_at(tmp_path: Path) -> None:
+def test_a_comma_that_could_be_a_thousands_separator_is_rejected(tmp_path: Path) -> None:
     file = tmp_path / "cdf.csv"
     file.write_text("p;t\n0;1,234\n1;90,000\n")
     with pytest.raises(InputError, match="line 2"):
@@ -377,7 +385,7 @@ def test_a_comma_that_may_stand_for_thousands_is_not_guessed_at(tmp_path: Path) 
         ("p,t\n0,1\n#N/A,4\n1,9\n", "line 3: '#N/A,4'"),  # a spreadsheet's error, no remark
     ],
 )
-def test_a_wrong_file_is_one_line_that_says_where(
+def test_a_malformed_quantile_file_is_rejected_with_the_line_number(
     tmp_path: Path, text: str, complaint: str
 ) -> None:
     file = tmp_path / "bad.csv"
@@ -391,7 +399,7 @@ def test_a_wrong_file_is_one_line_that_says_where(
     )
 
 
-def test_a_file_that_is_not_there_or_not_text(tmp_path: Path) -> None:
+def test_a_missing_or_binary_quantile_file_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "binary").write_bytes(b"\xff\xfe\x00\x80")
     for path in (tmp_path / "none", tmp_path / "binary", tmp_path):
         with pytest.raises(InputError, match="link.latency"):
@@ -412,7 +420,7 @@ def test_raw_samples_are_drawn_as_often_as_they_were_measured(tmp_path: Path) ->
     assert read_samples(halved, "link.latency").times_us == (100, 200, 4500)
 
 
-def test_a_table_of_samples_is_what_the_definition_says() -> None:
+def test_the_fast_table_for_samples_equals_the_general_inverse_cdf_table() -> None:
     """The way without arithmetic of 40 digits, against that of every other distribution."""
     samples = Samples(times_us=(3, 70, 500, 501, 9000), counts=(64, 1000, 30, 1, 1))
     general = Mixture((MixtureComponent(1, samples),))
@@ -422,7 +430,7 @@ def test_a_table_of_samples_is_what_the_definition_says() -> None:
         assert quick == slow, level
 
 
-def test_many_samples_are_grouped_but_for_the_longest() -> None:
+def test_large_sample_sets_are_bucketed_except_for_the_slowest_values() -> None:
     values = tuple(range(1, 100_001))
     read = read_samples(Samples(values=values, unit="us"), "x")
     assert len(read.times_us) <= MOST_TIMES and sum(read.counts) == len(values)
@@ -446,7 +454,7 @@ def test_many_samples_are_grouped_but_for_the_longest() -> None:
         ("rtt_ms\n", {}, "a file with at least one number"),
     ],
 )
-def test_samples_that_cannot_be_are_one_line(
+def test_invalid_samples_are_rejected_with_a_single_line_error(
     tmp_path: Path, text: str, options: dict[str, str], complaint: str
 ) -> None:
     (tmp_path / "rtt").write_text(text)
@@ -463,21 +471,21 @@ def test_samples_that_cannot_be_are_one_line(
         "\ufeffn\tms\n7\t0.4\n8\t2\n",
     ],
 )
-def test_a_column_says_its_unit_however_it_is_saved(tmp_path: Path, text: str) -> None:
+def test_the_unit_of_a_sample_column_is_inferred_from_its_header(tmp_path: Path, text: str) -> None:
     (tmp_path / "rtt.csv").write_text(text, encoding="utf-8")
     column = next(name for name in ("rtt_ms", "rtt (ms)", "ms") if name in text.lower())
     given = Samples(file=str(tmp_path / "rtt.csv"), column=column)
     assert read_samples(given, "link.latency").times_us == (400, 2000)
 
 
-def test_quantiles_say_their_unit(tmp_path: Path) -> None:
+def test_the_unit_of_a_quantile_file_is_inferred_from_its_header(tmp_path: Path) -> None:
     for name, scale in (("time_ms", 1000), ("rtt (\u00b5s)", 1), ("d", 1), ("time", 1)):
         (tmp_path / "q.csv").write_text(f"probability,{name}\n0,1\n1,4\n", encoding="utf-8")
         read = read_quantiles(str(tmp_path / "q.csv"), "x")
         assert read.points == ((0, scale), (1, 4 * scale)), name
 
 
-def test_distributions_survive_the_wire() -> None:
+def test_distributions_round_trip_through_messagepack() -> None:
     for distribution in EVERY:
         assert (
             msgspec.msgpack.decode(msgspec.msgpack.encode(distribution), type=AnyDistribution)
@@ -485,13 +493,13 @@ def test_distributions_survive_the_wire() -> None:
         )
 
 
-def test_a_table_costs_no_more_than_its_levels() -> None:
+def test_an_inverse_cdf_table_has_a_fixed_size() -> None:
     assert [len(level) for level in inverse_cdf_table(Exponential(75)).levels] == [
         BINS + 1
     ] * LEVELS and isinstance(inverse_cdf_table(Exponential(75)), InverseCdf)
 
 
-def test_a_convex_tail_is_not_bent_upwards_between_two_entries() -> None:
+def test_interpolation_keeps_the_pareto_tail_mean_within_1_percent() -> None:
     """A linear chord over a bin of a Pareto tail lies above it: drawn over the whole last 1/64, the
     mean excess stays within 1 % of the true one."""
     drawn, n = inverse_cdf_table(Pareto(1050, 1.51)), 200_000
@@ -509,7 +517,7 @@ def test_a_convex_tail_is_not_bent_upwards_between_two_entries() -> None:
         assert mean == pytest.approx(true, rel=0.01), (low, high)
 
 
-def test_a_trial_is_run_without_scipy() -> None:
+def test_running_a_trial_does_not_import_scipy() -> None:
     """Its import takes each process that runs trials longer than many of them."""
     code = (
         "import sys, capray; capray.simulate({'policy': 'abd', 'link': 'lan', 'disk': 'ssd'});"

@@ -62,7 +62,7 @@ def test_pings_become_regions_with_names_and_jitter(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_a_square_table_says_what_its_numbers_are(
+def test_a_latency_matrix_is_halved_only_if_its_values_are_round_trip_times(
     tmp_path: Path, text: str, table: str, half: bool
 ) -> None:
     link = link_of(tmp_path, text, table)
@@ -89,7 +89,7 @@ def test_a_square_table_says_what_its_numbers_are(
         (PINGS, {"speed": 1}, "it takes a square table of durations, or a table with file"),
     ],
 )
-def test_what_a_file_does_not_tell_is_asked_for(
+def test_an_ambiguous_region_file_is_rejected_and_the_error_names_the_missing_option(
     tmp_path: Path, text: str, given: dict[str, Any], says: str
 ) -> None:
     (tmp_path / "far.csv").write_text(text)
@@ -111,7 +111,7 @@ between = { "us-east-us-west" = { shape = "constant", value = "5ms" }, "us-west>
 """
 
 
-def test_a_pair_has_a_distribution_of_its_own() -> None:
+def test_a_region_pair_can_have_its_own_latency_distribution() -> None:
     """Nodes 0 and 2 stand in us-east, 1 and 3 in us-west."""
     scenario = from_dict(tomllib.loads(PAIRS))
     assert scenario.lookahead_us == 1000 and scenario.regions == ("us-east", "us-west")
@@ -136,11 +136,13 @@ def test_a_pair_has_a_distribution_of_its_own() -> None:
         ({"regions": (), "between": {"0-1": Constant(1)}}, "only if link.regions is set"),
     ],
 )
-def test_pairs_that_cannot_be_are_named(changes: dict[str, Any], says: str) -> None:
+def test_invalid_region_pairs_are_rejected_by_field_name(
+    changes: dict[str, Any], says: str
+) -> None:
     link = {"regions": ((0, 9), (9, 0)), **changes}
     with pytest.raises(InputError, match=says):
         Scenario(policy="abd", nodes=2, link=Link(**link)).resolved()
 
 
-def test_a_link_without_pairs_has_the_digest_that_it_had() -> None:
+def test_empty_region_names_and_pairs_do_not_change_the_scenario_digest() -> None:
     assert Scenario(link=Link()).digest() == Scenario(link=Link(names=(), between={})).digest()

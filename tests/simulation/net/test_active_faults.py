@@ -78,7 +78,7 @@ SLOWER = [
 
 
 @pytest.mark.parametrize("fault", SLOWER, ids=str)
-def test_answers_take_longer_while_it_lasts_and_then_as_long_as_before(fault):
+def test_latency_rises_during_a_slowdown_fault_and_recovers_afterwards(fault):
     record, found = run(trial(**fault))
     before, during, after = (found[f"latency_p99_{name}_us"] for name in PHASES)
     assert during > 2 * before and after < 2 * before, (before, during, after)
@@ -89,7 +89,7 @@ PHASES = ("before", "during", "after")
 
 
 @pytest.mark.parametrize("policy", ["abd", "etcd", "zookeeper", "dynamo"])
-def test_who_writes_to_a_full_disk_ends_and_comes_back_when_there_is_room(policy):
+def test_a_process_exits_on_a_full_disk_and_restarts_when_space_returns(policy):
     record, found = run(trial(policy, kind="disk-full", nodes=[1, 2], period="2s"))
     assert record.faults[0].touched == {"processes": 2}
     shares = [found[f"availability_{name}"] for name in PHASES]
@@ -110,7 +110,7 @@ APART = """
         ("zookeeper", APART, 3),
     ],
 )
-def test_after_a_full_disk_the_record_has_of_each_replica_what_it_holds(policy, steps, full):
+def test_recorded_versions_match_replica_state_after_a_full_disk(policy, steps, full):
     """The process ended by itself, and no crash says when it was back."""
     story = {"policy": policy, "nodes": 4, "duration": "5s", "quiet": "30s"}
     lines = [line.strip() for line in steps.replace(";", "\n").strip().splitlines()]
@@ -123,7 +123,7 @@ def test_after_a_full_disk_the_record_has_of_each_replica_what_it_holds(policy, 
     assert [told.newest(node.id) for node in trial.nodes] == [[n.peek("x")] for n in trial.nodes]
 
 
-def test_one_way_of_a_link_can_be_worse_than_the_other():
+def test_a_link_fault_can_delay_only_a_single_direction():
     record, _ = run(trial(kind="link", links=["0>1"], delay="20ms"))
     trace = simulate(traced(trial(kind="link", links=["0>1"], delay="20ms")), 1).trace
     took = {(e.src, e.dst): e.arrived - e.sent for e in trace if e.arrived}
@@ -136,7 +136,7 @@ def traced(scenario: Scenario) -> Scenario:
     return msgspec.structs.replace(scenario, trace_us=(3_000_000, 4_000_000))
 
 
-def test_datagrams_are_lost_and_doubled():
+def test_a_link_fault_drops_and_duplicates_datagrams():
     scenario = trial("dynamo", kind="link", loss=0.2, duplication=0.2)
     plain = {"transport": "datagram"}
     faults = [{"kind": "link", "at": "2s", "for": "4s", "loss": 0.2, "duplication": 0.2}]
@@ -146,7 +146,7 @@ def test_datagrams_are_lost_and_doubled():
     assert touched["dropped"] > 10 and touched["doubled"] > 10
 
 
-def test_no_double_of_a_datagram_passes_a_cut():
+def test_duplicated_datagrams_do_not_cross_a_partition():
     cut = {"shape": "0|1|2", "at": "2s", "for": "4s"}
     for before, doubled in ((), True), ((cut,), False):
         touched = run(trial("crdt", before, kind="link", duplication=0.5))[0].faults[-1].touched
@@ -154,13 +154,13 @@ def test_no_double_of_a_datagram_passes_a_cut():
 
 
 @pytest.mark.parametrize("kind", ["partition", "crash-process", "pause"])
-def test_any_fault_comes_and_goes_with_a_period(kind):
+def test_a_fault_with_a_period_is_intermittent(kind):
     fault = {"kind": kind, "nodes": [0], "shape": "isolate", "at": "3s", "for": "6s"}
     steady, turns = (run(trial(**fault, **more))[1] for more in ({}, {"period": "2s"}))
     assert steady["availability_during"] + 0.05 < turns["availability_during"] < 0.95
 
 
-def test_a_region_and_the_leader_are_nodes_of_every_fault():
+def test_node_faults_accept_a_region_as_their_target():
     raw = {"policy": "etcd", "nodes": 5, "link": "wan-3dc"}
     for kind in ("pause", "slow", "skew", "crash-host", "disk-full"):
         fault = {"kind": kind, "nodes": "dc:virginia", "at": "1s", "for": "1s"}
@@ -183,13 +183,13 @@ def test_a_region_and_the_leader_are_nodes_of_every_fault():
         ({"bandwidth": "fast"}, "faults.bandwidth: 'fast' is not accepted; it takes bits or bytes"),
     ],
 )
-def test_what_a_worse_link_cannot_be_is_one_line(fault, says):
+def test_an_invalid_link_fault_is_rejected_with_a_single_line_error(fault, says):
     with pytest.raises(InputError) as caught:
         trial(kind="link", **fault)
     assert str(caught.value).startswith(says), str(caught.value)
 
 
-def test_a_fault_of_ones_own_acts_by_the_same_means(own):
+def test_a_custom_fault_can_block_links_slow_messages_and_stop_processes(own):
     scenario = trial(kind="tempests:Storm", settings={"worst": "30ms"})
     record, found = run(scenario)
     (window,) = record.faults
@@ -199,12 +199,12 @@ def test_a_fault_of_ones_own_acts_by_the_same_means(own):
     assert simulate(pickle.loads(pickle.dumps(scenario)), 1).digest() == record.digest()
 
 
-def test_it_counts_the_messages_that_it_stops_as_those_here_do(own) -> None:
+def test_a_custom_fault_counts_affected_messages_like_a_built_in_fault(own) -> None:
     here, ones_own = trial(kind="crash-host", nodes=[1]), trial(kind="tempests:Dark")
     assert run(here)[0].faults[0].touched == run(ones_own)[0].faults[0].touched
 
 
-def test_a_mistake_in_it_names_file_and_line_and_ends_that_trial_alone(own):
+def test_an_error_in_a_custom_fault_names_its_line_and_fails_only_that_trial(own):
     jobs = [(0, trial(kind="tempests:Broken"), 1), (1, trial(kind="pause"), 1)]
     (_, failed, _), (_, record, _) = run_local(jobs)
     assert isinstance(record, Record)
@@ -230,13 +230,13 @@ def test_a_mistake_in_it_names_file_and_line_and_ends_that_trial_alone(own):
         ({"kind": "tempests:Storm", "settings": {"wind": 9}}, "setting: 'wind' is not accepted"),
     ],
 )
-def test_one_that_is_none_is_refused_in_one_line(own, fault, says):
+def test_an_invalid_custom_fault_class_is_rejected_with_a_single_line_error(own, fault, says):
     with pytest.raises(InputError) as caught:
         trial(**fault)
     assert str(caught.value).startswith(says), str(caught.value)
 
 
-def test_the_page_of_faults_names_every_kind():
+def test_the_fault_documentation_lists_every_fault_kind():
     page = (Path(__file__).parents[3] / "docs" / "faults.md").read_text()
     assert [kind for kind in KINDS if f"`{kind}`" not in page] == []
 
@@ -254,7 +254,7 @@ def crashes(*faults: dict[str, Any]) -> tuple[Record, list[int]]:
 
 @pytest.mark.parametrize("second", ["crash-process", "crash-host"])
 @pytest.mark.parametrize("first", ["crash-process", "crash-host"])
-def test_a_node_boots_when_the_last_crash_that_holds_it_ends(first: str, second: str) -> None:
+def test_a_node_restarts_when_the_last_overlapping_crash_ends(first: str, second: str) -> None:
     record, down = crashes(
         {"kind": first, "at": "4s", "for": "5s"}, {"kind": second, "at": "7s", "for": "10s"}
     )
@@ -263,7 +263,7 @@ def test_a_node_boots_when_the_last_crash_that_holds_it_ends(first: str, second:
     assert [fault.touched["processes"] for fault in record.faults] == [1, 1]
 
 
-def test_a_crash_within_another_ends_nothing() -> None:
+def test_a_crash_nested_in_another_crash_has_no_effect() -> None:
     record, down = crashes(
         {"kind": "crash-process", "at": "3s", "for": "9s"},
         {"kind": "crash-process", "at": "5s", "for": "1s"},
@@ -272,12 +272,12 @@ def test_a_crash_within_another_ends_nothing() -> None:
     assert [fault.touched_nothing for fault in record.faults] == [False, True]
 
 
-def test_a_crash_that_comes_and_goes_counts_each_of_its_turns() -> None:
+def test_a_periodic_crash_counts_every_occurrence() -> None:
     record, _ = crashes({"kind": "crash-process", "at": "4s", "for": "12s", "period": "2s"})
     assert record.faults[0].touched["processes"] == 3
 
 
-def test_a_disk_is_wiped_while_a_crash_that_comes_and_goes_rests() -> None:
+def test_a_disk_can_be_wiped_between_the_crashes_of_a_periodic_crash_fault() -> None:
     crash = {"kind": "crash-process", "nodes": [1], "at": "1s", "for": "10s", "period": "2s"}
     wipe = {"kind": "wipe", "nodes": [1], "at": "3500ms", "for": "300ms"}
     raw = {"policy": "zookeeper", "nodes": 3, "duration": "12s", "faults": [crash, wipe]}
@@ -287,7 +287,7 @@ def test_a_disk_is_wiped_while_a_crash_that_comes_and_goes_rests() -> None:
     assert up and all(op.error != "connection refused" for op in up)
 
 
-def test_a_faults_luck_does_not_hang_on_other_faults() -> None:
+def test_a_faults_random_draws_are_independent_of_other_faults() -> None:
     skew = {"kind": "skew", "nodes": [2], "offset": "1us", "at": "1s", "for": "1s"}
     alone, behind = (
         run(trial(kind="link", nodes=[0, 1], loss=0.2, before=before))[0].faults[-1].touched
@@ -296,7 +296,7 @@ def test_a_faults_luck_does_not_hang_on_other_faults() -> None:
     assert alone == behind
 
 
-def test_a_narrow_link_takes_as_long_as_its_bits_do():
+def test_a_bandwidth_limit_adds_the_transmission_time_to_each_message():
     """A bit is an eighth of a byte: 100 bytes at 16 kbit a second take 50 ms."""
     raw = {
         "policy": "abd",
@@ -314,7 +314,7 @@ def test_a_narrow_link_takes_as_long_as_its_bits_do():
     assert read.complete - read.invoke == 4 * (1_000 + 50_000)  # it asks, and writes back
 
 
-def test_no_segment_is_lost_that_is_sent_again_after_the_fault() -> None:
+def test_tcp_retransmissions_succeed_after_a_packet_loss_fault_ends() -> None:
     """A loss of everything for 3 s: TCP tries again after 0.2, 0.6, 1.4, 3.0 s and so on, and the first
     try after the end gets through."""
     lossy = {"kind": "link", "loss": 0.999, "at": "1s", "for": "3s"}
@@ -324,7 +324,7 @@ def test_no_segment_is_lost_that_is_sent_again_after_the_fault() -> None:
     assert all(op.type == "ok" for op in record.history)
 
 
-def test_nor_one_that_is_sent_again_while_the_fault_rests() -> None:
+def test_tcp_retransmissions_succeed_between_periods_of_packet_loss() -> None:
     """For 3 s everything is lost, for 3 s nothing: what is asked in the first is answered in the
     second."""
     lossy = {"kind": "link", "loss": 0.999, "at": "1s", "for": "30s", "period": "3s"}

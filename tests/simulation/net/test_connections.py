@@ -34,7 +34,7 @@ from capray.simulation.trial import Trial
 from capray.simulation.windowed import simulate_in_windows
 
 
-def test_it_is_closed_until_somebody_sends_on_it() -> None:
+def test_a_named_connection_is_opened_by_its_first_send() -> None:
     link = FakeLink(Caller, nodes=2, latency_us=MS)
     call_on_node(link, 1, 0, "send_named", "bus", TextMessage("hello"))
     call_on_node(link, 1, 0, "send", TextMessage("on the usual one"))
@@ -46,7 +46,7 @@ def test_it_is_closed_until_somebody_sends_on_it() -> None:
     ]
 
 
-def test_a_dial_whose_answer_a_cut_has_stopped_goes_on() -> None:
+def test_a_connection_attempt_is_retried_if_a_partition_drops_the_reply() -> None:
     link = FakeLink(Caller, nodes=2, latency_us=MS)
     call_on_node(link, 0, 1, "connect_named", "feed")
     link.run(MS + MS // 2)  # node 1 has answered
@@ -61,7 +61,7 @@ def test_a_dial_whose_answer_a_cut_has_stopped_goes_on() -> None:
     ]
 
 
-def test_closing_one_leaves_the_others(link: FakeLink) -> None:
+def test_closing_a_named_connection_leaves_other_connections_open(link: FakeLink) -> None:
     call_on_node(link, 1, 0, "close_named", "feed")
     call_on_node(link, 1, 0, "send", TextMessage("still here"))
     link.run(9 * MS)
@@ -71,7 +71,7 @@ def test_closing_one_leaves_the_others(link: FakeLink) -> None:
     ]
 
 
-def test_what_one_holds_back_does_not_hold_up_the_other(link: FakeLink) -> None:
+def test_data_held_on_a_connection_does_not_block_other_connections(link: FakeLink) -> None:
     link.cut([[0], [1]])
     call_on_node(link, 0, 1, "send_named", "feed", TextMessage("held"))
     link.run(S)
@@ -84,7 +84,7 @@ def test_what_one_holds_back_does_not_hold_up_the_other(link: FakeLink) -> None:
     assert texts.index(("held",)) < texts.index(("disconnected", 0, "feed"))
 
 
-def test_a_crashed_process_ends_all_and_refuses_each(link: FakeLink) -> None:
+def test_a_process_crash_closes_all_connections_and_refuses_new_connections(link: FakeLink) -> None:
     link.crash(1)
     link.run(10 * MS)
     call_on_node(link, 0, 1, "connect_named", "feed")
@@ -120,7 +120,9 @@ class Feeder(Caller):
 
 @pytest.mark.parametrize("link", ["lan", "wan-3dc"])
 @pytest.mark.parametrize("placement", ["beside", "outside"])
-def test_both_loops_leave_the_same_bytes(link: str, placement: str) -> None:
+def test_named_connections_give_the_same_digest_on_sequential_and_windowed_engines(
+    link: str, placement: str
+) -> None:
     scenario = from_dict(
         {
             "policy": f"{__name__}:Feeder",
@@ -142,7 +144,7 @@ def test_both_loops_leave_the_same_bytes(link: str, placement: str) -> None:
     assert all(fault.touched for fault in record.faults)
 
 
-def test_nobody_hears_of_a_dial_that_was_given_up() -> None:
+def test_an_abandoned_connection_attempt_produces_no_event() -> None:
     link = FakeLink(Caller, nodes=2, latency_us=MS)
     for effect in ("close", "connect", "close", "connect"):
         call_on_node(link, 0, 1, effect)
@@ -150,7 +152,7 @@ def test_nobody_hears_of_a_dial_that_was_given_up() -> None:
     assert [one[1] for one in link.replica(0).heard] == ["connected"]
 
 
-def test_two_requests_at_once_reach_a_server_that_has_come_back() -> None:
+def test_concurrent_requests_all_reach_a_restarted_server() -> None:
     link = FakeLink(Rdbms, 3)
     link.run(S)
     link.crash(0)
@@ -192,7 +194,7 @@ class Source(Replica):
         self.got.append(message.text)
 
 
-def test_what_a_resumed_process_sends_on_a_replaced_connection_is_lost() -> None:
+def test_data_sent_on_a_stale_connection_after_a_pause_is_lost() -> None:
     """Its peer's host died and came back meanwhile: the old socket is answered with a reset."""
     faults = [
         {"kind": "pause", "nodes": [0], "at": "2500ms", "for": "3s"},
@@ -206,7 +208,7 @@ def test_what_a_resumed_process_sends_on_a_replaced_connection_is_lost() -> None
 
 
 @pytest.mark.parametrize("seed", [0, 3, 7] if os.environ.get("CAPRAY_FULL") else [3])
-def test_what_the_network_does_within_a_window_comes_in_its_turn(seed: int) -> None:
+def test_retransmissions_inside_a_lookahead_window_keep_the_sequential_digest(seed: int) -> None:
     """A client's closed socket sends again at once where the path is open: before what others send
     later in that window."""
     cut = {"shape": "leader|rest", "at": "609ms", "for": "6s", "period": "939ms"}

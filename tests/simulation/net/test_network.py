@@ -106,7 +106,9 @@ def across_a_cut(cut_mode: str, transport: str) -> tuple[Story, list[tuple[int, 
 
 
 @pytest.mark.parametrize("transport", ["tcp", "datagram"])
-def test_drop_loses_what_is_under_way_and_what_is_sent_into_the_cut(transport: str) -> None:
+def test_drop_mode_loses_messages_in_flight_and_those_sent_during_the_partition(
+    transport: str,
+) -> None:
     story, arrived = across_a_cut("drop", transport)
     assert arrived == [(20 * S + MS, "after heal")]
     assert (
@@ -117,14 +119,14 @@ def test_drop_loses_what_is_under_way_and_what_is_sent_into_the_cut(transport: s
 
 
 @pytest.mark.parametrize("transport", ["tcp", "datagram"])
-def test_deliver_lets_what_was_under_way_arrive(transport: str) -> None:
+def test_deliver_mode_lets_messages_already_in_flight_arrive(transport: str) -> None:
     story, arrived = across_a_cut("deliver", transport)
     assert arrived == [(10 * S + 700, "under way"), (20 * S + MS, "after heal")]
     assert story.touched() == {"dropped": 1}
 
 
 @pytest.mark.parametrize("transport", ["tcp", "datagram"])
-def test_hold_delivers_everything_right_after_heal(transport: str) -> None:
+def test_hold_mode_delivers_everything_right_after_the_partition_heals(transport: str) -> None:
     story, arrived = across_a_cut("hold", transport)
     assert arrived == [
         (12 * S + MS, "under way"),
@@ -134,7 +136,7 @@ def test_hold_delivers_everything_right_after_heal(transport: str) -> None:
     assert story.touched() == {"delayed": 2} and story.net.dropped == {}
 
 
-def test_hold_lets_the_end_of_a_connection_and_a_dial_go_out_at_heal_too() -> None:
+def test_hold_mode_delivers_closes_and_connection_attempts_when_the_partition_heals() -> None:
     story = Story("hold")
     story.net.close(S - MS // 2, 0, 1)  # the cut meets the news of it on the way
     cut = story.begin(S, shape="0|1,2")
@@ -150,7 +152,7 @@ def test_hold_lets_the_end_of_a_connection_and_a_dial_go_out_at_heal_too() -> No
     ]
 
 
-def test_hold_delivers_at_heal_what_a_client_sent_before_it_hung_up() -> None:
+def test_hold_mode_delivers_a_client_message_sent_before_the_connection_closed() -> None:
     story = Story("hold")
     cut = story.begin(S, shape="0|1,2")
     story.send(2 * S, 0, 1, "a server's")
@@ -163,7 +165,7 @@ def test_hold_delivers_at_heal_what_a_client_sent_before_it_hung_up() -> None:
     ]
 
 
-def test_tcp_delivers_everything_at_the_next_retransmission() -> None:
+def test_tcp_mode_delivers_everything_at_the_first_retransmission_after_the_heal() -> None:
     """Sent at 10 s - 300 us and unanswered since, by its next segment after the first time-out:
     tried again .2, .4, .8, 1.6 and 3.2 s later, each try some ms late; that is the first after
     heal."""
@@ -187,9 +189,7 @@ def test_tcp_delivers_everything_at_the_next_retransmission() -> None:
         (30000, 54296),
     ],
 )
-def test_the_retransmission_time_out_doubles_after_a_loss_probe(
-    heal_ms: int, again_ms: int
-) -> None:
+def test_the_retransmission_timeout_doubles_after_a_loss_probe(heal_ms: int, again_ms: int) -> None:
     """RFC 6298, 5.5: "The host MUST set RTO <- RTO * 2"; before it, RFC 8985, 7.1: a lone segment
     is probed once. So on the wire of a Linux 6.18 (250 Hz): .208, .416, .84, 1.67, 3.3 to 3.5, 6.7
     to 6.9, 13.4 to 13.5, 26.5 to 27.5 and 55 s after the sending."""
@@ -200,7 +200,7 @@ def test_the_retransmission_time_out_doubles_after_a_loss_probe(
     assert story.run(100 * S) == [(S + again_ms * MS + MS, 1, 0, "m")]
 
 
-def test_with_more_in_flight_the_first_segment_is_not_probed() -> None:
+def test_the_first_segment_gets_no_loss_probe_if_more_segments_are_in_flight() -> None:
     """tcp_output.c, tcp_schedule_loss_probe: the probe is of the last segment; the first waits for
     its time-out, .2, then .4, .8, ... s."""
     story = Story()
@@ -224,7 +224,7 @@ def test_with_more_in_flight_the_first_segment_is_not_probed() -> None:
         (120_000, 2048),
     ],
 )
-def test_a_kernels_timer_ends_late_by_the_grain_of_its_wheel_at_most(
+def test_a_kernel_timer_fires_late_by_at_most_the_timer_wheel_granularity(
     pause_ms: int, late_ms: int
 ) -> None:
     """kernel/time/timer.c, its table for HZ 250: level 1 from 252 ms, "Granularity 32 ms", level 2
@@ -260,7 +260,7 @@ def test_hosts_booted_at_different_times_retransmit_at_different_times() -> None
     )
 
 
-def test_what_is_sent_after_heal_waits_behind_the_retransmission() -> None:
+def test_messages_sent_after_the_heal_queue_behind_the_pending_retransmission() -> None:
     story = Story()
     cut = story.begin(S, shape="0|1,2")
     for i in range(3):
@@ -281,7 +281,7 @@ def test_what_is_sent_after_heal_waits_behind_the_retransmission() -> None:
     assert story.touched() == {"delayed": 4}
 
 
-def test_a_second_cut_before_the_retransmission_holds_the_message_on() -> None:
+def test_a_second_partition_before_the_retransmission_delays_the_message_further() -> None:
     story = Story()
     first = story.begin(S, shape="0|1,2")
     story.send(S, 0, 1, "m")
@@ -292,7 +292,7 @@ def test_a_second_cut_before_the_retransmission_holds_the_message_on() -> None:
     assert story.touched(0) == {"delayed": 1}
 
 
-def test_overlapping_cuts_end_when_the_last_does() -> None:
+def test_overlapping_partitions_block_a_link_until_the_last_partition_heals() -> None:
     story = Story("hold")
     first, second = story.begin(S, shape="0|1,2"), story.begin(2 * S, shape="0,2|1")
     story.send(2 * S + 1, 0, 1, "m")
@@ -318,7 +318,7 @@ def test_order_is_kept_on_tcp_and_not_on_datagrams() -> None:
     assert arrivals("tcp") == ["slow", "fast"] and arrivals("datagram") == ["fast", "slow"]
 
 
-def test_traffic_of_clients_outside_passes_a_cut() -> None:
+def test_traffic_from_outside_clients_is_not_blocked_by_a_partition() -> None:
     story = Story()
     story.begin(S, shape="0|1,2")
     story.send(2 * S, 0, 1, "client's", kind=OUTSIDE_CLIENT)
@@ -326,7 +326,7 @@ def test_traffic_of_clients_outside_passes_a_cut() -> None:
     assert story.run(3 * S) == [(2 * S + MS, 1, 0, "client's")]
 
 
-def test_a_fault_that_met_no_message_touched_nothing() -> None:
+def test_a_partition_that_blocked_no_message_is_marked_as_having_no_effect() -> None:
     story = Story()
     cut = story.begin(S, shape="0|1,2")
     story.send(2 * S, 1, 2, "inside")
@@ -338,7 +338,7 @@ def test_a_fault_that_met_no_message_touched_nothing() -> None:
 
 
 # ---- one-way cuts --------------------------------------------------------------------------------
-def test_a_one_way_cut_stops_one_direction() -> None:
+def test_an_asymmetric_partition_blocks_only_outgoing_messages() -> None:
     story = Story("drop")
     story.begin(S, shape="one-way")  # 3 nodes, led by 0: node 1 reaches nobody
     for src, dst in ((0, 1), (1, 0), (1, 2), (2, 1)):
@@ -347,7 +347,7 @@ def test_a_one_way_cut_stops_one_direction() -> None:
 
 
 @pytest.mark.parametrize("size, after", [(WINDOW_BYTES, 10 * MS), (1, 200 * MS)])
-def test_a_tcp_sender_whose_acknowledgements_are_cut_goes_on_to_the_window_or_its_time_out(
+def test_a_tcp_sender_without_acks_stalls_at_a_full_window_or_its_first_timeout(
     size: int, after: int
 ) -> None:
     """RFC 5681, 3.1: "upon a timeout cwnd MUST be set to no more than the loss window, LW, which
@@ -370,7 +370,7 @@ def test_a_tcp_sender_whose_acknowledgements_are_cut_goes_on_to_the_window_or_it
     assert story.touched() == {"delayed": 1}
 
 
-def test_the_end_of_another_cut_does_not_open_a_full_window() -> None:
+def test_healing_an_unrelated_partition_does_not_reopen_a_full_tcp_window() -> None:
     story = Story()
     story.begin(S, shape="one-way")
     other = story.begin(S, shape="0,1|2")
@@ -380,7 +380,7 @@ def test_the_end_of_another_cut_does_not_open_a_full_window() -> None:
     assert [what for *_, what in story.run(100 * S)] == ["fits"]
 
 
-def test_what_one_cut_left_unacknowledged_does_not_fill_the_window_of_the_next() -> None:
+def test_unacknowledged_data_from_a_healed_partition_does_not_fill_the_tcp_window() -> None:
     story = Story()
     cut = story.begin(S, shape="one-way")
     story.send(2 * S, 0, 1, "first", size=WINDOW_BYTES)
@@ -391,7 +391,7 @@ def test_what_one_cut_left_unacknowledged_does_not_fill_the_window_of_the_next()
 
 
 # ---- connections ---------------------------------------------------------------------------------
-def test_close_delivers_own_held_data_and_loses_the_peers() -> None:
+def test_closing_delivers_the_closers_held_data_and_loses_the_peers() -> None:
     story = Story()
     cut = story.begin(S, shape="0|1,2")
     story.send(2 * S, 0, 1, "one way")
@@ -406,7 +406,7 @@ def test_close_delivers_own_held_data_and_loses_the_peers() -> None:
 
 
 @pytest.mark.parametrize("closed_at", [5 * S, 22 * S], ids=["during the cut", "after the heal"])
-def test_with_sends_after_close_the_fin_follows_the_held_data(closed_at: int) -> None:
+def test_the_fin_of_a_crashed_process_arrives_after_its_held_data(closed_at: int) -> None:
     story = Story(policy="mysql")
     cut = story.begin(S, shape="0|1,2")
     story.send(S, 0, 1, "held")
@@ -420,9 +420,7 @@ def test_with_sends_after_close_the_fin_follows_the_held_data(closed_at: int) ->
     assert all(26 * S < at < 29 * S for at, _ in arrived)  # the seventh retransmission
 
 
-def test_a_clients_closed_socket_is_given_up_by_the_retransmission_that_comes_102_2_seconds_after_the_first() -> (
-    None
-):
+def test_a_clients_closed_socket_stops_retransmitting_after_102_seconds() -> None:
     """tcp_orphan_retries 8, tcp_model_timeout(): (2^9 - 1) x 200 ms."""
     # their next tries: 188 s and 107 s after the sending
     for rto_us, last_ms in ((180 * MS, 94_256), (200 * MS, 53_296)):
@@ -445,9 +443,7 @@ def test_a_clients_closed_socket_is_given_up_by_the_retransmission_that_comes_10
         }
 
 
-def test_what_a_clients_closed_socket_held_is_lost_where_the_servers_process_or_its_own_host_is_gone() -> (
-    None
-):
+def test_data_on_a_closed_client_socket_is_lost_if_the_server_or_client_host_crashes() -> None:
     def held() -> Story:
         story = Story()
         story.begin(S, shape="0|1,2")
@@ -468,9 +464,7 @@ def test_what_a_clients_closed_socket_held_is_lost_where_the_servers_process_or_
     assert "held" in [what for _, to, _, what in story.run(100 * S) if to == 1]
 
 
-def test_a_clients_message_has_a_connection_of_its_own_which_only_the_end_of_the_servers_process_ends() -> (
-    None
-):
+def test_a_client_connection_survives_peer_reconnects_but_not_a_server_crash() -> None:
     """What is under way on it goes on at its own tries (2.2, 2.4, 2.8, 3.6, 5.3 s), whoever closes
     the pair's connection, and whether there is a new one."""
 
@@ -500,7 +494,7 @@ def test_a_clients_message_has_a_connection_of_its_own_which_only_the_end_of_the
     assert "a client's" not in [what for *_, what in story.run(100 * S)]
 
 
-def test_a_clients_message_after_heal_does_not_wait_for_what_the_pair_retransmits() -> None:
+def test_client_messages_do_not_queue_behind_server_to_server_retransmissions() -> None:
     story = Story()
     cut = story.begin(S, shape="0|1,2")
     story.send(2 * S, 0, 1, "the pair's")
@@ -515,7 +509,7 @@ def test_a_clients_message_after_heal_does_not_wait_for_what_the_pair_retransmit
     )
 
 
-def test_a_server_does_not_dial_its_client_to_answer() -> None:
+def test_a_server_does_not_reconnect_to_a_client_to_send_a_response() -> None:
     story = Story()
     story.net.close(S, 0, 1)
     story.run(2 * S)
@@ -529,9 +523,7 @@ def test_a_server_does_not_dial_its_client_to_answer() -> None:
     ]
 
 
-def test_close_after_heal_and_before_the_retransmission_still_loses_it_and_a_new_connection_does_not_wait_for_it() -> (
-    None
-):
+def test_a_new_connection_does_not_wait_for_the_closed_connections_retransmission() -> None:
     story = Story()
     cut = story.begin(S, shape="0|1,2")
     story.send(S, 0, 1, "old")
@@ -545,7 +537,7 @@ def test_close_after_heal_and_before_the_retransmission_still_loses_it_and_a_new
     assert arrived[-1][0] < 33 * S and story.net.dropped == {"closed": 1}
 
 
-def test_what_is_sent_while_the_fin_is_on_its_way_is_lost_and_dials_nothing() -> None:
+def test_data_sent_while_the_peers_fin_is_in_flight_is_lost_without_a_reconnect() -> None:
     story = Story()
     story.net.close(S, 0, 1)
     story.send(S + MS // 2, 1, 0, "too late")
@@ -554,7 +546,7 @@ def test_what_is_sent_while_the_fin_is_on_its_way_is_lost_and_dials_nothing() ->
     }
 
 
-def test_a_send_on_a_closed_connection_dials_and_queues() -> None:
+def test_sending_on_a_closed_connection_reconnects_and_queues_the_message() -> None:
     story = Story()
     story.net.close(S, 0, 1)
     story.run(2 * S)
@@ -588,7 +580,7 @@ def test_a_send_on_a_closed_connection_dials_and_queues() -> None:
         (200_000, 265_240),
     ],
 )
-def test_dialling_into_a_cut_is_tried_after_five_single_seconds_then_backs_off_doubling(
+def test_syn_retries_are_1_second_apart_five_times_and_then_back_off_exponentially(
     heal_ms: int, dial_ms: int
 ) -> None:
     story = Story()
@@ -604,7 +596,7 @@ def test_dialling_into_a_cut_is_tried_after_five_single_seconds_then_backs_off_d
     ]
 
 
-def test_a_dial_needs_both_directions() -> None:
+def test_a_connection_attempt_needs_both_directions_of_the_link() -> None:
     story = Story()
     story.net.close(MS, 0, 1)
     story.run(S - 1)
@@ -615,7 +607,7 @@ def test_a_dial_needs_both_directions() -> None:
     assert [what for *_, what in story.run(100 * S)] == ["connected", "connected"]
 
 
-def test_close_stops_dialling() -> None:
+def test_closing_cancels_a_pending_connection_attempt() -> None:
     story = Story()
     story.net.close(MS, 0, 1)
     story.run(S - 1)
@@ -626,9 +618,7 @@ def test_close_stops_dialling() -> None:
     assert story.run(100 * S) == [] and story.net.dropped == {"closed": 1}
 
 
-def test_closing_in_a_cut_leaves_the_peer_half_open_and_its_next_segment_is_answered_by_a_reset() -> (
-    None
-):
+def test_closing_during_a_partition_leaves_the_peer_half_open_until_a_reset() -> None:
     story = Story("drop")  # no retransmission of the FIN here
     cut = story.begin(S, shape="0|1,2")
     story.net.close(2 * S, 0, 1)
@@ -641,7 +631,7 @@ def test_closing_in_a_cut_leaves_the_peer_half_open_and_its_next_segment_is_answ
     assert [what for *_, what in story.run(8 * S)] == ["connected", "connected", "dials"]
 
 
-def test_a_cut_that_meets_the_fin_leaves_the_peer_half_open_too() -> None:
+def test_a_partition_that_blocks_the_fin_leaves_the_peer_half_open() -> None:
     story = Story()
     story.net.close(S, 0, 1)
     cut = story.begin(S + MS // 2, shape="0|1,2")
@@ -668,7 +658,7 @@ def test_after_heal_a_half_open_connection_is_reset_by_the_next_retransmission()
     assert story.net.dropped == {"closed": 2}
 
 
-def test_the_system_gives_up_after_924_6_seconds() -> None:
+def test_tcp_gives_up_retransmitting_after_924_6_seconds() -> None:
     story = Story()
     story.begin(S, shape="0|1,2")
     story.send(2 * S, 0, 1, "m")
@@ -678,7 +668,7 @@ def test_the_system_gives_up_after_924_6_seconds() -> None:
     assert story.net.dropped == {"closed": 2}
 
 
-def test_after_the_last_retransmission_heal_comes_too_late() -> None:
+def test_a_heal_after_the_last_retransmission_does_not_save_the_connection() -> None:
     story = Story()
     cut = story.begin(S, shape="0|1,2")
     story.send(S, 0, 1, "m")
@@ -687,7 +677,7 @@ def test_after_the_last_retransmission_heal_comes_too_late() -> None:
 
 
 @pytest.mark.parametrize("alone", [True, False])
-def test_a_user_timeout_of_30_s_ends_as_it_was_seen_to_on_a_linux_6_18(alone: bool) -> None:
+def test_a_30_second_tcp_user_timeout_fires_as_measured_on_linux_6_18(alone: bool) -> None:
     """Sniffed: 30.24 to 30.46 s after the sending, whether a second segment followed or not; never
     before its time, whenever the host booted."""
     ends = [abandoned_at(0, 30 * S, 200_200, boot * 7 * MS, alone) for boot in range(400)]
@@ -698,14 +688,14 @@ def test_a_user_timeout_of_30_s_ends_as_it_was_seen_to_on_a_linux_6_18(alone: bo
     )
 
 
-def test_what_a_user_timeout_leaves_of_the_last_pause_is_all_that_linux_waits() -> None:
+def test_tcp_user_timeout_fires_without_waiting_for_the_next_retransmission() -> None:
     """Retransmissions .2, .6, 1.4, 3, 6.2 s after the sending: the next would come at 13 s. A
     time-out of 8 s ends at 8.2 s and a grain."""
     assert 8.2 * S <= abandoned_at(0, 8 * S, 200 * MS) <= 8.2 * S + 300 * MS
     assert [retransmission_at(0, at * S) // S for at in (7, 9)] == [13, 13]
 
 
-def test_a_time_out_of_200_ms_and_a_round_trip_doubles_from_204_ms() -> None:
+def test_the_retransmission_timeout_is_rounded_up_to_204_ms_before_doubling() -> None:
     """Linux keeps it in jiffies of 4 ms. `ss` on a Linux 6.18: rto 204, 408, ... 6528 ms; sent into
     a cut of 10 s, read 13.2 s after the sending."""
     back = [retransmission_at(0, 10 * S, 200_200, boot * 7 * MS) for boot in range(400)]
@@ -713,7 +703,7 @@ def test_a_time_out_of_200_ms_and_a_round_trip_doubles_from_204_ms() -> None:
 
 
 @pytest.mark.parametrize("alone, ends_ms", [(True, 508), (False, 512)])
-def test_a_lone_segments_probe_is_followed_by_a_time_out_as_long_as_the_first(
+def test_the_timeout_after_a_loss_probe_is_as_long_as_the_first_timeout(
     alone: bool, ends_ms: int
 ) -> None:
     """Of .3 s from 204 ms on (jiffy 51): lone, the next timer is of 200 ms, to 408, and the last of
@@ -727,9 +717,7 @@ def with_user_timeout(seconds: int) -> Story:
     return story
 
 
-def test_after_its_user_timeout_a_connection_is_gone_on_the_side_that_sent_with_all_that_waited_on_it() -> (
-    None
-):
+def test_tcp_user_timeout_disconnects_the_sender_and_drops_its_queued_data() -> None:
     story = with_user_timeout(30)
     story.begin(S, shape="0|1,2")
     story.send(2 * S, 0, 1, "m")
@@ -743,7 +731,7 @@ def test_after_its_user_timeout_a_connection_is_gone_on_the_side_that_sent_with_
 @pytest.mark.parametrize(
     "timeout, news", [(30, (32.2, 0, 1, "disconnected")), (60, (52, 1, 0, "m"))]
 )
-def test_a_heal_before_the_user_timeout_comes_too_late_where_no_retransmission_is_left_before_it(
+def test_tcp_user_timeout_fires_despite_a_heal_if_no_retransmission_is_due_earlier(
     timeout: int, news: tuple[float, int, int, str]
 ) -> None:
     """Retransmissions come 25.6 and 51.2 s after the first time-out: healed 29 s after the sending,
@@ -756,9 +744,7 @@ def test_a_heal_before_the_user_timeout_comes_too_late_where_no_retransmission_i
     assert (news[0] * S <= at < (news[0] + 4) * S, *what) == (True, *news[1:])
 
 
-def test_where_only_acknowledgements_are_cut_the_user_timeout_counts_from_the_first_segment_without_one() -> (
-    None
-):
+def test_tcp_user_timeout_counts_from_the_first_unacknowledged_segment() -> None:
     story = with_user_timeout(30)
     story.begin(S, shape="one-way")  # acknowledgements of 0 -> 1 travel 1 -> 0, which is cut
     story.send(2 * S, 0, 1, "arrives")
@@ -775,7 +761,7 @@ def test_peers_of_a_crashed_process_notice_at_once() -> None:
     assert story.node_faults == [(S, 1, "crash-process")]
 
 
-def test_a_crashed_host_shows_only_as_silence_until_it_is_back_and_answers_with_a_reset() -> None:
+def test_a_crashed_host_is_unresponsive_until_its_restart_and_then_sends_a_reset() -> None:
     story = Story()
     crash = story.begin(S, kind="crash-host", nodes=(1,))
     story.send(2 * S, 0, 1, "m")
@@ -786,7 +772,7 @@ def test_a_crashed_host_shows_only_as_silence_until_it_is_back_and_answers_with_
     assert story.touched(crash) == {"delayed": 1} and story.net.dropped == {"closed": 1}
 
 
-def test_what_a_dead_host_had_sent_into_a_cut_is_lost_with_it() -> None:
+def test_a_host_crash_loses_data_buffered_during_a_partition() -> None:
     story = Story()
     cut = story.begin(S, shape="0|1,2")
     story.send(2 * S, 0, 1, "still in its buffer")
@@ -795,7 +781,7 @@ def test_what_a_dead_host_had_sent_into_a_cut_is_lost_with_it() -> None:
     assert story.run(100 * S) == [] and story.net.dropped == {"closed": 1}
 
 
-def test_a_host_that_is_back_and_dials_ends_what_was_being_retransmitted_to_it() -> None:
+def test_a_reconnect_from_a_restarted_host_drops_pending_retransmissions() -> None:
     story = Story()
     crash = story.begin(S, kind="crash-host", nodes=(1,))
     story.send(2 * S, 0, 1, "to its former life")
@@ -807,7 +793,7 @@ def test_a_host_that_is_back_and_dials_ends_what_was_being_retransmitted_to_it()
     ] and story.net.dropped == {"closed": 1}
 
 
-def test_what_is_under_way_to_a_crashed_process_is_lost_and_what_it_had_sent_arrives() -> None:
+def test_a_process_crash_loses_incoming_messages_but_not_those_already_sent() -> None:
     story = Story()
     story.send(S - 300, 0, 1, "to")
     story.send(S - 300, 1, 2, "from")
@@ -820,7 +806,7 @@ def test_what_is_under_way_to_a_crashed_process_is_lost_and_what_it_had_sent_arr
     assert story.touched(crash) == {"dropped": 1} and story.net.dropped == {"crashed": 1}
 
 
-def test_dialling_a_host_without_the_process_is_refused() -> None:
+def test_connecting_to_a_crashed_process_is_refused() -> None:
     story = Story()
     crash = story.begin(S, kind="crash-process", nodes=(1,))
     story.run(2 * S)
@@ -831,7 +817,7 @@ def test_dialling_a_host_without_the_process_is_refused() -> None:
     assert [what for *_, what in story.run(7 * S)] == ["connected", "connected"]
 
 
-def test_what_a_dead_process_cannot_say_in_a_cut_its_system_says_after_heal() -> None:
+def test_a_partitioned_peer_learns_of_a_process_crash_after_the_heal() -> None:
     story = Story()
     cut = story.begin(S, shape="0|1,2")
     story.begin(2 * S, kind="crash-process", nodes=(1,))
@@ -841,7 +827,7 @@ def test_what_a_dead_process_cannot_say_in_a_cut_its_system_says_after_heal() ->
 
 
 # ---- loss and duplication ------------------------------------------------------------------------
-def test_datagrams_are_lost_and_doubled_in_the_shares_asked_for() -> None:
+def test_datagrams_are_lost_and_duplicated_at_the_configured_rates() -> None:
     story = Story("drop", "datagram", loss=0.1, duplication=0.2)
     for i in range(4000):
         story.send(S + i * MS, 0, 1, str(i))
@@ -851,7 +837,7 @@ def test_datagrams_are_lost_and_doubled_in_the_shares_asked_for() -> None:
     assert len({what for *_, what in arrived}) == 4000 - lost
 
 
-def test_a_lost_segment_on_tcp_is_late_and_so_is_everything_behind_it() -> None:
+def test_a_lost_tcp_segment_causes_head_of_line_blocking() -> None:
     story = Story(loss=0.1)
     for i in range(1000):
         story.send(S + i * MS, 0, 1, str(i))
@@ -863,7 +849,7 @@ def test_a_lost_segment_on_tcp_is_late_and_so_is_everything_behind_it() -> None:
     )
 
 
-def test_each_further_loss_of_a_segment_costs_twice_the_time_out() -> None:
+def test_each_further_loss_of_a_segment_doubles_the_retransmission_timeout() -> None:
     story = Story(loss=0.5)
     for i in range(60):
         story.send((1 + 30 * i) * S, 0, 1, "m")
@@ -875,14 +861,14 @@ def test_each_further_loss_of_a_segment_costs_twice_the_time_out() -> None:
     )
 
 
-def test_the_worst_loss_does_not_wait_longer_than_the_system_does() -> None:
+def test_the_delay_under_extreme_packet_loss_is_bounded() -> None:
     story = Story(loss=0.9)
     story.send(S, 0, 1, "m")
     assert story.run(4000 * S)[0][0] < S + 2 * GIVE_UP_US
 
 
 # ---- the agenda ----------------------------------------------------------------------------------
-def test_flapping_cuts_and_heals_by_turns() -> None:
+def test_a_flapping_partition_alternates_between_blocked_and_healed() -> None:
     story = Story("drop")
     flap = story.begin(10 * S, shape="flapping", period_us=2 * S)
     for second in range(10, 18):
@@ -893,7 +879,7 @@ def test_flapping_cuts_and_heals_by_turns() -> None:
     assert [what for *_, what in story.arrived] == ["12", "13", "16", "17", "30"]
 
 
-def test_a_fault_does_not_look_through_what_others_left_for_later() -> None:
+def test_repeated_partitions_do_not_accumulate_events_in_the_queue() -> None:
     """Each stopped message leaves word for a quarter of an hour later, when it would be given up."""
     story = Story("tcp", end=2000 * S)
     for second in range(1, 40):
@@ -904,7 +890,7 @@ def test_a_fault_does_not_look_through_what_others_left_for_later() -> None:
     assert len(story.run(60 * S)) == 39
 
 
-def test_a_triggered_fault_takes_effect_one_lookahead_after_its_trigger() -> None:
+def test_a_triggered_fault_starts_a_lookahead_interval_after_its_trigger() -> None:
     queue: list[Any] = []
     fault = Fault(shape="isolate-leader", at_us=5 * S, for_us=S, on_role="leader")
     scenario = Scenario(
@@ -924,7 +910,7 @@ def test_a_triggered_fault_takes_effect_one_lookahead_after_its_trigger() -> Non
     assert (window.at, window.until, window.groups) == (7 * S + MS, 8 * S + MS, ((1,), (0, 2)))
 
 
-def test_a_fault_that_needs_a_leader_where_none_was_announced_says_so() -> None:
+def test_a_leader_fault_without_a_known_leader_uses_node_0_and_adds_a_note() -> None:
     story = Story()
     story.begin(S, shape="isolate-leader")
     story.begin(S, shape="halves")
@@ -934,7 +920,7 @@ def test_a_fault_that_needs_a_leader_where_none_was_announced_says_so() -> None:
     ]
 
 
-def test_the_trace_says_what_became_of_each_message() -> None:
+def test_the_trace_records_whether_each_message_arrived_or_was_dropped() -> None:
     queue: list[Any] = []
     scenario = Scenario(
         policy="abd",

@@ -49,7 +49,7 @@ def test_a_named_client_stays_on_its_own_side_of_a_partition() -> None:
     assert {op.type == "ok" for op in invoked(record, 1, 2.7)} == {False}
 
 
-def test_a_failover_manager_does_not_see_through_a_partition() -> None:
+def test_a_failover_manager_is_subject_to_the_partition_and_promotes_the_standby() -> None:
     settings = {"standby": 1, "promotion": "automatic", "reconnect_attempts": 1}
     settings |= {"monitor_interval": "200ms"}
     fault = {"shape": "0|1,2", "for": "8s"}

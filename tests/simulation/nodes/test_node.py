@@ -157,7 +157,7 @@ class Story(Wire):
 
 
 # ---- timers --------------------------------------------------------------------------------------
-def test_timers_run_out_and_setting_one_again_replaces_it_and_cancelling_forgets_it() -> None:
+def test_timers_fire_on_time_and_can_be_replaced_or_cancelled() -> None:
     story = Story()
     story.message(
         S,
@@ -172,13 +172,13 @@ def test_timers_run_out_and_setting_one_again_replaces_it_and_cancelling_forgets
     assert story.node.timers == {}
 
 
-def test_a_timer_in_the_past_runs_out_now_and_time_does_not_run_backwards() -> None:
+def test_a_timer_set_in_the_past_fires_immediately() -> None:
     story = Story()
     story.message(S, ("set_timer", "late", -5 * S))
     assert story.run(2 * S)[-1] == (S, "late")
 
 
-def test_at_one_instant_messages_come_before_timers_and_timers_before_requests() -> None:
+def test_simultaneous_events_run_in_the_order_messages_timers_requests() -> None:
     # node 0's first request: S / 3
     story = Story(workload=Workload(rate=1, arrivals="even", keys=1, read_share=1))
     due = S // 3
@@ -204,7 +204,7 @@ def sends(story: Story) -> list[tuple[int, str]]:
     return [(at, body.text) for at, _, body in story.sent if isinstance(body, Note)]
 
 
-def test_one_sync_serves_all_that_a_handler_writes() -> None:
+def test_a_single_fsync_covers_all_writes_of_a_handler() -> None:
     story = Story()
     story.message(
         S,
@@ -222,7 +222,7 @@ def test_one_sync_serves_all_that_a_handler_writes() -> None:
     assert disk.journal == ["r1", "r2", "r3", "of a later handler"] and disk.synced == 3
 
 
-def test_a_method_is_called_when_the_disk_has_all_that_was_persisted() -> None:
+def test_a_when_synced_callback_runs_after_all_earlier_writes_are_synced() -> None:
     story = Story()
 
     def asked(text: str) -> tuple[Any, ...]:
@@ -244,7 +244,7 @@ def test_a_method_is_called_when_the_disk_has_all_that_was_persisted() -> None:
     ]
 
 
-def test_a_crash_ends_what_waits_for_the_disk() -> None:
+def test_a_crash_cancels_callbacks_waiting_for_fsync() -> None:
     story = Story()
     later = "when_synced", story.node.replica.do, (("send", 1, Note("never")),)
     story.message(S, ("persist", "r"), later)
@@ -254,7 +254,7 @@ def test_a_crash_ends_what_waits_for_the_disk() -> None:
     assert sends(story) == []
 
 
-def test_what_need_not_be_synced_waits_for_nothing() -> None:
+def test_an_unsynced_write_does_not_delay_later_messages() -> None:
     story = Story()
     story.message(S, ("persist", "r", False), ("send", 1, Note("at once")))
     story.run(2 * S)
@@ -264,7 +264,7 @@ def test_what_need_not_be_synced_waits_for_nothing() -> None:
     ) == (["r"], 0)
 
 
-def test_syncs_that_come_while_one_is_under_way_share_the_next() -> None:
+def test_writes_during_an_fsync_share_the_next_fsync() -> None:
     story = Story()
     for i in range(5):
         story.message(S + i * 100, ("persist", i), ("send", 1, Note(str(i))))
@@ -277,7 +277,7 @@ def test_syncs_that_come_while_one_is_under_way_share_the_next() -> None:
     ]
 
 
-def test_a_memory_disk_makes_nothing_wait() -> None:
+def test_a_zero_latency_disk_syncs_immediately() -> None:
     story = Story(disk=Constant(0))
     story.message(S, ("persist", "r"), ("send", 1, Note("now")))
     story.run(2 * S)
@@ -302,7 +302,7 @@ def crashed(how: str) -> Story:
     return story
 
 
-def test_a_process_crash_keeps_what_was_written() -> None:
+def test_a_process_crash_keeps_unsynced_writes() -> None:
     story = crashed("crash-process")
     assert story.seen() == [(2 * S, "restart", ["synced", "under way", "written"])]
     assert (
@@ -312,7 +312,7 @@ def test_a_process_crash_keeps_what_was_written() -> None:
     )
 
 
-def test_a_host_crash_loses_what_was_not_synced() -> None:
+def test_a_host_crash_loses_unsynced_writes() -> None:
     story = crashed("crash-host")
     assert story.seen() == [(2 * S, "restart", ["synced"])]
     assert sends(story) == [(S + 2 * MS, "synced")] and story.node.fault_counters == {
@@ -323,13 +323,13 @@ def test_a_host_crash_loses_what_was_not_synced() -> None:
 @pytest.mark.parametrize(
     ("how", "said"), [("crash-process", []), ("crash-host", [(2 * S, 0, "", None)])]
 )
-def test_a_machine_whose_crash_took_records_tells_the_record_that_its_replica_holds_nothing_yet(
+def test_a_crash_that_loses_journal_records_resets_the_replicas_recorded_versions(
     how: str, said: list[Any]
 ) -> None:
     assert [(v.at, v.node, v.key, v.value) for v in crashed(how).node.versions] == said
 
 
-def test_a_synced_record_takes_all_before_it_along() -> None:
+def test_an_fsync_also_makes_earlier_unsynced_writes_durable() -> None:
     story = Story()
     story.message(S, ("persist", "a", False), ("persist", "b"))
     story.fault(S + 2 * MS + 1, "crash-host")
@@ -337,7 +337,7 @@ def test_a_synced_record_takes_all_before_it_along() -> None:
     assert story.run(3 * S) == [(2 * S, "restart", ["a", "b"])]
 
 
-def test_a_sync_that_is_complete_while_its_process_is_paused_survives_the_host() -> None:
+def test_an_fsync_that_completes_during_a_pause_survives_a_host_crash() -> None:
     story = Story()
     story.message(S, ("persist", "r"), ("send", 1, Note("waits for the process")))
     story.fault(S + 1, "pause", 0)
@@ -346,7 +346,7 @@ def test_a_sync_that_is_complete_while_its_process_is_paused_survives_the_host()
     assert story.run(3 * S) == [(2 * S, "restart", ["r"])] and sends(story) == []
 
 
-def test_a_restarted_replica_goes_on_with_its_stream() -> None:
+def test_a_restarted_replica_continues_its_random_stream() -> None:
     story = Story()
     first = story.node.replica.draw  # type: ignore[attr-defined]
     story.fault(S, "crash-process")
@@ -355,7 +355,7 @@ def test_a_restarted_replica_goes_on_with_its_stream() -> None:
     assert story.node.replica.draw != first  # type: ignore[attr-defined]
 
 
-def test_two_crashes_at_once_end_with_the_first_restart() -> None:
+def test_a_node_with_two_overlapping_crashes_restarts_at_the_first_restart_event() -> None:
     story = Story()
     for at, what, index in (
         (S, "crash-process", 0),
@@ -370,7 +370,7 @@ def test_two_crashes_at_once_end_with_the_first_restart() -> None:
     }
 
 
-def test_a_crash_at_time_zero_comes_before_the_boot() -> None:
+def test_a_crash_at_time_zero_prevents_the_initial_start() -> None:
     story = Story()
     story.fault(0, "crash-process")
     story.run(S)
@@ -380,7 +380,7 @@ def test_a_crash_at_time_zero_comes_before_the_boot() -> None:
 
 
 # ---- connections, as the node sees them ----------------------------------------------------------
-def test_after_close_nothing_arrives_until_a_new_connection_stands() -> None:
+def test_no_message_arrives_after_a_close_until_a_new_connection_is_established() -> None:
     story = Story()
     story.message(S, ("close", 1))
     story.message(2 * S, body="in flight when it closed")
@@ -394,13 +394,13 @@ def test_after_close_nothing_arrives_until_a_new_connection_stands() -> None:
     assert story.node.dropped == {"closed": 1} and story.sent == [(S, 1, "close")]
 
 
-def test_a_new_connection_tells_that_the_old_one_was_half_open() -> None:
+def test_a_new_connection_first_reports_the_half_open_connection_as_disconnected() -> None:
     story = Story()
     story.notice(S, CONNECTED, 1)
     assert story.run(2 * S) == [(S, "disconnected", 1), (S, "connected", 1)]
 
 
-def test_the_end_of_an_older_connection_is_no_news() -> None:
+def test_disconnect_events_for_an_older_connection_are_ignored() -> None:
     story = Story()
     story.notice(S, DISCONNECTED, 0)
     story.notice(2 * S, DISCONNECTED, 0)
@@ -417,7 +417,7 @@ def test_the_end_of_an_older_connection_is_no_news() -> None:
     ]
 
 
-def test_datagrams_know_no_connections_also_after_a_crash() -> None:
+def test_datagram_delivery_is_unaffected_by_close_and_restart() -> None:
     story = Story(transport="datagram")
     story.message(S, ("close", 1))
     story.fault(2 * S, "crash-process")
@@ -427,7 +427,7 @@ def test_datagrams_know_no_connections_also_after_a_crash() -> None:
 
 
 # ---- pause, slow, skew ---------------------------------------------------------------------------
-def test_a_pause_keeps_everything_and_its_order() -> None:
+def test_a_pause_buffers_all_events_and_replays_them_in_order() -> None:
     story = Story()
     story.message(S, ("set_timer", "timer", 1500 * MS))
     story.fault(2 * S, "pause")
@@ -447,7 +447,7 @@ def test_a_pause_keeps_everything_and_its_order() -> None:
     ]
 
 
-def test_after_a_pause_what_waits_for_no_disk_is_done_too() -> None:
+def test_a_when_synced_callback_with_nothing_to_sync_runs_after_a_pause() -> None:
     """Also where the process has still to hear that a peer has dialled anew."""
     story = Story()
     asked = story.node.replica.do, (("send", 2, Note("done")), ("send", 1, Note("done")))
@@ -459,7 +459,7 @@ def test_after_a_pause_what_waits_for_no_disk_is_done_too() -> None:
     assert sends(story) == [(4 * S, "done"), (4 * S, "done")]
 
 
-def test_of_two_pauses_the_last_to_end_resumes_and_each_counts_what_it_held() -> None:
+def test_overlapping_pauses_resume_at_the_last_end_and_count_held_events_separately() -> None:
     story = Story()
     for at, what, index in (
         (S, "pause", 0),
@@ -478,7 +478,7 @@ def test_of_two_pauses_the_last_to_end_resumes_and_each_counts_what_it_held() ->
     assert story.node.fault_counters == {0: {"held": 1}, 1: {"held": 2}}
 
 
-def test_a_pause_from_before_a_restart_does_not_end_one_after_it() -> None:
+def test_the_end_of_a_pause_from_before_a_restart_does_not_end_a_later_pause() -> None:
     story = Story()
     for at, what, index in (
         (S, "pause", 0),
@@ -498,7 +498,7 @@ def test_a_pause_from_before_a_restart_does_not_end_one_after_it() -> None:
     ]
 
 
-def test_service_takes_turns() -> None:
+def test_a_node_with_a_service_time_handles_events_sequentially() -> None:
     story = Story(service_us=500)
     for i in range(3):
         story.message(S + i, body=str(i))
@@ -511,7 +511,7 @@ def test_service_takes_turns() -> None:
     ]
 
 
-def test_a_crash_ends_the_service_under_way() -> None:
+def test_a_crash_discards_events_queued_for_service() -> None:
     story = Story(service_us=S)
     for i in range(3):
         story.message(S + i, body=str(i))
@@ -526,7 +526,7 @@ def test_a_crash_ends_the_service_under_way() -> None:
     ]
 
 
-def test_a_slow_node_stretches_service_and_sync() -> None:
+def test_a_slow_fault_multiplies_service_time_and_fsync_latency() -> None:
     story = Story(service_us=100)
     story.fault(S, "slow", 0, 10, 0)
     story.message(S, ("persist", "r"), ("send", 1, Note("slow")))
@@ -539,7 +539,7 @@ def test_a_slow_node_stretches_service_and_sync() -> None:
     ] and story.node.fault_counters == {0: {"slowed": 2}}
 
 
-def test_nothing_overtakes_what_a_slow_node_still_serves_when_it_is_fast_again() -> None:
+def test_queued_messages_stay_in_order_when_a_slow_fault_ends() -> None:
     story = Story()
     story.fault(S, "slow", 0, 1, S)
     for i in range(3):
@@ -556,7 +556,7 @@ def test_nothing_overtakes_what_a_slow_node_still_serves_when_it_is_fast_again()
     ]
 
 
-def test_what_waits_for_a_slow_node_goes_on_at_the_pace_that_the_node_has() -> None:
+def test_queued_messages_are_served_at_the_nodes_current_speed() -> None:
     """Three messages at 100 us each meet a node that is a hundred times slower from 50 us on, until
     the first is served."""
     story = Story(service_us=100)
@@ -567,7 +567,7 @@ def test_what_waits_for_a_slow_node_goes_on_at_the_pace_that_the_node_has() -> N
     assert [at for at, _, _ in story.run(2 * S)] == [S + 50 + 10 * MS + i * 100 for i in (1, 2, 3)]
 
 
-def test_slow_without_anything_to_slow_touched_nothing() -> None:
+def test_a_slow_fault_on_an_idle_node_counts_zero_slowed_events() -> None:
     story = Story()
     story.fault(S, "slow", 0, 10, 0)
     story.run(2 * S)
@@ -590,16 +590,14 @@ def test_a_skewed_clock_jumps_and_jumps_back() -> None:
     ]
 
 
-def test_a_drifting_clock_shortens_timers_and_shows_its_own_time() -> None:
+def test_a_fast_drifting_clock_runs_ahead_and_fires_timers_sooner() -> None:
     story = Story(clock_offset_us=(5, 0, 0), clock_drift_ppm=(250_000, 0, 0))  # a quarter faster
     story.message(4 * S, ("set_timer", "t", S))
     assert story.run(9 * S) == [(5 * S + 5, "message", 1), (6 * S + 5, "t")]
 
 
 # ---- the client ----------------------------------------------------------------------------------
-def test_at_the_deadline_a_write_is_unknown_and_a_read_failed_and_a_later_answer_is_only_counted() -> (
-    None
-):
+def test_on_timeout_a_write_is_indeterminate_a_read_fails_and_late_replies_are_ignored() -> None:
     story = Story()
     write = story.ask(S, "write", "x", "v")
     read = story.ask(S + 10, "read", "x")
@@ -611,7 +609,7 @@ def test_at_the_deadline_a_write_is_unknown_and_a_read_failed_and_a_later_answer
     )
 
 
-def test_an_answer_at_the_very_deadline_counts() -> None:
+def test_a_reply_exactly_at_the_deadline_succeeds() -> None:
     story = Story()
     write = story.ask(S, "write", "x", "v")
     story.message(2 * S, ("reply", write, "ok"))
@@ -619,7 +617,7 @@ def test_an_answer_at_the_very_deadline_counts() -> None:
     assert story.outcomes() == [("ok", 2 * S, None)]
 
 
-def test_a_process_whose_write_is_unknown_is_not_used_again() -> None:
+def test_a_client_process_with_an_indeterminate_write_is_not_reused() -> None:
     story = Story()
     story.ask(S, "write", "x", "lost")
     story.ask(3 * S, "read", "answer")
@@ -628,7 +626,7 @@ def test_a_process_whose_write_is_unknown_is_not_used_again() -> None:
     assert [o.process for o in story.node.client.history] == [0, 3, 3]
 
 
-def test_the_connection_to_a_dead_process_is_refused_which_is_a_sure_fail() -> None:
+def test_a_request_to_a_crashed_process_fails_with_connection_refused() -> None:
     story = Story()
     story.fault(S, "crash-process")
     story.ask(2 * S, "write", "x", "v")
@@ -638,7 +636,9 @@ def test_the_connection_to_a_dead_process_is_refused_which_is_a_sure_fail() -> N
 @pytest.mark.parametrize(
     "how, error", [("crash-process", "connection reset"), ("crash-host", "host down")]
 )
-def test_a_crash_ends_the_operations_under_way_with_unknown_outcome(how: str, error: str) -> None:
+def test_a_crash_leaves_pending_writes_indeterminate_and_fails_pending_reads(
+    how: str, error: str
+) -> None:
     story = Story()
     story.ask(S, "write", "x", "v")
     story.ask(S, "read", "x")
@@ -647,7 +647,7 @@ def test_a_crash_ends_the_operations_under_way_with_unknown_outcome(how: str, er
     assert story.outcomes() == [("info", None, error), ("fail", S + 5, error)]
 
 
-def test_a_client_outside_notices_a_dead_host_by_its_deadline_only() -> None:
+def test_an_outside_client_detects_a_host_crash_only_by_timeout() -> None:
     story = Story(workload=Workload(rate=0, keys=1, client_placement="outside"))
     story.ask(S, "write", "x", "v")
     story.fault(S + 5, "crash-host")
@@ -656,7 +656,7 @@ def test_a_client_outside_notices_a_dead_host_by_its_deadline_only() -> None:
     assert story.outcomes() == [("info", None, "timeout"), ("info", None, "timeout")]
 
 
-def test_a_request_that_was_given_up_while_the_node_was_paused_is_not_asked_any_more() -> None:
+def test_a_request_that_timed_out_during_a_pause_is_not_delivered() -> None:
     story = Story()
     story.fault(S, "pause")
     story.ask(S + 1, "read", "answer")
@@ -664,7 +664,7 @@ def test_a_request_that_was_given_up_while_the_node_was_paused_is_not_asked_any_
     assert story.run(9 * S) == [] and story.outcomes() == [("fail", 2 * S + 1, "timeout")]
 
 
-def test_versions_and_roles_go_to_the_record_and_to_the_network() -> None:
+def test_applied_versions_are_recorded_and_roles_are_announced_to_the_network() -> None:
     story = Story()
     story.message(
         S,
@@ -682,7 +682,7 @@ def test_versions_and_roles_go_to_the_record_and_to_the_network() -> None:
     ]
 
 
-def test_a_timer_on_a_drifting_clock_never_fires_before_that_clock_says_so() -> None:
+def test_a_timer_on_a_drifting_clock_never_fires_early_by_that_clock() -> None:
     from capray.simulation.nodes.machine import clock_reading, virtual_delay
 
     for ppm in (-900, -1, 1, 200, 499_999):

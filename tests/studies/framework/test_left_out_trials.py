@@ -10,7 +10,7 @@ from capray.studies.framework.measured_vs_published import (
 )
 
 
-def test_every_table_of_answers_counts_the_trials_without_a_value(capsys):
+def test_every_output_format_counts_the_trials_without_a_value(capsys):
     answers = [answer_from("failover_s", [4, None, None]), answer_from("lost", [1, 2, 3])]
     print_answers(answers, (), as_json=False)
     text = capsys.readouterr().out

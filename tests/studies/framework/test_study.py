@@ -28,7 +28,7 @@ from capray.sweep.run import manifest_of
 from capray.sweep.study_registry import STUDIES
 
 
-def test_a_figure_says_what_its_marks_are_above_them() -> None:
+def test_a_figures_title_moves_to_the_page_and_only_a_short_legend_goes_on_top() -> None:
     """The page says its title; a long legend stays below."""
     for names, above in ((["reads", "writes"], True), (["a long name"] * 12, False)):
         figure = go.Figure([{"y": [1], "name": name} for name in names])
@@ -40,7 +40,7 @@ def test_a_figure_says_what_its_marks_are_above_them() -> None:
 
 
 @pytest.mark.parametrize("deadline", [{"deadline_us": 5_000_000}, {"deadline": "5s"}])
-def test_the_table_of_all_trials_knows_the_clients_deadline(
+def test_the_study_report_embeds_the_client_timeout(
     tmp_path: Path, deadline: dict[str, object]
 ) -> None:
     """By it a reader picks the trials whose cut was longer."""
@@ -50,7 +50,7 @@ def test_the_table_of_all_trials_knows_the_clients_deadline(
     assert extract_embedded_data(path.read_text())["meta"]["deadline_us"] == 5_000_000
 
 
-def test_an_answer_agrees_where_its_mean_lies_in_the_range_that_is_accepted() -> None:
+def test_a_result_agrees_if_its_mean_lies_in_the_accepted_range() -> None:
     """Nothing measured does not agree; nothing published is left open."""
     for values, accepted, within in (
         ([3, 4, 5], (4, 9), True),
@@ -62,7 +62,7 @@ def test_an_answer_agrees_where_its_mean_lies_in_the_range_that_is_accepted() ->
     assert answer_from("lost", [0, 0, 1]).low == 0  # a t interval reaches below
 
 
-def test_people_are_told_of_many_answers_what_is_not_as_published(
+def test_long_text_output_lists_only_mismatches_while_json_and_csv_list_everything(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     """And of few all; programs get every one, as CSV too."""
@@ -90,7 +90,7 @@ def test_people_are_told_of_many_answers_what_is_not_as_published(
         ("sweep", "capray sweep", {}, None),
     ],
 )
-def test_a_directory_of_an_earlier_version_is_of_todays_study(
+def test_a_manifest_from_an_earlier_version_maps_to_the_current_study_name(
     kind: str, command: str, spec: dict[str, object], study: str | None
 ) -> None:
     found = as_of_today({"kind": kind, "command": command, "spec": spec})
@@ -98,7 +98,7 @@ def test_a_directory_of_an_earlier_version_is_of_todays_study(
 
 
 @pytest.mark.parametrize("name", STUDIES)
-def test_every_study_of_the_table_is_there(name: str) -> None:
+def test_every_registered_study_loads_and_states_a_question(name: str) -> None:
     assert study_named(name).question.endswith("?")
 
 
@@ -122,7 +122,7 @@ PLACED = {  # study, its options -> a label that released versions stored, and i
 
 
 @pytest.mark.parametrize(("study", "options"), PLACED)
-def test_stored_labels_have_the_coordinates_that_variants_have_today(
+def test_configuration_coordinates_are_recovered_from_stored_labels(
     study: str, options: str
 ) -> None:
     """Of every variant of the study, not of the one that the table shows alone."""
@@ -133,7 +133,7 @@ def test_stored_labels_have_the_coordinates_that_variants_have_today(
         assert dict([shown]).items() <= {one.label: one.about for one in sweep.variants}.items()
 
 
-def test_coordinates_stand_in_a_manifest_only_where_there_are_any() -> None:
+def test_configuration_coordinates_are_optional_and_do_not_change_a_sweeps_identity() -> None:
     """And name no directory: results that are there are found again."""
     plain = Sweep(
         name="mine",

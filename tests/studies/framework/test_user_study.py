@@ -29,7 +29,7 @@ def capray(folder: Path, *words: str, path: str = "") -> subprocess.CompletedPro
     )
 
 
-def test_the_study_of_the_page_runs_and_a_colleague_gets_the_same(
+def test_the_documented_custom_study_runs_and_reproduces_from_its_saved_sources(
     tmp_path: Path, run_in_folder: Typed
 ) -> None:
     (tmp_path / "mine.py").write_text(STUDY)
@@ -59,7 +59,7 @@ def test_the_study_of_the_page_runs_and_a_colleague_gets_the_same(
         ("scale=0.001", "scale=capray.json.loads('{')", "AttributeError: "),
     ],
 )
-def test_a_mistake_is_named_with_its_file_and_line(
+def test_an_error_in_a_custom_study_is_reported_with_its_file_and_line(
     there: str, wrong: str, said: str, tmp_path: Path, run_in_folder: Typed
 ) -> None:
     text = STUDY.replace(there, wrong, 1)
@@ -71,7 +71,7 @@ def test_a_mistake_is_named_with_its_file_and_line(
     assert status and said in last and f"mine.py:{line}" in last, answer
 
 
-def test_a_file_that_is_no_study_is_refused_in_one_line(
+def test_a_missing_or_invalid_study_file_is_rejected_with_exit_code_2(
     tmp_path: Path, run_in_folder: Typed
 ) -> None:
     (tmp_path / "json.py").write_text(STUDY)
@@ -85,7 +85,9 @@ def test_a_file_that_is_no_study_is_refused_in_one_line(
         assert status == 2 and said in answer, answer
 
 
-def test_rows_of_ones_own_need_no_answers(tmp_path: Path, run_in_folder: Typed) -> None:
+def test_a_custom_study_may_define_rows_without_an_answers_function(
+    tmp_path: Path, run_in_folder: Typed
+) -> None:
     text = STUDY.replace(", answers=answers", "")
     (tmp_path / "mine.py").write_text(text.replace('name="mine",', 'name="mine", seeds=1,'))
     status, answer = run_in_folder(tmp_path, "experiment", "./mine.py", "--engine", "local")
@@ -94,7 +96,9 @@ def test_rows_of_ones_own_need_no_answers(tmp_path: Path, run_in_folder: Typed) 
     assert all("slowest_us" in row and "latency" not in row for row in rows)
 
 
-def test_what_a_page_is_not_is_one_line(tmp_path: Path, run_in_folder: Typed) -> None:
+def test_a_page_function_that_returns_the_wrong_type_is_rejected(
+    tmp_path: Path, run_in_folder: Typed
+) -> None:
     page = "page=lambda sweep, rows, answers: 'a page'"
     (tmp_path / "mine.py").write_text(STUDY.replace("answers=answers", f"answers=answers, {page}"))
     asked = ("experiment", "./mine.py", "--seeds", "1", "--engine", "local")
