@@ -229,7 +229,7 @@ def _read_run_descriptions(source: Path) -> Iterator[tuple[Path, RecordedRun]]:
             yield folder / f"{name}.jsonl.gz", run
         return
     if file_extension(source) != ".toml":
-        accepts = "a TOML file of [[runs]], or a folder with an index.json (see docs/results.md)"
+        accepts = "a TOML file of [[runs]], or a folder with an index.json (see docs/histories.md)"
         raise invalid_value("runs", str(source), accepts)
     raw = read_toml(source)
     tables = raw.get("runs")

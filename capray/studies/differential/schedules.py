@@ -87,7 +87,8 @@ def _random_fault(stream: Stream, at_s: int) -> dict[str, Any]:
     links = {"links": _pick(stream, BLOCKED_LINKS)}
     flapping = {**isolation, "period": _pick(stream, ("1s", "3s"))}
     others = [{"kind": kind, "nodes": nodes} for kind in ("crash-process", "crash-host", "pause")]
-    fault = _pick(stream, (isolation, isolation, links, links, flapping, *others))
+    faults: list[dict[str, Any]] = [isolation, isolation, links, links, flapping, *others]
+    fault = _pick(stream, faults)
     return {**fault, "at": f"{at_s}s", "for": f"{_pick(stream, FAULT_DURATIONS_S)}s"}
 
 
