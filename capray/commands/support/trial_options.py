@@ -249,7 +249,7 @@ def _require_regions(raw: dict[str, Any], fault: str) -> None:
     """Raise InputError if the cluster has no regions for a fault of a region."""
     from capray.searching.generate import parse_scenario_quietly
 
-    cluster = {name: raw[name] for name in ("policy", "settings", "nodes", "link") if name in raw}
+    cluster = {name: raw[name] for name in raw if name in ("policy", "settings", "nodes", "link")}
     try:
         has_regions = bool(parse_scenario_quietly(cluster).regions)
     except InputError:  # The check of the whole scenario reports this.
