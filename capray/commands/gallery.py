@@ -6,7 +6,6 @@ written and which sweep supplies the results. capray/play/site/gallery.py render
 
 from __future__ import annotations
 
-import os
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -73,8 +72,7 @@ def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Pat
     `touch` says that the interactive pages play.html and own.html exist, so that pages link to
     them.
     """
-    from concurrent.futures import ProcessPoolExecutor
-
+    from capray.engines.process_pool import open_process_pool
     from capray.play.site import front_demo
     from capray.play.site.gallery import index_page
     from capray.play.site.incidents import incidents
@@ -82,7 +80,7 @@ def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Pat
 
     out.mkdir(parents=True, exist_ok=True)
     jobs = [Job(name, str(out), url, touch) for name in incidents()]
-    with ProcessPoolExecutor(max_workers=min(MOST_AT_ONCE, os.cpu_count() or 1)) as pool:
+    with open_process_pool(MOST_AT_ONCE) as pool:
         # The first error cancels all incidents that have not started yet.
         cards = dict(zip(incidents(), _counted(pool.map(write_incident, jobs), len(jobs))))
     write_lesson(out, touch)

@@ -11,6 +11,7 @@ import signal
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from concurrent.futures.process import BrokenProcessPool
+from contextlib import contextmanager
 
 from capray.engines.trial_jobs import JobResult, JobTuple, Then, attempt_trial, relax_gc
 from capray.errors import TrialsFailed
@@ -22,23 +23,33 @@ def _initialize_worker() -> None:
     relax_gc()
 
 
-def run_in_process_pool(jobs: Sequence[JobTuple], then: Then) -> Iterator[JobResult]:
-    """Run jobs on all CPU cores of this machine, and yield their results as they finish.
+@contextmanager
+def open_process_pool(most_workers: int) -> Iterator[ProcessPoolExecutor]:
+    """Yield a pool with one worker for each CPU core, but at most `most_workers`.
 
-    `then` runs inside the worker, so that no whole record is sent back. Raises TrialsFailed if a
-    worker dies.
+    Leaving the block cancels the work that has not begun. Raises TrialsFailed if a worker dies.
     """
-    workers = max(1, min(len(jobs), os.cpu_count() or 1))
+    workers = max(1, min(most_workers, os.cpu_count() or 1))
     with ProcessPoolExecutor(workers, initializer=_initialize_worker) as pool:
-        keys = {
-            pool.submit(attempt_trial, scenario, seed, then): key for key, scenario, seed in jobs
-        }
         try:
-            for future in as_completed(keys):
-                yield JobResult(keys[future], future.result())
+            yield pool
         except BrokenProcessPool:
             raise TrialsFailed(
                 "a worker process died, perhaps because it was killed or ran out of memory"
             ) from None
         finally:
             pool.shutdown(cancel_futures=True)
+
+
+def run_in_process_pool(jobs: Sequence[JobTuple], then: Then) -> Iterator[JobResult]:
+    """Run jobs on all CPU cores of this machine, and yield their results as they finish.
+
+    `then` runs inside the worker, so that no whole record is sent back. Raises TrialsFailed if a
+    worker dies.
+    """
+    with open_process_pool(len(jobs)) as pool:
+        keys = {
+            pool.submit(attempt_trial, scenario, seed, then): key for key, scenario, seed in jobs
+        }
+        for future in as_completed(keys):
+            yield JobResult(keys[future], future.result())
