@@ -439,7 +439,7 @@ def test_a_failed_failover_is_retried_only_after_twice_the_failover_timeout() ->
     ) in (2, 3)
 
 
-def test_a_restarted_cluster_of_sentinels_keeps_the_configuration() -> None:
+def test_a_restarted_sentinel_keeps_its_configuration() -> None:
     """Sentinel, "Sentinel persistent state": "the configuration is persisted on disk together with
     the configuration epoch. This means that it is safe to stop and restart Sentinel processes.\"
     """
