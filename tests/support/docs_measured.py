@@ -6,10 +6,10 @@ experiment. `python tests/test_docs_tables.py` rewrites a table whose seal no lo
 with `--measure` it rewrites every table.
 
 The trials are cached in `results/docs-NAME`, so a change to a title, a cause or a precision
-simulates almost nothing. After a change to a model, fill the cache again with this command, which
-takes the names of experiments and otherwise runs all of them:
+simulates almost nothing. After a change to a model, fill the cache again with this command. It takes
+the names of experiments, runs all of them by default, and lists the causes that are no longer needed:
 
-    PYTHONPATH=tests python -m support.docs_measured [NAME ...]
+    PYTHONPATH=tests python -m support.docs_measured --fresh [NAME ...]
 """
 
 import argparse
@@ -150,6 +150,21 @@ def seal(mark: str, table: str) -> str:
     return sha256(f"{mark}{table}{inputs}".encode()).hexdigest()[:8]
 
 
+def list_needless_causes(name: str) -> list[str]:
+    """Name the values of an experiment that have a stored cause, although they now agree."""
+    stored = OTHER if name == "other" else EXPERIMENTS[name][1]
+    verdicts = {
+        (answer["measurement"], answer.measure): answer.within
+        for answer in select_judged(collect_answers(name))
+    }
+    return [
+        f"{real.name}: {metric}"
+        for real in stored.measurements
+        for metric, value in real.values.items()
+        if value.cause and verdicts.get((real.title or real.name, metric))
+    ]
+
+
 def fill_cache() -> None:
     """Simulate the experiments that the command line names, and store their trials."""
     known = ", ".join(VALIDATED)
@@ -167,6 +182,8 @@ def fill_cache() -> None:
         else:
             run_experiment(name, given.engine, given.fresh)
         print(f"results/docs-{name} is complete", flush=True)
+        for value in list_needless_causes(name):
+            print(f"  This value agrees, so remove its cause: {value}")
 
 
 if __name__ == "__main__":
