@@ -24,6 +24,7 @@ from capray.replica.tcp import (
     orphan_retransmission_at,
     retransmission_at,
 )
+from capray.scenario.transaction_clients import application_settings_by_host
 from capray.simulation.events import (
     CLIENT,
     CONNECTED,
@@ -51,6 +52,7 @@ class Sockets(SocketTimeouts):
         super().__init__(network, user_timeout)
         self.cut_mode = network.cut_mode
         self.sends_after_close = network.scenario.policy_class.sends_after_close
+        self.session_hosts = application_settings_by_host(network.scenario)
         self.connections: dict[Key, Connection] = {}  # Connections are created on first use.
         self.notice_count = 0
         self.orphans: dict[int, OrphanedSocket] = {}  # Unsent data in clients' closed sockets.
@@ -144,7 +146,10 @@ class Sockets(SocketTimeouts):
 
     def _has_lingering_data(self, lane: Lane) -> bool:
         """Return whether `lane` holds messages between servers that outlast the sender's socket."""
-        if not (self.sends_after_close and lane.held):
+        # A transaction's session decides by itself how long its socket lingers, and closes the
+        # connection only when the kernel discards the data, for example after TCP_USER_TIMEOUT.
+        is_session = lane.src in self.session_hosts or lane.dst in self.session_hosts
+        if is_session or not (self.sends_after_close and lane.held):
             return False
         return all(message.kind >= 0 and not message.kind & CLIENT for message in lane.held)
 
