@@ -101,7 +101,15 @@ class ZooKeeperLosesAValue(ZooKeeper):
             self.db.tree.pop(txn.key, None)
 
 
-class KafkaEveryBrokerLeads(Kafka):
+class KafkaWithoutTopics(Kafka):
+    """Topics are created on first use, so that a broken subclass takes part in their creation."""
+
+    def on_start(self):
+        self.workload_keys = 0
+        super().on_start()
+
+
+class KafkaEveryBrokerLeads(KafkaWithoutTopics):
     """Each broker takes itself for the leader of every topic partition."""
 
     def committed(self, offset, record):
@@ -109,7 +117,7 @@ class KafkaEveryBrokerLeads(Kafka):
         super().committed(offset, replace(record, leader=self.node) if is_partition else record)
 
 
-class KafkaLeaderOutsideTheIsr(Kafka):
+class KafkaLeaderOutsideTheIsr(KafkaWithoutTopics):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         append = self.quorum.append

@@ -42,7 +42,7 @@ QUICK = ("run", "--policy", "abd", "--nodes", "3", "--rate", "2")
         ("staleness_max_ordered_during<=1s", {"stale_share_ordered_during": 0.0}, MET),
         ("staleness_max<=1s", {"stale_share": None}, "the trial has no value for staleness_max"),
         ("gone_early<=1s", {"gone_early_us": None}, MET),
-        ("gone_early<=1s", {}, "the trial has no value for gone_early"),
+        ("gone_early<=1s", {}, "the trial has no value for ttl_expired_early"),
         ("boot_write<=1s", {}, MET),
     ],
 )  # fmt: skip

@@ -70,7 +70,8 @@ def test_cassandra_driver_retries_on_another_coordinator_after_unavailable():
     longer = {**CUT, "for": "35s"}  # after 20 s the nodes take each other for down: UNAVAILABLE
     found = row("cassandra", longer, duration="41s", settings=quorum)
     assert found["client_availability_during_out"] > 0.6
-    assert found["client_availability_during_near"] == 0
+    # A request from the partition's last second can still succeed after the heal.
+    assert found["client_availability_during_near"] < 0.01
 
 
 def test_load_balancer_avoids_crashed_servers_but_not_partitioned_servers():

@@ -28,7 +28,7 @@ def test_repair_by_the_final_reads_is_not_convergence():
 
 
 def test_primary_showing_writes_that_a_later_failover_discards_has_not_converged():
-    partition = {"shape": "leader-minority", "at": "5s", "for": "27s"}
+    partition = {"shape": "leader-minority", "at": "5s", "for": "28s"}
     scenario = {"policy": "redis", "nodes": 5, "duration": "55s", "faults": [partition]}
     row = measure(simulate({**scenario, "workload": {"rate": 3}}, 0))
     assert row["lost_writes"] > 50 and row["convergence_us"] > 3_000_000

@@ -172,7 +172,7 @@ DATABASE = re.compile(
 # The examples and defaults in shared code: a file, and a pattern for the lines that name a database.
 EXCEPTIONS = {
     "scenario/scenario.py": 'policy: str = "zookeeper"',  # the default policy
-    "play/films/select_compared_policies.py": r'get\("policy", "zookeeper"\)',
+    "play/animation/select_compared_policies.py": r'get\("policy", "zookeeper"\)',
     "report/configuration_styles.py": r'^ +"[^"]+",$',  # the built-in sweep's first labels
     "scenario/partition_shapes.py": "like wan-3dc or cassandra",  # an example in a message
     "scenario/latency/benchmark_output.py": "cassandra-stress|redis-cli",  # benchmark tools

@@ -145,7 +145,9 @@ def test_settings_and_faults_can_void_an_invariant() -> None:
 
 
 def test_unknown_invariant_names_and_non_invariant_entries_are_rejected() -> None:
-    with pytest.raises(InputError, match=r"claim: 'log-matching' .* tags-are-unique"):
+    with pytest.raises(InputError, match=r"claim: 'tags-unique' .* Did you mean tags-are-unique"):
+        search("abd", "tags-unique", schedules=1)
+    with pytest.raises(InputError, match=r"claim: 'log-matching' is not accepted"):
         search("abd", "log-matching", schedules=1)
     with pytest.raises(InputError, match=r"INVARIANTS: 'len' .* subclasses of capray.replica"):
         search(WronglyListed, schedules=1)

@@ -16,7 +16,7 @@ import scipy
 from capray.commands.reproduce import reproduce_directory
 from capray.commands.support.experiment_script_cli import parser
 from capray.errors import InputError
-from capray.rendering.results_directory import draw as draw_any
+from capray.rendering.results_directory import write_report as draw_any
 from capray.simulation.trial import Trial
 from capray.studies.pbs import study as script
 from capray.studies.pbs.batch import (

@@ -333,9 +333,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "once_more": "rerun_row",
     },
     "capray.sweep.stats": {
-        "AT_ONCE": "RESAMPLES_PER_BATCH",
-        "DIGITS": "SIGNIFICANT_DIGITS",
-        "STEPS": "MAX_NEWTON_STEPS",
         "t_point": "t_critical_value",
         "tidy": "round_significant",
     },

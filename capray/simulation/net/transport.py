@@ -66,11 +66,9 @@ class Transport(Wire):
     )
 
     def __init__(self, scenario: Scenario, seed: int, queue: list[Entry]) -> None:
-        self.scenario = scenario
-        self.seed = seed
+        self.scenario, self.seed, self.queue = scenario, seed, queue
         self.host_count = scenario.hosts
         self.clients_outside = int(scenario.workload.client_placement == "outside")
-        self.queue = queue
         self.latency_tables: list[InverseCdf] = [
             inverse_cdf_table(scenario.link_used.of_kind(kind)) for kind in range(len(KINDS))
         ]
@@ -123,11 +121,8 @@ class Transport(Wire):
         # The newest fault that blocks each link.
         self.blocking_faults: dict[tuple[int, int], int] = {}
         self.degradations: dict[tuple[int, int], list[LinkDegradation]] = {}
-        # The number of degradations so far.
-        self.degradation_counts: dict[tuple[int, int], int] = {}
-        self.messages = 0
-        self.bytes = 0
-        self.blocked_messages = 0
+        self.degradation_counts: dict[tuple[int, int], int] = {}  # This counts ended ones too.
+        self.messages = self.bytes = self.blocked_messages = 0
         timeout = scenario.policy_class.user_timeout_us(scenario.policy_settings)
         self.sockets = Sockets(self, timeout)
 

@@ -191,7 +191,9 @@ def test_error_reached_only_under_a_partition_is_reported_with_that_partition(as
     clicked = ask("/films", cast, steps=["1s cut A|B,C", "2s read x at B"])
     assert (clicked[0], clicked[1]["line"]) == (422, line_of(GIVEN_UP))
     status, slip = ask("/break", cast, faults=["cut"], seconds=200)
-    assert (status, slip["line"]) == (422, line_of(GIVEN_UP)) and "\nafter: cut" in slip["says"]
+    assert (status, slip["line"]) == (422, line_of(GIVEN_UP)) and "\nafter: partition" in slip[
+        "says"
+    ]
 
 
 @pytest.mark.parametrize("policies", [["kafka", "abd"], ["abd", "kafka"]])

@@ -131,6 +131,6 @@ def test_a_mysql_split_brain_loses_the_writes_of_the_old_source():
 
 def test_rejected_writes_of_the_majority_do_not_shorten_the_loss_of_the_minority():
     """Sentinel fails over after the partition, so the majority's clients then lose writes too."""
-    partition = {"shape": "leader-minority", "at": "5s", "for": "27s"}
+    partition = {"shape": "leader-minority", "at": "5s", "for": "29s"}
     record = run_set_test("redis", {}, 5, [partition], random.Random(1), load_s=45, rate=5)
-    assert compare_with_oracle(record)["lost_write_time_us"] >= 27 * S
+    assert compare_with_oracle(record)["lost_write_time_us"] >= 29 * S
