@@ -46,12 +46,14 @@ def pytest_xdist_auto_num_workers() -> int:
 
 @pytest.hookimpl(tryfirst=True)  # The groups must exist before xdist reads them.
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Order the tests, and group those that must run on the same worker."""
+    """Order the tests, group those that must share a worker, and mark Ray's tests as slow."""
     items.sort(
         key=lambda item: item.path, reverse=True
     )  # This leaves many short files for the end.
     items.sort(key=lambda item: item.get_closest_marker("ray") is None)
     for item in items:
+        if item.get_closest_marker("ray"):
+            item.add_marker(pytest.mark.slow)
         item.add_marker(
             pytest.mark.xdist_group("ray" if item.get_closest_marker("ray") else item.path.name)
         )

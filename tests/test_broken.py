@@ -27,7 +27,7 @@ HERE = Path(__file__).parent
 FULL = bool(os.environ.get("CAPRAY_FULL"))
 SEEDS = 200 if FULL else 1
 # 200 trials a test, on a machine that may be busy
-pytestmark = pytest.mark.timeout(3000 if FULL else 300)
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000 if FULL else 300)]
 TRIED = [bug for bug in BUGS if FULL or bug.quick]
 BY_SCHEDULE = {
     bug.schedule: [other for other in BUGS if other.schedule == bug.schedule] for bug in TRIED

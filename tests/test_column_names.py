@@ -97,6 +97,7 @@ def test_every_column_of_a_trial_has_a_definition():
     assert [column for column in metric_columns() if definition_of(column) is None] == []
 
 
+@pytest.mark.slow
 def test_the_code_names_only_columns_that_exist():
     readers = [path for path in FILES if path.relative_to(PACKAGE).parts[0] in READERS]
     keys = {path: set(find_keys(ast.parse(path.read_text()))) for path in readers}

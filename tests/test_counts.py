@@ -74,6 +74,7 @@ def moved(was: dict[str, int], now: dict[str, int]) -> list[str]:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(COMPILED, reason="calls of compiled functions cannot be counted")
 @pytest.mark.parametrize("policy", POLICIES)
 def test_cost_counters_of_a_fixed_trial_match_the_stored_baseline(policy: str) -> None:

@@ -4,6 +4,7 @@ import re
 from functools import cache
 from pathlib import Path
 
+import pytest
 from support.doc_pages import PAGES, RETIRED, ROOT
 
 TEXTS = [
@@ -63,6 +64,7 @@ def missing_in(path: Path) -> list[object]:
     return missing
 
 
+@pytest.mark.slow
 def test_every_page_file_and_module_named_in_the_docs_exists() -> None:
     missing = {path.name: names for path in TEXTS if (names := missing_in(path))}
     assert not missing, missing

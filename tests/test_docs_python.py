@@ -12,6 +12,8 @@ from support.doc_pages import ROOT, code_blocks
 
 import capray
 
+pytestmark = pytest.mark.slow
+
 
 def shell(text: str) -> str:
     """Run `text` in bash with this environment's commands, and return the output."""

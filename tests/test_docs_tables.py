@@ -49,6 +49,8 @@ from capray.sweep.grid import points
 from capray.sweep.run import build_default_row
 from capray.vocabulary import metric_column, metric_names
 
+pytestmark = pytest.mark.slow
+
 DOCS = ROOT / "docs"
 ANEW = "run: python tests/test_docs_tables.py"
 READ_FROM = {"H": "History", "V": "Replica versions", "C": "Counters"}

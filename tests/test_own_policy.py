@@ -39,6 +39,7 @@ def test_the_guide_shows_the_policy_that_is_tested():
     assert "docs/own-policy.md" in (HERE.parent / "README.md").read_text()
 
 
+@pytest.mark.slow
 @unload_page_modules(HERE.parent / "docs" / "own-policy.md")
 def test_every_block_of_the_guide_runs(policy, monkeypatch, capsys, tmp_path):
     from support.command_line import run_cli

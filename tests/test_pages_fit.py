@@ -24,7 +24,10 @@ from capray.report.prose.headline import headline
 from capray.sweep.results import Results
 from capray.theme import DARK, LIGHT
 
-pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine"),
+]
 ROOT = Path(__file__).parents[1]
 RESULTS = Results(ROOT / "results" / "ci-partition-sweep")
 INCIDENT = "postgres-failover-in-43s"

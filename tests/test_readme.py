@@ -15,6 +15,7 @@ from functools import cache
 from pathlib import Path
 from textwrap import fill
 
+import pytest
 from support.doc_pages import PAGES, ROOT, code_blocks, markdown_table
 from support.stored_real_trials import COLUMNS, REAL, compare_readme_rows
 
@@ -33,6 +34,8 @@ from capray.sweep.grid import key_of, points, scenario_of
 from capray.sweep.results import Results
 from capray.sweep.run import rerun_row
 from capray.theme import percent
+
+pytestmark = pytest.mark.slow
 
 README, RESULTS = ROOT / "README.md", "results/main-experiment"
 MANUAL = ROOT / "docs" / "main-experiment.md"

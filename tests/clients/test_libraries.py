@@ -31,6 +31,7 @@ UNPLUGGED = {"shape": "unplug", "at": "5s", "for": "30s"}
 BLOCKING = {"arrivals": "blocking", "deadline": "60s"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "least", "most"),
     [

@@ -250,6 +250,7 @@ def test_evidence_window_covers_only_the_offending_operations() -> None:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", KINDS)
 def test_history_is_linearizable_until_the_end_of_the_evidence_window(model: str) -> None:
     """The history up to the window's end fails, up to just before it does not; and the window alone
@@ -340,6 +341,7 @@ def test_recorded_etcd_history_is_invalid_only_with_serializable_reads() -> None
     assert status == 1
 
 
+@pytest.mark.slow
 def test_checker_benchmark_time_grows_linearly_with_history_size(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -192,6 +192,7 @@ def tiny(swept, tmp_path):
     return Path(shutil.copytree(swept[0], tmp_path / "copy"))
 
 
+@pytest.mark.slow
 def test_sweep_prints_json_per_grid_point_and_resumes_to_the_same_digest(
     monkeypatch, capsys, swept, tiny
 ):
@@ -446,6 +447,7 @@ def test_version_option_prints_the_version(monkeypatch, capsys):
     assert run_cli(monkeypatch, capsys, "--version") == (0, f"capray {capray.__version__}\n", "")
 
 
+@pytest.mark.slow
 def test_help_starts_without_the_heavy_libraries():
     import subprocess
 

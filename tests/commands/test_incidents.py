@@ -13,6 +13,8 @@ from capray.measures.measure import measure
 from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 FILES = sorted((ROOT / "experiments/incidents").glob("*.toml"))
 TOLD = [

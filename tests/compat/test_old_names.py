@@ -19,6 +19,8 @@ from capray._compat.renamed import RENAMED
 from capray.measures.definition import Definition
 from capray.report.pages.first_screen import build_sweep_overview
 
+pytestmark = pytest.mark.slow
+
 
 def run_python(*arguments):
     """Run a new interpreter, in which no module of capray has been imported yet."""

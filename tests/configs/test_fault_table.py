@@ -172,6 +172,7 @@ def test_faults_never_crash_an_external_etcd_node():
     assert [0, 1] in crashed and not any(2 in nodes for nodes in crashed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("policy", "safe", "lazy"),
     [

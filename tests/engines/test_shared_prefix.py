@@ -85,6 +85,7 @@ def assert_shared_like_separate(jobs: list[Job], monkeypatch: pytest.MonkeyPatch
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", POLICIES)
 def test_sharing_a_prefix_keeps_the_records_of_every_policy(
     policy: str, monkeypatch: pytest.MonkeyPatch
@@ -93,6 +94,7 @@ def test_sharing_a_prefix_keeps_the_records_of_every_policy(
     assert_shared_like_separate(family(lengths, policy=policy, workload={"rate": 5}), monkeypatch)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "fields",
     [
@@ -160,6 +162,7 @@ def test_on_actors_a_trial_with_wrongly_predicted_arrivals_starts_again() -> Non
     assert run_in_batch(jobs)[0] == {key: one for key, one, _ in run_local(jobs, digest)}
 
 
+@pytest.mark.slow
 def test_trials_run_during_ray_startup_share_their_prefix(monkeypatch: pytest.MonkeyPatch) -> None:
     jobs = family(tuple(range(100, 900, 100)))
     monkeypatch.delattr(shared_prefix, "attempt_trial")

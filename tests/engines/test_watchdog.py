@@ -54,6 +54,7 @@ def test_later_trials_still_run_after_an_endless_trial():
     assert isinstance(outcomes[0], TrialFailure) and isinstance(outcomes[1], Record)
 
 
+@pytest.mark.slow
 def test_long_trial_is_not_stopped_while_simulated_time_advances(monkeypatch):
     """It takes several times the limit; how long that is in seconds is the engine's speed and no
     matter of the watchdog's."""

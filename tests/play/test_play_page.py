@@ -17,7 +17,10 @@ from capray.play.animation.select_compared_policies import (
 from capray.play.player_page import render_player_page
 from capray.play.server import Server
 
-pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine"),
+]
 NODE = "document.querySelectorAll('.ring')[{}].querySelector('[data-node=\"{}\"]')"
 STRICT, EAGER = "Cassandra, 2 machines must agree", "Cassandra, one machine may answer"
 SAID = "return document.querySelector('#said').textContent"

@@ -19,6 +19,8 @@ from capray.play.server import Server
 from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate
 
+pytestmark = pytest.mark.slow
+
 INCIDENTS = Path(__file__).parents[2] / "experiments" / "incidents"
 WITH_PEOPLE = [
     file

@@ -16,6 +16,8 @@ from capray.replica.testing import withstands
 from capray.simulation.trial import Trial
 from capray.studies.ladder.configurations import RUNGS
 
+pytestmark = pytest.mark.slow
+
 SCHEDULES = 400 if os.environ.get("CAPRAY_FULL") else 3
 RUNG = {rung.name: rung for rung in RUNGS}
 

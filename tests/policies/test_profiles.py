@@ -203,6 +203,7 @@ def lines_that_name_a_database(path):
     ]
 
 
+@pytest.mark.slow
 def test_shared_code_names_no_database():
     found = [
         (path.relative_to(PACKAGE).as_posix(), line)

@@ -8,7 +8,7 @@ import pytest
 from support.doc_pages import ROOT, code_blocks
 from support.sample_database import SAMPLE, install_sample, run_commands
 
-pytestmark = pytest.mark.xdist_group("sample_database")
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("sample_database")]
 
 PAGE = code_blocks(ROOT / "docs" / "adding-a-database.md")
 SMALL = "--nodes 3 --rate 2 --engine local"

@@ -31,6 +31,7 @@ def servers(tmp_path, monkeypatch):
     return state
 
 
+@pytest.mark.slow
 def test_the_output_and_report_compare_real_values_with_simulated_values(
     servers, monkeypatch, capsys
 ):

@@ -52,6 +52,7 @@ def refusal(path: Path) -> str:
 # ---- round trips ---------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FORMS)
 @pytest.mark.parametrize("model", KINDS)
 def test_random_histories_round_trip_through_every_format(

@@ -23,6 +23,8 @@ from capray.scenario.parse_settings import fields_of
 from capray.scenario.unused_settings import WORKLOAD_RULES, library_rules, policy_rules
 from capray.scenario.workload import Workload
 
+pytestmark = pytest.mark.slow
+
 WITNESSES: dict[str, Raw] = tomllib.loads(
     Path(__file__).with_name("setting_witnesses.toml").read_text()
 )

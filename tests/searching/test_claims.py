@@ -57,6 +57,7 @@ class NeverComesBack(Abd):
             super().on_request(request)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("policy", "faults", "claim", "complaint"),
     [

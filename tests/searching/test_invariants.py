@@ -79,6 +79,7 @@ def scenario_of(policy: type[Replica] | str, **fields):
     return parse_scenario_quietly({"policy": name, **usual, **fields})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("row", VIOLATIONS, ids=lambda row: row.scenario["policy"].split(".")[-1])
 def test_a_broken_policy_violates_its_invariants(row: Violation) -> None:
     scenario = parse_scenario_quietly(row.scenario)
@@ -94,6 +95,7 @@ def test_a_broken_policy_violates_its_invariants(row: Violation) -> None:
         assert "node " in sentence and "could not be checked" not in sentence
 
 
+@pytest.mark.slow
 def test_every_invariant_of_every_policy_has_a_broken_policy() -> None:
     violated = defaultdict(set)
     for row in VIOLATIONS:

@@ -49,6 +49,7 @@ def drawn(
     return out
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(COMPILED, reason="compiled, latencies are drawn one by one")
 @pytest.mark.parametrize(
     "link",
@@ -67,6 +68,7 @@ def test_batched_and_unbatched_sampling_give_the_same_link_latencies(link: Link)
             assert drawn(link, seed, True, interruptions) == drawn(link, seed, False, interruptions)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "workload",
     [

@@ -23,6 +23,7 @@ def run_script(monkeypatch: pytest.MonkeyPatch, name: str, *options: str) -> Non
     runpy.run_path(str(EXPERIMENTS / f"{name}.py"), run_name="__main__")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_an_example_runs_its_trials_and_plots_every_database(name, monkeypatch, tmp_path):
     run_script(monkeypatch, name, "--scale", "ci", "--engine", "local", "--out", str(tmp_path))
@@ -59,6 +60,7 @@ def test_an_example_uses_only_the_public_api(name):
     assert not any(isinstance(node, ast.ImportFrom) and "capray" in node.module for node in nodes)
 
 
+@pytest.mark.slow
 def test_cassandra_replicas_converge_with_hinted_handoff_but_not_without_any_repair():
     script = runpy.run_path(str(EXPERIMENTS / "cassandra_repair.py"))
     sweep = script["build_sweep"](False)

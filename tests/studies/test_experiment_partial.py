@@ -57,6 +57,7 @@ def test_omnipaxos_stays_available_under_every_partial_partition() -> None:
     assert len(own) == 2 * len(SHAPES) and {cell.outcome for cell in own} == {SERVES.name}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("policy", "shape", "outcome"),
     [

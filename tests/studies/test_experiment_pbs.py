@@ -44,6 +44,8 @@ from capray.studies.pbs.study import (
 )
 from capray.sweep.compare import compare_rows
 
+pytestmark = pytest.mark.slow
+
 
 def measured(fit: str, n: int, r: int, w: int, samples: int, asked=(), seed: int = 0) -> dict:
     anchors = script.published_values()

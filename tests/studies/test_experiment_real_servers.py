@@ -28,6 +28,8 @@ from capray.studies.framework.measured_vs_published import Answer
 from capray.sweep.grid import points, scenario_of
 from capray.sweep.import_runs import real_server_index, real_server_record
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 INDEX: dict[str, dict[str, Any]] = real_server_index(REAL_SERVERS)
 

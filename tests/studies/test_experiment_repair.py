@@ -44,6 +44,7 @@ def test_all_eight_repair_combinations_and_every_hint_window_are_swept():
     ]
 
 
+@pytest.mark.slow
 def test_replicas_never_converge_without_hints_read_repair_or_anti_entropy(lines):
     assert lines["nothing", "converged_share"]["simulated"] == 0
     assert lines["nothing", "convergence_s"]["simulated"] is None

@@ -41,6 +41,7 @@ def answers(*arguments: str, seeds: int = 1) -> dict[tuple[str, str, str], Answe
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("tick", "limit", "cut"), [("1s", 2, "15s"), ("1s", 5, "18s"), ("500ms", 5, "14s")]
 )
@@ -69,6 +70,7 @@ def test_sync_limit_times_tick_time_bounds_minority_reads_and_majority_failover(
     assert all(row["published"] is None and row["within"] is None for row in found.values())
 
 
+@pytest.mark.slow
 def test_simulated_partitions_match_the_real_zookeeper_measurements() -> None:
     """A follower's 10.0 s and a cut leader's 10.5 s within 0.5 s or 20 % (the instant within a tick
     moves the leader's by up to 2 s)."""

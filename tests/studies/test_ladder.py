@@ -73,6 +73,7 @@ def table(tmp_path_factory):
     ).read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", KNOWN, ids=" under ".join)
 def test_each_policy_reaches_its_published_consistency_level(table, place):
     level, loses = KNOWN[place]

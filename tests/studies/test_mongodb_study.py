@@ -11,6 +11,8 @@ from capray.studies.mongodb.real_data import REAL, SOURCES
 from capray.studies.mongodb.study import CHOICES, answers, page, row_of, sweep_of
 from capray.sweep.grid import points, scenario_of
 
+pytestmark = pytest.mark.slow
+
 FULL = bool(os.environ.get("CAPRAY_FULL"))
 
 

@@ -11,6 +11,8 @@ from capray.studies.framework.study import draw
 from capray.studies.pacelc import trials as pacelc
 from capray.sweep.run import run_sweep
 
+pytestmark = pytest.mark.slow
+
 NAMES = ["zookeeper", "etcd", "etcd lease reads", "cassandra ONE", "cassandra SERIAL", "crdt"]
 
 

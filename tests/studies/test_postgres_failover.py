@@ -14,6 +14,8 @@ from capray.studies.postgres_failover.real_data import REAL, RealMeasurement
 from capray.studies.postgres_failover.study import MEASURED, STUDY
 from capray.sweep.grid import points, scenario_of
 
+pytestmark = pytest.mark.slow
+
 # a turn of Patroni's loop, 0 to 10 s, and a start of PostgreSQL, 3 to 12 s, are chance
 CHANCE_S = 15
 # other trials here have the fault and the settings of these; with CAPRAY_FULL=1 they are tried too

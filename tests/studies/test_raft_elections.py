@@ -28,6 +28,8 @@ from capray.sweep.grid import points, scenario_of
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 FULL = bool(os.environ.get("CAPRAY_FULL"))
 ELECTIONS = 600 if FULL else 120  # of each range

@@ -67,6 +67,7 @@ def test_a_commit_still_waiting_at_the_old_primary_has_an_unknown_outcome() -> N
     assert max(unknown) >= 4 and STUDY.row_of(scenario, record)["unknown"] == len(unknown)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("label", "measure", "slack"),
     [

@@ -268,6 +268,7 @@ def test_column_types_are_inferred_from_all_rows_across_batches(tmp_path, monkey
     ) == ["table.csv", "table.parquet"]
 
 
+@pytest.mark.slow
 def test_written_rows_are_not_kept_in_memory(tmp_path):
     """What stays of a trial is its key and its place in the file: a sweep of 100,000 trials must
     not hold 100,000 rows."""

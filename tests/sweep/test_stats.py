@@ -121,6 +121,7 @@ def test_t_critical_values_match_scipy() -> None:
         assert t_critical_value(freedom) == pytest.approx(stdtrit(freedom, 0.975), rel=1e-12)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("share", [0.5, 0.03, 0.001])
 def test_binomial_ranks_match_scipy(share: float) -> None:
     from scipy.stats import binom
@@ -170,6 +171,7 @@ def covered(samples: list[list[float]], true_mean: float) -> float:
     ) / len(samples)
 
 
+@pytest.mark.slow
 def test_intervals_cover_about_95_percent() -> None:
     """1,000 sets of 8 normal trials (t is exact), and 600 of 24 exponential ones, which every
     method covers somewhat less."""

@@ -14,6 +14,8 @@ from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 from capray.sweep.user_measures import load_user_measure
 
+pytestmark = pytest.mark.slow
+
 MINE = """
 from helper import median
 

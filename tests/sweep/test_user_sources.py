@@ -5,6 +5,8 @@ import subprocess
 import sys
 from types import ModuleType
 
+import pytest
+
 from capray.sweep.user_sources import sources_of_main
 
 SCRIPT = '''
@@ -62,6 +64,7 @@ def python(folder, *words, path=()):
     )
 
 
+@pytest.mark.slow
 def test_results_of_code_defined_in_a_script_can_be_reproduced_elsewhere(tmp_path):
     mine, colleague = tmp_path / "mine", tmp_path / "colleague"
     mine.mkdir()

@@ -27,6 +27,8 @@ from capray.why.failure_probability_plot import draw_why, why_section
 from capray.why.narrate_events import narrate_events_until
 from capray.why.reseeded_trial_forks import ForkRunner
 
+pytestmark = pytest.mark.slow
+
 S = 1_000_000
 
 

@@ -23,6 +23,8 @@ from capray.browser.packaging import engine_bundle
 from capray.errors import InputError, InputWarning
 from capray.scenario.toml_format import read_toml
 
+pytestmark = pytest.mark.slow
+
 FULL = bool(os.environ.get("CAPRAY_FULL"))
 SEED = 5
 RIGHT = "return self.nodes // 2 + 1"

@@ -19,6 +19,8 @@ from capray.rendering.results_directory import write_report
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import run_sweep
 
+pytestmark = pytest.mark.slow
+
 TINY = Sweep(
     name="tiny",
     seeds=2,

@@ -30,6 +30,8 @@ from capray.scenario.stories.story import (
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[3]
 BICYCLE = """
 story = "Two shops sell one bicycle"

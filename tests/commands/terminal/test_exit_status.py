@@ -31,6 +31,7 @@ def unread(*words: str) -> tuple[int, str]:
     return done.returncode, done.stderr
 
 
+@pytest.mark.slow
 def test_closed_output_pipe_does_not_change_the_exit_code(tmp_path):
     history = tmp_path / "h.jsonl"
     rows = [{"value": None, "result": None, "type": "ok", **one} for one in (WRITE, READ)]
@@ -40,6 +41,7 @@ def test_closed_output_pipe_does_not_change_the_exit_code(tmp_path):
     assert status == 1 and "Traceback" not in said and "Broken pipe" not in said
 
 
+@pytest.mark.slow
 def test_a_closed_pipe_does_not_hide_a_failed_expectation(tmp_path):
     story = tmp_path / "story.toml"
     story.write_text(
@@ -49,6 +51,7 @@ def test_a_closed_pipe_does_not_hide_a_failed_expectation(tmp_path):
     assert unread("run", str(story), "--engine", "local")[0] == 1
 
 
+@pytest.mark.slow
 def test_sigint_prints_a_message_and_exits_with_code_130(tmp_path):
     command = [*CAPRAY, "sweep", "--engine", "local", "--scale", "ci", "--out", str(tmp_path / "a")]
     running = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)

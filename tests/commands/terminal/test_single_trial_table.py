@@ -35,6 +35,7 @@ def printed(
     return out.read()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("given", "said", "rows"),
     [

@@ -34,7 +34,12 @@ raycluster = pytest.importorskip("capray.engines.ray_cluster")
 fleets = pytest.importorskip("capray.engines.actors.fleets")
 mixed = pytest.importorskip("capray.engines.mixed_cross_check")
 tasks = pytest.importorskip("capray.engines.tasks")
-pytestmark = [pytest.mark.ray, pytest.mark.timeout(240), pytest.mark.usefixtures("shared_ray")]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.ray,
+    pytest.mark.timeout(240),
+    pytest.mark.usefixtures("shared_ray"),
+]
 
 S = 1_000_000
 FAULTS = (

@@ -97,6 +97,7 @@ def run(network: Any, some: list[Any]) -> None:
     assert found == {key: simulate(scenario, seed).digest() for key, scenario, seed in some}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("carrier", [channels.UnixSockets, channels.RayCallChannel])
 @pytest.mark.parametrize("nodes_per_actor", [1, 2])
 def test_network_actor_batches_trials_and_adds_node_actors_for_larger_clusters(

@@ -24,6 +24,7 @@ def row(policy, updates="checked", **more):
     return measure(simulate(from_dict({**scenario, "clients": [{"count": 3}]}), 1))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", ["etcd", "zookeeper", "cassandra"])
 def test_conditional_updates_are_never_lost(policy):
     found = row(policy)

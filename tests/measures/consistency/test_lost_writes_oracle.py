@@ -113,6 +113,7 @@ def compare_with_oracle(record):
     return row
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "settings"), CONFIGURATIONS)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_lost_writes_agree_with_the_final_reads(policy, settings, seed):

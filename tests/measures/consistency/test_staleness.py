@@ -6,6 +6,7 @@ from __future__ import annotations
 import json
 
 import msgspec
+import pytest
 from support.recordings import REAL_SERVERS
 from support.register_histories import (
     HISTORY_COUNT,
@@ -159,6 +160,7 @@ def test_staleness_metrics_are_null_for_repeated_or_unwritten_values() -> None:
     assert gamma_us([read(5, 0, 1)]) is None
 
 
+@pytest.mark.slow
 def test_stale_reads_of_recorded_real_servers_match_the_reference_values() -> None:
     index = json.loads((REAL_SERVERS / "index.json").read_text())
     for name, entry in index.items():

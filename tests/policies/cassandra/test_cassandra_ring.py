@@ -28,6 +28,7 @@ def test_initial_tokens_are_evenly_spaced_around_the_ring() -> None:
     assert ring.initial_tokens(4) == (-(2**63), -(2**62), 0, 2**62)
 
 
+@pytest.mark.slow
 @given(st.text(max_size=20), st.integers(1, 30))
 def test_a_key_belongs_to_the_first_node_clockwise_from_its_token(key: str, nodes: int) -> None:
     tokens = ring.initial_tokens(nodes)

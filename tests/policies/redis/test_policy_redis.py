@@ -588,6 +588,7 @@ def test_protocol_mutants_fail_the_scenario_tests(monkeypatch: pytest.MonkeyPatc
 
 
 # ---- trouble -------------------------------------------------------------------------------------
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seed", "appendonly", "backlog"),
     [(0, "always", 1 << 20), (1, "no", 600), (2, "everysec", 600), (34, "always", 600)],

@@ -185,6 +185,7 @@ def test_the_last_vote_is_sent_again_on_a_new_connection() -> None:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cut_s", "least", "most"), [(20, 2.9, 4.6), (30, 6.5, 8.2), (60, 4.6, 4.9)]
 )

@@ -338,6 +338,7 @@ def test_the_together_option_checks_several_files_as_a_single_history(tmp_path: 
         read_merged_history(files)
 
 
+@pytest.mark.slow
 def test_json_output_is_valid_in_any_terminal_encoding(tmp_path: Path) -> None:
     (tmp_path / "h.csv").write_text(TABLE.format("é"), encoding="utf-8")
     for encoding in ("ascii", "utf-8", "latin-1"):

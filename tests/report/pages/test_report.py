@@ -27,6 +27,8 @@ from capray.sweep.grid import Grid, Sweep, Variant, coordinates, points, scenari
 from capray.sweep.run import manifest_of
 from capray.sweep.trial_replay import format_toml, replay_command
 
+pytestmark = pytest.mark.slow
+
 S = 1_000_000
 SWEEP = Sweep(
     name="two <b>sides</b>",

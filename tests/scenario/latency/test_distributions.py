@@ -120,6 +120,7 @@ def test_every_entry_is_the_smallest_integer_that_reaches_its_quantile(
                 assert t == 0 or distribution.survival_exact(t - 1) > tail, (level, i)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("distribution", EVERY, ids=lambda d: type(d).__name__)
 def test_inverse_cdf_tables_are_monotonic_continuous_and_start_at_the_minimum(
     distribution: AnyDistribution,

@@ -153,6 +153,7 @@ def test_duplicated_datagrams_do_not_cross_a_partition():
         assert ("doubled" in touched) == doubled
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["partition", "crash-process", "pause"])
 def test_a_fault_with_a_period_is_intermittent(kind):
     fault = {"kind": kind, "nodes": [0], "shape": "isolate", "at": "3s", "for": "6s"}

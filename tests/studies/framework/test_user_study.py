@@ -12,6 +12,8 @@ from pathlib import Path
 import pytest
 from support.doc_pages import ROOT, code_blocks
 
+pytestmark = pytest.mark.slow
+
 PAGE = ROOT / "docs" / "python.md"
 Typed = Callable[..., tuple[int, str]]
 (STUDY,) = [one.text for one in code_blocks(PAGE) if one.file == "mine.py"]
