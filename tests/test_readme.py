@@ -30,7 +30,7 @@ from capray.report.plot_series import normalize_rows
 from capray.report.prose.spread import describe_hidden_results
 from capray.report.summary_by_database import BOTH, NONE_DID, PartitionSummary
 from capray.studies.partition_sweep import build_partition_sweep
-from capray.sweep.grid import key_of, points, scenario_of
+from capray.sweep.grid import build_trial_scenario, points, trial_key
 from capray.sweep.results import Results
 from capray.sweep.run import rerun_row
 from capray.theme import percent
@@ -132,9 +132,9 @@ def test_the_stored_trials_are_those_that_the_built_in_sweep_runs() -> None:
     sweep = build_partition_sweep("default")
     stored = {row["key"]: row for row in Results(ROOT / RESULTS).rows()}
     planned = {
-        key_of(point, seed): digest
+        trial_key(point, seed): digest
         for point in points(sweep)
-        for digest in [scenario_of(sweep, point, 0).digest()]
+        for digest in [build_trial_scenario(sweep, point, 0).digest()]
         for seed in filter(point.has_seed, range(sweep.seeds))
     }
     assert {key: row["scenario"] for key, row in stored.items()} == planned, ANEW
@@ -144,7 +144,7 @@ def test_the_stored_trials_are_those_that_the_built_in_sweep_runs() -> None:
     }
     for point in points(sweep):
         if (point.nodes, point.duration) == (summary().nodes, lossy.get(point.variant.label)):
-            row = stored[key_of(point, 0)]
+            row = stored[trial_key(point, 0)]
             rerun = rerun_row(sweep, row)
             assert [rerun[name] for name in SHOWN] == [row[name] for name in SHOWN], ANEW
 

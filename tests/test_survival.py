@@ -88,7 +88,8 @@ class Machines:
             pid
             for pid in children(raylets)
             if any(
-                name in command(pid) for name in ("NodeActor", "NetworkActor", "_simulate_whole")
+                name in command(pid)
+                for name in ("NodeActor", "NetworkActor", "_run_trial_batch_in_task")
             )
         ]
 

@@ -20,7 +20,7 @@ from capray.studies.raft_elections import (
     answer_for_split_vote,
     answers_for_range,
 )
-from capray.sweep.grid import Grid, Sweep, Variant, sweep_of
+from capray.sweep.grid import Grid, Sweep, Variant, sweep_from_manifest
 from capray.sweep.run import run_sweep
 
 
@@ -55,7 +55,11 @@ def unpublished(manifest: dict[str, Any]) -> set[str]:
 
     Their setup differs from that of figure 16 in the Raft paper.
     """
-    return {variant.label for variant in sweep_of(manifest).variants if variant.note == UNPUBLISHED}
+    return {
+        variant.label
+        for variant in sweep_from_manifest(manifest).variants
+        if variant.note == UNPUBLISHED
+    }
 
 
 def answers(

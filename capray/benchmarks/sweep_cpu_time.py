@@ -25,7 +25,7 @@ from capray.benchmarks.simpy_ray_baselines import (
 )
 from capray.benchmarks.timing import local_rate, measure_interleaved
 from capray.engines.engine import MOST_NODE_ACTORS, Engine, EngineConfig
-from capray.engines.trial_jobs import Job, Outcome, reconcile_outcomes
+from capray.engines.trial_jobs import Job, Outcome, outcome_or_failure_if_runs_differ
 from capray.errors import TrialFailure, TrialsFailed
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
@@ -125,7 +125,9 @@ def compare_actors_with_tasks(name: str, jobs: list[Job]) -> Iterator[Figure]:
             row = timed.rows[key]
             # `mixed` reports its own disagreements as failures, whose reason must be kept.
             outcome = (
-                row if isinstance(row, TrialFailure) else reconcile_outcomes(row, tasks.rows[key])
+                row
+                if isinstance(row, TrialFailure)
+                else outcome_or_failure_if_runs_differ(row, tasks.rows[key])
             )
             if isinstance(outcome, TrialFailure):
                 raise TrialsFailed(f"{scenario.policy} with seed {seed}: {outcome.reason}")
@@ -153,10 +155,12 @@ def _time_engine(engine: str, jobs: list[Job]) -> TimedRun:
     """Run `jobs` on an engine as a sweep does, and measure the time."""
     rows, predicted = {}, 0
     with Engine(EngineConfig(engine=engine)) as opened:
-        on_actors = opened.choose_actor_jobs(jobs, jobs[0].seed)
+        on_actors = opened.choose_jobs_to_repeat_on_actors(jobs, jobs[0].seed)
         before, began = _read_cpu_seconds(), time.perf_counter()
         after, next_reading = dict(before), began
-        for result, site in opened.run_with_sites(jobs, build_default_row, on_actors):
+        for result, site in opened.run_and_report_where_jobs_ran(
+            jobs, build_default_row, on_actors
+        ):
             rows[result.key] = result.outcome
             predicted += site.predicted
             # Processes end during the run, because Ray stops idle workers and `mixed` its actors.

@@ -18,8 +18,8 @@ from typing import NamedTuple
 from capray.errors import UNITS_US, duration_us, invalid_value
 from capray.measures.conditions import NEVER, Metrics, missing_success, value_in_condition
 from capray.measures.measure import DEFINITIONS, find_column, unknown_metric
-from capray.sweep.adaptive_seeds import known_measures
-from capray.sweep.stats import as_bool, summarize
+from capray.sweep.adaptive_seeds import standard_metric_names
+from capray.sweep.stats import summarize, verdict_to_bool
 from capray.theme import format_duration
 from capray.vocabulary import metric_name
 
@@ -50,7 +50,7 @@ class Constraint(NamedTuple):
         value = value_in_condition(trial, self.measure)
         if value in (0, "valid") and missing_success(trial, self.measure):
             return None
-        number: float | None = as_bool(value)
+        number: float | None = verdict_to_bool(value)
         return number
 
     def mean_over(self, trials: Iterable[Metrics]) -> float | None:
@@ -116,7 +116,7 @@ def parse_constraint(text: str, custom: Collection[str] | None = ()) -> Constrai
     name, sign, value = match.groups()
     # Only trials with locks, logs or TTLs have some of the columns that the definitions name.
     of_workloads = [it for metric in DEFINITIONS for it in metric.lines.values() if "*" not in it]
-    standard = {*known_measures(), *of_workloads}
+    standard = {*standard_metric_names(), *of_workloads}
     known = sorted(standard.union(custom or ()))
     measure = find_column(name, known)
     if not measure and custom is None:

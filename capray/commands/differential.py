@@ -14,7 +14,7 @@ from capray.commands.support.experiment_script_cli import Help, Parser
 from capray.commands.support.options import command_line
 from capray.commands.sweep_progress_and_report import RealProgress
 from capray.commands.terminal.stdout import print_table
-from capray.engines.engine import REAL, Engine, EngineConfig, parse_fleets
+from capray.engines.engine import REAL, Engine, EngineConfig, parse_fleet_count
 from capray.errors import TrialsFailed, invalid_value
 from capray.real.comparison import compared_metric_as_json, format_comparison
 from capray.real.stored_records import is_real
@@ -89,7 +89,7 @@ def run_differential(description: str) -> None:
 def _run_real_trials(given: Namespace) -> None:
     policies = list(dict.fromkeys(given.policy or SETTINGS))
     sweep = build_sweep(policies, range(given.first, given.first + given.schedules))
-    fleets, server_path = parse_fleets(given.fleets), tuple(given.server_path)
+    fleets, server_path = parse_fleet_count(given.fleets), tuple(given.server_path)
     where = EngineConfig(engine=REAL, fleets=fleets, server_path=server_path)
     progress = RealProgress()
     try:

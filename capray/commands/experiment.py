@@ -23,7 +23,11 @@ from capray.studies.framework.measured_vs_published import print_answers
 from capray.studies.framework.study import Study, read_study_results, study_named
 from capray.sweep.grid import Sweep
 from capray.sweep.ran_on import describe_where_trials_ran
-from capray.sweep.study_registry import STUDIES, module_of, report_user_errors
+from capray.sweep.study_registry import (
+    STUDIES,
+    convert_study_errors_to_input_errors,
+    import_study_module,
+)
 
 PACKAGE = Path(__file__).parents[1]
 USUAL_SEEDS = Sweep(name="", variants=(), grids=()).seeds
@@ -111,14 +115,14 @@ def parse_request(name: str, words: Sequence[str] | None = None) -> tuple[Study,
     `words` defaults to the process's arguments. Raises InputError for invalid input.
     """
     study = study_named(name)
-    options = parser(module_of(name).__doc__ or "", study.engine)
+    options = parser(import_study_module(name).__doc__ or "", study.engine)
     study.options(options)
     if options.parse_args(words).engine == "mixed":
         options.set_defaults(on_actors=study.on_actors)
     arguments = options.parse_args(words)
     requested_seeds = arguments.seeds
     arguments.seeds = study.seeds[arguments.scale] if requested_seeds is None else requested_seeds
-    with report_user_errors(name):
+    with convert_study_errors_to_input_errors(name):
         sweep = study.sweep(arguments)
     if requested_seeds is None and arguments.scale == "default" and sweep.seeds != USUAL_SEEDS:
         arguments.seeds = sweep.seeds  # The study's sweep sets its own number of seeds.

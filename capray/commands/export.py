@@ -18,7 +18,7 @@ from capray.record.history_files import write_history
 from capray.record.record import Record
 from capray.record.shiviz import format_shiviz_log
 from capray.scenario.scenario import Scenario
-from capray.sweep.import_runs import FOLDER, record_of, runs_of
+from capray.sweep.import_runs import FOLDER, read_record_of_run, runs_listed_in_manifest
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import replay, scenario_of_row
 
@@ -75,13 +75,13 @@ def export_trial(
                 "shiviz", str(log), "a simulated trial, because an imported history has no messages"
             )
         place = {name: row[name] for name in ("label", "nodes", "duration", "seed")}
-        runs = runs_of(manifest)
+        runs = runs_listed_in_manifest(manifest)
         run = next(
             candidate
             for candidate in runs
             if all(getattr(candidate, at) == place[at] for at in place)
         )
-        record = record_of(run, directory / FOLDER / run.history)
+        record = read_record_of_run(run, directory / FOLDER / run.history)
     elif is_real(manifest):
         if log is not None:
             accepts = "a simulated trial, because capray does not decode real servers' messages"

@@ -26,7 +26,7 @@ from capray.measures.corrections import describe_corrections
 from capray.measures.measure import downgrade_row
 from capray.plain_data import Row
 from capray.real.stored_records import is_real
-from capray.sweep.grid import sweep_of
+from capray.sweep.grid import sweep_from_manifest
 from capray.sweep.import_runs import remeasure_runs
 from capray.sweep.provenance import METRICS_REVISION, build_provenance, changed_sources, code_digest
 from capray.sweep.results import SOURCES, LazyRows, Results, digest, sort_rows_by_key
@@ -150,7 +150,7 @@ def rerun(
         # The stored rows already check every trial, so a sample on the slower actors is enough.
         on_actors = "sample" if engine == "mixed" else "first-seed"
         where = EngineConfig(engine=engine, address=address, on_actors=on_actors)
-        sweep = sweep_of(manifest)
+        sweep = sweep_from_manifest(manifest)
         with tempfile.TemporaryDirectory() as folder:
             with closing(Progress()) as progress:
                 _, rows = run_sweep(sweep, Path(folder) / "again", where, progress=progress)

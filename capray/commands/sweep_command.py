@@ -61,8 +61,8 @@ def sweep(
         resolve_name_and_directory,
     )
     from capray.commands.sweep_progress_and_report import sweep_and_report
-    from capray.sweep.axes import parse_over
-    from capray.sweep.grid import apply_until_interval, extend_sweep
+    from capray.sweep.axes import parse_grid_axis_options
+    from capray.sweep.grid import add_metrics_and_axes_to_sweep, apply_seed_stopping_options
 
     axes = parse_sweep_axes(policy, durations, nodes)
     wanted = _load_sweep(spec, config, scale, seeds, axes)
@@ -70,12 +70,12 @@ def sweep(
     where = engine_config_from_options(
         engine, address, in_flight, *of_actors, dashboard, database, server_path
     )
-    wanted = extend_sweep(wanted, measure, parse_over(grid))
+    wanted = add_metrics_and_axes_to_sweep(wanted, measure, parse_grid_axis_options(grid))
     plain = (
         seeds is None and until_interval is None and not (measure or grid or config or any(axes))
     )
     wanted, directory = resolve_name_and_directory(
-        apply_until_interval(wanted, until_interval, max_seeds), plain, out
+        apply_seed_stopping_options(wanted, until_interval, max_seeds), plain, out
     )
     if engine == "real" and out is None:  # Keep the simulated results of the same sweep.
         directory = directory.with_name(f"{directory.name}-real")

@@ -18,11 +18,11 @@ from capray.commands.support.live_page import LivePage, show_page
 from capray.commands.terminal.wrap_and_progress import show_progress_line
 from capray.engines.engine import EngineConfig
 from capray.plain_data import Row
-from capray.sweep.extend_seeds import restore_initial_seeds, reuse_trials_of_fewer_seeds
+from capray.sweep.extend_seeds import restore_fixed_seed_count, reuse_trials_of_fewer_seeds
 from capray.sweep.grid import Sweep, inline_sweep_sample_files
 from capray.sweep.ran_on import describe_where_trials_ran
 from capray.sweep.results import LazyRows, Results
-from capray.sweep.run import manifest_of, run_sweep
+from capray.sweep.run import build_sweep_manifest, run_sweep
 from capray.sweep.study_registry import load_study
 
 PLAIN_EVERY_S = 10.0
@@ -145,7 +145,7 @@ def _run_with_page(
     a sweep that ends very quickly.
     """
     if not fresh:
-        sweep = restore_initial_seeds(sweep, page.directory)
+        sweep = restore_fixed_seed_count(sweep, page.directory)
         _take_fewer_seeds(sweep, page.directory, where)
     progress = Progress(page if _has_usual_rows(sweep) else None)
     if where.engine == "real":  # Rendering the page meanwhile would take CPU time from the servers.
@@ -183,7 +183,7 @@ def _take_fewer_seeds(sweep: Sweep, directory: Path, where: EngineConfig) -> Non
     """
     where.validate()
     there = reuse_trials_of_fewer_seeds(
-        manifest_of(inline_sweep_sample_files(sweep), where.engine, ""), directory
+        build_sweep_manifest(inline_sweep_sample_files(sweep), where.engine, ""), directory
     )
     if there is not None:
         print(f"Reusing the trials in {there}, so only the new seeds will run.", file=sys.stderr)
@@ -192,9 +192,9 @@ def _take_fewer_seeds(sweep: Sweep, directory: Path, where: EngineConfig) -> Non
 def leave_cluster() -> None:
     """Start to disconnect from the Ray cluster, if the sweep used one."""
     if "capray.engines.ray_cluster" in sys.modules:  # avoid importing Ray needlessly
-        from capray.engines.ray_cluster import leave_ray
+        from capray.engines.ray_cluster import disconnect_from_ray
 
-        leave_ray()
+        disconnect_from_ray()
 
 
 def sweep_and_report(

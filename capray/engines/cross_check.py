@@ -9,9 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from capray.engines.trial_jobs import JobResult, Site, actor_key, reconcile_outcomes
+from capray.engines.trial_jobs import (
+    JobResult,
+    Site,
+    outcome_or_failure_if_runs_differ,
+    toggle_actor_copy_key,
+)
 from capray.errors import TrialFailure
-from capray.simulation.arrival_recorder import PredictedWindow, Prediction, prediction_bytes
+from capray.simulation.arrival_recorder import PredictedWindow, Prediction, prediction_size_in_bytes
 
 # Trials beyond this many bytes of predictions run in lookahead windows, to bound the driver's
 # memory.
@@ -32,7 +37,7 @@ class PredictionStore:
     def add(self, key: int, prediction: Prediction) -> None:
         """Store the prediction of the job `key`, unless it is empty or the store is full."""
         distinct = self.distinct_windows
-        size = prediction_bytes([window for window in prediction if window not in distinct])
+        size = prediction_size_in_bytes([window for window in prediction if window not in distinct])
         if prediction and self.stored_bytes + size <= MOST_STORED_BYTES:
             self.stored_bytes += size
             self.predictions[key] = [distinct.setdefault(window, window) for window in prediction]
@@ -45,19 +50,19 @@ class PredictionStore:
         return predictions
 
 
-def pair_results(
+def merge_results_of_repeated_jobs(
     results: Iterable[tuple[JobResult, Site]], repeated_keys: Iterable[int]
 ) -> Iterator[tuple[JobResult, Site]]:
     """Pass on `results`, and merge the two results of each job in `repeated_keys`.
 
-    A result from the actors comes under `actor_key(key)`, and leaves under the job's own key. The
+    A result from the actors comes under `toggle_actor_copy_key(key)`, and leaves under the job's own key. The
     first result of a pair is passed on at once with `Site.awaits_actors`, so that a report can show
     it. The second result replaces it, and is a TrialFailure if the two differ.
     """
     first_runs: dict[int, tuple[JobResult, Site] | None] = dict.fromkeys(repeated_keys)
     for result, site in results:
         is_from_actors = result.key < 0
-        key = actor_key(result.key) if is_from_actors else result.key
+        key = toggle_actor_copy_key(result.key) if is_from_actors else result.key
         if key not in first_runs:
             yield result, site
         elif (first := first_runs[key]) is None:
@@ -69,7 +74,7 @@ def pair_results(
             del first_runs[key]
             pair = ((result, site), first) if is_from_actors else (first, (result, site))
             (on_actors, actor_site), (elsewhere, other_site) = pair
-            outcome = reconcile_outcomes(on_actors.outcome, elsewhere.outcome)
+            outcome = outcome_or_failure_if_runs_differ(on_actors.outcome, elsewhere.outcome)
             # A trial that kept killing its actors has had its second run in a task.
             merged_site = actor_site._replace(
                 machines=actor_site.machines | other_site.machines,

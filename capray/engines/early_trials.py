@@ -26,8 +26,8 @@ from tempfile import TemporaryFile
 from threading import Thread
 
 from capray.engines.cross_check import PredictionStore
-from capray.engines.shared_prefix import group_families, run_family
-from capray.engines.trial_jobs import Job, JobResult, JobTuple, Then, relax_gc
+from capray.engines.shared_prefix import group_jobs_by_shared_prefix, run_jobs_with_shared_prefix
+from capray.engines.trial_jobs import Job, JobResult, JobTuple, Then, reduce_gc_frequency
 from capray.simulation.arrival_recorder import Prediction
 
 CHILD_NICENESS = 10  # The children's niceness, which gives Ray's start priority.
@@ -61,10 +61,12 @@ def run_while_ray_starts(
         return
     store = predictions or PredictionStore()
     first_seed_keys, unfinished = {key for key, _, seed in jobs if seed == jobs[0][2]}, len(jobs)
-    families = group_families(jobs, max(1, len(first_seed_keys) // (FAMILIES_PER_CPU * cpus)))
+    families = group_jobs_by_shared_prefix(
+        jobs, max(1, len(first_seed_keys) // (FAMILIES_PER_CPU * cpus))
+    )
     received: SimpleQueue[ChildMessage] = SimpleQueue()
     deadline = time.monotonic() + LATEST_RAY_START_S
-    with _forked_children(cpus, families, then, store.wanted, received) as any_is_alive:
+    with _fork_trial_worker_processes(cpus, families, then, store.wanted, received) as any_is_alive:
         while first_seed_keys and time.monotonic() < deadline and any_is_alive():
             try:
                 result, prediction = received.get(timeout=0.1)
@@ -83,7 +85,7 @@ def run_while_ray_starts(
 
 
 @contextmanager
-def _forked_children(
+def _fork_trial_worker_processes(
     count: int,
     families: list[list[Job]],
     then: Then,
@@ -104,7 +106,7 @@ def _forked_children(
         pipes = [context.Pipe(duplex=False) for _ in range(count)]
         shared = families, then, predicted_keys, numbers.fileno(), pipes
         children = [
-            context.Process(target=_run_child, args=(*shared, index), daemon=True)
+            context.Process(target=_run_trials_in_child_process, args=(*shared, index), daemon=True)
             for index in range(count)
         ]
         readers = [
@@ -128,7 +130,7 @@ def _forked_children(
         reader.join()
 
 
-def _run_child(
+def _run_trials_in_child_process(
     families: list[list[Job]],
     then: Then,
     predicted_keys: set[int],
@@ -146,10 +148,12 @@ def _run_child(
     for stream in (0, 1, 2):  # A policy's own output is hidden, as in a Ray task.
         os.dup2(null_device, stream)
     os.nice(CHILD_NICENESS)
-    relax_gc()
+    reduce_gc_frequency()
     while number := os.read(numbers_file, FAMILY_NUMBER.size):
         family = families[FAMILY_NUMBER.unpack(number)[0]]
-        for message in run_family(family, then, any(job.key in predicted_keys for job in family)):
+        for message in run_jobs_with_shared_prefix(
+            family, then, any(job.key in predicted_keys for job in family)
+        ):
             write_end.send(message)
 
 

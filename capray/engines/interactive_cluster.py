@@ -45,7 +45,7 @@ class LocalInteractiveTrial(InteractiveTrial):
     def call(self, node: int, at: int, f: str, key: str, value: Any) -> int:
         return self.trial.nodes[node].call(at, f, key, value)
 
-    def finished(self, node: int, request: int) -> Operation | None:
+    def completed_operation(self, node: int, request: int) -> Operation | None:
         client = self.trial.nodes[node].client
         return None if request in client.open else client.history[-1]
 
@@ -55,9 +55,9 @@ class LocalInteractiveTrial(InteractiveTrial):
         """
         return self.trial.nodes[node].peek(key)
 
-    def record(self, end: int) -> Record:
+    def build_record(self, end: int) -> Record:
         """Return the trial's record up to virtual time `end`. The trial stays open."""
-        return self.trial.record(end)
+        return self.trial.build_record(end)
 
     def close(self) -> Any:
         """Do nothing, because a local trial has no actors to stop."""
@@ -237,7 +237,9 @@ class Cluster:
         self._validate_node(node)
         if not isinstance(key, str):
             raise invalid_value("key", key, "a string")
-        self.now, operation = self.engine.ask(self.now, node, f, key, value, STEP_US)
+        self.now, operation = self.engine.submit_request_and_wait(
+            self.now, node, f, key, value, STEP_US
+        )
         return operation
 
     # ---- time ------------------------------------------------------------------------------------
@@ -266,7 +268,7 @@ class Cluster:
             A number that identifies the fault. Pass the number to `Cluster.end` to end the fault.
         """
         scenario, changes = self.scenario, self.scenario.policy_class.member_changes
-        fault = _without_schedule(fault).numbered(scenario.nodes, scenario.regions)
+        fault = _fault_without_timing(fault).numbered(scenario.nodes, scenario.regions)
         for problem in [
             *fault.problems(scenario.nodes, scenario.regions),
             *unsupported_change_problems([fault], scenario.policy, changes),
@@ -274,7 +276,9 @@ class Cluster:
             raise InputError(problem)
         number = self.engine.begin_fault(self.now, fault)
         if {LEADER, FOLLOWER} & set(fault.numbers):  # Record which node has the role now.
-            fault = msgspec.structs.replace(fault, nodes=self.engine.struck(number))
+            fault = msgspec.structs.replace(
+                fault, nodes=self.engine.nodes_affected_by_fault(number)
+            )
         self.active[number], self.since[number] = fault, self.now
         self.engine.advance(self.now)
         return number
@@ -427,7 +431,7 @@ class Cluster:
         """Return the trial's `Record` so far, with the client operations, the faults, the effect of
         each write on each replica, and counters such as the number of messages.
         """
-        return self.engine.record(self.now)
+        return self.engine.build_record(self.now)
 
     def close(self) -> None:
         """Stop the cluster's Ray actors, if it has any. Leaving a `with` block also stops them."""
@@ -460,7 +464,7 @@ class Cluster:
         return f"<Cluster {'; '.join(parts)}>"
 
 
-def _without_schedule(fault: Fault) -> Fault:
+def _fault_without_timing(fault: Fault) -> Fault:
     """Return `fault` without its start time, duration and trigger."""
     now = {"on_role": "", "on": "", "nth": 1, "on_node": None}
     return msgspec.structs.replace(fault, at_us=0, for_us=0, **now)

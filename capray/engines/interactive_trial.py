@@ -27,11 +27,11 @@ class InteractiveTrial:
         """Submit a request from the client of `node` at virtual time `at`, and return its id."""
         raise NotImplementedError
 
-    def finished(self, node: int, request: int) -> Operation | None:
+    def completed_operation(self, node: int, request: int) -> Operation | None:
         """Return the operation of the newest request, or None while `request` is still open."""
         raise NotImplementedError
 
-    def ask(
+    def submit_request_and_wait(
         self, at: int, node: int, f: str, key: str, value: Any, step: int
     ) -> tuple[int, Operation]:
         """Submit a request, and advance by `step` microseconds at a time until the request ends.
@@ -39,7 +39,7 @@ class InteractiveTrial:
         Returns the virtual time that was reached, and the operation.
         """
         request = self.call(node, at, f, key, value)
-        while (operation := self.finished(node, request)) is None:
+        while (operation := self.completed_operation(node, request)) is None:
             at += step
             self.advance(at)
         return at, operation
@@ -48,7 +48,7 @@ class InteractiveTrial:
         """Start `fault` at virtual time `at`, and return the index that `end_fault` takes."""
         return self._network().begin_fault(at, fault)
 
-    def struck(self, index: int) -> tuple[int, ...]:
+    def nodes_affected_by_fault(self, index: int) -> tuple[int, ...]:
         """Return the nodes that the fault with this index has affected."""
         return self._network().fault_windows[index].nodes
 

@@ -17,8 +17,8 @@ from functools import partial
 from typing import Any, Protocol
 
 from capray.engines.actors.fleets import FleetRun
-from capray.engines.cross_check import PredictionStore, pair_results
-from capray.engines.tasks import TaskRun, iter_finished_jobs
+from capray.engines.cross_check import PredictionStore, merge_results_of_repeated_jobs
+from capray.engines.tasks import TaskRun, drive_runs_and_yield_finished_jobs
 from capray.engines.trial_jobs import (
     LOCAL,
     Job,
@@ -26,9 +26,9 @@ from capray.engines.trial_jobs import (
     JobTuple,
     Site,
     Then,
-    actor_key,
     as_jobs,
     pick_cross_checked_jobs,
+    toggle_actor_copy_key,
 )
 
 
@@ -55,18 +55,20 @@ class CrossCheckRun:
         self.predictions = predictions or PredictionStore()
         self.run: FleetRun | None = None
 
-    def submit(self) -> list[Any]:
+    def submit_waiting_jobs(self) -> list[Any]:
         """Send trials to the actors once `awaited` is empty, and return the pending Ray calls."""
         if self.run is None and self.jobs and not self.awaited:
-            predictions = {actor_key(key): one for key, one in self.predictions.pop_all().items()}
+            predictions = {
+                toggle_actor_copy_key(key): one for key, one in self.predictions.pop_all().items()
+            }
             start = partial(FleetRun, predictions=predictions)
             self.run = start(self.actors.fleets, self.jobs, *self.run_arguments)
-        return self.run.submit() if self.run else []
+        return self.run.submit_waiting_jobs() if self.run else []
 
-    def collect(self, call: Any) -> Iterator[JobResult]:
+    def collect_finished_trials(self, call: Any) -> Iterator[JobResult]:
         """Yield the trials that the completed Ray call `call` has finished."""
         assert self.run is not None
-        return self.run.collect(call)
+        return self.run.collect_finished_trials(call)
 
 
 def run_in_tasks_and_on_actors(
@@ -81,18 +83,20 @@ def run_in_tasks_and_on_actors(
 ) -> Iterator[JobResult]:
     """Run two lists of jobs side by side, and yield each job when it finishes.
 
-    A job of `on_actors` is yielded under `actor_key(key)`, because the job may be in both lists.
+    A job of `on_actors` is yielded under `toggle_actor_copy_key(key)`, because the job may be in both lists.
     `sites` receives the place where each job ran, under the key that is yielded.
     `actors_finished` is called after the last job of `on_actors`, so that the caller can give the
     actors' CPUs to the remaining tasks. The tasks add to `predictions`, and the actors use them.
     """
-    copies = [job._replace(key=actor_key(job.key)) for job in on_actors]
+    copies = [job._replace(key=toggle_actor_copy_key(job.key)) for job in on_actors]
     first_seed = min((job.seed for job in [*in_tasks, *on_actors]), default=0)
     awaited = {job.key for job in in_tasks if job.seed == first_seed}
     actors = CrossCheckRun(copies, awaited, fleets, in_flight, then, sites, predictions=predictions)
     left_on_actors = len(copies)
     # The actors come first, so that they reserve their CPUs before tasks occupy them all.
-    for result in iter_finished_jobs(actors, TaskRun(in_tasks, 0, then, sites, predictions)):
+    for result in drive_runs_and_yield_finished_jobs(
+        actors, TaskRun(in_tasks, 0, then, sites, predictions)
+    ):
         awaited.discard(result.key)
         yield result
         if result.key < 0:
@@ -101,7 +105,7 @@ def run_in_tasks_and_on_actors(
                 actors_finished()
 
 
-def run_mixed(
+def run_in_tasks_with_actor_cross_check(
     jobs: Sequence[JobTuple],
     fleets: HasFleets,
     in_flight: int,
@@ -119,5 +123,7 @@ def run_mixed(
     sample = pick_cross_checked_jobs(jobs, known) if both is None else as_jobs(both)
     known |= {scenario.policy for _, scenario, _ in jobs}
     results = run_in_tasks_and_on_actors(as_jobs(jobs), sample, fleets, in_flight, then)
-    paired = pair_results(((result, LOCAL) for result in results), (job.key for job in sample))
+    paired = merge_results_of_repeated_jobs(
+        ((result, LOCAL) for result in results), (job.key for job in sample)
+    )
     return (result for result, site in paired if not site.awaits_actors)

@@ -49,7 +49,7 @@ def is_user_module(module: ModuleType | None) -> bool:
     return not INSTALLED.intersection(path.parts) and PYTHON not in path.parents
 
 
-def pack(one: Any) -> bytes:
+def pickle_user_definition(one: Any) -> bytes:
     """Pickle a user's class or function by value. Return empty bytes if any process can import it.
 
     Raises InputError if the class or function refers to something that cannot be pickled.
@@ -61,8 +61,8 @@ def pack(one: Any) -> bytes:
 
 
 @lru_cache(maxsize=64)
-def unpack(data: bytes) -> Any:
-    """Restore the class or function that `pack` turned into `data`."""
+def unpickle_user_definition(data: bytes) -> Any:
+    """Restore the class or function that `pickle_user_definition` turned into `data`."""
     definition = pickle.loads(data)
     _pickles_by_definition[definition] = (
         data  # If this process forwards the object, it reuses the same bytes.
@@ -80,10 +80,10 @@ class PortableFunction:
         return self.function(*args)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return unpack, (pack(self.function),)
+        return unpickle_user_definition, (pickle_user_definition(self.function),)
 
 
-def make_portable(function: Any) -> Any:
+def wrap_user_function_for_pickling(function: Any) -> Any:
     """Wrap `function` in a `PortableFunction` if it is the user's own, or return it as is."""
     is_users = function is not None and is_user_module(sys.modules.get(function.__module__))
     return PortableFunction(function) if is_users else function
@@ -92,9 +92,14 @@ def make_portable(function: Any) -> Any:
 def _reduce_scenario(scenario: Scenario) -> tuple[Any, ...]:
     """Reduce a scenario for pickle to its fields, packed policy and packed custom faults."""
     kinds = {fault.kind for fault in scenario.faults} - KINDS.keys()
-    faults = {kind: pack(load_user_fault_kind(kind)) for kind in kinds}
+    faults = {kind: pickle_user_definition(load_user_fault_kind(kind)) for kind in kinds}
     fields, is_validated = msgspec.structs.asdict(scenario), VALIDATED in vars(scenario)
-    return _restore_scenario, (fields, pack(scenario.policy_class), faults, is_validated)
+    return _restore_scenario, (
+        fields,
+        pickle_user_definition(scenario.policy_class),
+        faults,
+        is_validated,
+    )
 
 
 def _restore_scenario(
@@ -104,10 +109,10 @@ def _restore_scenario(
     if is_validated:  # Another validation would import the policy's file, which may not be here.
         vars(scenario)[VALIDATED] = True
     if policy:
-        scenario.__dict__["policy_class"] = unpack(policy)
+        scenario.__dict__["policy_class"] = unpickle_user_definition(policy)
     for kind, data in faults.items():
         if data:
-            RECEIVED[kind] = unpack(data)
+            RECEIVED[kind] = unpickle_user_definition(data)
     return scenario
 
 

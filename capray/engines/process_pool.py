@@ -13,14 +13,20 @@ from concurrent.futures import ProcessPoolExecutor, as_completed
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import contextmanager
 
-from capray.engines.trial_jobs import JobResult, JobTuple, Then, attempt_trial, relax_gc
+from capray.engines.trial_jobs import (
+    JobResult,
+    JobTuple,
+    Then,
+    reduce_gc_frequency,
+    run_trial_catching_failure,
+)
 from capray.errors import TrialsFailed
 
 
 def _initialize_worker() -> None:
     """Prepare a pool worker. It ignores Ctrl-C, because the parent process handles interrupts."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    relax_gc()
+    reduce_gc_frequency()
 
 
 @contextmanager
@@ -49,7 +55,8 @@ def run_in_process_pool(jobs: Sequence[JobTuple], then: Then) -> Iterator[JobRes
     """
     with open_process_pool(len(jobs)) as pool:
         keys = {
-            pool.submit(attempt_trial, scenario, seed, then): key for key, scenario, seed in jobs
+            pool.submit(run_trial_catching_failure, scenario, seed, then): key
+            for key, scenario, seed in jobs
         }
         for future in as_completed(keys):
             yield JobResult(keys[future], future.result())

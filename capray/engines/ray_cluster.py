@@ -80,11 +80,13 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
                 options["job_config"] = SameCaprayJobConfig()
             ray.init(address=address, **options)
     except Exception as error:  # noqa: BLE001 (Ray raises a bare Exception on a timeout.)
-        raise _start_error(address, _summarize_error(error)[:160]) from None
+        raise _build_ray_unavailable_error(address, _summarize_error(error)[:160]) from None
     if not (address or "").startswith("ray://"):
         global _joined_address
         _joined_address = ray.get_runtime_context().gcs_address
-        threading.Thread(target=_watch_head, args=(_joined_address,), daemon=True).start()
+        threading.Thread(
+            target=_exit_if_head_node_goes_silent, args=(_joined_address,), daemon=True
+        ).start()
 
 
 class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
@@ -99,13 +101,13 @@ class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
         super().__init__(*args, **kwargs)
         folder = PACKAGE_PARENT
 
-        def import_drivers_capray() -> None:  # A nested function is pickled by value.
+        def import_capray_from_driver_path() -> None:  # A nested function is pickled by value.
             sys.path.insert(0, folder)
             importlib.import_module("capray.errors")  # Later imports follow the package's path.
             sys.path.remove(folder)
 
         if Path("capray").is_dir() and Path.cwd().resolve() != Path(PACKAGE_PARENT).resolve():
-            hook = {"worker_process_setup_hook": import_drivers_capray}
+            hook = {"worker_process_setup_hook": import_capray_from_driver_path}
             self.set_runtime_env({**self.runtime_env, **hook})
 
 
@@ -115,14 +117,14 @@ class RayStartTimeout(InputError):
 
 def _start_with_retries(start: Callable[[], Any]) -> Any:
     """Call `start` to start Ray, and try again with a growing pause if the start times out."""
-    earlier_children = _child_processes()
+    earlier_children = _child_process_ids()
     for tries_left in reversed(range(START_ATTEMPTS)):
         try:
             return start()
         except Exception as error:
             if "timed out" not in str(error):
                 raise
-            _kill_half_started_ray(_child_processes() - earlier_children)
+            _kill_half_started_ray(_child_process_ids() - earlier_children)
             if not tries_left:
                 raise
             pause = FIRST_RETRY_PAUSE_S * 2 ** (START_ATTEMPTS - 1 - tries_left)
@@ -132,7 +134,7 @@ def _start_with_retries(start: Callable[[], Any]) -> Any:
     raise AssertionError("The last attempt returns or raises.")
 
 
-def _child_processes() -> set[int]:
+def _child_process_ids() -> set[int]:
     """Return the ids of this thread's child processes, which only Linux lists."""
     children = Path(f"/proc/self/task/{threading.get_native_id()}/children")
     return set(map(int, children.read_text().split())) if children.exists() else set()
@@ -162,7 +164,7 @@ def _print_dashboard_address(address: str | None) -> None:
     print(f"To list the node actors, run: {command}", file=sys.stderr, flush=True)
 
 
-def _start_error(address: str | None, cause: str) -> InputError:
+def _build_ray_unavailable_error(address: str | None, cause: str) -> InputError:
     """Return the error that says why Ray is unavailable and what the user can do instead."""
     home = os.path.expanduser("~")
     if os.path.join(home, ".ray") in cause:
@@ -178,17 +180,17 @@ def _start_error(address: str | None, cause: str) -> InputError:
     )
 
 
-def leave_ray() -> None:
+def disconnect_from_ray() -> None:
     """Disconnect from the cluster that `start_ray` joined, which stops Ray if capray started it.
 
     Ray's shutdown takes over a second, so it runs in a thread, for which Python waits at exit.
     """
     if _joined_address and _is_connected_to(_joined_address):
         _shutdown_lock.acquire()
-        threading.Thread(target=_shut_down_and_unlock).start()
+        threading.Thread(target=_shut_down_ray_and_release_lock).start()
 
 
-def _shut_down_and_unlock() -> None:
+def _shut_down_ray_and_release_lock() -> None:
     try:
         ray.shutdown()
     finally:
@@ -213,7 +215,7 @@ def _summarize_error(error: Exception) -> str:
     return lines[0] if lines else type(error).__name__
 
 
-def _watch_head(gcs: str) -> None:
+def _exit_if_head_node_goes_silent(gcs: str) -> None:
     """Exit with code 2 if the head's control store at `gcs` (host:port) is silent for
     `HEAD_TIMEOUT_S`.
 
@@ -249,7 +251,7 @@ def _check_reachable(address: str) -> None:
         socket.create_connection((host.strip("[]"), int(port)), timeout=10).close()
 
 
-def current_machine() -> str:
+def current_ray_node_id() -> str:
     """Return Ray's id of the machine that runs this process, or "" outside a Ray cluster."""
     return str(ray.get_runtime_context().get_node_id()) if ray.is_initialized() else ""
 
@@ -269,7 +271,7 @@ class MachineMonitor:
         self.alive: dict[str, str] = {}  # Each machine's address, by Ray's id.
         self.next_check = 0.0
 
-    def report_deaths(self) -> None:
+    def report_dead_machines(self) -> None:
         """Print a note for each machine that has died, checking at most once in `CHECK_EVERY_S`."""
         if (
             time.monotonic() < self.next_check
@@ -285,7 +287,7 @@ class MachineMonitor:
         self.alive = alive
 
 
-def node_actor_scheduling(placement: str, number: int) -> Any:
+def node_actor_scheduling_strategy(placement: str, number: int) -> Any:
     """Return a scheduling strategy that names the machine for the node actor `number`.
 
     `pack` chooses this process's machine. `spread` takes all machines in turn, and this one last.
@@ -297,7 +299,7 @@ def node_actor_scheduling(placement: str, number: int) -> Any:
     return NodeAffinitySchedulingStrategy(here, soft=True)
 
 
-def actor_options(machine: str, group: Any = None) -> dict[str, Any]:
+def actor_placement_options(machine: str, group: Any = None) -> dict[str, Any]:
     """Return the options that start an actor in the placement group `group`, or on `machine`."""
     if group is not None:
         return {"scheduling_strategy": PlacementGroupSchedulingStrategy(group, 0)}
@@ -311,6 +313,6 @@ def node_actor_options(placement: str, number: int) -> dict[str, Any]:
     A node actor on the network actor's machine joins the fleet's placement group, if there is a
     group and `number` is below `MOST_IN_GROUP`.
     """
-    machine = node_actor_scheduling(placement, number).node_id
-    joins_group = machine == current_machine() and number < MOST_IN_GROUP
-    return actor_options(machine, get_current_placement_group() if joins_group else None)
+    machine = node_actor_scheduling_strategy(placement, number).node_id
+    joins_group = machine == current_ray_node_id() and number < MOST_IN_GROUP
+    return actor_placement_options(machine, get_current_placement_group() if joins_group else None)

@@ -5,7 +5,7 @@ before a shorter partition would heal, `os.fork` copies the process, and the cop
 shorter trial (`simulation/shorten_partition.py`) and sends back its record. A fork copies any state
 that a policy may hold, whereas `copy.deepcopy` would share closures and fail on generators.
 
-Only the worker processes of `early_trials.py` call `run_family`, which requires Linux, because
+Only the worker processes of `early_trials.py` call `run_jobs_with_shared_prefix`, which requires Linux, because
 Ray's workers and the user's own process cannot safely fork. The actors get less from a family,
 because each trial's nodes must still run the common prefix (`simulation/host_turn_scheduler.py`).
 """
@@ -28,19 +28,23 @@ from capray.engines.trial_jobs import (
     Then,
     apply_postprocess,
     as_jobs,
-    attempt_trial,
+    run_trial_catching_failure,
 )
 from capray.engines.watchdog import watch_for_stall
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.simulation.arrival_recorder import ArrivalRecorder, PredictedWindow, Prediction
-from capray.simulation.shorten_partition import heal_time_us, prefix_key, shorten_partition
+from capray.simulation.shorten_partition import (
+    heal_time_us,
+    scenario_key_without_partition_duration,
+    shorten_partition,
+)
 from capray.simulation.trial import Trial
 
 PR_SET_PDEATHSIG = 1  # The option of prctl(2) that sends a process a signal when its parent dies.
 
 
-def group_families(jobs: Iterable[JobTuple], largest: int) -> list[list[Job]]:
+def group_jobs_by_shared_prefix(jobs: Iterable[JobTuple], largest: int) -> list[list[Job]]:
     """Divide `jobs` into families of at most `largest` jobs, in the order of their first jobs."""
     families: list[list[Job]] = []
     growing: dict[Hashable, list[Job]] = {}
@@ -48,7 +52,7 @@ def group_families(jobs: Iterable[JobTuple], largest: int) -> list[list[Job]]:
     for job in as_jobs(jobs):
         _, scenario, seed = job
         if id(scenario) not in keys:
-            keys[id(scenario)] = prefix_key(scenario)
+            keys[id(scenario)] = scenario_key_without_partition_duration(scenario)
         key = keys[id(scenario)], seed
         if key[0] is None or key not in growing or len(growing[key]) == largest:
             growing[key] = []
@@ -57,26 +61,28 @@ def group_families(jobs: Iterable[JobTuple], largest: int) -> list[list[Job]]:
     return families
 
 
-def run_family(
+def run_jobs_with_shared_prefix(
     family: list[Job], then: Then, predicts: bool = False
 ) -> Iterator[tuple[JobResult, Prediction]]:
     """Run the jobs of one family, and yield each result, with a prediction if `predicts`."""
     unfinished = {job.key: job for job in family}
-    # A function with the method `whole` runs its trials itself (see `attempt_trial`).
+    # A function with the method `whole` runs its trials itself (see `run_trial_catching_failure`).
     if len(family) > 1 and not hasattr(then, "whole"):
         # After an error, the remaining trials run from their beginning. Each of them then reports
         # its own error, or succeeds if the error lies in another trial's part of the simulation.
         with suppress(Exception, SystemExit):
-            for job, record, prediction in _simulate_family(family, ArrivalRecorder(predicts)):
+            for job, record, prediction in _simulate_jobs_with_shared_prefix(
+                family, ArrivalRecorder(predicts)
+            ):
                 yield JobResult(job.key, apply_postprocess(job.scenario, record, then)), prediction
                 del unfinished[job.key]
     for key, scenario, seed in unfinished.values():
         recorder = ArrivalRecorder(predicts)
-        outcome = attempt_trial(scenario, seed, then, recorder=recorder)
+        outcome = run_trial_catching_failure(scenario, seed, then, recorder=recorder)
         yield JobResult(key, outcome), recorder.prediction
 
 
-def _simulate_family(
+def _simulate_jobs_with_shared_prefix(
     family: list[Job], recorder: ArrivalRecorder
 ) -> Iterator[tuple[Job, Record, Prediction]]:
     """Yield each job with its record and prediction, from the shortest partition to the longest."""
@@ -84,18 +90,18 @@ def _simulate_family(
     trial = Trial(longest.scenario, longest.seed)
     for job in shorter_jobs:
         # The partition ends before any other event of its instant, so the fork must come earlier.
-        _advance(trial, heal_time_us(job.scenario) - 1, recorder)
-        yield job, *_finish_in_fork(trial, job.scenario, recorder)
-    _advance(trial, longest.scenario.end_us, recorder)
-    yield longest, trial.record(), recorder.prediction
+        _advance_trial_with_watchdog(trial, heal_time_us(job.scenario) - 1, recorder)
+        yield job, *_finish_shorter_trial_in_fork(trial, job.scenario, recorder)
+    _advance_trial_with_watchdog(trial, longest.scenario.end_us, recorder)
+    yield longest, trial.build_record(), recorder.prediction
 
 
-def _advance(trial: Trial, until: int, recorder: ArrivalRecorder) -> None:
+def _advance_trial_with_watchdog(trial: Trial, until: int, recorder: ArrivalRecorder) -> None:
     with watch_for_stall(lambda: trial.now):
         recorder.advance(trial, until)
 
 
-def _finish_in_fork(
+def _finish_shorter_trial_in_fork(
     trial: Trial, shorter: Scenario, recorder: ArrivalRecorder
 ) -> tuple[Record, Prediction]:
     """Finish a copy of `trial` as a trial of `shorter`, and return its record and prediction.
@@ -113,8 +119,8 @@ def _finish_in_fork(
                 reader.close()
                 gc.freeze()  # Otherwise garbage collection would touch, and so copy, every page.
                 shorten_partition(trial, shorter)
-                _advance(trial, shorter.end_us, recorder)
-                writer.write(msgspec.msgpack.encode((trial.record(), recorder.prediction)))
+                _advance_trial_with_watchdog(trial, shorter.end_us, recorder)
+                writer.write(msgspec.msgpack.encode((trial.build_record(), recorder.prediction)))
                 writer.flush()
             finally:
                 os._exit(0)  # Skip the exit handlers that were inherited from the worker.

@@ -92,17 +92,17 @@ def as_jobs(jobs: Iterable[JobTuple]) -> list[Job]:
     return [job if isinstance(job, Job) else Job(*job) for job in jobs]
 
 
-def actor_key(key: int) -> int:
+def toggle_actor_copy_key(key: int) -> int:
     """Convert between a job's key and the negative key of the job's copy on the actors."""
     return -1 - key
 
 
-def relax_gc() -> None:
+def reduce_gc_frequency() -> None:
     """Make garbage collection rare in this process, because trials create few reference cycles."""
     gc.set_threshold(*GC_THRESHOLDS)
 
 
-def attempt_trial(
+def run_trial_catching_failure(
     scenario: Scenario,
     seed: int,
     then: Then | None = None,
@@ -125,7 +125,7 @@ def attempt_trial(
                     trial.advance(end * part // PROGRESS_STEPS)
                     tell(trial.now, end)
             (recorder or ArrivalRecorder(enabled=False)).advance(trial, end)
-        return apply_postprocess(scenario, trial.record(), then)
+        return apply_postprocess(scenario, trial.build_record(), then)
     except (Exception, SystemExit) as error:  # noqa: BLE001 (A policy may raise anything.)
         return TrialFailure(error_text(error))
 
@@ -146,40 +146,46 @@ def run_local(
     This is the `local` engine.
     """
     before = gc.get_threshold()
-    relax_gc()
+    reduce_gc_frequency()
     try:
         for key, scenario, seed in jobs:
-            yield JobResult(key, attempt_trial(scenario, seed, then, tell))
+            yield JobResult(key, run_trial_catching_failure(scenario, seed, then, tell))
     finally:
         gc.set_threshold(*before)
 
 
-def reconcile_outcomes(on_actors: Outcome, in_task: Outcome) -> Outcome:
+def outcome_or_failure_if_runs_differ(on_actors: Outcome, in_task: Outcome) -> Outcome:
     """Return the outcome of a trial that ran twice, or a TrialFailure if the two runs disagree.
 
     If both runs failed, the task's failure is returned without comparing the errors.
     """
     failed_twice = isinstance(on_actors, TrialFailure) and isinstance(in_task, TrialFailure)
-    if failed_twice or _are_equal(on_actors, in_task):
+    if failed_twice or _are_outcomes_equal(on_actors, in_task):
         return in_task
-    return TrialFailure(RESULTS_DIFFER.format(_summarize(on_actors), _summarize(in_task)))
+    return TrialFailure(
+        RESULTS_DIFFER.format(
+            _digest_or_failure_reason(on_actors), _digest_or_failure_reason(in_task)
+        )
+    )
 
 
-def _are_equal(left: Any, right: Any) -> bool:
+def _are_outcomes_equal(left: Any, right: Any) -> bool:
     """Compare two outcomes as a digest does: NaN equals NaN, and `wall_` columns do not count."""
     if left == right:
         return True
     if isinstance(left, dict) and isinstance(right, dict):
         names = [name for name in left if not str(name).startswith("wall_")]
-        return left.keys() == right.keys() and all(_are_equal(left[n], right[n]) for n in names)
+        return left.keys() == right.keys() and all(
+            _are_outcomes_equal(left[n], right[n]) for n in names
+        )
     if isinstance(left, (list, tuple)) and isinstance(right, (list, tuple)):
-        return len(left) == len(right) and all(map(_are_equal, left, right))
+        return len(left) == len(right) and all(map(_are_outcomes_equal, left, right))
     if isinstance(left, Record) and isinstance(right, Record):
         return left.digest() == right.digest()
     return all(isinstance(value, float) and math.isnan(value) for value in (left, right))
 
 
-def _summarize(outcome: Outcome) -> str:
+def _digest_or_failure_reason(outcome: Outcome) -> str:
     """Return the digest of the outcome's record, or the reason why the trial failed."""
     if isinstance(outcome, Record):
         return outcome.digest()
@@ -202,7 +208,7 @@ def pick_cross_checked_jobs(jobs: Iterable[JobTuple], known: Collection[str] = (
     The candidates are the trials of the last seed with at most `MOST_SAMPLED_NODES` hosts, or with
     the smallest cluster if all clusters are larger. Each policy that has a candidate and is not in
     `known` gets one trial, with a randomly chosen configuration. That trial is the cheapest
-    candidate with a fault, or the cheapest candidate if none has a fault. `_pick_extra_samples`
+    candidate with a fault, or the cheapest candidate if none has a fault. `_pick_extra_cross_checked_jobs`
     adds more trials.
     """
     all_jobs = as_jobs(jobs)
@@ -221,10 +227,10 @@ def pick_cross_checked_jobs(jobs: Iterable[JobTuple], known: Collection[str] = (
         for name, by_settings in chosen.items()
         if name not in known
     ]
-    return sample + _pick_extra_samples(sample, all_jobs)
+    return sample + _pick_extra_cross_checked_jobs(sample, all_jobs)
 
 
-def _pick_extra_samples(chosen: list[Job], jobs: list[Job]) -> list[Job]:
+def _pick_extra_cross_checked_jobs(chosen: list[Job], jobs: list[Job]) -> list[Job]:
     """Choose further random trials that are no larger and no longer than the `chosen` trials.
 
     These trials need no additional actors or turns. A trial is added only if the whole sample then

@@ -34,7 +34,7 @@ def thread_cpu_time_s(thread: int) -> float:
     return time.clock_gettime(time.pthread_getcpuclockid(thread))
 
 
-def _no_progress() -> object:
+def _constant_default_progress() -> object:
     """Report no progress. This is the default for a watchdog's `progress`."""
     return None
 
@@ -43,7 +43,9 @@ class Watchdog:
     """Raises `NeverEnds` in a thread that makes no progress between `begin` and `end`."""
 
     def __init__(
-        self, limit_s: float | None = None, progress: Callable[[], object] = _no_progress
+        self,
+        limit_s: float | None = None,
+        progress: Callable[[], object] = _constant_default_progress,
     ) -> None:
         """Start the watchdog's thread. Its timer restarts when `progress` returns a new value."""
         self.limit_s = LIMIT_S if limit_s is None else limit_s
@@ -53,7 +55,7 @@ class Watchdog:
         self.last_progress: object = None
         self.closed = threading.Event()
         self.lock = threading.Lock()
-        threading.Thread(target=self._watch, daemon=True).start()
+        threading.Thread(target=self._poll_and_interrupt_stalled_thread, daemon=True).start()
 
     def begin(self) -> None:
         """Start watching the calling thread."""
@@ -75,7 +77,7 @@ class Watchdog:
         """End the watchdog's thread."""
         self.closed.set()
 
-    def _watch(self) -> None:
+    def _poll_and_interrupt_stalled_thread(self) -> None:
         while not self.closed.wait(min(CHECK_EVERY_S, self.limit_s)):
             with self.lock:
                 thread = self.thread
@@ -116,5 +118,5 @@ def watch_for_stall(progress: Callable[[], object]) -> Iterator[None]:
         yield
     finally:
         watchdog.end()
-        watchdog.progress = _no_progress
+        watchdog.progress = _constant_default_progress
         _idle_watchdogs.append(watchdog)

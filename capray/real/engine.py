@@ -216,14 +216,14 @@ class RealEngine:
     def __exit__(self, *_: object) -> None:
         """Do nothing, because each batch has already closed its own sandbox."""
 
-    def choose_actor_jobs(self, jobs: list[Job], first_seed: int) -> list[Job]:
+    def choose_jobs_to_repeat_on_actors(self, jobs: list[Job], first_seed: int) -> list[Job]:
         """Return no job, because a real trial cannot be checked by running it a second time."""
         return []
 
-    def run_with_sites(
+    def run_and_report_where_jobs_ran(
         self, jobs: list[Job], then: Then | None = None, on_actors: Sequence[Job] = ()
     ) -> Iterator[tuple[JobResult, Site]]:
-        """Run the jobs in batches, and yield their results as `Engine.run_with_sites` does."""
+        """Run the jobs in batches, and yield their results as `Engine.run_and_report_where_jobs_ran` does."""
         for batch in split_into_batches(jobs, len(os.sched_getaffinity(0)), self.where.fleets):
             plans = [self._plan(job) for job in batch]
             for index, outcome in run_side_by_side(plans, self.show_progress):

@@ -342,7 +342,7 @@ class Node:
     async def finish(self) -> NodeResult:
         """Read the replica's log for the last time, and return everything that was observed."""
         end_us = self.scenario.end_us
-        history = self.client.history + self.client.unfinished(end_us)
+        history = self.client.history + self.client.snapshot_pending_operations(end_us)
         roles = [change for change in self.roles if change[0] <= end_us]
         # A replica can be unreadable for an instant, such as Redis while it loads a snapshot.
         give_up_s = time.monotonic() + LAST_POLL_RETRY_S

@@ -29,9 +29,9 @@ from capray.studies.framework.measured_vs_published import as_csv
 from capray.studies.framework.study import StudyResults, read_study_results, write_study_report
 from capray.studies.pbs import page as pbs
 from capray.sweep.grid import variant_display_names
-from capray.sweep.import_runs import first_run_per_label
-from capray.sweep.results import Results, require_coordinates
-from capray.sweep.run import traced_window
+from capray.sweep.import_runs import iter_first_record_per_label
+from capray.sweep.results import Results, require_coordinate_columns
+from capray.sweep.run import message_trace_window
 from capray.sweep.trial_replay import replay, scenario_of_row
 from capray.theme import database_name
 
@@ -106,7 +106,7 @@ def distance_from_featured(
 
 def _traced(manifest: dict[str, Any], row: Row) -> Record:
     """Replay a row's trial with messages traced around the start of the first fault."""
-    return replay(manifest, row, traced_window(scenario_of_row(manifest, row)))
+    return replay(manifest, row, message_trace_window(scenario_of_row(manifest, row)))
 
 
 def draw_study(found: StudyResults, directory: Path) -> Path:
@@ -327,7 +327,7 @@ def write_report(
 
     directory = Path(directory)
     results = Results(directory)
-    manifest, rows = results.manifest(), require_coordinates(results.ordered(), directory)
+    manifest, rows = results.manifest(), require_coordinate_columns(results.ordered(), directory)
     if not len(rows):
         accepts = "a results directory with at least one finished trial"
         raise invalid_value("directory", str(directory), accepts)
@@ -358,7 +358,7 @@ def write_report(
         write_run(row, manifest, (name, record), page, notes, asked[0], story, why)
         return page
     if manifest["kind"] == "recorded":
-        trials = list(first_run_per_label(manifest, directory))
+        trials = list(iter_first_record_per_label(manifest, directory))
 
     def at_last() -> dict[str, Any]:
         ended()

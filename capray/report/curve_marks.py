@@ -13,7 +13,7 @@ from capray.errors import InputError
 from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 from capray.report.curve_axes import DURATION, NODES, CurveAxis, Tick
-from capray.sweep.grid import points, scenario_of, sweep_of
+from capray.sweep.grid import build_trial_scenario, points, sweep_from_manifest
 from capray.theme import format_duration
 
 
@@ -23,7 +23,7 @@ def find_axis_marks(
     """Return the position and the text of each mark, by the axis's name and the line's label."""
     if manifest.get("kind") != "sweep":
         return {}
-    sweep = sweep_of(dict(manifest))
+    sweep = sweep_from_manifest(dict(manifest))
     planned = {(point.variant.label, point.nodes, point.duration): point for point in points(sweep)}
 
     def marks_at(axis: CurveAxis, row: Row) -> Iterator[Tick]:
@@ -32,7 +32,7 @@ def find_axis_marks(
         if point is None or not profile.name or not row["duration_us"]:
             return
         try:
-            settings = scenario_of(sweep, point, row["seed"]).policy_settings
+            settings = build_trial_scenario(sweep, point, row["seed"]).policy_settings
         except InputError:  # Another version of capray stored settings that are unknown here.
             return
         if axis.name == NODES and (text := profile.explain_cluster_size(settings, point.nodes)):

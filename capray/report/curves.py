@@ -29,7 +29,7 @@ from capray.report.prose.curves_caption import (
     describe_real_servers,
 )
 from capray.report.summary_by_database import default_size_and_duration
-from capray.sweep.results import resolve_column
+from capray.sweep.results import resolve_metric_column
 from capray.sweep.stats import is_censored
 from capray.text_files import format_csv
 from capray.theme import format_count
@@ -180,7 +180,7 @@ def metric_for(column: str) -> Metric:
 
 def require_metric(name: str, rows: Sequence[Row]) -> Metric:
     """Return the metric that a user named. Raise InputError if the rows have no numbers for it."""
-    column = resolve_column(name, {column for row in rows for column in row})
+    column = resolve_metric_column(name, {column for row in rows for column in row})
     if not any(
         isinstance(row.get(column), int | float) or is_censored(row, column) for row in rows
     ):

@@ -18,7 +18,7 @@ from capray.errors import duration_us, show_us
 from capray.measures.measure import definition_of
 from capray.plain_data import Row
 from capray.sweep.stats import MetricSummary, is_censored, mean_interval, wilson_interval
-from capray.sweep.user_measures import AXIS_PREFIX, is_user_measure
+from capray.sweep.user_measures import AXIS_PREFIX, is_user_measure_column
 
 OF_RESULT = "of result"  # the column that names a row's result in a comparison
 WORKLOAD = "workload in words"  # The column that describes a point's workload for captions.
@@ -241,7 +241,7 @@ def project_columns(rows: Iterable[Row], columns: Iterable[str]) -> list[Row]:
                 name
                 for name in row_columns
                 if _ALWAYS_KEPT.search(name)
-                or is_user_measure(name)
+                or is_user_measure_column(name)
                 or name.startswith(AXIS_PREFIX)
             ]
             whole = [_NARROWED.sub("", name) for name in more]

@@ -367,7 +367,9 @@ def _clocks_end_nothing(ended: FinishedTrial) -> str:
         return ""
     trial = Trial(replace(scenario, faults=others), ended.trial.seed)
     trial.advance(scenario.load_us)
-    if any(is_unanswered(op) for op in _undisturbed(scenario, trial.record(scenario.load_us))):
+    if any(
+        is_unanswered(op) for op in _undisturbed(scenario, trial.build_record(scenario.load_us))
+    ):
         return ""
     op = failed[0]
     return f"a clock jump makes a {op.f} fail at node {op.node}: {op.error or 'timeout'}"

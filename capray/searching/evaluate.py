@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from capray.checkers.value_equality import canonical
-from capray.engines.pickle_by_value import make_portable
+from capray.engines.pickle_by_value import wrap_user_function_for_pickling
 from capray.engines.watchdog import watch_for_stall
 from capray.errors import InputError, error_text, summarize_traceback
 from capray.record.record import Record
@@ -76,7 +76,7 @@ class ClaimChecker:
     def __getstate__(self) -> tuple[dict[str, Any], dict[str, Any]]:
         """Include the user's claim functions, because a Ray worker cannot import a lambda."""
         names = OWN.keys() & {*self.named, *self.also}
-        return self.__dict__, {name: make_portable(OWN[name]) for name in names}
+        return self.__dict__, {name: wrap_user_function_for_pickling(OWN[name]) for name in names}
 
     def __setstate__(self, state: tuple[dict[str, Any], dict[str, Any]]) -> None:
         attributes, functions = state

@@ -45,7 +45,7 @@ class FinishedTrial:
 
     def __init__(self, trial: Trial, end_us: int, noticed: dict[str, str]) -> None:
         self.trial = trial
-        self.record = mark_final_reads(trial.record(end_us))
+        self.record = mark_final_reads(trial.build_record(end_us))
         self.noticed = noticed
 
     @cached_property

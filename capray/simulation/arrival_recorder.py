@@ -50,7 +50,7 @@ def encode_arrivals(events: list[Entry], nodes: int) -> tuple[bytes, ...]:
     return tuple([_encode(arrivals) for arrivals in by_node[:nodes]])
 
 
-def prediction_bytes(prediction: Prediction) -> int:
+def prediction_size_in_bytes(prediction: Prediction) -> int:
     """Return the size of the encoded arrivals of a prediction."""
     return sum([len(encoded) for window in prediction for encoded in window.arrivals])
 
@@ -71,13 +71,13 @@ class ArrivalRecorder:
             while trial.now < until and len(events) < WINDOW_ARRIVALS:
                 trial.advance(min(until, trial.now + step))
             trial.arrivals = None
-            self._add_window(trial.now + 1, events, trial.scenario.hosts)
+            self._append_predicted_window(trial.now + 1, events, trial.scenario.hosts)
         trial.advance(until)
 
-    def _add_window(self, end_us: int, events: list[Entry], nodes: int) -> None:
+    def _append_predicted_window(self, end_us: int, events: list[Entry], nodes: int) -> None:
         try:
             self.prediction.append(PredictedWindow(end_us, encode_arrivals(events, nodes)))
-            self.enabled = prediction_bytes(self.prediction) <= MOST_BYTES
+            self.enabled = prediction_size_in_bytes(self.prediction) <= MOST_BYTES
         except Exception:  # noqa: BLE001  # For example, an integer has more than 64 bits.
             self.enabled = False
         if not self.enabled:

@@ -62,7 +62,7 @@ class BatchSampler:
             self.cache_size = 0
         self.cache_size += len(lanes) * length // SHORT_BLOCK
         words = generate_outputs(np.array([[state] for state, _ in lanes], dtype=np.uint64), length)
-        times = self._split_in_three(words)
+        times = self._split_into_21_bit_numbers(words)
         bins = times >> 9
         times &= 0x1FF
         times *= self.step.take(bins)
@@ -71,14 +71,14 @@ class BatchSampler:
         times += np.array([[floor] for _, floor in lanes])
         if min(floor for _, floor in lanes) + self.table.least < 1:
             np.maximum(times, 1, out=times)
-        ends = self._fill_tails(
+        ends = self._fill_tail_quantile_samples(
             np.nonzero(bins >= TAIL_BIN), words.view(np.int64), rows := times.tolist(), lanes
         )
         for lane, row, end in zip(lanes, rows, ends):
             self.cached_blocks[lane] = row[::-1], advance_state(lane[0], end)
 
     @staticmethod
-    def _split_in_three(words: Outputs) -> Integers:
+    def _split_into_21_bit_numbers(words: Outputs) -> Integers:
         """Split each 64-bit random number into three 21-bit numbers, in the order of their use."""
         bits = (words >> _1).view(np.int64)
         draws = np.empty((*words.shape, 3), dtype=np.int64)
@@ -87,7 +87,7 @@ class BatchSampler:
         np.right_shift(bits, 42, out=draws[..., 2])
         return draws.reshape(len(words), -1)
 
-    def _fill_tails(
+    def _fill_tail_quantile_samples(
         self,
         positions: tuple[Integers, ...],
         words: Integers,
@@ -101,13 +101,13 @@ class BatchSampler:
         for row, draw in zip(positions[0].tolist(), positions[1].tolist()):
             tails[row].append(draw)
         return [
-            self._fill_lane_tails(draws, words[i], rows[i], lanes[i][1])
+            self._fill_tail_samples_of_lane(draws, words[i], rows[i], lanes[i][1])
             if draws
             else words.shape[1]
             for i, draws in enumerate(tails)
         ]
 
-    def _fill_lane_tails(
+    def _fill_tail_samples_of_lane(
         self, draws: list[int], words: Integers, row: list[int], floor: int
     ) -> int:
         """Fill in one lane's tail samples, and return how many random numbers the lane has used.
@@ -136,12 +136,12 @@ class BatchSampler:
 
 
 @lru_cache(maxsize=8)
-def sampler_for(table: InverseCdf) -> BatchSampler:
+def shared_sampler_for_table(table: InverseCdf) -> BatchSampler:
     """Return this process's shared `BatchSampler` for a table."""
     return BatchSampler(table)
 
 
-def _blocks_of(stream: Stream) -> Iterator[Outputs]:
+def _iter_random_number_blocks(stream: Stream) -> Iterator[Outputs]:
     """Yield the remaining random numbers of `stream` in blocks."""
     state, length = stream.state, MOST // 4
     while True:
@@ -151,8 +151,8 @@ def _blocks_of(stream: Stream) -> Iterator[Outputs]:
 
 def sample_time_batches(table: InverseCdf, stream: Stream) -> Iterator[list[int]]:
     """Yield lists of times sampled from `table` with the remaining numbers of `stream`."""
-    for words in _blocks_of(stream):
-        yield sampler_for(table).sample_times(words)
+    for words in _iter_random_number_blocks(stream):
+        yield shared_sampler_for_table(table).sample_times(words)
 
 
 def sample_request_batches(
@@ -160,7 +160,7 @@ def sample_request_batches(
 ) -> Iterator[Iterator[tuple[str, str, Any, int]]]:
     """Yield blocks of the remaining requests of a client that only reads and writes."""
     names = client.key_names
-    for words in _blocks_of(client.stream):
+    for words in _iter_random_number_blocks(client.stream):
         request_words = words[::2]
         low, high = (
             (request_words & np.uint64(0xFFFFFFFF)).view(np.int64),
@@ -176,5 +176,5 @@ def sample_request_batches(
             ["write" if value else "read" for value in values],
             [names[key] for key in keys],
             [value or None for value in values],
-            [gap or 1 for gap in sampler_for(gaps).sample_times(words[1::2])],
+            [gap or 1 for gap in shared_sampler_for_table(gaps).sample_times(words[1::2])],
         )

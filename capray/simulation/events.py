@@ -108,7 +108,9 @@ SCHEDULED: Final = 3  # Followed by the arguments of `Node._begin_request` for a
 # 3 to 5 are the flags below, and the higher bits are the code of the connection's name, or 0 for
 # the default connection. For example, 0b1_0_01_011 is a response (3) to a client (8) on connection
 # 1. A kind below OUTSIDE_CLIENT uses the default lane, and a negative kind is a connection notice.
-CLIENT: Final = 8  # A client's request or the response to it (see `Sockets.has_own_connection`).
+CLIENT: Final = (
+    8  # A client's request or the response to it (see `Sockets.is_on_separate_client_connection`).
+)
 OUTSIDE_CLIENT: Final = 16  # Traffic of a client that is placed outside all partitions.
 ORPHANED: Final = 32  # The sender has closed its end of the connection.
 NAMED: Final = 64
@@ -150,7 +152,7 @@ class Delivery(NamedTuple):
 delivery: Final[Callable[[Entry], Delivery]] = partial(tuple.__new__, Delivery)
 
 
-def pop_pending_service(queue: list[Entry], node: int, generation: int) -> list[Entry]:
+def pop_events_awaiting_service(queue: list[Entry], node: int, generation: int) -> list[Entry]:
     """Remove and return the messages and requests that await service at a node, oldest first."""
     waiting = [
         event

@@ -150,7 +150,7 @@ class FakeLink:
         self.replies: dict[int, Reply] = {}
         self.versions: list[Version] = []
         self._decoder = msgspec.msgpack.Decoder(Union[policy.MESSAGES or (Message,)])  # noqa: UP007 (a tuple)
-        scenario = self._scenario(sync_us, seed)
+        scenario = self._build_scenario(sync_us, seed)
         self.trial = Trial(scenario, seed)
         self.network = ScriptedNetwork(scenario, seed, self.trial.network_events, self)
         self.trial.network = self.network
@@ -162,7 +162,7 @@ class FakeLink:
             node.kernel_phase = node.replica.kernel_phase = 0
         self.run(0)
 
-    def _scenario(self, sync_us: int, seed: int) -> Scenario:
+    def _build_scenario(self, sync_us: int, seed: int) -> Scenario:
         scenario = Scenario(
             nodes=self.nodes,
             link=Link(latency=Constant(self.latency_us)),
@@ -219,7 +219,7 @@ class FakeLink:
         Raises:
             InputError: The node does not exist.
         """
-        client, number = self.clients[self._require_node(node)], len(self.requests) + 1
+        client, number = self.clients[self._validate_node_number(node)], len(self.requests) + 1
         request = Request(number, f, key, value, session, timeout_us)
         self.requests[number] = (node, request, self.now)
         self.note(f"client -> {node} #{number} {f}({key}{'' if value is None else f'={value!r}'})")
@@ -236,12 +236,12 @@ class FakeLink:
             intended=self.now,
             deadline=self.now + timeout_us,
         )
-        self._handle((self.now, node, REQUEST, node, 0, WAITING_REQUEST, number))
+        self._run_and_log_node_event((self.now, node, REQUEST, node, 0, WAITING_REQUEST, number))
         return number
 
     def run(self, until_us: int) -> None:
         """Run all events up to and including virtual time `until_us`, and advance `now` to it."""
-        while self._step(until_us):
+        while self._run_next_event_if_due(until_us):
             pass
         self.now = max(self.now, until_us)
 
@@ -265,7 +265,7 @@ class FakeLink:
         """
         end = self.now + limit_us
         while request_id not in self.replies:
-            if not self._step(end):
+            if not self._run_next_event_if_due(end):
                 raise AssertionError(
                     f"request {request_id} was not answered within {limit_us} us\n{self.transcript()}"
                 )
@@ -283,7 +283,7 @@ class FakeLink:
             InputError: The groups or the mode are invalid.
         """
         named = parse_groups(groups) if isinstance(groups, str) else groups
-        sides = [sorted(map(self._require_node, group)) for group in named or ()]
+        sides = [sorted(map(self._validate_node_number, group)) for group in named or ()]
         if not any(sides):
             raise invalid_value("groups", groups, "groups of nodes, such as 0|1,2 or [[0], [1, 2]]")
         side_of = {node: index for index, side in enumerate(sides) for node in side}
@@ -300,7 +300,9 @@ class FakeLink:
         `drop` to lose them.
         """
         self.note(f"cut {src} -> {dst}")
-        self._block_links([(self._require_node(src), self._require_node(dst))], mode)
+        self._block_links(
+            [(self._validate_node_number(src), self._validate_node_number(dst))], mode
+        )
 
     def heal(self) -> None:
         """End all partitions, send the held messages in order, and retry connection attempts."""
@@ -322,7 +324,7 @@ class FakeLink:
                 are not notified.
         """
         self.note(f"crash {node}{' (host)' if host else ''}")
-        self.network.crash(self.now, self._require_node(node), host, -1)
+        self.network.crash(self.now, self._validate_node_number(node), host, -1)
         self._run_fault_event(node, "crash-host" if host else "crash-process", -1)
 
     def restart(self, node: int) -> None:
@@ -341,12 +343,12 @@ class FakeLink:
 
     def skew(self, node: int, skew_us: int) -> None:
         """Set a node's wall clock to virtual time plus `skew_us` from now on."""
-        self._run_fault_event(self._require_node(node), "skew", -1, skew_us)
+        self._run_fault_event(self._validate_node_number(node), "skew", -1, skew_us)
 
     # ---- what a test looks at --------------------------------------------------------------------
     def is_up(self, node: int) -> bool:
         """Return whether the process on `node` is running."""
-        return self.trial.nodes[self._require_node(node)].up
+        return self.trial.nodes[self._validate_node_number(node)].up
 
     def replica(self, node: int) -> Any:
         """Return the `Replica` object on `node`, or raise AssertionError if the node is crashed."""
@@ -355,7 +357,7 @@ class FakeLink:
 
     def journal(self, node: int) -> list[Any]:
         """Return all records in a node's journal, including unsynced ones, oldest first."""
-        return list(self.trial.nodes[self._require_node(node)].disk.journal)
+        return list(self.trial.nodes[self._validate_node_number(node)].disk.journal)
 
     def values(self, key: str) -> list[Any]:
         """Return each node's current value for `key` (`Replica.peek`), or None for a crashed
@@ -378,7 +380,7 @@ class FakeLink:
         operations: dict[int, Operation] = {}
         for client in self.clients:
             operations |= client.ended
-            operations |= zip(client.open, client.unfinished(self.now))
+            operations |= zip(client.open, client.snapshot_pending_operations(self.now))
         return [
             msgspec.structs.replace(operations[number], process=request.session * self.nodes + node)
             for number, (node, request, _) in self.requests.items()
@@ -391,7 +393,7 @@ class FakeLink:
 
     def through_messagepack(self, message: Message) -> Message:
         """Encode and decode a message, and raise ContractError if the decoded message differs."""
-        decoded: Message = self._decoder.decode(_encoded(message))
+        decoded: Message = self._decoder.decode(_encode_or_raise_contract_error(message))
         if decoded != message:
             raise ContractError(
                 f"{message!r} does not survive MessagePack: it arrives as {decoded!r}"
@@ -411,12 +413,12 @@ class FakeLink:
         self.note(f"{node} -> client #{request} {outcome}{''.join(details)}")
 
     # ---- Internals -------------------------------------------------------------------------------
-    def _require_node(self, node: int) -> int:
+    def _validate_node_number(self, node: int) -> int:
         if not 0 <= node < self.nodes:
             raise invalid_value("node", node, f"a number from 0 to {self.nodes - 1}")
         return node
 
-    def _step(self, until: int) -> bool:
+    def _run_next_event_if_due(self, until: int) -> bool:
         """Run the next event, or return False if no event is due by `until`."""
         due = self.trial.next_event_time()
         if due is None or due > until:
@@ -425,12 +427,12 @@ class FakeLink:
         if event[FIELD_NODE] < 0:
             self.network.handle_event(event)
         else:
-            self._handle(event)
+            self._run_and_log_node_event(event)
         return True
 
     def _run_fault_event(self, node: int, what: str, *arguments: int) -> None:
         """Run the fault event `what` on a node now."""
-        self._handle((self.now, node, FAULT, -1, 0, what, *arguments))
+        self._run_and_log_node_event((self.now, node, FAULT, -1, 0, what, *arguments))
 
     def _block_links(self, pairs: list[tuple[int, int]], mode: Mode | None) -> None:
         if mode not in (None, "drop", "hold"):
@@ -440,24 +442,24 @@ class FakeLink:
         network.dropping = network.dropping.union(pairs) if drops else network.dropping - {*pairs}
         network.block_links(-1 - len(network.blocked_links), ResolvedPartition((), tuple(pairs)))
 
-    def _handle(self, event: Entry) -> None:
+    def _run_and_log_node_event(self, event: Entry) -> None:
         """Run a node's event, check its journal records, and update the transcript."""
         node = self.trial.nodes[event[FIELD_NODE]]
         ignored, written, reported = node.dropped.copy(), len(node.disk.journal), len(node.members)
         if event[FIELD_CLASS] == DELIVERY:
-            self._note_arrival(Delivery(*event))
+            self._log_arrival_in_transcript(Delivery(*event))
         try:
             node.handle(event)
         except InputError as error:
             raise ContractError(str(error)) from error
-        _encoded(node.disk.journal[written:])
+        _encode_or_raise_contract_error(node.disk.journal[written:])
         for why, _ in node.dropped.items() - ignored.items():
             self.log[-1] = self.log[-1].replace(" -> ", " -x ", 1) + f" {why}"
         for change in node.members[reported:]:
             members = [*change.voters, *change.learners]
             self.note(f"{node.id} members: {change.what} {members or change.size or change.why}")
 
-    def _note_arrival(self, message: Delivery) -> None:
+    def _log_arrival_in_transcript(self, message: Delivery) -> None:
         node, src, body, kind = message.dst, message.src, message.body, message.kind
         if kind >= 0:
             self.note(f"{src} -> {node} {body!r}")
@@ -469,7 +471,7 @@ class FakeLink:
             self.note(f"{node} >< {src} {'refused' if kind == REFUSED else 'disconnected'}{name}")
 
 
-def _encoded(value: Any) -> bytes:
+def _encode_or_raise_contract_error(value: Any) -> bytes:
     """Encode a message or journal records as MessagePack, or raise ContractError."""
     try:
         return msgspec.msgpack.encode(value)

@@ -49,7 +49,10 @@ class ScriptedNetwork(Network):
 
     def close(self, t: int, src: int, dst: int, name: str = "") -> None:
         """Close one end of a connection, and add that to the transcript if the end was open."""
-        if self.tcp and self.sockets.begin_state_change(src, dst, name).up[int(src > dst)]:
+        if (
+            self.tcp
+            and self.sockets.get_connection_and_disable_fast_path(src, dst, name).up[int(src > dst)]
+        ):
             self.link.note(f"{src} closes its connection with {dst}{name and f' ({name})'}")
         super().close(t, src, dst, name)
 
@@ -59,7 +62,7 @@ class ScriptedNetwork(Network):
             peers = [(peer, "") for peer in range(self.host_count) if peer != node]
             for peer, name in [*peers, *self.sockets.named_connections_of(node)]:
                 connection, side = (
-                    self.sockets.begin_state_change(node, peer, name),
+                    self.sockets.get_connection_and_disable_fast_path(node, peer, name),
                     int(node > peer),
                 )
                 connection.up[side] = True

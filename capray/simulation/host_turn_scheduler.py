@@ -42,16 +42,16 @@ REWEIGH_TURNS: Final = 128  # The trials' weights are recomputed after this many
 MOST_ARRIVALS = 30_000
 
 
-def run_turn(host: NodeHost, orders: bytes) -> bytes:
+def run_turn_on_node_host(host: NodeHost, orders: bytes) -> bytes:
     """Run one turn in a node actor: create new nodes, finish old ones, and run the windows."""
     new_nodes, windows, ended_nodes = _decode_turn(orders)
     if new_nodes:
-        host.open_deferring_errors(pickle.loads(new_nodes))
+        host.create_nodes_deferring_errors(pickle.loads(new_nodes))
     records = [(slot, node, host.finish(slot, node)) for slot, node in ended_nodes]
     return encode((msgspec.Raw(host.run_windows(windows)), records))
 
 
-def _urgency_weight(trial: WindowedTrial) -> float:
+def _urgency_from_remaining_windows(trial: WindowedTrial) -> float:
     """Return the cube of the number of windows that `trial` has left at its pace so far."""
     time_left = max(0, trial.until - trial.window_end)
     windows_left = (trial.window_count + 1) * time_left / (trial.window_end + 1) + 1
@@ -77,7 +77,9 @@ class TrialBatch:
         self.turns = 0
         # The trials that wait for each leader, with the shortest partition last.
         self.followers: dict[int, list[WindowedTrial]] = {}
-        self.weights: dict[int, float] = {}  # The result of `_urgency_weight` for each trial.
+        self.weights: dict[
+            int, float
+        ] = {}  # The result of `_urgency_from_remaining_windows` for each trial.
         # For each actor, the summed weights of its first `weighed_orders` orders. Keeping the sum
         # saves adding up the same orders in every turn that the actor waits.
         self.urgency = [0.0] * hosts
@@ -85,25 +87,25 @@ class TrialBatch:
 
     def begin(self, key: int, scenario: Scenario, seed: int, plain: bool = False) -> None:
         """Start or restart a trial under `key`, and plan its first window."""
-        self._plan_or_stop(self._create_trial(key, scenario, seed, plain))
+        self._plan_next_window_or_end_trial(self._create_trial(key, scenario, seed, plain))
 
-    def begin_predicted(
+    def begin_trial_with_predicted_arrivals(
         self, key: int, scenario: Scenario, seed: int, prediction: Prediction
     ) -> None:
         """Start a trial under `key` whose arrivals an earlier run has predicted."""
         trial = self._create_trial(key, scenario, seed, plain=True)
-        trial.use_prediction(prediction)
-        self._plan_or_stop(trial)
+        trial.start_with_predicted_windows(prediction)
+        self._plan_next_window_or_end_trial(trial)
 
-    def begin_family(self, family: Sequence[tuple[int, Scenario, int]]) -> None:
-        """Start trials (key, scenario, seed) that have the same seed and the same `prefix_key`."""
+    def begin_trials_with_shared_prefix(self, family: Sequence[tuple[int, Scenario, int]]) -> None:
+        """Start trials (key, scenario, seed) that have the same seed and the same `scenario_key_without_partition_duration`."""
         if len(family) == 1:
             self.begin(*family[0])
             return
         longest_first = sorted(family, key=lambda job: -heal_time_us(job[1]))
         leader, *followers = [self._create_trial(*job) for job in longest_first]
         leader.arrivals, self.followers[leader.slot] = [], followers
-        self._plan_or_stop(leader)
+        self._plan_next_window_or_end_trial(leader)
 
     def _create_trial(
         self, key: int, scenario: Scenario, seed: int, plain: bool = False
@@ -114,11 +116,11 @@ class TrialBatch:
             self.new_nodes[node // self.nodes_per_actor].append((key, node, scenario, seed))
         return trial
 
-    def _plan_or_stop(self, trial: WindowedTrial) -> None:
+    def _plan_next_window_or_end_trial(self, trial: WindowedTrial) -> None:
         if not trial.plan_next_window(self.orders_by_node):
-            self._stop(trial)
+            self._request_final_node_records(trial)
 
-    def _start_followers(self, leader: WindowedTrial) -> None:
+    def _start_trials_waiting_for_prefix(self, leader: WindowedTrial) -> None:
         """Start the followers whose prefix `leader` has finished, or all if it cannot go on."""
         followers, arrivals = self.followers[leader.slot], leader.arrivals or []
         starts_all = leader.is_over or len(arrivals) > MOST_ARRIVALS
@@ -129,20 +131,22 @@ class TrialBatch:
             follower, end = followers.pop(), min(heal_us, leader.window_end)
             prefix = arrivals[: bisect_left(arrivals, (end,))]
             encoded = encode_arrivals(prefix, follower.scenario.hosts)
-            follower.use_prediction([PredictedWindow(end, encoded)])
-            follower.window_count = leader.window_count  # `_urgency_weight` needs the pace so far.
-            self._plan_or_stop(follower)
+            follower.start_with_predicted_windows([PredictedWindow(end, encoded)])
+            follower.window_count = (
+                leader.window_count
+            )  # `_urgency_from_remaining_windows` needs the pace so far.
+            self._plan_next_window_or_end_trial(follower)
         del self.followers[leader.slot]
         leader.arrivals = None
 
-    def _stop(self, trial: WindowedTrial) -> None:
+    def _request_final_node_records(self, trial: WindowedTrial) -> None:
         """Ask the node actors for the records of a trial that has ended.
 
         If a window that had already run had the wrong arrivals, restart the trial with fixed
         windows instead.
         """
         if trial.slot in self.followers:
-            self._start_followers(trial)
+            self._start_trials_waiting_for_prefix(trial)
         if trial.must_restart:
             self.begin(trial.slot, trial.scenario, trial.seed, plain=True)
             return
@@ -150,7 +154,7 @@ class TrialBatch:
         for node in range(trial.scenario.hosts):
             self.ended_nodes[node // self.nodes_per_actor].append((trial.slot, node))
 
-    def next_turn(self) -> tuple[int, bytes]:
+    def choose_next_actor_turn(self) -> tuple[int, bytes]:
         """Choose the idle node actor whose work is most urgent, and return its index and its turn.
 
         The index is -1 if no idle actor has work. The trials with the most windows left decide how
@@ -159,8 +163,10 @@ class TrialBatch:
         """
         if not self.turns % REWEIGH_TURNS:
             for key in list(self.followers):
-                self._start_followers(self.trials[key])
-            self.weights = {key: _urgency_weight(trial) for key, trial in self.trials.items()}
+                self._start_trials_waiting_for_prefix(self.trials[key])
+            self.weights = {
+                key: _urgency_from_remaining_windows(trial) for key, trial in self.trials.items()
+            }
         weights, urgency, weighed = self.weights, self.urgency, self.weighed_orders
         best, highest = -1, -1.0
         for actor, orders in enumerate(self.orders):
@@ -186,15 +192,17 @@ class TrialBatch:
         self.turns += 1
         return best, turn
 
-    def apply_answer(self, answered: bytes) -> list[FinishedTrial]:
+    def apply_actor_answer(self, answered: bytes) -> list[FinishedTrial]:
         """Process the answer of the first busy actor, and return the trials that it completes."""
         del self.busy_actors[0]
         trials, by_node = self.trials, self.orders_by_node
         reports, parts = _decode_answer(answered)
         for key, node, next_time, calls in reports:
             trial = trials[key]
-            if trial.add_report(node, next_time, calls) and not trial.plan_next_window(by_node):
-                self._stop(trial)
+            if trial.add_node_report(node, next_time, calls) and not trial.plan_next_window(
+                by_node
+            ):
+                self._request_final_node_records(trial)
         finished: list[FinishedTrial] = []
         for key, node, part in parts:
             records = self.node_records[key]

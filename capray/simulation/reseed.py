@@ -40,7 +40,7 @@ def _reseed_node(node: Node, seed: int) -> None:
     if client.level_stream is not client.stream:
         _reseed_stream(client.level_stream, Stream(seed, "level", node.id))
     client.writes = FORK_FIRST_WRITE
-    node.requests = client.requests()
+    node.requests = client.generate_requests()
 
 
 def _reseed_stream(stream: Stream, other: Stream) -> None:

@@ -28,7 +28,7 @@ from capray.simulation.events import (
 from capray.simulation.trial import Trial
 
 
-def prefix_key(scenario: Scenario) -> tuple[str, int] | None:
+def scenario_key_without_partition_duration(scenario: Scenario) -> tuple[str, int] | None:
     """Return a key that is equal for scenarios that differ only in their partition's duration.
 
     The clients must continue for the same time after the partition heals. The result is None unless
@@ -49,7 +49,7 @@ def heal_time_us(scenario: Scenario) -> int:
 
 
 def shorten_partition(trial: Trial, shorter: Scenario) -> None:
-    """Make `trial` continue as a trial of the scenario `shorter`, which has the same `prefix_key`.
+    """Make `trial` continue as a trial of the scenario `shorter`, which has the same `scenario_key_without_partition_duration`.
 
     The trial's partition must have begun, and the trial must not have reached the time at which
     the partition of `shorter` heals.

@@ -8,7 +8,7 @@ run that window of virtual time independently. One window has three steps:
    that are due in the window.
 2. In a node actor, `NodeHost.run_windows` runs the node's events and returns a report with its
    network calls, such as the messages that it sent.
-3. In the network actor, `WindowedTrial.add_report` collects the calls, and `flush_network_calls`
+3. In the network actor, `WindowedTrial.add_node_report` collects the calls, and `flush_network_calls`
    passes them to the simulated network in a deterministic order. The network queues each message
    for a later window, holds it or drops it. Message bodies stay encoded throughout.
 
@@ -16,7 +16,7 @@ A window ends before the network's next own event, such as a fault or a TCP time
 the only active one continues into further windows until it sends something.
 
 If the trial uses TCP and the smallest latency is far below the median, the window is extended by
-looking at the latencies that the links will sample next (`Transport.earliest_arrival`). If a
+looking at the latencies that the links will sample next (`Transport.earliest_arrival_from_node`). If a
 message then arrives inside a window that has already run, the trial restarts with fixed windows and
 gives the same result.
 
@@ -50,10 +50,14 @@ from capray.scenario.scenario import Scenario
 from capray.simulation.arrival_recorder import Prediction, encode_arrivals, encode_fault
 from capray.simulation.events import FAULT, TIMER, Entry, pop
 from capray.simulation.net.network import Network
-from capray.simulation.net.wide_messages import WIDE_TAG, pack_if_wide, unpack_wide_arrivals
+from capray.simulation.net.wide_messages import (
+    WIDE_TAG,
+    decode_arrivals_with_big_integers,
+    pack_if_integers_exceed_64_bits,
+)
 from capray.simulation.net.wire_interface import ANNOUNCE_CALL, CLOSE_CALL, Wire
 from capray.simulation.nodes.node import Node
-from capray.simulation.trial import assemble_record, node_record
+from capray.simulation.trial import assemble_record, build_node_record
 
 # Extending a window requires inspecting every link, so it is only done if the median latency
 # exceeds the smallest latency by this factor.
@@ -81,11 +85,13 @@ _time_and_node: Final = itemgetter(0, 1)
 
 def arrivals_decoder(scenario: Scenario) -> msgspec.msgpack.Decoder[list[Entry]]:
     """Return the decoder that turns a node's encoded arrivals into the policy's messages."""
-    return _decoder_of(scenario.messages)
+    return _build_arrivals_decoder(scenario.messages)
 
 
 @lru_cache(maxsize=64)
-def _decoder_of(messages: tuple[type[Message], ...]) -> msgspec.msgpack.Decoder[list[Entry]]:
+def _build_arrivals_decoder(
+    messages: tuple[type[Message], ...],
+) -> msgspec.msgpack.Decoder[list[Entry]]:
     body = Union[(*messages, Notice, bytes)] if messages else Any
     return msgspec.msgpack.Decoder(list[tuple[int, int, int, int, int, body, int, int, int]])  # type: ignore[valid-type]
 
@@ -112,7 +118,9 @@ class HostedNode:
             try:
                 entries: list[Entry] = self.decode(arrivals)
             except msgspec.ValidationError:
-                entries = unpack_wide_arrivals(arrivals, self.decode, self.node.scenario.messages)
+                entries = decode_arrivals_with_big_integers(
+                    arrivals, self.decode, self.node.scenario.messages
+                )
             for entry in entries:
                 arrival = entry[:5] + _decode_fault(entry[5]) if entry[2] == FAULT else entry
                 # The arrivals are sorted, so merging them with the queue is cheaper than pushing
@@ -147,7 +155,7 @@ class NodeHost:
         for slot, node, scenario, seed in trials:
             self.hosted[slot, node] = HostedNode(scenario, node, seed)
 
-    def open_deferring_errors(self, trials: list[tuple[int, int, Scenario, int]]) -> None:
+    def create_nodes_deferring_errors(self, trials: list[tuple[int, int, Scenario, int]]) -> None:
         """Create nodes like `open`, but report a constructor's error in the first window."""
         for opening in trials:
             try:
@@ -165,13 +173,15 @@ class NodeHost:
         reports: list[Entry] = []
         for slot, node, until, alone_until, arrivals in _decode_orders(orders):
             if self.open_errors and (slot, node) in self.open_errors:
-                reports.append(_failure_report(slot, node, self.open_errors[slot, node]))
+                reports.append(
+                    _build_policy_failure_report(slot, node, self.open_errors[slot, node])
+                )
                 continue
             hosted_node = hosted[slot, node]
             try:
                 wake = hosted_node.run(until, alone_until, arrivals)
             except Exception as error:  # noqa: BLE001  # A policy's error ends only its own trial.
-                reports.append(_failure_report(slot, node, error))
+                reports.append(_build_policy_failure_report(slot, node, error))
                 continue
             wire = hosted_node.wire
             reports.append((slot, node, wake, wire.outbox))
@@ -179,18 +189,18 @@ class NodeHost:
         try:
             return encode(reports)
         except Exception:  # noqa: BLE001  # Encode the reports singly to find the bad one.
-            return encode([_make_encodable(report) for report in reports])
+            return encode([_make_report_encodable(report) for report in reports])
 
     def finish(self, slot: int, node: int) -> bytes:
         """Remove a node whose trial has ended, and return its encoded part of the record."""
         if self.open_errors.pop((slot, node), None) is not None:
             return b""  # A failed trial has no record.
         finished = self.hosted.pop((slot, node)).node
-        return encode(node_record(finished, finished.scenario.end_us))
+        return encode(build_node_record(finished, finished.scenario.end_us))
 
-    def partial_record(self, slot: int, node: int, end: int) -> bytes:
+    def encode_node_record_so_far(self, slot: int, node: int, end: int) -> bytes:
         """Return a node's encoded part of the record up to time `end`, and keep the node."""
-        return encode(node_record(self.hosted[slot, node].node, end))
+        return encode(build_node_record(self.hosted[slot, node].node, end))
 
     def peek(self, slot: int, node: int, key: str) -> Any:
         """Return the current value of `key` on a hosted node."""
@@ -207,24 +217,27 @@ class NodeHost:
             [(slot, node, hosted_node.queue[0][0] if hosted_node.queue else NEVER_US, calls)]
         )
 
-    def finished(self, slot: int, node: int, request: int) -> Operation | None:
+    def completed_operation(self, slot: int, node: int, request: int) -> Operation | None:
         """Return the operation of the latest interactive request, or None while it is pending."""
         client = self.hosted[slot, node].node.client
         return None if request in client.open else client.history[-1]
 
 
-def _failure_report(slot: int, node: int, error: Exception) -> Entry:
+def _build_policy_failure_report(slot: int, node: int, error: Exception) -> Entry:
     """Build the report for a node whose policy raised an exception."""
     return slot, node, FAILED, [(0, 0, 0, 0, ANNOUNCE_CALL, 0, error_text(error))]
 
 
-def _make_encodable(report: Entry) -> Entry:
+def _make_report_encodable(report: Entry) -> Entry:
     """Return `report` in a form that MessagePack can encode, or else a report of the failure."""
     try:
-        report = (*report[:3], [(*call[:6], pack_if_wide(call[6])) for call in report[3]])
+        report = (
+            *report[:3],
+            [(*call[:6], pack_if_integers_exceed_64_bits(call[6])) for call in report[3]],
+        )
         encode(report)
     except Exception as error:  # noqa: BLE001  # The policy sent data that cannot be encoded.
-        return _failure_report(report[0], report[1], error)
+        return _build_policy_failure_report(report[0], report[1], error)
     return report
 
 
@@ -267,7 +280,7 @@ class WindowedTrial:
             not plain and self.network.tcp and median_us > EXTEND_ABOVE_RATIO * self.lookahead
         )
         if self.extends_windows:
-            # `earliest_arrival` needs latencies to be sampled singly.
+            # `earliest_arrival_from_node` needs latencies to be sampled singly.
             self.network.presampler.sampler = None
         self.must_restart = False  # Whether a window has run with the wrong arrivals.
         # If this is a list, it receives all arrivals in the order of their times.
@@ -277,12 +290,12 @@ class WindowedTrial:
         self.unchecked_arrivals: tuple[bytes, ...] | None = None
         self.was_predicted = False  # Whether predicted windows cover the whole trial.
 
-    def use_prediction(self, prediction: Prediction) -> None:
+    def start_with_predicted_windows(self, prediction: Prediction) -> None:
         """Make the trial begin with the predicted windows. Lookahead windows follow if needed."""
         self.predicted_windows = prediction[::-1]
         self.was_predicted = bool(prediction) and prediction[-1].end_us > self.until
 
-    def next_orders(self) -> list[Order]:
+    def node_orders_for_next_window(self) -> list[Order]:
         """Return an order for each node with work in the next window, or [] at the trial's end."""
         orders: list[Order] = []
         self.plan_next_window([orders] * len(self.next_event_times))
@@ -295,7 +308,7 @@ class WindowedTrial:
         further window. This is one of the hottest functions of the `actors` engine.
         """
         if self.unchecked_arrivals is not None:
-            self._check_predicted_window()
+            self._run_network_and_verify_predicted_arrivals()
         elif self.calls:
             self.flush_network_calls()
         if self.predicted_windows and not self.must_restart:
@@ -324,7 +337,7 @@ class WindowedTrial:
         extends = self.extends_windows and not self.network.armed_faults
         limit = now + self.lookahead
         if extends or end < limit:
-            limit = self._extended_window_end(end) if extends else end
+            limit = self._latest_safe_window_end(end) if extends else end
         inboxes: dict[int, list[Entry]] = {}
         while queue and queue[0][0] < limit:
             entry = pop(queue)
@@ -338,9 +351,9 @@ class WindowedTrial:
                 continue
             inboxes[node] = [entry]
             # The arrival wakes the node before its own next event, so the node may send earlier
-            # than `_extended_window_end` assumed.
+            # than `_latest_safe_window_end` assumed.
             if extends and entry[0] < next_times[node]:
-                limit = min(limit, self.network.earliest_arrival(node, entry[0]))
+                limit = min(limit, self.network.earliest_arrival_from_node(node, entry[0]))
         # From here on, `end` is the time of the first event that lies outside this window. A node
         # that is alone in the window can run until then, which saves a turn for each idle timer.
         if queue and queue[0][0] < end:
@@ -368,13 +381,13 @@ class WindowedTrial:
         self.missing_reports = len(arrivals)
         self.window_end = end
 
-    def _check_predicted_window(self) -> None:
+    def _run_network_and_verify_predicted_arrivals(self) -> None:
         """Run the network through the current window, and check the predicted arrivals."""
         arrivals: list[Entry] = []
         self.arrivals = arrivals
         self.flush_network_calls()
         while self.queue and self.queue[0][0] < self.window_end and not self.failure:
-            self._run_next_event()
+            self._run_network_event_or_record_arrival()
         # An error does not count yet, because a wrong prediction may have caused it. Comparing the
         # bytes covers every time and every message body, and needs no decoding.
         self.must_restart = bool(self.failure) or (
@@ -382,7 +395,7 @@ class WindowedTrial:
         )
         self.arrivals = self.unchecked_arrivals = None
 
-    def _run_next_event(self) -> None:
+    def _run_network_event_or_record_arrival(self) -> None:
         """Run the next event if it is the network's own, and otherwise note it as an arrival."""
         entry = pop(self.queue)
         if entry[1] < 0:
@@ -403,28 +416,31 @@ class WindowedTrial:
             now: int = queue[0][0]
             if queue[0][1] >= 0 or now > self.until or self.failure or self.must_restart:
                 return now
-            self._run_next_event()
+            self._run_network_event_or_record_arrival()
         return first_node_event
 
-    def _extended_window_end(self, limit: int) -> int:
+    def _latest_safe_window_end(self, limit: int) -> int:
         """Return the latest window end, up to `limit`, before which no new message can arrive."""
-        earliest_arrival, next_times = self.network.earliest_arrival, self.next_event_times
+        earliest_arrival_from_node, next_times = (
+            self.network.earliest_arrival_from_node,
+            self.next_event_times,
+        )
         for next_time, node in sorted(zip(next_times, range(len(next_times)))):
             if next_time >= limit:
                 break
-            limit = min(limit, earliest_arrival(node, next_time))
+            limit = min(limit, earliest_arrival_from_node(node, next_time))
         return limit
 
-    def apply_reports(self, reports: list[tuple[int, int, list[NetworkCall]]]) -> None:
+    def apply_node_reports(self, reports: list[tuple[int, int, list[NetworkCall]]]) -> None:
         """Store the nodes' reports on a lookahead window, and pass their calls to the network.
 
         Each report is (node, time of its next event, network calls).
         """
         for node, wake, calls in reports:
-            self.add_report(node, wake, calls)
+            self.add_node_report(node, wake, calls)
         self.flush_network_calls()
 
-    def add_report(self, node: int, wake: int, deeds: list[NetworkCall]) -> bool:
+    def add_node_report(self, node: int, wake: int, deeds: list[NetworkCall]) -> bool:
         """Store one node's report on the window, and return whether all nodes have now reported.
 
         `wake` is the time of the node's next event, and `deeds` are its network calls.
@@ -462,10 +478,10 @@ class WindowedTrial:
                     if arrivals is not None and queue[0][1] >= 0:
                         arrivals.append(pop(queue))
                     else:
-                        self._run_next_event()
+                        self._run_network_event_or_record_arrival()
                 if kind < 0:
                     assert isinstance(dst, int)
-                    self._apply_control_call(t, node, dst, kind, _decode_text(body))
+                    self._apply_announce_close_or_connect(t, node, dst, kind, _decode_text(body))
                     continue
                 kept = (
                     body.copy()
@@ -481,7 +497,9 @@ class WindowedTrial:
         if self.extends_windows and queue and queue[0][0] < self.window_end:
             self.must_restart = not self.failure
 
-    def _apply_control_call(self, t: int, node: int, dst: int, kind: int, name: str) -> None:
+    def _apply_announce_close_or_connect(
+        self, t: int, node: int, dst: int, kind: int, name: str
+    ) -> None:
         """Pass a call that is no message to the network: an announcement, a close or a connect."""
         if kind == ANNOUNCE_CALL:
             self.network.announce(t, node, name)
@@ -490,7 +508,7 @@ class WindowedTrial:
         else:
             self.network.connect(t, node, dst, name)
 
-    def record(self, parts: list[bytes], end: int | None = None) -> Record:
+    def build_record(self, parts: list[bytes], end: int | None = None) -> Record:
         """Build the trial's record from the nodes' encoded parts, up to `end` if it is given."""
         end = self.scenario.end_us if end is None else end
         node_records = [_decode_node_record(part) for part in parts]
@@ -501,9 +519,9 @@ def simulate_in_windows(scenario: Scenario, seed: int, plain: bool = False) -> R
     """Run a trial in windows like the `actors` engine, but in one process. Tests use this."""
     host, trial = NodeHost(), WindowedTrial(scenario, seed, 0, plain)
     host.open([(0, node, scenario, seed) for node in range(scenario.hosts)])
-    while orders := trial.next_orders():
+    while orders := trial.node_orders_for_next_window():
         reports = decode_reports(host.run_windows(encode(orders)))
-        trial.apply_reports([report[1:] for report in reports])
+        trial.apply_node_reports([report[1:] for report in reports])
         if trial.must_restart:
             return simulate_in_windows(scenario, seed, plain=True)
-    return trial.record([host.finish(0, node) for node in range(scenario.hosts)])
+    return trial.build_record([host.finish(0, node) for node in range(scenario.hosts)])

@@ -28,7 +28,7 @@ DEFAULT_SEED_FACTOR = 20  # the default limit, as a multiple of the initial numb
 
 
 @lru_cache(maxsize=1)
-def known_measures() -> tuple[str, ...]:
+def standard_metric_names() -> tuple[str, ...]:
     """Return the names of the standard metric columns, including those of transactions.
 
     Columns that depend on the scenario, such as the sides of a partition without a majority, are
@@ -85,7 +85,7 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
         if not seeds <= self.max_seeds <= 1_000_000:
             accepts = f"a whole number from {seeds} (the value of --seeds) to 1000000"
             raise invalid_value("max-seeds", self.max_seeds, accepts)
-        known = known_measures()
+        known = standard_metric_names()
         if not (any_measure or find_column(self.measure, known)):
             raise unknown_metric("until-interval", self.measure, self.measure, known)
 
@@ -111,14 +111,14 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
         return min(left, max(1, seeds // 2)) if self.width else left
 
 
-def parse_until(text: str, seeds: int, max_seeds: int | None = None) -> SeedStoppingRule:
+def parse_stopping_rule(text: str, seeds: int, max_seeds: int | None = None) -> SeedStoppingRule:
     """Parse the value of `--until-interval`, such as `failover_write_us=500ms`, into a stopping
     rule.
 
     The width of a duration may have a unit. Raises InputError for invalid text.
     """
     measure, equals, width = text.partition("=")
-    column = find_column(measure, known_measures()) or measure
+    column = find_column(measure, standard_metric_names()) or measure
     is_time = column.endswith("_us") and width.strip().endswith(tuple(UNITS_US))
     try:
         number = float(duration_us(width) if is_time else width)

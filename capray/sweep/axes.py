@@ -49,7 +49,7 @@ class AxisTarget(NamedTuple):
     is_time: bool
 
 
-def resolve_axis(name: str, policy: str) -> AxisTarget | None:
+def find_field_varied_by_axis(name: str, policy: str) -> AxisTarget | None:
     """Find the field that the axis `name` varies for a policy, or return None if there is none."""
     part, dot, field = name.rpartition(".")
     structs = {**SCENARIO_PARTS, SETTINGS: _settings_class(policy)}
@@ -74,7 +74,9 @@ def validate_axis(name: str, values: Any, policies: list[str]) -> None:
         raise invalid_value("over", name, f"another field, because {NON_AXIS_FIELDS[name]}")
     if not values:
         raise invalid_value(f"over.{name}", values, "at least one value")
-    if targets := [target for policy in policies if (target := resolve_axis(name, policy))]:
+    if targets := [
+        target for policy in policies if (target := find_field_varied_by_axis(name, policy))
+    ]:
         is_time = targets[0].is_time
         parsed = [duration_us(value, name) if is_time else value for value in values]
         for i, value in enumerate(values):
@@ -94,7 +96,7 @@ def validate_axis(name: str, values: Any, policies: list[str]) -> None:
 
 def axis_combinations(over: Mapping[str, tuple[Any, ...]], policy: str) -> Iterator[AxisValues]:
     """Yield every combination of values of the axes that apply to `policy`."""
-    applicable = [name for name in over if resolve_axis(name, policy)]
+    applicable = [name for name in over if find_field_varied_by_axis(name, policy)]
     for values in product(*[over[name] for name in applicable]):
         yield dict(zip(applicable, values, strict=True))
 
@@ -102,7 +104,7 @@ def axis_combinations(over: Mapping[str, tuple[Any, ...]], policy: str) -> Itera
 def apply_axis_values(raw: dict[str, Any], values: AxisValues) -> None:
     """Write the value of each axis into the scenario dictionary `raw`, in place."""
     for name, value in values.items():
-        target = resolve_axis(name, raw["policy"])
+        target = find_field_varied_by_axis(name, raw["policy"])
         assert target is not None, name
         if target.part == SETTINGS:
             raw[SETTINGS] = {**raw[SETTINGS], target.field: value}
@@ -126,7 +128,7 @@ def _format_value(value: Any) -> str:
     return str(value) if isinstance(value, str | int | float) else json.dumps(value)
 
 
-def axis_columns(label: str, policy: str, values: AxisValues) -> dict[str, Any]:
+def axis_result_columns(label: str, policy: str, values: AxisValues) -> dict[str, Any]:
     """Return the result columns that hold a trial's values on the additional axes.
 
     `grid_label` is the configuration's label without the axis values. Each axis has a column such
@@ -136,14 +138,17 @@ def axis_columns(label: str, policy: str, values: AxisValues) -> dict[str, Any]:
         return {}
     row: dict[str, Any] = {f"{AXIS_PREFIX}label": label}
     for name, value in values.items():
-        target, column = resolve_axis(name, policy), AXIS_PREFIX + name.replace(".", "_")
+        target, column = (
+            find_field_varied_by_axis(name, policy),
+            AXIS_PREFIX + name.replace(".", "_"),
+        )
         row[column] = value if isinstance(value, int | float) else _format_value(value)
         if target is not None and target.is_time:
             row[f"{column.removesuffix('_us')}_us"] = duration_us(value, name)
     return row
 
 
-def parse_over(texts: list[str]) -> dict[str, tuple[Any, ...]]:
+def parse_grid_axis_options(texts: list[str]) -> dict[str, tuple[Any, ...]]:
     """Parse `--grid` options such as `rate=10,100` into axes. Raises InputError for invalid
     text.
     """

@@ -54,37 +54,44 @@ def describe_spec_differences(
         return [f"kind ({first['kind']} and {second['kind']})"]
     specs = first["spec"], second["spec"]
     shared = [{name: spec[name] for name in spec if name not in SELECTION_FIELDS} for spec in specs]
-    found = list(_differences(shared[0], shared[1], ""))
+    found = list(_describe_nested_differences(shared[0], shared[1], ""))
     if first["kind"] != "sweep":
         return found
-    bases = [_distinct([grid.get("base", {}) for grid in spec.get("grids", ())]) for spec in specs]
-    found += _differences(bases[0], bases[1], "grids.base")
+    bases = [
+        _single_or_distinct_values([grid.get("base", {}) for grid in spec.get("grids", ())])
+        for spec in specs
+    ]
+    found += _describe_nested_differences(bases[0], bases[1], "grids.base")
     ours, theirs = (
         {it.pop("label"): it for it in without_display_fields(spec)["variants"]} for spec in specs
     )
     if len(ours) == len(theirs) == 1:
-        return [*found, *_differences(ours[min(ours)], theirs[min(theirs)], "")]
+        return [*found, *_describe_nested_differences(ours[min(ours)], theirs[min(theirs)], "")]
     for label, variant in ours.items():
         other = theirs.get(pairs.get(label, label), variant)
-        found += [f"{phrase} for {label}" for phrase in _differences(variant, other, "")]
+        found += [
+            f"{phrase} for {label}" for phrase in _describe_nested_differences(variant, other, "")
+        ]
     return found
 
 
-def _distinct(values: list[Any]) -> Any:
+def _single_or_distinct_values(values: list[Any]) -> Any:
     """Return the only distinct value of a list, or else the list of its distinct values."""
     distinct = [value for i, value in enumerate(values) if value not in values[:i]]
     return distinct[0] if len(distinct) == 1 else distinct
 
 
-def _differences(a: Any, b: Any, path: str) -> Iterator[str]:
+def _describe_nested_differences(a: Any, b: Any, path: str) -> Iterator[str]:
     """Yield `PATH (A and B)` for each differing value of two nested structures."""
     if isinstance(a, list) and isinstance(b, list) and len(a) == len(b):
         for i, (x, y) in enumerate(zip(a, b)):
-            yield from _differences(x, y, f"{path}[{i}]")
+            yield from _describe_nested_differences(x, y, f"{path}[{i}]")
     elif all(isinstance(side, dict | None) for side in (a, b)):
         a, b = a or {}, b or {}
         for name in {**a, **b}:
-            yield from _differences(a.get(name), b.get(name), f"{path}.{name}".lstrip("."))
+            yield from _describe_nested_differences(
+                a.get(name), b.get(name), f"{path}.{name}".lstrip(".")
+            )
     elif a != b and not all(side in (None, "", []) for side in (a, b)):
         yield f"{path.removesuffix('_us')} ({_format_value(a, path)} and {_format_value(b, path)})"
 

@@ -33,20 +33,20 @@ from capray.measures.conditions import value_in_condition
 from capray.measures.measure import find_column
 from capray.plain_data import Row
 from capray.real.stored_records import is_real
-from capray.sweep.adaptive_seeds import known_measures
+from capray.sweep.adaptive_seeds import standard_metric_names
 from capray.sweep.comparable_spec import describe_spec_differences
-from capray.sweep.results import Results, require_coordinates, resolve_column
+from capray.sweep.results import Results, require_coordinate_columns, resolve_metric_column
 from capray.sweep.stats import (
     Difference,
     MetricSummary,
-    as_bool,
     describe_censoring,
     difference,
     independent_difference,
     is_censored,
     summarize,
+    verdict_to_bool,
 )
-from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS, is_user_measure
+from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS, is_user_measure_column
 
 if TYPE_CHECKING:
     import polars
@@ -128,7 +128,9 @@ def parse_thresholds(texts: Sequence[str]) -> Thresholds:
 
 
 def _parse_threshold(text: str, measure: str) -> float:
-    is_duration = measure.endswith("_us") or find_column(measure, known_measures()).endswith("_us")
+    is_duration = measure.endswith("_us") or find_column(measure, standard_metric_names()).endswith(
+        "_us"
+    )
     try:
         if is_duration and text.strip().endswith(tuple(UNITS_US)):
             return float(duration_us(text, "threshold"))
@@ -151,7 +153,7 @@ def group_by_point(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, 
         known, censored_flags = values.setdefault(place, {}), censored.setdefault(place, {})
         for measure in measures:
             censored_flags.setdefault(measure, {})[row["seed"]] = is_censored(row, measure)
-            if (value := _compared_value(row, measure)) is not None:
+            if (value := _uncensored_metric_value(row, measure)) is not None:
                 known.setdefault(measure, {})[row["seed"]] = value
     return {
         place: PointValues(sum(us) / len(us), values[place], censored[place])
@@ -159,7 +161,7 @@ def group_by_point(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, 
     }
 
 
-def _compared_value(row: Row, measure: str) -> Any:
+def _uncensored_metric_value(row: Row, measure: str) -> Any:
     """Return a trial's value of a metric, or None if the value is unknown or censored.
 
     A maximum over no anomalies, such as the age of stale reads if no read was stale, counts as 0.
@@ -167,7 +169,7 @@ def _compared_value(row: Row, measure: str) -> Any:
     value = row.get(measure)
     if value is None and not is_censored(row, measure) and value_in_condition(row, measure) == 0:
         return 0
-    return None if as_bool(value) is None else value
+    return None if verdict_to_bool(value) is None else value
 
 
 def match_points(
@@ -208,7 +210,7 @@ def find_unmatched_points(
     return [place for place in first if place not in common]
 
 
-def find_missing_measures(
+def find_metrics_missing_from_second_table(
     a: Iterable[Row], b: Iterable[Row], measures: Sequence[str], pairs: Mapping[str, str]
 ) -> list[tuple[Place, str]]:
     """Return each matched point and metric that has values only in the first table.
@@ -270,7 +272,9 @@ def compare_rows(
             first[first_key], second[second_key], measure, limits.of(measure), same_requests
         )
         if line is not None:
-            out.append({**_point_columns(first_key, second_key), "measure": measure, **line})
+            out.append(
+                {**_point_coordinate_columns(first_key, second_key), "measure": measure, **line}
+            )
     return out
 
 
@@ -284,33 +288,40 @@ def _compare_point(
         known or any(n.values()) for known, n in zip((old, new), censored_flags)
     ):
         return None
-    change = _difference(old, new, same_requests)
-    line = {"first": _mean(old, new, change.paired), "second": _mean(new, old, change.paired)}
-    line |= _difference_columns(measure, change, limit)
+    change = _paired_or_independent_difference(old, new, same_requests)
+    line = {
+        "first": _mean_over_compared_seeds(old, new, change.paired),
+        "second": _mean_over_compared_seeds(new, old, change.paired),
+    }
+    line |= _difference_and_significance_columns(measure, change, limit)
     for side, known, flags in zip(SIDES, (old, new), censored_flags):
         total, censored = len(flags), sum(flags.values())
         line |= {f"{side}_total": total, f"{side}_censored": censored}
         line[f"{side}_omitted"] = total - censored - len(known)
-    if more := _excess_fraction(line, "censored"):
+    if more := _increase_in_left_out_fraction(line, "censored"):
         # A censored trial is worse than any trial with a value, whatever the means say.
         agrees = line["told_apart"] and line["worse"] is (more > 0)
-        rate = _difference_columns("", _difference(*censored_flags, same_requests), 0)
+        rate = _difference_and_significance_columns(
+            "", _paired_or_independent_difference(*censored_flags, same_requests), 0
+        )
         line |= {"told_apart": agrees or rate["told_apart"] or None, "worse": more > 0}
-    if _excess_fraction(line, "omitted") > 0 and not (
+    if _increase_in_left_out_fraction(line, "omitted") > 0 and not (
         line["told_apart"] and line["worse"] is not False
     ):
         line |= {"told_apart": None, "worse": line["worse"] or None}
     return line
 
 
-def _difference(old: Mapping[int, Any], new: Mapping[int, Any], same_requests: bool) -> Difference:
+def _paired_or_independent_difference(
+    old: Mapping[int, Any], new: Mapping[int, Any], same_requests: bool
+) -> Difference:
     if not same_requests:
         return independent_difference(list(old.values()), list(new.values()))
     change = difference(old, new)
     return change._replace(paired=True) if len(old) == 1 and old.keys() == new.keys() else change
 
 
-def _excess_fraction(line: Mapping[str, Any], kind: str) -> float:
+def _increase_in_left_out_fraction(line: Mapping[str, Any], kind: str) -> float:
     """Return how much larger the fraction of `censored` or `omitted` trials is in the second table
     than in the first.
     """
@@ -318,14 +329,15 @@ def _excess_fraction(line: Mapping[str, Any], kind: str) -> float:
     return float(second - first)
 
 
-def is_undecided(line: Mapping[str, Any]) -> bool:
+def is_inconclusive_from_left_out_trials(line: Mapping[str, Any]) -> bool:
     """Return whether trials without a value keep a compared metric from counting as unchanged."""
     return line["told_apart"] is None and (
-        bool(_excess_fraction(line, "censored")) or _excess_fraction(line, "omitted") > 0
+        bool(_increase_in_left_out_fraction(line, "censored"))
+        or _increase_in_left_out_fraction(line, "omitted") > 0
     )
 
 
-def describe_left_out(line: Mapping[str, Any], names: Sequence[str] = SIDES) -> str:
+def describe_left_out_trials(line: Mapping[str, Any], names: Sequence[str] = SIDES) -> str:
     """Say how many trials each mean of a compared metric leaves out, or return "" if none.
 
     `names` are the names of the two results.
@@ -343,12 +355,14 @@ def describe_left_out(line: Mapping[str, Any], names: Sequence[str] = SIDES) -> 
     return "; ".join(notes)
 
 
-def _mean(values: Mapping[int, Any], others: Mapping[int, Any], paired: bool) -> float | None:
+def _mean_over_compared_seeds(
+    values: Mapping[int, Any], others: Mapping[int, Any], paired: bool
+) -> float | None:
     """Return the mean of `values`. In a paired comparison, only seeds in `others` count."""
     return summarize([value for seed, value in values.items() if not paired or seed in others]).mean
 
 
-def _point_columns(first: Place, second: Place) -> Line:
+def _point_coordinate_columns(first: Place, second: Place) -> Line:
     (label, nodes, duration), (second_label, _, _) = first, second
     return {
         "label": label if label == second_label else f"{label} -> {second_label}",
@@ -357,7 +371,7 @@ def _point_columns(first: Place, second: Place) -> Line:
     }
 
 
-def default_measures(a: Sequence[Row], b: Sequence[Row]) -> list[str]:
+def default_metrics_to_compare(a: Sequence[Row], b: Sequence[Row]) -> list[str]:
     """Choose the metrics to compare if the user names none.
 
     These are the `DEFAULT_MEASURES` and custom metrics that both tables have. If the tables share
@@ -375,10 +389,10 @@ def default_measures(a: Sequence[Row], b: Sequence[Row]) -> list[str]:
     numbers = sorted((first_names & second_names) - NON_METRIC_COLUMNS)
     common = [name for name in numbers if not name.startswith(("wall_", AXIS_PREFIX))]
     usual = [name for name in DEFAULT_MEASURES if name in common]
-    return [*usual, *filter(is_user_measure, common)] if usual else common
+    return [*usual, *filter(is_user_measure_column, common)] if usual else common
 
 
-def _difference_columns(measure: str, change: Difference, limit: float) -> Line:
+def _difference_and_significance_columns(measure: str, change: Difference, limit: float) -> Line:
     is_significant: bool | None = None
     if change.low is not None and change.high is not None:
         is_significant = change.low > limit or change.high < -limit
@@ -489,13 +503,13 @@ def compare_results(
     """
     results = [side if isinstance(side, Results) else Results(side) for side in (first, second)]
     manifests = [side.manifest() for side in results]
-    a, b = (require_coordinates(side.ordered(), side.path) for side in results)
+    a, b = (require_coordinate_columns(side.ordered(), side.path) for side in results)
     if not isinstance(threshold, Thresholds):
         threshold = (
             Thresholds(0, threshold) if isinstance(threshold, Mapping) else Thresholds(threshold)
         )
-    named, limits = resolve_metrics(a, b, metrics, threshold)
-    wanted = list(dict.fromkeys([*(named or default_measures(a, b)), *limits.own]))
+    named, limits = resolve_metric_column_names(a, b, metrics, threshold)
+    wanted = list(dict.fromkeys([*(named or default_metrics_to_compare(a, b)), *limits.own]))
     # Real servers are not deterministic, so two trials with the same seed do not form a pair.
     is_paired = not any(side["kind"] == "recorded" or is_real(side) for side in manifests)
     pairs = pairs or {}
@@ -504,25 +518,29 @@ def compare_results(
         accepts = "a metric that both results have values for, at one point or more"
         raise invalid_value("measure", " ".join(wanted[:6]), accepts)
     missing = [("trials", place) for place in find_unmatched_points(a, b, pairs)]
-    missing += [(what, place) for place, what in find_missing_measures(a, b, wanted, pairs)]
+    missing += [
+        (what, place) for place, what in find_metrics_missing_from_second_table(a, b, wanted, pairs)
+    ]
     caveats = _list_caveats(table, missing, bool(manifests[1].get("digest")))
     specs = describe_spec_differences(manifests[0], manifests[1], pairs)
-    return Comparison(table, specs, caveats, is_paired, _list_never_in_both(a, b, wanted, pairs))
+    return Comparison(
+        table, specs, caveats, is_paired, _list_metrics_never_in_both_tables(a, b, wanted, pairs)
+    )
 
 
-def resolve_metrics(
+def resolve_metric_column_names(
     a: Sequence[Row], b: Sequence[Row], metrics: Sequence[str], limits: Thresholds
 ) -> tuple[list[str], Thresholds]:
     """Replace the metric names that a user typed with the names of the tables' columns."""
     if not metrics and not limits.own:
         return [], limits
     columns = {name for rows in (a, b) for row in rows for name in row}
-    own = {resolve_column(name, columns): limit for name, limit in limits.own.items()}
+    own = {resolve_metric_column(name, columns): limit for name, limit in limits.own.items()}
     names = [metrics] if isinstance(metrics, str) else metrics
-    return [resolve_column(name, columns) for name in names], limits._replace(own=own)
+    return [resolve_metric_column(name, columns) for name in names], limits._replace(own=own)
 
 
-def _list_never_in_both(
+def _list_metrics_never_in_both_tables(
     a: Sequence[Row], b: Sequence[Row], measures: Sequence[str], pairs: Mapping[str, str]
 ) -> list[str]:
     first, second = group_by_point(a, measures), group_by_point(b, measures)
@@ -545,7 +563,7 @@ def _list_never_in_both(
 def _list_caveats(table: list[Line], missing: list[tuple[str, Place]], complete: bool) -> list[str]:
     """List the reasons why the comparison cannot rule out a regression.
 
-    `lacking` pairs each thing that the second result is missing (trials or a metric) with its
+    `missing` pairs each thing that the second result is missing (trials or a metric) with its
     point.
     """
     reasons = []
@@ -564,14 +582,18 @@ def _list_caveats(table: list[Line], missing: list[tuple[str, Place]], complete:
     if fewer := [
         it
         for it in unknown
-        if max(_excess_fraction(it, "censored"), _excess_fraction(it, "omitted")) > 0
+        if max(
+            _increase_in_left_out_fraction(it, "censored"),
+            _increase_in_left_out_fraction(it, "omitted"),
+        )
+        > 0
     ]:
         line = fewer[0]
         more = f", and likewise for {len(fewer) - 1} more" if len(fewer) > 1 else ""
         reasons.append(
             f"more trials of the second result lack {line['measure']} for {line['label']}, "
-            f"{line['nodes']} nodes, {line['duration']} ({describe_left_out(line)}){more}"
+            f"{line['nodes']} nodes, {line['duration']} ({describe_left_out_trials(line)}){more}"
         )
-    if len(unknown) == len(table) and not any(map(is_undecided, table)):
+    if len(unknown) == len(table) and not any(map(is_inconclusive_from_left_out_trials, table)):
         reasons.append("single trials with different seeds cannot be compared, so run more seeds")
     return reasons

@@ -40,12 +40,12 @@ DISPLAY_NAME = "display_name"  # the name of a trial's configuration in figures 
 DisplayNameOf = Callable[[Row], str | None]
 
 
-def fill_display_name(name: str, nodes: int) -> str:
+def fill_display_name_placeholders(name: str, nodes: int) -> str:
     """Replace `{nodes}` and `{majority}` in a configuration's name for a cluster size."""
     return name.replace("{nodes}", str(nodes)).replace("{majority}", str(majority(nodes)))
 
 
-def display_name_in(manifest: Mapping[str, Any]) -> DisplayNameOf:
+def make_display_name_lookup(manifest: Mapping[str, Any]) -> DisplayNameOf:
     """Return a function that gives the display name of a result row of this manifest.
 
     The name is the row's label if the manifest has no name for that configuration.
@@ -53,19 +53,21 @@ def display_name_in(manifest: Mapping[str, Any]) -> DisplayNameOf:
     variants = manifest["spec"].get("variants", ()) if manifest.get("kind") == "sweep" else ()
     names = {variant["label"]: variant.get("name") for variant in variants}
 
-    def name_of(row: Row) -> str | None:
+    def display_name_of_row(row: Row) -> str | None:
         label = row.get("label")
         base_label = (
             row.get(f"{AXIS_PREFIX}label") or label
         )  # The label without the values of further axes.
         if not (name := names.get(base_label)):
             return label
-        return fill_display_name(name, row["nodes"]) + str(label).removeprefix(str(base_label))
+        return fill_display_name_placeholders(name, row["nodes"]) + str(label).removeprefix(
+            str(base_label)
+        )
 
-    return name_of
+    return display_name_of_row
 
 
-def natural_order(rows: Iterable[Row]) -> list[int]:
+def row_positions_in_table_order(rows: Iterable[Row]) -> list[int]:
     """Return the positions of the rows, sorted by configuration, cluster size, duration and seed.
 
     The rows' keys sort as text, which puts 10s before 2s and 25 nodes before 3.
@@ -103,20 +105,20 @@ def write_tables(
 
     try:
         with temporary_folder(directory) as parts:
-            _write_both_tables(rows, parts, display_name_in(manifest))
+            _write_csv_and_parquet(rows, parts, make_display_name_lookup(manifest))
             for name in wanted:
                 os.replace(parts / name, directory / name)
     except polars.exceptions.PolarsError as error:  # This is how polars reports a full disk.
         raise OSError(errno.EIO, str(error).splitlines()[0]) from None
 
 
-def _write_both_tables(rows: Sequence[Row], folder: Path, name_of: DisplayNameOf) -> None:
+def _write_csv_and_parquet(rows: Sequence[Row], folder: Path, name_of: DisplayNameOf) -> None:
     import polars
 
-    schema = schema_of(rows, has_names=True)
+    schema = infer_table_schema(rows, has_names=True)
     for number, start in enumerate(range(0, len(rows), BATCH)):
         frame = polars.DataFrame(
-            [table_row(row, schema, name_of) for row in rows[start : start + BATCH]],
+            [select_row_cells(row, schema, name_of) for row in rows[start : start + BATCH]],
             schema=schema,
             strict=False,
         )
@@ -130,12 +132,12 @@ def _write_both_tables(rows: Sequence[Row], folder: Path, name_of: DisplayNameOf
     table.sink_parquet(folder / "table.parquet")
 
 
-def table_row(row: Row, columns: Iterable[str], name_of: DisplayNameOf) -> Row:
+def select_row_cells(row: Row, columns: Iterable[str], name_of: DisplayNameOf) -> Row:
     """Return the cells of a result row in the given columns."""
     return {name: name_of(row) if name == DISPLAY_NAME else row.get(name) for name in columns}
 
 
-def schema_of(rows: Sequence[Row], has_names: bool = False) -> dict[str, Any]:
+def infer_table_schema(rows: Sequence[Row], has_names: bool = False) -> dict[str, Any]:
     """Return the columns in the order of a table, each with a type that fits its values.
 
     Lists and dictionaries are ignored, so a column that has no other values is omitted. With

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 Spec = Mapping[str, Any]
 
 
-def with_more_seeds(there: dict[str, Any], wanted: Spec) -> dict[str, Any]:
+def spec_with_larger_seed_count(there: dict[str, Any], wanted: Spec) -> dict[str, Any]:
     """Return the stored specification `there` with the seed count of `wanted`, if that is larger.
 
     A sweep with `--until-interval` is returned unchanged, because its later rounds depend on the
@@ -45,7 +45,7 @@ def with_more_seeds(there: dict[str, Any], wanted: Spec) -> dict[str, Any]:
     return there
 
 
-def restore_initial_seeds(sweep: Sweep, directory: Path) -> Sweep:
+def restore_fixed_seed_count(sweep: Sweep, directory: Path) -> Sweep:
     """Switch an adaptive sweep to a fixed seed count if its directory was started that way.
 
     This applies if the directory already has the maximum number of seeds for every point. Earlier
@@ -100,12 +100,12 @@ def _is_same_apart_from_seeds(stored: Mapping[str, Any], wanted: Mapping[str, An
     """
     sources = {name: code_digest(text) for name, text in wanted.get("sources", {}).items()}
     requested = json.loads(json.dumps({**wanted, "sources": sources}))
-    return not is_real(stored) and _identifying_fields(
+    return not is_real(stored) and _manifest_fields_except_name_and_seeds(
         {"sources": {}, **stored}
-    ) == _identifying_fields(requested)
+    ) == _manifest_fields_except_name_and_seeds(requested)
 
 
-def _identifying_fields(manifest: Mapping[str, Any]) -> dict[str, Any]:
+def _manifest_fields_except_name_and_seeds(manifest: Mapping[str, Any]) -> dict[str, Any]:
     spec = {
         name: value for name, value in manifest["spec"].items() if name not in ("name", "seeds")
     }

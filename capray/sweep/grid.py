@@ -27,15 +27,15 @@ from capray.scenario.faults import FIELD_DURATIONS, draw_duration
 from capray.scenario.links import inline_sample_files
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.toml_format import convert_units
-from capray.sweep.adaptive_seeds import SeedStoppingRule, parse_until
+from capray.sweep.adaptive_seeds import SeedStoppingRule, parse_stopping_rule
 from capray.sweep.axes import (
     apply_axis_values,
-    axis_columns,
     axis_combinations,
+    axis_result_columns,
     format_label_suffix,
     validate_axis,
 )
-from capray.sweep.export_tables import fill_display_name
+from capray.sweep.export_tables import fill_display_name_placeholders
 from capray.sweep.study_registry import load_study
 from capray.sweep.user_measures import load_user_measure
 from capray.version import VERSION
@@ -93,7 +93,7 @@ class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
             The configuration's field `name` with its placeholders replaced, or the configuration's
             label if the name is empty.
         """
-        return fill_display_name(self.name, nodes) or self.label
+        return fill_display_name_placeholders(self.name, nodes) or self.label
 
 
 class Grid(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -263,7 +263,7 @@ def points(sweep: Sweep) -> list[Point]:
     out: dict[tuple[str, int, str], Point] = {}
     for grid in sweep.grids:
         for nodes, duration in product(grid.nodes, grid.durations):
-            for variant, values, base_label in _expand_variants(sweep, grid):
+            for variant, values, base_label in _expand_variants_over_axes(sweep, grid):
                 point = Point(
                     variant, nodes, duration, grid.base, values, base_label, grid.max_seeds
                 )
@@ -271,7 +271,9 @@ def points(sweep: Sweep) -> list[Point]:
     return list(out.values())
 
 
-def _expand_variants(sweep: Sweep, grid: Grid) -> Iterator[tuple[Variant, dict[str, Any], str]]:
+def _expand_variants_over_axes(
+    sweep: Sweep, grid: Grid
+) -> Iterator[tuple[Variant, dict[str, Any], str]]:
     """Yield each configuration of a grid once per combination of the grid's additional axes,
     together with the axis values and the original label.
     """
@@ -285,13 +287,13 @@ def _expand_variants(sweep: Sweep, grid: Grid) -> Iterator[tuple[Variant, dict[s
             yield variant if values else original, dict(values), original.label
 
 
-def scenario_of(sweep: Sweep, point: Point, seed: int) -> Scenario:
+def build_trial_scenario(sweep: Sweep, point: Point, seed: int) -> Scenario:
     """Build the scenario of one trial of a sweep. Raises InputError if the scenario is invalid.
 
     The seed matters only if the partition duration is sampled from a distribution.
     """
     try:
-        return from_dict(raw_scenario(sweep, point, partition_duration_us(point, seed)))
+        return from_dict(build_scenario_dict(sweep, point, partition_duration_us(point, seed)))
     except InputError as error:
         where = f"variant {point.variant.label!r}, {point.nodes} nodes, duration {point.duration}"
         raise InputError(f"{error} ({where})") from None
@@ -304,7 +306,7 @@ def partition_duration_us(point: Point, seed: int) -> int:
     return duration_us(point.duration, "duration")
 
 
-def raw_scenario(sweep: Sweep, point: Point, us: int) -> dict[str, Any]:
+def build_scenario_dict(sweep: Sweep, point: Point, us: int) -> dict[str, Any]:
     """Build the scenario of a point as a dictionary, with a partition of `us` microseconds."""
     variant = point.variant
     raw: dict[str, Any] = {**sweep.base, **point.base, **variant.base}
@@ -320,7 +322,7 @@ def raw_scenario(sweep: Sweep, point: Point, us: int) -> dict[str, Any]:
     return raw
 
 
-def key_of(point: Point, seed: int) -> str:
+def trial_key(point: Point, seed: int) -> str:
     """Return the key that identifies a trial within its sweep."""
     return f"{point.variant.label}|{point.nodes}|{point.duration}|{seed:06d}"
 
@@ -332,7 +334,7 @@ def coordinates(sweep: Sweep, point: Point, scenario: Scenario, seed: int) -> Ro
     """
     partition_us = 0 if point.variant.shape == "none" else partition_duration_us(point, seed)
     return {
-        "key": key_of(point, seed),
+        "key": trial_key(point, seed),
         "label": point.variant.label,
         "policy": point.variant.policy,
         "shape": point.variant.shape if partition_us else "none",
@@ -341,11 +343,13 @@ def coordinates(sweep: Sweep, point: Point, scenario: Scenario, seed: int) -> Ro
         "duration_us": partition_us,
         "seed": seed,
         "scenario": scenario.digest(),
-        **axis_columns(point.line, point.variant.policy, point.over),
+        **axis_result_columns(point.line, point.variant.policy, point.over),
     }
 
 
-def apply_until_interval(sweep: Sweep, until_interval: str | None, max_seeds: int | None) -> Sweep:
+def apply_seed_stopping_options(
+    sweep: Sweep, until_interval: str | None, max_seeds: int | None
+) -> Sweep:
     """Return the sweep with the options `--until-interval` and `--max-seeds` applied.
 
     If the sweep already has a stopping rule, that rule's seed limit becomes the initial number of
@@ -358,13 +362,13 @@ def apply_until_interval(sweep: Sweep, until_interval: str | None, max_seeds: in
             )
         return sweep
     initial_seeds = sweep.until.max_seeds if sweep.until else sweep.seeds
-    until = parse_until(until_interval, initial_seeds, max_seeds)
+    until = parse_stopping_rule(until_interval, initial_seeds, max_seeds)
     wanted = msgspec.structs.replace(sweep, seeds=initial_seeds, until=until)
     wanted.validate()
     return wanted
 
 
-def extend_sweep(
+def add_metrics_and_axes_to_sweep(
     sweep: Sweep, measures: Iterable[str], over: Mapping[str, tuple[Any, ...]]
 ) -> Sweep:
     """Return the sweep with additional custom metrics and axes. Raises InputError if the result is
@@ -389,7 +393,7 @@ def sweep_to_dict(sweep: Sweep) -> dict[str, Any]:
     return plain
 
 
-def backward_compatible_spec(sweep: Sweep) -> dict[str, Any]:
+def spec_without_display_names_and_unused_fields(sweep: Sweep) -> dict[str, Any]:
     """Convert a sweep to plain data without display names and unused newer fields.
 
     Default directory names are derived from this form, so directories of earlier versions are still
@@ -407,7 +411,7 @@ def backward_compatible_spec(sweep: Sweep) -> dict[str, Any]:
     return plain
 
 
-def dashboard_title(sweep: Sweep) -> str:
+def ray_dashboard_actor_name(sweep: Sweep) -> str:
     """Return the name of a sweep's actors in the Ray dashboard.
 
     The name lists the sweep's policies, as in `etcd+redis`. With more than four policies, it is the
@@ -436,7 +440,7 @@ def sweep_from_dict(raw: dict[str, Any], name: str) -> Sweep:
     return sweep
 
 
-def sweep_of(manifest: dict[str, Any]) -> Sweep:
+def sweep_from_manifest(manifest: dict[str, Any]) -> Sweep:
     """Return the sweep stored in a manifest. Raises InputError if this version cannot read it."""
     try:
         return msgspec.convert(manifest["spec"], Sweep)
@@ -453,11 +457,11 @@ def variant_display_names(manifest: dict[str, Any], nodes: int) -> dict[str, str
     """
     if manifest["kind"] != "sweep":
         return {}
-    variants = [point.variant for point in points(sweep_of(manifest))]
+    variants = [point.variant for point in points(sweep_from_manifest(manifest))]
     return {variant.label: variant.name_at(nodes) for variant in variants}
 
 
-def _as_list(value: Any) -> list[Any]:
+def _list_or_empty(value: Any) -> list[Any]:
     """Return `value` if it is a list, and otherwise an empty list. msgspec reports the error
     later.
     """
@@ -473,7 +477,9 @@ def _convert_sweep_units(raw: dict[str, Any]) -> dict[str, Any]:
         if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
             raise invalid_value(part, items, f"tables [[{part}]]")
         out[part] = [{**item, "base": convert_units(item.get("base", {}))} for item in items]
-    for duration in (entry for grid in out["grids"] for entry in _as_list(grid.get("durations"))):
+    for duration in (
+        entry for grid in out["grids"] for entry in _list_or_empty(grid.get("durations"))
+    ):
         if not isinstance(duration, str):
             raise invalid_value(
                 "durations", duration, 'a duration with its unit, as text: "200ms", "10s"'

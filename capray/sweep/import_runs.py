@@ -97,7 +97,7 @@ def import_runs(
         )
         name = f"{len(runs):04d}-{file.name}"
         run = msgspec.structs.replace(run, seed=seed, history=name)
-        rows.append(_build_row(run, record_of(run, file)))
+        rows.append(_build_row(run, read_record_of_run(run, file)))
         runs.append(run)
         files[name] = file
     spec = {"runs": [_run_to_dict(run) for run in runs]}
@@ -121,7 +121,7 @@ def _run_to_dict(run: RecordedRun) -> dict[str, Any]:
     return plain if run.origin else {name: plain[name] for name in plain if name != "origin"}
 
 
-def runs_of(manifest: dict[str, Any]) -> list[RecordedRun]:
+def runs_listed_in_manifest(manifest: dict[str, Any]) -> list[RecordedRun]:
     """Return the imported runs that a manifest lists."""
     return msgspec.convert(manifest["spec"]["runs"], list[RecordedRun])
 
@@ -132,29 +132,31 @@ def remeasure_runs(manifest: dict[str, Any], directory: Path) -> list[Row]:
     Raises InputError if a history cannot be read.
     """
     rows = [
-        _build_row(run, record_of(run, directory / FOLDER / run.history))
-        for run in runs_of(manifest)
+        _build_row(run, read_record_of_run(run, directory / FOLDER / run.history))
+        for run in runs_listed_in_manifest(manifest)
     ]
     return sorted(rows, key=lambda row: str(row["key"]))
 
 
-def first_run_per_label(manifest: dict[str, Any], directory: Path) -> Iterator[tuple[str, Record]]:
+def iter_first_record_per_label(
+    manifest: dict[str, Any], directory: Path
+) -> Iterator[tuple[str, Record]]:
     """Yield a title and the record of the first run of each label, for the report's timelines."""
     seen: set[str] = set()
-    for run in runs_of(manifest):
+    for run in runs_listed_in_manifest(manifest):
         if run.label not in seen:
             seen.add(run.label)
             yield (
                 f"{run.label}, {run.nodes} nodes, {run.duration} partition, recorded",
-                record_of(run, directory / FOLDER / run.history),
+                read_record_of_run(run, directory / FOLDER / run.history),
             )
 
 
-def record_of(run: RecordedRun, file: Path) -> Record:
+def read_record_of_run(run: RecordedRun, file: Path) -> Record:
     """Read the history of an imported run into a `Record`. Raises InputError for an invalid
     file.
     """
-    history = as_registers(_shift_times(read_history(file), run.origin))
+    history = as_registers(_subtract_time_origin(read_history(file), run.origin))
     return _build_record(run.label, run.nodes, history, run.faults, run.placement, run.seed)
 
 
@@ -185,7 +187,7 @@ def _build_record(
     )
 
 
-def _shift_times(history: list[Operation], origin: int) -> list[Operation]:
+def _subtract_time_origin(history: list[Operation], origin: int) -> list[Operation]:
     """Subtract `origin` from all times of the history in place, and return the history."""
     if origin:
         for op in history:
@@ -217,8 +219,8 @@ def _build_row(run: RecordedRun, record: Record) -> Row:
 def _read_run_descriptions(source: Path) -> Iterator[tuple[Path, RecordedRun]]:
     if source.is_dir() or source.name == "index.json":
         folder = source if source.is_dir() else source.parent
-        for name, entry in real_server_index(folder).items():
-            record = real_server_record(name, folder)
+        for name, entry in read_real_server_run_index(folder).items():
+            record = read_real_server_record(name, folder)
             run = RecordedRun(
                 label=f"{entry['system']} {entry['variant']}",
                 nodes=record.nodes,
@@ -258,21 +260,26 @@ def _parse_run_table(table: dict[str, Any], source: Path) -> tuple[Path, Recorde
     history_file = read_file(path)
     history = history_file.operations
     _require_64_bit_integers(path, history_file)
-    nodes = table.get("nodes", max(count_nodes(history, ()), _count_named_nodes(described)))
+    nodes = table.get(
+        "nodes", max(count_nodes(history, ()), _infer_node_count_from_faults(described))
+    )
     if nodes == 0 and "nodes" not in table:
         raise InputError(
             "nodes: this field is required, because no operation or fault names a node"
         )
     if not isinstance(nodes, int) or isinstance(nodes, bool) or nodes < 1:
         raise invalid_value("nodes", nodes, "a whole number of 1 or more")
-    faults = [_parse_fault_window(_convert_clock_time(raw, history), nodes) for raw in described]
+    faults = [
+        _parse_fault_window(_convert_fault_timestamp_to_us(raw, history), nodes)
+        for raw in described
+    ]
     named = [op.node for op in history if op.node is not None and not 0 <= op.node < nodes]
     if named:
         raise invalid_value(
             "nodes", nodes, f"a larger cluster, because the history names node {named[0]}"
         )
-    _require_fault_overlap(history, faults)
-    origin = _time_origin(history)
+    _require_fault_to_overlap_history(history, faults)
+    origin = _find_unix_time_origin(history)
     for fault in faults:
         fault.at -= origin
         fault.until = None if fault.until is None else fault.until - origin
@@ -304,7 +311,7 @@ def _require_64_bit_integers(path: Path, file: HistoryFile) -> None:
                     raise InputError(f"{path}:{file.line(i)}: {problem}") from None
 
 
-def _time_origin(history: Sequence[Operation]) -> int:
+def _find_unix_time_origin(history: Sequence[Operation]) -> int:
     """Return the whole second in which a history with Unix timestamps starts, in microseconds, or 0
     if the history has relative times.
     """
@@ -312,7 +319,9 @@ def _time_origin(history: Sequence[Operation]) -> int:
     return begins - begins % 1_000_000 if begins >= EPOCH_US else 0
 
 
-def _require_fault_overlap(history: Sequence[Operation], faults: Sequence[FaultWindow]) -> None:
+def _require_fault_to_overlap_history(
+    history: Sequence[Operation], faults: Sequence[FaultWindow]
+) -> None:
     """Raise InputError if no fault overlaps the history, which suggests that their clocks
     differ.
     """
@@ -335,7 +344,7 @@ def _format_seconds(us: int) -> str:
     return f"{us / 1_000_000:.6f}".rstrip("0").rstrip(".") + " s"
 
 
-def _count_named_nodes(described: list[Any]) -> int:
+def _infer_node_count_from_faults(described: list[Any]) -> int:
     """Return one more than the highest node number in the fault tables, or 0 if they name no node.
 
     Malformed tables are skipped here and reported later.
@@ -348,7 +357,7 @@ def _count_named_nodes(described: list[Any]) -> int:
     return max(named)
 
 
-def _convert_clock_time(raw: Any, history: Sequence[Operation]) -> Any:
+def _convert_fault_timestamp_to_us(raw: Any, history: Sequence[Operation]) -> Any:
     """Convert a fault's `at` to microseconds if it is a timestamp or a time of day.
 
     A time of day is placed on the day that brings it closest to the start of the history.
@@ -383,10 +392,10 @@ def _parse_fault_window(raw: Any, nodes: int) -> FaultWindow:
         accepts = "the partition's actual groups (0,1|2,3,4) or its blocked links (0-3, 1>2)"
         raise invalid_value("shape", fault.shape, accepts)
     cut = resolve(fault.shape, nodes, 0, fault.numbers)
-    return _partition_window(fault.at_us, until, fault.shape, cut.groups, cut.blocked)
+    return _build_partition_fault_window(fault.at_us, until, fault.shape, cut.groups, cut.blocked)
 
 
-def _partition_window(
+def _build_partition_fault_window(
     at: int, until: int | None, shape: str, groups: Groups, blocked: Any = ()
 ) -> FaultWindow:
     window = FaultWindow(kind="partition", at=at, until=until, shape=shape)
@@ -406,13 +415,13 @@ def record_from_history(
     """Build a record from a history with one complete partition into `groups`, lasting from
     `cut_us` to `heal_us`. The operations are not changed or reordered.
     """
-    window = _partition_window(
+    window = _build_partition_fault_window(
         cut_us, heal_us, "|".join(",".join(map(str, group)) for group in groups), groups
     )
     return _build_record(name, nodes, list(history), [window], placement or {})
 
 
-def real_server_index(folder: str | Path) -> dict[str, dict[str, Any]]:
+def read_real_server_run_index(folder: str | Path) -> dict[str, dict[str, Any]]:
     """Read the index.json of a folder of recorded histories, and return its runs by name.
 
     Raises InputError if the file is unreadable or a run lacks a required field.
@@ -431,16 +440,16 @@ def real_server_index(folder: str | Path) -> dict[str, dict[str, Any]]:
     return index
 
 
-def real_server_record(name: str, folder: str | Path) -> Record:
+def read_real_server_record(name: str, folder: str | Path) -> Record:
     """Build the record of one recorded run from `<folder>/<name>.jsonl.gz` and index.json.
 
     Raises InputError if the index has no such run.
     """
-    index = real_server_index(folder)
+    index = read_real_server_run_index(folder)
     if name not in index:
         raise invalid_value("run", name, "one of " + ", ".join(index))
     run = index[name]
-    sides = [sorted(map(_node_number, run[side])) for side in ("minority", "majority")]
+    sides = [sorted(map(_parse_jepsen_node_number, run[side])) for side in ("minority", "majority")]
     return record_from_history(
         run["system"],
         read_history(Path(folder) / f"{name}.jsonl.gz"),
@@ -448,13 +457,13 @@ def real_server_record(name: str, folder: str | Path) -> Record:
         *(_seconds_to_us(run["t_cut"]), _seconds_to_us(run["t_heal"])),
         tuple(map(tuple, sides)),
         {
-            key: tuple(map(_node_number, servers))
+            key: tuple(map(_parse_jepsen_node_number, servers))
             for key, servers in run.get("replicas", {}).items()
         },
     )
 
 
-def _node_number(server: str) -> int:
+def _parse_jepsen_node_number(server: str) -> int:
     """Convert a Jepsen node name to a node number, so that `n1` becomes 0."""
     return int(server[1:]) - 1
 

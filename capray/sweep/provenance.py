@@ -24,9 +24,14 @@ from capray.plain_data import Row
 from capray.replica.user_modules import MAIN
 from capray.scenario.faults import load_user_fault_kind
 from capray.scenario.scenario import Scenario
-from capray.sweep.study_registry import module_of
+from capray.sweep.study_registry import import_study_module
 from capray.sweep.user_measures import load_user_measure
-from capray.sweep.user_sources import MAIN_FILE, sources_from, sources_of_main, sources_of_profile
+from capray.sweep.user_sources import (
+    MAIN_FILE,
+    extract_definitions_from_main_script,
+    read_module_and_local_import_sources,
+    read_profile_and_client_sources,
+)
 
 # These folders only display results, so a change in them cannot change a row. Every other Python
 # file of the package is part of capray's digest, which therefore covers a new folder by default.
@@ -48,20 +53,22 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
     owners: list[Any] = list(classes)
     owners += map(load_user_measure, fields.get("measures", ()))
     owners += map(load_user_fault_kind, sorted(_custom_fault_kinds(spec)))
-    sources = sources_of_main([owner.__qualname__ for owner in owners if owner.__module__ == MAIN])
+    sources = extract_definitions_from_main_script(
+        [owner.__qualname__ for owner in owners if owner.__module__ == MAIN]
+    )
     study = str(fields.get("study", ""))
-    modules = [module_of(study)] if ":" in study else []
+    modules = [import_study_module(study)] if ":" in study else []
     for module in (*modules, *(sys.modules[owner.__module__] for owner in owners)):
-        sources.update(sources_from(module))
+        sources.update(read_module_and_local_import_sources(module))
     for policy in classes:
-        sources.update(sources_of_profile(policy))
+        sources.update(read_profile_and_client_sources(policy))
     optional = {"sources": sources, "read as": "; ".join(NOTED)}
     present = {name: value for name, value in optional.items() if value}
-    return {"capray": capray_digest(), METRICS_REVISION: REVISION, **present}
+    return {"capray": capray_source_digest(), METRICS_REVISION: REVISION, **present}
 
 
 @cache
-def capray_digest() -> str:
+def capray_source_digest() -> str:
     """Return a digest of the capray source files that can affect results."""
     package = Path(__file__).parents[1]
     state = hashlib.blake2b(digest_size=8)
@@ -84,13 +91,15 @@ def _custom_fault_kinds(spec: Any) -> set[str]:
     )
 
 
-def sources_of(policy: str) -> dict[str, str]:
+def custom_policy_source_files(policy: str) -> dict[str, str]:
     """Return the source files of a custom policy, by their paths relative to Python's import path.
 
     The result is empty for a built-in policy. Raises InputError for an unknown policy.
     """
     policy_class = Scenario(policy=policy).policy_class
-    return sources_from(sys.modules[policy_class.__module__]) | sources_of_profile(policy_class)
+    return read_module_and_local_import_sources(
+        sys.modules[policy_class.__module__]
+    ) | read_profile_and_client_sources(policy_class)
 
 
 def code_digest(text: str) -> str:
@@ -120,7 +129,9 @@ def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[st
     return sorted(name for name in names if there.get(name) != now.get(name))
 
 
-def trials_to_recheck(manifest: Mapping[str, Any], rows: Iterable[Row]) -> Iterable[Row]:
+def rows_to_rerun_before_resuming(
+    manifest: Mapping[str, Any], rows: Iterable[Row]
+) -> Iterable[Row]:
     """Return the stored rows that must give the same results again before a sweep may resume.
 
     A corrected metric can change one trial in a hundred, so a sample is not enough after a
@@ -150,7 +161,7 @@ def _rerun_cost(row: Row) -> tuple[int, bool, int, str]:
     return row.get("nodes") or 0, partition_us == 0, partition_us, str(row["key"])
 
 
-def first_change(there: Mapping[str, Any], now: Row) -> str:
+def describe_first_row_difference(there: Mapping[str, Any], now: Row) -> str:
     """Describe the first value that differs between a stored row and its rerun, or return "".
 
     Wall-clock times are ignored, and so are columns that only one row has, because newer versions

@@ -61,7 +61,7 @@ class RanOnLog:
                 entry = msgspec.json.decode(line, type=_LogLine)
                 self.entries[entry.key] = entry
 
-    def add_unlogged(self, keys: Iterable[str], engine: str) -> None:
+    def attribute_unlogged_rows_to_engine(self, keys: Iterable[str], engine: str) -> None:
         """Attribute the rows that have no line to `engine`, the engine that their manifest names.
 
         Such rows come from a release that did not write this file. In those releases, the engine
@@ -86,11 +86,11 @@ class RanOnLog:
         )
         self._append([entry(key) for key in keys])
 
-    def awaits_actors(self, key: str) -> bool:
+    def awaits_cross_check_on_actors(self, key: str) -> bool:
         """Return whether the row `key` is preliminary until its trial has run on node actors."""
         return key in self.entries and self.entries[key].awaits_actors
 
-    def totals(self, keys: Collection[str]) -> dict[str, Any]:
+    def count_trials_by_where_they_ran(self, keys: Collection[str]) -> dict[str, Any]:
         """Return the manifest's fields that say where the trials of the rows `keys` ran."""
         entries = [self.entries[key] for key in keys]
         counts = Counter(entry.ran_on for entry in entries)
@@ -99,7 +99,7 @@ class RanOnLog:
             "machines": max((entry.machines for entry in entries), default=1),
             "cross_checked": sum(entry.cross_checked for entry in entries),
             "predicted": sum(entry.predicted for entry in entries),
-            "nodes_per_actor": _find_nodes_per_actor(entries),
+            "nodes_per_actor": _max_nodes_per_actor_by_cluster_size(entries),
         }
 
     def _append(self, entries: list[_LogLine]) -> None:
@@ -110,7 +110,7 @@ class RanOnLog:
             self.entries.update((entry.key, entry) for entry in entries)
 
 
-def _find_nodes_per_actor(entries: list[_LogLine]) -> dict[str, int]:
+def _max_nodes_per_actor_by_cluster_size(entries: list[_LogLine]) -> dict[str, int]:
     """Map each cluster size to the most nodes that one actor hosted, which is 0 without actors.
 
     The result is empty if the size of some trial is unknown, because it could then be wrong.
@@ -150,10 +150,10 @@ def describe_where_trials_ran(manifest: Mapping[str, Any]) -> str:
             f". In {_count_with_noun(predicted, 'trial')}, the node actors ran ahead on the "
             "messages that the first run predicted, and the network actor verified every message"
         )
-    return f"{sentence}.{_describe_cluster_sizes(manifest.get('nodes_per_actor'))}"
+    return f"{sentence}.{_describe_actor_use_by_cluster_size(manifest.get('nodes_per_actor'))}"
 
 
-def _describe_cluster_sizes(nodes_per_actor: object) -> str:
+def _describe_actor_use_by_cluster_size(nodes_per_actor: object) -> str:
     """Return a space and a sentence for each way in which the cluster sizes used actors."""
     if not isinstance(nodes_per_actor, Mapping) or not any(nodes_per_actor.values()):
         return ""

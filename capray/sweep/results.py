@@ -44,8 +44,8 @@ from capray.atomic_write import TEMPORARY, remove_temporary_files, replace_file
 from capray.errors import UNWRITABLE, InputError, invalid_value
 from capray.plain_data import Row
 from capray.real.stored_records import holds_only_server_logs
-from capray.sweep.export_tables import TABLES, natural_order, write_tables
-from capray.sweep.provenance import first_change, trials_to_recheck
+from capray.sweep.export_tables import TABLES, row_positions_in_table_order, write_tables
+from capray.sweep.provenance import describe_first_row_difference, rows_to_rerun_before_resuming
 from capray.sweep.storage.manifest import (
     FORMAT,
     SOURCES,
@@ -54,19 +54,22 @@ from capray.sweep.storage.manifest import (
     sort_manifest_keys,
     source_digests,
 )
-from capray.sweep.storage.resume_checks import describe_mismatch, first_difference
+from capray.sweep.storage.resume_checks import (
+    describe_first_difference,
+    describe_why_sweep_cannot_resume,
+)
 from capray.sweep.storage.rows import (
     LazyRows,
     digest,
-    require_coordinates,
-    resolve_column,
+    require_coordinate_columns,
+    resolve_metric_column,
     sort_rows_by_key,
 )
 from capray.sweep.storage.trial_lines import (
     append_row,
-    index_rows,
+    index_row_offsets_by_key,
     parse_json_line,
-    read_rows_at,
+    read_rows_at_offsets,
     repair_last_line,
     summarize_error,
 )
@@ -80,12 +83,12 @@ __all__ = [
     "LazyRows",
     "Results",
     "Row",
+    "describe_first_difference",
     "digest",
-    "first_difference",
     "new_manifest",
     "parse_json_line",
-    "require_coordinates",
-    "resolve_column",
+    "require_coordinate_columns",
+    "resolve_metric_column",
     "sort_rows_by_key",
 ]
 
@@ -176,7 +179,7 @@ class Results:
         Raises:
             InputError: A line of trials.jsonl is invalid, other than an incomplete last line.
         """
-        return list(read_rows_at(self.trials_path, sorted(self.index().values())))
+        return list(read_rows_at_offsets(self.trials_path, sorted(self.index().values())))
 
     def ordered(self) -> LazyRows:
         """Return all finished trials without loading them into memory.
@@ -218,7 +221,7 @@ class Results:
         Raises:
             InputError: The file trials.jsonl is unreadable or has an invalid line.
         """
-        return index_rows(self.trials_path)
+        return index_row_offsets_by_key(self.trials_path)
 
     def complete(self) -> bool:
         """Return whether the sweep has finished, as shown by a hash of the results in
@@ -227,7 +230,7 @@ class Results:
         return bool(self.manifest().get("digest"))
 
     # ---- writing ---------------------------------------------------------------------------------
-    def _output_error(self, accepts: str, why: str = "") -> InputError:
+    def _build_unusable_directory_error(self, accepts: str, why: str = "") -> InputError:
         """Build the InputError that explains why this directory cannot be used for output."""
         return invalid_value("out", str(self.path), f"{accepts}, because {why}" if why else accepts)
 
@@ -241,7 +244,7 @@ class Results:
         directory for a sweep.
         """
         with self.open_for_writing(manifest, again, fresh) as index:
-            yield list(read_rows_at(self.trials_path, sorted(index.values())))
+            yield list(read_rows_at_offsets(self.trials_path, sorted(index.values())))
 
     @contextmanager
     def open_for_writing(
@@ -264,21 +267,21 @@ class Results:
                 results, or the directory cannot be written.
         """
         if self.path.exists() and not self.path.is_dir():
-            raise self._output_error("a directory, but this is a file")
+            raise self._build_unusable_directory_error("a directory, but this is a file")
         lock_path = self.path / ".lock"
         had_lock_file = lock_path.exists()
         try:
             self.path.mkdir(parents=True, exist_ok=True)
             lock = os.open(lock_path, os.O_CREAT | os.O_RDWR, 0o644)
         except OSError as error:
-            raise self._output_error(
+            raise self._build_unusable_directory_error(
                 f"a directory that can be written ({summarize_error(error)})"
             ) from None
         try:
             try:
                 self._lock_and_prepare(lock, manifest, fresh)
                 index = self.index()
-                self._require_same_results(manifest, index, again)
+                self._require_rerun_to_match_stored_rows(manifest, index, again)
             except InputError:
                 if not had_lock_file:  # leave a rejected directory unchanged
                     lock_path.unlink(missing_ok=True)
@@ -301,7 +304,7 @@ class Results:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
-            raise self._output_error(
+            raise self._build_unusable_directory_error(
                 "a directory that no other capray process is writing"
             ) from None
         if fresh and self.manifest_path.exists():
@@ -321,21 +324,21 @@ class Results:
         that the argument `manifest` describes.
         """
         if self.manifest_path.exists():
-            if mismatch := describe_mismatch(self.path, manifest):
-                raise self._output_error(NEW_DIRECTORY_HINT, mismatch)
+            if mismatch := describe_why_sweep_cannot_resume(self.path, manifest):
+                raise self._build_unusable_directory_error(NEW_DIRECTORY_HINT, mismatch)
         elif self.path.exists() and not self.path.is_dir():
-            raise self._output_error("a directory, but this is a file")
+            raise self._build_unusable_directory_error("a directory, but this is a file")
         elif self.path.exists() and any(
             p.name not in (".lock", "manifest.json.part", SOURCES)
             and not p.match(TEMPORARY)
             and not holds_only_server_logs(p)  # A failed start on real servers leaves these.
             for p in self.path.iterdir()
         ):
-            raise self._output_error(
+            raise self._build_unusable_directory_error(
                 "a new or empty directory, or the results directory of this sweep"
             )
 
-    def _require_same_results(
+    def _require_rerun_to_match_stored_rows(
         self, manifest: dict[str, Any], index: dict[str, int], rerun: RerunTrial | None
     ) -> None:
         """Raise InputError if the stored rows come from different capray code and a rerun of one
@@ -352,15 +355,17 @@ class Results:
         if rerun is None:
             if stored.get("version") == manifest.get("version"):
                 return
-            difference = first_difference(stored.get("version"), manifest.get("version"), "version")
-            raise self._output_error(NEW_DIRECTORY_HINT, difference)
-        for row in trials_to_recheck(stored, LazyRows(self.trials_path, index)):
+            difference = describe_first_difference(
+                stored.get("version"), manifest.get("version"), "version"
+            )
+            raise self._build_unusable_directory_error(NEW_DIRECTORY_HINT, difference)
+        for row in rows_to_rerun_before_resuming(stored, LazyRows(self.trials_path, index)):
             self.require_same_row(row, rerun(dict(row)))
 
     def require_same_row(self, there: Mapping[str, Any], now: Row) -> None:
         """Raise InputError if the stored row `there` differs from the recomputed row `now`."""
-        if change := first_change(there, now):
-            raise self._output_error(
+        if change := describe_first_row_difference(there, now):
+            raise self._build_unusable_directory_error(
                 NEW_DIRECTORY_HINT, f"the stored trials give different results now: {change}"
             )
 
@@ -419,10 +424,10 @@ class Results:
         changed.
         """
 
-        def run_details(fields: dict[str, Any]) -> list[Any]:
+        def command_engine_and_seeds(fields: dict[str, Any]) -> list[Any]:
             return [fields.get("command"), fields.get("engine"), fields["spec"].get("seeds")]
 
-        if run_details(self.manifest()) != run_details(manifest):
+        if command_engine_and_seeds(self.manifest()) != command_engine_and_seeds(manifest):
             self.write_manifest(manifest)
 
     def digest_if_complete(self, manifest: dict[str, Any], trials: int) -> str:
@@ -455,7 +460,7 @@ class Results:
         if isinstance(ordered, LazyRows):
             table: Sequence[Row] = ordered.in_table_order()
         else:
-            table = [ordered[at] for at in natural_order(ordered)]
+            table = [ordered[at] for at in row_positions_in_table_order(ordered)]
         write_tables(table, self.path, TABLES, manifest)
         # The digest marks the sweep as complete, so it is written after the tables.
         manifest = {**manifest, "digest": digest(ordered), "trials": len(ordered)}

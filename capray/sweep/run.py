@@ -32,13 +32,13 @@ from capray.scenario.scenario import Scenario
 from capray.sweep.grid import (
     Point,
     Sweep,
+    build_trial_scenario,
     coordinates,
-    dashboard_title,
     inline_sweep_sample_files,
-    key_of,
     points,
-    scenario_of,
+    ray_dashboard_actor_name,
     sweep_to_dict,
+    trial_key,
 )
 from capray.sweep.provenance import build_provenance
 from capray.sweep.ran_on import RanOnLog
@@ -48,9 +48,9 @@ from capray.sweep.trial_replay import replay_command
 from capray.sweep.user_measures import (
     Function,
     RowBuilder,
-    add_user_measures,
     load_user_measures,
     register_user_measures,
+    row_builder_with_user_measures,
 )
 
 if TYPE_CHECKING:
@@ -65,7 +65,7 @@ def make_row_builder(sweep: Sweep) -> Callable[[Scenario, Record], Row]:
     The row comes from the sweep's study or from `build_default_row`, plus any custom metrics.
     """
     if not sweep.study:
-        return add_user_measures(build_default_row, sweep.measures)
+        return row_builder_with_user_measures(build_default_row, sweep.measures)
     return RowBuilder(load_study(sweep.study).row_of, load_user_measures(sweep.measures))
 
 
@@ -77,13 +77,13 @@ def build_default_row(scenario: Scenario, record: Record) -> Row:
     return {"record": record.digest(), **measure(record, needs=needs), **real_columns(record)}
 
 
-def traced_window(scenario: Scenario) -> tuple[int, int]:
+def message_trace_window(scenario: Scenario) -> tuple[int, int]:
     """Return the time window around the first fault in which messages are traced for display."""
     at = scenario.faults[0].at_us if scenario.faults else 0
     return max(0, at - TRACED_US[0]), at + TRACED_US[1]
 
 
-def run_one(sweep: Sweep, point: Point, seed: int) -> tuple[Row, Record]:
+def run_one_trial(sweep: Sweep, point: Point, seed: int) -> tuple[Row, Record]:
     """Simulate one trial of a sweep in this process, and return its row and its record.
 
     The record includes the messages around the start of the first fault. Exceptions from the policy
@@ -91,8 +91,10 @@ def run_one(sweep: Sweep, point: Point, seed: int) -> tuple[Row, Record]:
     """
     from capray.simulation.trial import simulate
 
-    scenario = scenario_of(sweep, point, seed)
-    record = simulate(msgspec.structs.replace(scenario, trace_us=traced_window(scenario)), seed)
+    scenario = build_trial_scenario(sweep, point, seed)
+    record = simulate(
+        msgspec.structs.replace(scenario, trace_us=message_trace_window(scenario)), seed
+    )
     place = coordinates(sweep, point, scenario, seed)
     return {**place, **make_row_builder(sweep)(scenario, record)}, record
 
@@ -102,7 +104,7 @@ def run_one(sweep: Sweep, point: Point, seed: int) -> tuple[Row, Record]:
 Progress = Callable[..., None]
 
 
-def manifest_of(sweep: Sweep, engine: str, command: str) -> dict[str, Any]:
+def build_sweep_manifest(sweep: Sweep, engine: str, command: str) -> dict[str, Any]:
     """Build the manifest of a sweep's results directory."""
     spec = {
         name: value
@@ -184,17 +186,19 @@ def run_sweep(
     planned = points(sweep)
     stage = Stage(sweep, planned, sweep.first_seed, sweep.seeds)
     results = Results(directory)
-    manifest = manifest_of(sweep, where.engine, command)
+    manifest = build_sweep_manifest(sweep, where.engine, command)
     with ExitStack() as engine_scope:
-        opened = _open_engine(sweep, where, stage, results, progress)
+        opened = _create_sweep_engine(sweep, where, stage, results, progress)
         engine_scope.enter_context(opened)
-        remeasure = partial(_measure_again, sweep, results) if is_real(manifest) else None
+        remeasure = (
+            partial(_remeasure_stored_real_trial, sweep, results) if is_real(manifest) else None
+        )
         with results.open_for_writing(
             manifest, remeasure or partial(rerun_row, sweep), fresh
         ) as index:
-            _remove_busy_trials(results, manifest, index)
+            _remove_trials_disturbed_by_machine_load(results, manifest, index)
             running = _RunningSweep(results, manifest, sweep, index, progress)
-            running.run_stages(stage, opened)
+            running.run_and_add_seeds_until_precise(stage, opened)
             if running.failed:
                 summary = f"{running.failed} of {running.total} trials failed"
                 summary += f", the first with {running.first_error!r}"
@@ -205,18 +209,18 @@ def run_sweep(
                 "" if running.has_run_trials else results.digest_if_complete(manifest, len(index))
             )
             if not digest:
-                manifest |= running.site_totals()
+                manifest |= running.count_trials_by_where_they_ran()
                 results.write_manifest(manifest)  # The report, which `ended` starts, reads it.
             ended()
             return digest or results.finish(manifest), LazyRows(results.trials_path, index)
 
 
-def _open_engine(
+def _create_sweep_engine(
     sweep: Sweep, where: EngineConfig, stage: Stage, results: Results, progress: Progress | None
 ) -> Engine | RealEngine:
     """Create the sweep's engine. The engine `real` first checks that it can run every trial."""
     if where.engine != REAL:
-        return Engine(where, dashboard_title(sweep))
+        return Engine(where, ray_dashboard_actor_name(sweep))
     from capray.real.engine import RealEngine
 
     if sweep.study:
@@ -225,15 +229,17 @@ def _open_engine(
     return RealEngine(where, results.path, stage.jobs, show_status)
 
 
-def _measure_again(sweep: Sweep, results: Results, row: Row) -> Row:
+def _remeasure_stored_real_trial(sweep: Sweep, results: Results, row: Row) -> Row:
     """Return the row that the current code computes from the stored record of a real trial."""
-    point = next(point for point in points(sweep) if key_of(point, row["seed"]) == row["key"])
-    scenario = scenario_of(sweep, point, row["seed"])
+    point = next(point for point in points(sweep) if trial_key(point, row["seed"]) == row["key"])
+    scenario = build_trial_scenario(sweep, point, row["seed"])
     measured = make_row_builder(sweep)(scenario, load_record(results.path, row["record"]))
     return {**coordinates(sweep, point, scenario, row["seed"]), **measured}
 
 
-def _remove_busy_trials(results: Results, manifest: dict[str, Any], index: dict[str, int]) -> None:
+def _remove_trials_disturbed_by_machine_load(
+    results: Results, manifest: dict[str, Any], index: dict[str, int]
+) -> None:
     """Remove the trials of a complete real sweep that a busy machine disturbed, to repeat them."""
     if not (is_real(manifest) and results.complete()):
         return
@@ -249,8 +255,8 @@ def rerun_row(sweep: Sweep, row: Row) -> Row:
 
     If the trial fails, the `record` column holds the reason.
     """
-    point = next(point for point in points(sweep) if key_of(point, row["seed"]) == row["key"])
-    scenario = scenario_of(sweep, point, row["seed"])
+    point = next(point for point in points(sweep) if trial_key(point, row["seed"]) == row["key"])
+    scenario = build_trial_scenario(sweep, point, row["seed"])
     [(_, outcome, _)] = run_local([(0, scenario, row["seed"])], make_row_builder(sweep))
     place = coordinates(sweep, point, scenario, row["seed"])
     if isinstance(outcome, TrialFailure):
@@ -273,22 +279,22 @@ class Stage:
         self.jobs: list[Job] = []
         self.places: list[list[Point]] = []
         numbers: dict[tuple[str, int], int] = {}
-        scenarios = [scenario_of(sweep, point, first) for point in chosen]
+        scenarios = [build_trial_scenario(sweep, point, first) for point in chosen]
         for seed in range(first, first + seeds):
             for point, scenario in zip(chosen, scenarios):
                 if not point.has_seed(seed - sweep.first_seed):
                     continue
                 if point.duration in FIELD_DURATIONS:
-                    scenario = scenario_of(sweep, point, seed)
+                    scenario = build_trial_scenario(sweep, point, seed)
                 number = numbers.setdefault((scenario.digest(), seed), len(self.jobs))
                 if number == len(self.jobs):
                     self.jobs.append(Job(number, scenario, seed))
                     self.places.append([])
                 self.places[number].append(point)
 
-    def keys_of(self, number: int) -> list[str]:
+    def row_keys_of_job(self, number: int) -> list[str]:
         """Return the keys of the rows that the job `number` produces."""
-        return [key_of(point, self.jobs[number].seed) for point in self.places[number]]
+        return [trial_key(point, self.jobs[number].seed) for point in self.places[number]]
 
 
 class _RunningSweep:
@@ -311,15 +317,15 @@ class _RunningSweep:
         self.first_error = ""  # the last line of the first failed trial's error
         self.stopping_values: dict[str, Any] = {}  # the stopping rule's metric, by trial key
         for row in LazyRows(results.trials_path, index) if sweep.until else ():
-            self.note_stopping_metric(row)
+            self.store_stopping_rule_metric_value(row)
 
-    def run_stages(self, stage: Stage, engine: Engine | RealEngine) -> None:
+    def run_and_add_seeds_until_precise(self, stage: Stage, engine: Engine | RealEngine) -> None:
         """Run the first stage, and then add seeds to every point whose confidence interval is too
         wide.
         """
         until, first = self.sweep.until, stage.first
         while True:
-            self.run_stage(stage, engine)
+            self.run_missing_trials_of_stage(stage, engine)
             seeds = stage.first + stage.seeds - first
             growing = [point for point in stage.points if until and point.has_seed(seeds)]
             left = [point for point in growing if not self.has_enough_seeds(point, seeds)]
@@ -327,20 +333,22 @@ class _RunningSweep:
                 break
             stage = Stage(self.sweep, left, stage.first + stage.seeds, until.seeds_to_add(seeds))
 
-    def run_stage(self, stage: Stage, engine: Engine | RealEngine) -> None:
+    def run_missing_trials_of_stage(self, stage: Stage, engine: Engine | RealEngine) -> None:
         """Run the trials of `stage` that the directory lacks, and append their rows."""
         self.total += sum(map(len, stage.places))
-        jobs, on_actors = self.select_jobs(stage, engine)
+        jobs, on_actors = self.select_jobs_still_to_run(stage, engine)
         self.progress(len(self.index), self.total, self.messages, None, self.failed)
         if not jobs:
             return
         self.has_run_trials = True
-        self.log.add_unlogged(self.index, self.earlier_engine)
+        self.log.attribute_unlogged_rows_to_engine(self.index, self.earlier_engine)
         if not self.failed:
             self.results.clear_failures()
             self.results.update_manifest(self.manifest)
         awaiting_actors = {job.key for job in on_actors}
-        for result, site in engine.run_with_sites(jobs, make_row_builder(self.sweep), on_actors):
+        for result, site in engine.run_and_report_where_jobs_ran(
+            jobs, make_row_builder(self.sweep), on_actors
+        ):
             began = time.perf_counter()
             key, outcome, windows = result
             if not site.awaits_actors:
@@ -352,7 +360,9 @@ class _RunningSweep:
             self.messages += newest.get("messages") or 0
             self.progress(len(self.index), self.total, self.messages, newest, self.failed)
 
-    def select_jobs(self, stage: Stage, engine: Engine | RealEngine) -> tuple[list[Job], list[Job]]:
+    def select_jobs_still_to_run(
+        self, stage: Stage, engine: Engine | RealEngine
+    ) -> tuple[list[Job], list[Job]]:
         """Return the jobs of `stage` that must run, and those of them that run on actors too.
 
         A job must run if one of its rows is missing. An interrupted sweep also leaves preliminary
@@ -360,12 +370,12 @@ class _RunningSweep:
         """
         missing, unconfirmed = set(), []
         for job in stage.jobs:
-            keys = stage.keys_of(job.key)
+            keys = stage.row_keys_of_job(job.key)
             if any(key not in self.index for key in keys):
                 missing.add(job.key)
-            if job.key in missing or any(map(self.log.awaits_actors, keys)):
+            if job.key in missing or any(map(self.log.awaits_cross_check_on_actors, keys)):
                 unconfirmed.append(job)
-        on_actors = engine.choose_actor_jobs(unconfirmed, self.sweep.first_seed)
+        on_actors = engine.choose_jobs_to_repeat_on_actors(unconfirmed, self.sweep.first_seed)
         selected = missing | {job.key for job in on_actors}
         return [job for job in unconfirmed if job.key in selected], on_actors
 
@@ -386,10 +396,10 @@ class _RunningSweep:
                 self.append_row({**place, **outcome})
         return {**places[-1], **outcome}
 
-    def site_totals(self) -> dict[str, Any]:
+    def count_trials_by_where_they_ran(self) -> dict[str, Any]:
         """Return the manifest's counts of where the trials ran and how many were cross-checked."""
-        self.log.add_unlogged(self.index, self.earlier_engine)
-        return self.log.totals(self.index)
+        self.log.attribute_unlogged_rows_to_engine(self.index, self.earlier_engine)
+        return self.log.count_trials_by_where_they_ran(self.index)
 
     def record_failure(self, places: list[Row], failure: TrialFailure) -> None:
         """Record a failed trial for each point that shares it, with the command that replays it."""
@@ -402,9 +412,9 @@ class _RunningSweep:
     def append_row(self, row: Row) -> None:
         """Append a row to the results and add it to the index."""
         self.index[row["key"]] = self.results.append(row)
-        self.note_stopping_metric(row)
+        self.store_stopping_rule_metric_value(row)
 
-    def note_stopping_metric(self, row: Row) -> None:
+    def store_stopping_rule_metric_value(self, row: Row) -> None:
         """Remember the row's value of the metric that the stopping rule uses."""
         if self.sweep.until:
             self.stopping_values[row["key"]] = row.get(find_column(self.sweep.until.measure, row))
@@ -413,5 +423,5 @@ class _RunningSweep:
         """Return whether the stopping rule is satisfied for a point that has `seeds` seeds."""
         assert self.sweep.until is not None
         first = self.sweep.first_seed
-        keys = [key_of(point, seed) for seed in range(first, first + seeds)]
+        keys = [trial_key(point, seed) for seed in range(first, first + seeds)]
         return self.sweep.until.has_enough_seeds([self.stopping_values.get(key) for key in keys])

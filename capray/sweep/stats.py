@@ -152,7 +152,7 @@ def t_critical_value(freedom: float) -> float:
     return float(point)
 
 
-def binomial_ranks(trials: int, share: float, tail: float) -> tuple[int, int]:
+def binomial_tail_quantiles(trials: int, share: float, tail: float) -> tuple[int, int]:
     """Return the upper and the lower `tail` quantile of a binomial distribution, in that order.
 
     The first is the smallest k with P(X > k) <= tail, and the second is the smallest k with P(X <=
@@ -192,14 +192,14 @@ def mean_interval(values: Sequence[float]) -> Interval:
     if min(values) == max(values):
         return Interval(round_significant(mean), round_significant(mean), round_significant(mean))
     low, high = (
-        _bca(np.array(values, np.float64))
+        _bca_bootstrap_interval(np.array(values, np.float64))
         if BOOTSTRAP_FROM <= len(values) <= BOOTSTRAP_TO
-        else _t(values, mean)
+        else _student_t_interval(values, mean)
     )
     return Interval(round_significant(mean), round_significant(low), round_significant(high))
 
 
-def _t(values: Sequence[float], mean: float) -> tuple[float, float]:
+def _student_t_interval(values: Sequence[float], mean: float) -> tuple[float, float]:
     n = len(values)
     half = t_critical_value(n - 1) * math.sqrt(
         math.fsum((x - mean) ** 2 for x in values) / (n - 1) / n
@@ -208,17 +208,17 @@ def _t(values: Sequence[float], mean: float) -> tuple[float, float]:
 
 
 @lru_cache(maxsize=2)
-def _resamples(n: int) -> npt.NDArray[np.int16]:
+def _bootstrap_resample_indices(n: int) -> npt.NDArray[np.int16]:
     return np.random.default_rng(BOOTSTRAP_SEED).integers(0, n, (RESAMPLES, n)).astype(np.int16)
 
 
-def _bca(values: Floats) -> tuple[float, float]:
+def _bca_bootstrap_interval(values: Floats) -> tuple[float, float]:
     """Return the bias-corrected and accelerated bootstrap interval of the mean (Efron 1987).
 
     Every metric uses the same resamples, so the intervals of one set of trials are consistent.
     """
     n, mean = len(values), float(values.mean())
-    resamples = _resamples(n)
+    resamples = _bootstrap_resample_indices(n)
     means = np.sort(
         np.concatenate(
             [
@@ -257,7 +257,7 @@ def wilson_interval(good: int, trials: int, z: float = Z) -> tuple[float, float]
     ) if good < trials else 1.0
 
 
-def as_bool(value: Any) -> Any:
+def verdict_to_bool(value: Any) -> Any:
     """Convert the verdicts `valid` and `invalid` to booleans, and any other string to None.
 
     Values that are not strings are returned unchanged.
@@ -271,7 +271,7 @@ def summarize(values: Sequence[Any]) -> Summary:
     Numbers give a mean. Booleans and verdicts give the fraction that is true or `valid`, with a
     Wilson interval. Any other text counts as a missing value.
     """
-    known = [value for value in map(as_bool, values) if value is not None]
+    known = [value for value in map(verdict_to_bool, values) if value is not None]
     nulls = len(values) - len(known)
     if not known:
         return Summary(None, None, None, 0, nulls)
@@ -328,18 +328,18 @@ def paired_difference(a: Mapping[int, Any], b: Mapping[int, Any]) -> Difference:
     Trials with the same seed can be paired because they receive the same requests. Verdicts and
     booleans count as 1 and 0.
     """
-    first, second = _numbers(a), _numbers(b)
+    first, second = _numeric_values_by_seed(a), _numeric_values_by_seed(b)
     values = [second[seed] - first[seed] for seed in sorted(first.keys() & second.keys())]
     interval = mean_interval(values) if values else None
-    return _difference(interval, len(values), True)
+    return _difference_from_interval(interval, len(values), True)
 
 
-def _numbers(values: Mapping[int, Any]) -> dict[int, float]:
-    known = {seed: as_bool(value) for seed, value in values.items()}
+def _numeric_values_by_seed(values: Mapping[int, Any]) -> dict[int, float]:
+    known = {seed: verdict_to_bool(value) for seed, value in values.items()}
     return {seed: float(value) for seed, value in known.items() if value is not None}
 
 
-def _difference(interval: Interval | None, trials: int, paired: bool) -> Difference:
+def _difference_from_interval(interval: Interval | None, trials: int, paired: bool) -> Difference:
     """Build a `Difference`, which is significant if its interval excludes 0."""
     mean, low, high = interval or (None, None, None)
     apart = None if low is None or high is None else not low <= 0 <= high
@@ -348,19 +348,24 @@ def _difference(interval: Interval | None, trials: int, paired: bool) -> Differe
 
 def independent_difference(a: Sequence[Any], b: Sequence[Any]) -> Difference:
     """Return mean(b) - mean(a) for two independent samples, with Welch's t interval."""
-    both = [[float(value) for value in map(as_bool, side) if value is not None] for side in (a, b)]
+    both = [
+        [float(value) for value in map(verdict_to_bool, side) if value is not None]
+        for side in (a, b)
+    ]
     trials = min(map(len, both))
     if not trials:
-        return _difference(None, 0, False)
+        return _difference_from_interval(None, 0, False)
     mean = mean_of(both[1]) - mean_of(both[0])
     if trials < 2:
-        return _difference(Interval(round_significant(mean), None, None), trials, False)
+        return _difference_from_interval(
+            Interval(round_significant(mean), None, None), trials, False
+        )
     parts = [math.fsum((x - mean_of(xs)) ** 2 for x in xs) / (len(xs) - 1) / len(xs) for xs in both]
     total, half = math.fsum(parts), 0.0
     if total:
         weights = (part**2 / (len(xs) - 1) for part, xs in zip(parts, both))
         half = t_critical_value(total**2 / math.fsum(weights)) * math.sqrt(total)
-    return _difference(
+    return _difference_from_interval(
         Interval(*map(round_significant, (mean, mean - half, mean + half))), trials, False
     )
 
@@ -369,7 +374,7 @@ def difference(a: Mapping[int, Any], b: Mapping[int, Any]) -> Difference:
     """Compare two sets of trials, paired if they share at least two seeds and otherwise as
     independent samples.
     """
-    common = _numbers(a).keys() & _numbers(b).keys()
+    common = _numeric_values_by_seed(a).keys() & _numeric_values_by_seed(b).keys()
     return (
         paired_difference(a, b)
         if len(common) >= 2

@@ -43,7 +43,7 @@ STUDIES = {
 }
 
 
-def module_of(name: str) -> ModuleType:
+def import_study_module(name: str) -> ModuleType:
     """Import and return the module of a study. Raises InputError if there is no such study."""
     place = STUDIES.get(RENAMED.get(name, name))
     if place is None and name.endswith(":STUDY"):
@@ -53,7 +53,7 @@ def module_of(name: str) -> ModuleType:
             "study", name, "one of " + ", ".join(STUDIES) + ", or module:STUDY of your own"
         )
     try:
-        with report_user_errors(name):
+        with convert_study_errors_to_input_errors(name):
             return import_module(place)
     except ModuleNotFoundError:
         raise invalid_value(
@@ -62,7 +62,7 @@ def module_of(name: str) -> ModuleType:
 
 
 @contextmanager
-def report_user_errors(name: str) -> Iterator[None]:
+def convert_study_errors_to_input_errors(name: str) -> Iterator[None]:
     """Convert an exception in a custom study to a one-line InputError that names its location.
 
     InputError, TrialsFailed and the error for a missing study module pass through unchanged.
@@ -96,7 +96,7 @@ class SweepStudy(Protocol):
 
 def load_study(name: str) -> SweepStudy:
     """Return the study called `name`. Raise InputError if there is no such study."""
-    study = getattr(module_of(name), "STUDY", None)
+    study = getattr(import_study_module(name), "STUDY", None)
     if isinstance(study, type) or not hasattr(study, "has_usual_rows"):
         raise invalid_value("study", name, "a module with a value STUDY, which is a Study")
     return cast(SweepStudy, study)

@@ -23,11 +23,11 @@ from capray.scenario.scenario import Scenario
 from capray.sweep.grid import (
     Point,
     Sweep,
+    build_scenario_dict,
+    build_trial_scenario,
     partition_duration_us,
     points,
-    raw_scenario,
-    scenario_of,
-    sweep_of,
+    sweep_from_manifest,
 )
 
 
@@ -37,24 +37,28 @@ def scenario_toml(manifest: Mapping[str, Any], row: Row) -> str | None:
     """
     if manifest.get("kind") != "sweep" or not isinstance(manifest.get("spec"), dict):
         return None
-    sweep, point = _find_point(manifest, row)
+    sweep, point = _find_sweep_and_point_of_row(manifest, row)
     return (
         None
         if point is None
-        else format_toml(raw_scenario(sweep, point, partition_duration_us(point, row["seed"])))
+        else format_toml(
+            build_scenario_dict(sweep, point, partition_duration_us(point, row["seed"]))
+        )
     )
 
 
-def _find_point(manifest: Mapping[str, Any], row: Row) -> tuple[Sweep, Point | None]:
+def _find_sweep_and_point_of_row(
+    manifest: Mapping[str, Any], row: Row
+) -> tuple[Sweep, Point | None]:
     """Return a manifest's sweep and the point of `row`, which is None if the sweep lacks it."""
     spec_fields = {name: manifest[name] for name in ("spec", "version") if name in manifest}
-    sweep, by_coordinates = _index_points(msgspec.json.encode(spec_fields))
+    sweep, by_coordinates = _parse_sweep_and_index_points(msgspec.json.encode(spec_fields))
     return sweep, by_coordinates.get((row.get("label"), row.get("nodes"), row.get("duration")))
 
 
 @lru_cache(maxsize=4)
-def _index_points(spec_fields: bytes) -> tuple[Sweep, dict[Any, Point]]:
-    sweep = sweep_of(msgspec.json.decode(spec_fields))
+def _parse_sweep_and_index_points(spec_fields: bytes) -> tuple[Sweep, dict[Any, Point]]:
+    sweep = sweep_from_manifest(msgspec.json.decode(spec_fields))
     return sweep, {
         (point.variant.label, point.nodes, point.duration): point for point in points(sweep)
     }
@@ -100,10 +104,10 @@ def scenario_of_row(manifest: dict[str, Any], row: Row) -> Scenario:
             ) from None
     if manifest["kind"] != "sweep":
         raise invalid_value("kind", manifest["kind"], "a directory of `capray run` or of a sweep")
-    sweep, point = _find_point(manifest, row)
+    sweep, point = _find_sweep_and_point_of_row(manifest, row)
     if point is None:
         raise invalid_value("key", row["key"], "a trial of this sweep")
-    return scenario_of(sweep, point, row["seed"])
+    return build_trial_scenario(sweep, point, row["seed"])
 
 
 def replay(manifest: dict[str, Any], row: Row, trace_us: tuple[int, int] | None = None) -> Record:

@@ -15,7 +15,7 @@ from typing import Any
 
 import numpy as np
 
-from capray.engines.pickle_by_value import make_portable
+from capray.engines.pickle_by_value import wrap_user_function_for_pickling
 from capray.errors import InputError, invalid_value
 from capray.measures.measure import definition_of
 from capray.plain_data import Row
@@ -59,8 +59,8 @@ class RowBuilder:
         return {**row, **evaluate_user_measures(self.own, record, row)}
 
     def __reduce__(self) -> tuple[Any, ...]:
-        own = [(name, make_portable(function)) for name, function in self.own]
-        return RowBuilder, (make_portable(self.row_of), own)
+        own = [(name, wrap_user_function_for_pickling(function)) for name, function in self.own]
+        return RowBuilder, (wrap_user_function_for_pickling(self.row_of), own)
 
 
 def evaluate_user_measures(own: Iterable[tuple[str, Function]], record: Record, row: Row) -> Row:
@@ -114,7 +114,7 @@ def _error_location(function: Function, error: Exception) -> str:
 
 
 @cache
-def is_user_measure(column: str) -> bool:
+def is_user_measure_column(column: str) -> bool:
     """Return whether a result column is neither a standard metric nor one of capray's coordinate or
     bookkeeping columns, as is the case for a custom metric.
     """
@@ -152,7 +152,7 @@ def load_user_measures(names: Iterable[str]) -> list[tuple[str, Function]]:
     return [(name, load_user_measure(name)) for name in names]
 
 
-def add_user_measures(
+def row_builder_with_user_measures(
     row_of: Callable[[Scenario, Record], Row], names: Sequence[str]
 ) -> Callable[[Scenario, Record], Row]:
     """Return a row builder that adds the named custom metrics to the columns of `row_of`."""

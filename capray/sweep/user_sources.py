@@ -28,7 +28,7 @@ from capray.replica import Replica
 from capray.replica.user_modules import KEPT_MAIN, MAIN
 
 
-def sources_from(module: ModuleType) -> dict[str, str]:
+def read_module_and_local_import_sources(module: ModuleType) -> dict[str, str]:
     """Return the text of a user module and of the local modules that it imports, by relative
     path.
     """
@@ -46,15 +46,15 @@ def sources_from(module: ModuleType) -> dict[str, str]:
         name = waiting.pop()
         if root in installed and name.partition(".")[0] != top:
             continue
-        path = _file_of(root, name)
+        path = _find_module_file(root, name)
         if path is not None and (key := path.relative_to(root).as_posix()) not in sources:
-            sources[key] = _read(path)
+            sources[key] = _read_source_file(path)
             package = name if path.name == "__init__.py" else name.rpartition(".")[0]
-            waiting += _imported(sources[key], package)
+            waiting += _iter_imported_module_names(sources[key], package)
     return dict(sorted(sources.items()))
 
 
-def sources_of_profile(policy: type[Replica]) -> dict[str, str]:
+def read_profile_and_client_sources(policy: type[Replica]) -> dict[str, str]:
     """Return the files of a policy's own profile and client library, which decide results too.
 
     The policy names its profile in a string, so following its imports does not find these files.
@@ -62,17 +62,20 @@ def sources_of_profile(policy: type[Replica]) -> dict[str, str]:
     profile = profile_of(policy)
     modules = (sys.modules[type(profile).__module__], profile.part("client"))
     return {
-        path: text for module in modules if module for path, text in sources_from(module).items()
+        path: text
+        for module in modules
+        if module
+        for path, text in read_module_and_local_import_sources(module).items()
     }
 
 
-def _read(path: Path) -> str:
+def _read_source_file(path: Path) -> str:
     """Read a Python source file in the encoding that the file declares."""
     with tokenize.open(path) as file:
         return file.read()
 
 
-def _file_of(root: Path, name: str) -> Path | None:
+def _find_module_file(root: Path, name: str) -> Path | None:
     """Return the file of the module `name` under `root`, or None if there is no such file."""
     stem = root.joinpath(*name.split("."))
     return next(
@@ -80,7 +83,7 @@ def _file_of(root: Path, name: str) -> Path | None:
     )
 
 
-def _imported(text: str, package: str) -> Iterator[str]:
+def _iter_imported_module_names(text: str, package: str) -> Iterator[str]:
     """Yield every module name that the imports in `text` may refer to, including parent
     packages.
     """
@@ -115,13 +118,13 @@ class Statement(NamedTuple):
     reads_later: frozenset[str]
 
 
-def sources_of_main(names: Iterable[str]) -> dict[str, str]:
+def extract_definitions_from_main_script(names: Iterable[str]) -> dict[str, str]:
     """Extract the statements of a script or notebook that define `names` into one source file.
 
     Returns that file and the user modules that it imports, by file name.
     """
     waiting = {name.partition(".")[0] for name in names}
-    statements = _statements_of_main() if waiting else []
+    statements = _top_level_statements_of_main_script() if waiting else []
     chosen, met = (
         {i for i, statement in enumerate(statements) if "*" in statement.binds},
         set[str](),
@@ -138,28 +141,31 @@ def sources_of_main(names: Iterable[str]) -> dict[str, str]:
     first = sorted(chosen, key=lambda i: ("from __future__" not in statements[i].text, i))
     text = "\n\n".join(statements[i].text for i in first)
     sources = {MAIN_FILE: text + "\n"} if text else {}
-    for name in set(_imported(text, "")) & sys.modules.keys():
+    for name in set(_iter_imported_module_names(text, "")) & sys.modules.keys():
         if is_user_module(sys.modules[name]):
-            sources.update(sources_from(sys.modules[name]))
+            sources.update(read_module_and_local_import_sources(sys.modules[name]))
     return dict(sorted(sources.items()))
 
 
-def _statements_of_main() -> list[Statement]:
+def _top_level_statements_of_main_script() -> list[Statement]:
     """Return the top-level statements of the running script or of the notebook's cells."""
     main = sys.modules[MAIN]
     file = Path(getattr(main, "__file__", None) or ".")
-    texts = [_read(file)] if file.suffix == ".py" and file.is_file() else []
+    texts = [_read_source_file(file)] if file.suffix == ".py" and file.is_file() else []
     texts += map(str, getattr(main, "In", ()))  # IPython's history of input cells
     statements = []
     for text in texts:
         try:
-            statements += [_statement(text.split("\n"), node) for node in ast.parse(text).body]
+            statements += [
+                _build_statement_from_ast_node(text.split("\n"), node)
+                for node in ast.parse(text).body
+            ]
         except SyntaxError:  # a cell that never ran
             continue
     return statements
 
 
-def _statement(lines: list[str], node: ast.stmt) -> Statement:
+def _build_statement_from_ast_node(lines: list[str], node: ast.stmt) -> Statement:
     first = min([node.lineno, *(item.lineno for item in getattr(node, "decorator_list", ()))])
     text = "\n".join(lines[first - 1 : node.end_lineno])
     if isinstance(node, ast.ImportFrom) and (

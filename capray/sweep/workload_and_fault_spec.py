@@ -15,7 +15,7 @@ from capray.record.record import FaultWindow
 from capray.scenario.remote_clients import ClientGroup
 from capray.scenario.scenario import from_dict
 from capray.scenario.workload import LEADER, Workload
-from capray.sweep.grid import Point, Sweep, raw_scenario
+from capray.sweep.grid import Point, Sweep, build_scenario_dict
 
 
 class OfferedLoad(NamedTuple):
@@ -32,7 +32,7 @@ class OfferedLoad(NamedTuple):
     has_transactions: bool
 
 
-def summarize_load(
+def build_offered_load(
     workload: Workload, clients: Sequence[ClientGroup] = (), transactions: bool = False
 ) -> OfferedLoad:
     """Combine a workload with the groups of clients that override parts of it."""
@@ -44,15 +44,15 @@ def summarize_load(
     )
 
 
-def planned_load(sweep: Sweep, point: Point) -> OfferedLoad | None:
+def offered_load_of_point(sweep: Sweep, point: Point) -> OfferedLoad | None:
     """Return the load of a point, or None if another version of capray stored unknown fields."""
-    raw = raw_scenario(sweep, point, 0)
+    raw = build_scenario_dict(sweep, point, 0)
     try:
         workload = msgspec.convert(raw.get("workload", {}), Workload)
         clients = msgspec.convert(raw.get("clients", ()), tuple[ClientGroup, ...])
     except msgspec.ValidationError:
         return None
-    return summarize_load(workload, clients, bool(raw.get("transactions")))
+    return build_offered_load(workload, clients, bool(raw.get("transactions")))
 
 
 def planned_fault_windows(sweep: Sweep, point: Point) -> list[FaultWindow]:
@@ -60,7 +60,7 @@ def planned_fault_windows(sweep: Sweep, point: Point) -> list[FaultWindow]:
 
     The node `LEADER` stands for the node that is the leader when the fault starts.
     """
-    raw = raw_scenario(sweep, point, 0)
+    raw = build_scenario_dict(sweep, point, 0)
     if not raw.get("faults"):
         return []
     try:

@@ -96,7 +96,7 @@ class ForkRunner:
             if not scheduled:
                 trial.network.cancel_pending_faults()
             trial.advance(self.until)
-            return self.count(trial.record(self.until))
+            return self.count(trial.build_record(self.until))
         except Exception as error:  # noqa: BLE001  # (the parent reports a policy's error)
             return error_text(error)
 

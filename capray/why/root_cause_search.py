@@ -349,9 +349,9 @@ def _records(scenario: Scenario, seed: int) -> tuple[Record, list[Record]]:
         if at < scenario.end_us:
             trial.advance(at)
             if all(window.until is not None for window in trial.network.fault_windows):
-                early.append(trial.record(at))
+                early.append(trial.build_record(at))
     trial.advance(scenario.end_us)
-    return trial.record(), early
+    return trial.build_record(), early
 
 
 def _events(

@@ -23,7 +23,7 @@ from capray.searching import claims
 from capray.searching.counterexample import make_counterexample
 from capray.searching.generate import build_search_space, generate_schedule, parse_fault_kinds
 from capray.searching.invariant_monitor import invariants_of
-from capray.sweep.adaptive_seeds import parse_until
+from capray.sweep.adaptive_seeds import parse_stopping_rule
 from capray.sweep.compare import parse_thresholds
 
 SMALL = "--nodes 3 --rate 0.5"
@@ -268,7 +268,7 @@ def test_new_names_of_metrics_work_in_options():
     assert parse_constraint("write_outage<=3s")[1:] == ("gap_write_us", "<=", 3e6)
     assert parse_constraint("stale_read_fraction_during=0").measure == "stale_share_ordered_during"
     assert parse_thresholds(["write_outage=1s"]).own == {"write_outage": 1e6}
-    assert parse_until("write_outage=1s", 10).width == 1e6
+    assert parse_stopping_rule("write_outage=1s", 10).width == 1e6
     with pytest.raises(InputError, match="Did you mean write_outage"):
         parse_constraint("gap_writ<=3s")
 

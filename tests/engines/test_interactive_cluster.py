@@ -11,7 +11,7 @@ from capray.record.record import Version
 from capray.replica import Replica
 from capray.scenario.faults import Fault
 from capray.scenario.links import Link
-from capray.simulation.nodes.node import newest_held
+from capray.simulation.nodes.node import newest_value_held_by_replica
 
 
 def test_write_is_acknowledged_and_reaches_all_replicas() -> None:
@@ -190,13 +190,17 @@ def test_replica_value_is_derived_correctly_from_each_kind_of_version_event() ->
         Version(1, 0, "x", 2, (2,)),
         Version(2, 0, "y", 9, (9,)),
     ]
-    assert newest_held(told, "x") == 2
-    assert newest_held([*told, Version(3, 0, "x", 2, (2,), "discard")], "x") == 1
-    assert newest_held([*told, Version(3, 0, "x", None, (2,), "purge")], "x") is None
-    assert newest_held([*told, Version(3, 0, "", None, (0,))], "x") is None
-    assert newest_held([*told, Version(3, 0, "", None, (0,), "late")], "x") == 2
+    assert newest_value_held_by_replica(told, "x") == 2
+    assert newest_value_held_by_replica([*told, Version(3, 0, "x", 2, (2,), "discard")], "x") == 1
+    assert (
+        newest_value_held_by_replica([*told, Version(3, 0, "x", None, (2,), "purge")], "x") is None
+    )
+    assert newest_value_held_by_replica([*told, Version(3, 0, "", None, (0,))], "x") is None
+    assert newest_value_held_by_replica([*told, Version(3, 0, "", None, (0,), "late")], "x") == 2
     merged = [Version(at, 0, "s", at, (at,), "merge") for at in (1, 2, 3)]
-    assert newest_held([*merged, Version(4, 0, "s", None, (4,), "merge", (2,))], "s") == [1, 3]
+    assert newest_value_held_by_replica(
+        [*merged, Version(4, 0, "s", None, (4,), "merge", (2,))], "s"
+    ) == [1, 3]
 
 
 def test_custom_link_latency_delays_writes() -> None:

@@ -8,7 +8,7 @@ from typing import Annotated, Any
 import msgspec
 import pytest
 
-from capray.engines.pickle_by_value import pack
+from capray.engines.pickle_by_value import pickle_user_definition
 from capray.errors import InputError
 from capray.policies import load
 from capray.scenario.scenario import Scenario, from_dict
@@ -74,11 +74,18 @@ def test_pickled_policy_gives_the_same_digest_in_a_process_without_its_source(sc
 def test_unpickled_policy_can_be_pickled_again(scenario):
     here = pickle.loads(pickle.dumps(scenario))
     assert here == scenario
-    assert pack(here.policy_class) == pack(scenario.policy_class) != b""
+    assert (
+        pickle_user_definition(here.policy_class)
+        == pickle_user_definition(scenario.policy_class)
+        != b""
+    )
 
 
 def test_built_in_policies_are_pickled_by_name():
-    assert pack(load("etcd")) == b"" and len(pickle.dumps(Scenario(policy="etcd"))) < 1_000
+    assert (
+        pickle_user_definition(load("etcd")) == b""
+        and len(pickle.dumps(Scenario(policy="etcd"))) < 1_000
+    )
 
 
 def test_unpicklable_policy_raises_a_one_line_error(scenario):
@@ -102,9 +109,9 @@ def test_msgspec_struct_keeps_its_fields_and_constraints_after_pickling():
         what: tuple[str, ...] = ()
         more: dict[str, Any] = {}
 
-    from capray.engines.pickle_by_value import unpack
+    from capray.engines.pickle_by_value import unpickle_user_definition
 
-    again: Any = unpack(pack(Told))
+    again: Any = unpickle_user_definition(pickle_user_definition(Told))
     assert again(at_us=3) != Told(at_us=3) and repr(again(at_us=3)) == repr(Told(at_us=3))
     assert msgspec.structs.fields(again) == msgspec.structs.fields(Told)
     with pytest.raises(msgspec.ValidationError, match="at_us"):

@@ -30,7 +30,7 @@ class FakeRay:
         monkeypatch.setattr(ray, "get_runtime_context", context)
         monkeypatch.setattr(ray, "init", self.init)
         monkeypatch.setattr(ray, "shutdown", self.shutdown)
-        monkeypatch.setattr(ray_cluster, "_watch_head", lambda gcs: None)
+        monkeypatch.setattr(ray_cluster, "_exit_if_head_node_goes_silent", lambda gcs: None)
 
     def init(self, **_: object) -> None:
         self.started += 1
@@ -46,7 +46,7 @@ def test_shutdown_does_not_block_and_a_restart_gets_a_new_ray_cluster(
 ) -> None:
     fake = FakeRay(monkeypatch)
     ray_cluster.start_ray()
-    ray_cluster.leave_ray()
+    ray_cluster.disconnect_from_ray()
     assert fake.cluster == "127.0.0.1:1"  # it is still ending
     threading.Timer(0.1, fake.may_end.set).start()
     ray_cluster.start_ray()
@@ -61,7 +61,7 @@ def test_ray_cluster_started_by_the_users_program_is_not_shut_down(
     ray_cluster.start_ray()
     fake.init()  # the program's own
     ray_cluster.start_ray()
-    ray_cluster.leave_ray()
+    ray_cluster.disconnect_from_ray()
     with ray_cluster._shutdown_lock:
         assert fake.cluster == "127.0.0.1:2"
 

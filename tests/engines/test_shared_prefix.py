@@ -14,15 +14,15 @@ from support.engine_scenarios import overlapping_faults
 from capray.engines import cross_check, shared_prefix
 from capray.engines.cross_check import PredictionStore
 from capray.engines.early_trials import run_while_ray_starts
-from capray.engines.shared_prefix import group_families, run_family
-from capray.engines.trial_jobs import Job, attempt_trial, run_local
+from capray.engines.shared_prefix import group_jobs_by_shared_prefix, run_jobs_with_shared_prefix
+from capray.engines.trial_jobs import Job, run_local, run_trial_catching_failure
 from capray.policies import POLICIES
 from capray.policies.abd.replica import Abd
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation import arrival_recorder, host_turn_scheduler
 from capray.simulation.arrival_recorder import ArrivalRecorder, Prediction
-from capray.simulation.host_turn_scheduler import TrialBatch, run_turn
+from capray.simulation.host_turn_scheduler import TrialBatch, run_turn_on_node_host
 from capray.simulation.windowed import NodeHost
 
 pytestmark = [
@@ -49,11 +49,13 @@ def digest(_: Scenario, record: Record) -> str:
 def run_in_batch(jobs: list[Job], may_restart: bool = True) -> tuple[dict[int, str], int]:
     """Run a family as a network actor does. Return the digests or errors, and the nodes' windows."""
     host, batch, outcomes, windows = NodeHost(), TrialBatch(1, 9), {}, 0
-    batch.begin_family(jobs)
+    batch.begin_trials_with_shared_prefix(jobs)
     while batch.trials:
         windows += len(batch.orders[0])
-        for trial, parts in batch.apply_answer(run_turn(host, batch.next_turn()[1])):
-            outcomes[trial.slot] = trial.failure or trial.record(parts).digest()
+        for trial, parts in batch.apply_actor_answer(
+            run_turn_on_node_host(host, batch.choose_next_actor_turn()[1])
+        ):
+            outcomes[trial.slot] = trial.failure or trial.build_record(parts).digest()
         assert may_restart or not batch.new_nodes[0]
     return outcomes, windows
 
@@ -61,22 +63,28 @@ def run_in_batch(jobs: list[Job], may_restart: bool = True) -> tuple[dict[int, s
 def run_predicted(job: Job, prediction: Prediction) -> tuple[str, bool]:
     """Run a job from a prediction. Return its digest or error, and whether the prediction held."""
     host, batch = NodeHost(), TrialBatch(1, 9)
-    batch.begin_predicted(*job, prediction)
-    while not (finished := batch.apply_answer(run_turn(host, batch.next_turn()[1]))):
+    batch.begin_trial_with_predicted_arrivals(*job, prediction)
+    while not (
+        finished := batch.apply_actor_answer(
+            run_turn_on_node_host(host, batch.choose_next_actor_turn()[1])
+        )
+    ):
         pass
     [(trial, parts)] = finished
-    return trial.failure or trial.record(parts).digest(), trial.was_predicted
+    return trial.failure or trial.build_record(parts).digest(), trial.was_predicted
 
 
 def run_forked(jobs: list[Job]) -> dict[int, Any]:
-    return {result.key: result.outcome for result, _ in run_family(jobs, digest)}
+    return {result.key: result.outcome for result, _ in run_jobs_with_shared_prefix(jobs, digest)}
 
 
 def assert_shared_like_separate(jobs: list[Job], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr(shared_prefix, "attempt_trial")  # No trial may run from its beginning.
-    assert group_families(jobs, len(jobs)) == [jobs]
+    monkeypatch.delattr(
+        shared_prefix, "run_trial_catching_failure"
+    )  # No trial may run from its beginning.
+    assert group_jobs_by_shared_prefix(jobs, len(jobs)) == [jobs]
     separate = sorted(run_local(jobs, digest))
-    forked = sorted(run_family(jobs, digest, predicts=True))
+    forked = sorted(run_jobs_with_shared_prefix(jobs, digest, predicts=True))
     assert [result for result, _ in forked] == separate
     shortest, prediction = forked[0]  # A fork has recorded the end of this prediction.
     assert run_predicted(min(jobs), prediction) == (shortest.outcome, True)
@@ -130,8 +138,8 @@ def test_only_trials_that_differ_just_in_partition_duration_share_a_prefix() -> 
         *(replace(usual, faults=(replace(usual.faults[0], kind="pause"),)) for _ in range(2)),
     ]
     jobs = [*family(), (0, usual, 8), *((key, one, 7) for key, one in enumerate(strangers, 1))]
-    assert [len(found) for found in group_families(jobs, 9)] == [3] + [1] * 11
-    assert [len(found) for found in group_families(family(), 2)] == [2, 1]
+    assert [len(found) for found in group_jobs_by_shared_prefix(jobs, 9)] == [3] + [1] * 11
+    assert [len(found) for found in group_jobs_by_shared_prefix(family(), 2)] == [2, 1]
 
 
 class FailsAfterTwoSeconds(Abd):
@@ -165,7 +173,7 @@ def test_on_actors_a_trial_with_wrongly_predicted_arrivals_starts_again() -> Non
 @pytest.mark.slow
 def test_trials_run_during_ray_startup_share_their_prefix(monkeypatch: pytest.MonkeyPatch) -> None:
     jobs = family(tuple(range(100, 900, 100)))
-    monkeypatch.delattr(shared_prefix, "attempt_trial")
+    monkeypatch.delattr(shared_prefix, "run_trial_catching_failure")
     monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 1})
     store = PredictionStore([100, 200])
     ended = run_while_ray_starts(jobs, digest, lambda: None, store)
@@ -176,7 +184,9 @@ def test_trials_run_during_ray_startup_share_their_prefix(monkeypatch: pytest.Mo
 
 def record_prediction(job: Job) -> tuple[str, Prediction]:
     recorder = ArrivalRecorder()
-    return attempt_trial(job.scenario, job.seed, digest, recorder=recorder), recorder.prediction
+    return run_trial_catching_failure(
+        job.scenario, job.seed, digest, recorder=recorder
+    ), recorder.prediction
 
 
 @pytest.mark.parametrize("policy", POLICIES if os.environ.get("CAPRAY_FULL") else ["etcd", "abd"])

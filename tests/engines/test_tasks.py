@@ -25,7 +25,7 @@ class FakeRay:
         self.given: list[list[int]] = []
         self.now = 0.0
         monkeypatch.setattr(tasks, "_whole_trials", self)
-        monkeypatch.setattr(tasks, "attempt_trial", self.attempt)
+        monkeypatch.setattr(tasks, "run_trial_catching_failure", self.attempt)
         monkeypatch.setattr(tasks.time, "monotonic", lambda: self.now)
         monkeypatch.setattr(ray, "cluster_resources", lambda: {"CPU": 2})
         monkeypatch.setattr(ray, "wait", lambda calls, num_returns: (calls[:1], calls[1:]))
@@ -36,7 +36,7 @@ class FakeRay:
 
     def remote(self, jobs: list[tuple[Scenario, int, bool]], then: Any) -> Callable[[], Any]:
         self.given.append([seed for _, seed, _ in jobs])
-        return lambda: tasks._simulate_whole(jobs, then)
+        return lambda: tasks._run_trial_batch_in_task(jobs, then)
 
     def attempt(self, scenario: Scenario, seed: int, then: Any, recorder: Any) -> str:
         if seed == 13:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from capray.engines import watchdog
-from capray.engines.trial_jobs import attempt_trial, run_local
+from capray.engines.trial_jobs import run_local, run_trial_catching_failure
 from capray.engines.watchdog import NeverEnds, Watchdog, watch_for_stall
 from capray.errors import TrialFailure
 from capray.record.record import Record
@@ -38,13 +38,13 @@ def impatient(monkeypatch):
     "policy", ["support.failing_policy:Endless", "support.failing_policy:Storm"]
 )
 def test_infinite_loop_or_zero_delay_timer_storm_fails_the_trial_with_a_reason(policy):
-    outcome = attempt_trial(scenario(policy), 0)
+    outcome = run_trial_catching_failure(scenario(policy), 0)
     assert isinstance(outcome, TrialFailure) and outcome.reason.startswith(ENDED)
 
 
 def test_infinite_loop_is_stopped_without_a_per_thread_cpu_clock(monkeypatch):
     monkeypatch.delattr(time, "pthread_getcpuclockid")  # as on macOS
-    outcome = attempt_trial(scenario("support.failing_policy:Endless"), 0)
+    outcome = run_trial_catching_failure(scenario("support.failing_policy:Endless"), 0)
     assert isinstance(outcome, TrialFailure) and outcome.reason.startswith(ENDED)
 
 
@@ -60,7 +60,7 @@ def test_long_trial_is_not_stopped_while_simulated_time_advances(monkeypatch):
     matter of the watchdog's."""
     monkeypatch.setattr(watchdog, "LIMIT_S", 0.05)
     started = time.thread_time()
-    outcome = attempt_trial(
+    outcome = run_trial_catching_failure(
         from_dict(
             {
                 "policy": "abd",
@@ -131,7 +131,10 @@ def test_node_actor_stops_every_endless_trial_of_a_batch_and_runs_the_healthy_tr
     trials = {slot: WindowedTrial(one, 0, slot, True) for slot, one in enumerate(scenarios)}
     host.open([(slot, node, one, 0) for slot, one in enumerate(scenarios) for node in range(3)])
     while orders := [
-        order for trial in trials.values() if not trial.is_over for order in trial.next_orders()
+        order
+        for trial in trials.values()
+        if not trial.is_over
+        for order in trial.node_orders_for_next_window()
     ]:
         host.watchdog.begin()
         rows = decode_reports(host.run_windows(encode(orders)))
@@ -139,7 +142,7 @@ def test_node_actor_stops_every_endless_trial_of_a_batch_and_runs_the_healthy_tr
         for slot, trial in trials.items():
             found = [row[1:] for row in rows if row[0] == slot]
             if found:
-                trial.apply_reports(found)
+                trial.apply_node_reports(found)
     host.watchdog.close()
     assert [trial.failure.rstrip().endswith("NeverEnds") for trial in trials.values()] == [
         True,

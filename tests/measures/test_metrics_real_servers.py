@@ -14,9 +14,9 @@ from capray.errors import InputError
 from capray.measures.consistency.stale_by_write_order import stale_by_order
 from capray.measures.measure import Measurement, measure
 from capray.record.record import Record
-from capray.sweep.import_runs import real_server_index, real_server_record
+from capray.sweep.import_runs import read_real_server_record, read_real_server_run_index
 
-INDEX: dict[str, dict[str, Any]] = real_server_index(REAL_SERVERS)
+INDEX: dict[str, dict[str, Any]] = read_real_server_run_index(REAL_SERVERS)
 runs = pytest.mark.parametrize("name", list(INDEX))
 
 SHARES = {  # index.json -> column; the same definition: by invocation, without final reads
@@ -48,7 +48,7 @@ COUNTS = {
 
 @lru_cache(maxsize=32)
 def run(name: str) -> tuple[Record, Measurement]:
-    record = real_server_record(name, REAL_SERVERS)
+    record = read_real_server_record(name, REAL_SERVERS)
     return record, measure(record)
 
 
@@ -160,9 +160,9 @@ def test_replica_placement_and_partition_sides_are_read_from_the_index_file() ->
     with pytest.raises(
         InputError, match="run: 'oracle' is not accepted; it takes one of etcd_leader_cut_D10"
     ):
-        real_server_record("oracle", REAL_SERVERS)
+        read_real_server_record("oracle", REAL_SERVERS)
 
 
 def test_folder_without_an_index_file_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(InputError, match=r"index\.json: cannot be read"):
-        real_server_record("etcd", tmp_path)
+        read_real_server_record("etcd", tmp_path)

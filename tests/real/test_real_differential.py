@@ -16,7 +16,7 @@ from capray.scenario.scenario import from_dict
 from capray.scenario.toml_format import read_toml
 from capray.studies.differential import judge
 from capray.studies.differential.schedules import SETTINGS, build_sweep
-from capray.sweep.grid import points, scenario_of
+from capray.sweep.grid import build_trial_scenario, points
 
 COMMAND = ("experiment", "differential", "--out", "random")
 ONE_SCHEDULE = (*COMMAND, "--policy", "zookeeper", "--first", "1", "--schedules", "1")
@@ -31,7 +31,7 @@ def servers(tmp_path, monkeypatch):
 
 def test_random_schedules_are_supported_on_real_servers_and_cover_four_fault_kinds():
     sweep = build_sweep(list(SETTINGS), range(10))
-    scenarios = [scenario_of(sweep, point, 0) for point in points(sweep)]
+    scenarios = [build_trial_scenario(sweep, point, 0) for point in points(sweep)]
     assert len({require_supported(scenario) for scenario in scenarios}) == 8
     assert len({scenario.digest() for scenario in scenarios}) == 80
     kinds = {fault.kind for scenario in scenarios for fault in scenario.faults}
@@ -55,7 +55,7 @@ def test_a_disagreement_is_written_as_a_scenario_file(servers, monkeypatch, caps
     assert code == 1 and "zookeeper-1: availability: real" in out and "only 0 of 1" in err
     sweep = build_sweep(["zookeeper"], range(1, 2))
     written = from_dict(read_toml("random/disagreements/zookeeper-1.toml"))
-    assert written.digest() == scenario_of(sweep, points(sweep)[0], 0).digest()
+    assert written.digest() == build_trial_scenario(sweep, points(sweep)[0], 0).digest()
 
 
 def test_a_trial_on_a_busy_machine_is_undecided(servers, monkeypatch, capsys):

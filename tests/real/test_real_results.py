@@ -15,7 +15,7 @@ from capray.real.comparison import compare_with_simulation
 from capray.real.stored_records import load_record, store_record
 from capray.record.history_files import read_history
 from capray.record.record import RealRun
-from capray.sweep.grid import sweep_of
+from capray.sweep.grid import sweep_from_manifest
 from capray.sweep.results import Results
 
 SWEEP = """
@@ -135,7 +135,7 @@ def test_a_real_sweep_resumes_and_its_directory_works_with_every_command(servers
 
     simulated = "sweep small.toml --engine local --out"
     assert "trials ran on real servers" in capray_command(f"{simulated} {real}")[2]
-    spec = sweep_of(Results(real).manifest())
+    spec = sweep_from_manifest(Results(real).manifest())
     capray.run_sweep(msgspec.structs.replace(spec, seeds=2), "simulated", engine="local")
     assert capray_command(f"compare {real} simulated --figure both.svg")[0] in (0, 1)
     assert "The lines are simulated" in (svg := Path("both.svg").read_text())

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 from msgspec import Meta
 
-from capray.engines.trial_jobs import attempt_trial
+from capray.engines.trial_jobs import run_trial_catching_failure
 from capray.errors import InputError
 from capray.policies import POLICIES, load
 from capray.replica import Message, Replica, Request, Settings
@@ -52,11 +52,11 @@ UNNAMED = "policy: Talks sends Forgotten, which is not accepted; add the class t
 def test_an_undeclared_message_type_gives_the_same_error_on_every_engine(
     scenario: Any,
 ) -> None:
-    assert attempt_trial(scenario, 1) == UNNAMED
+    assert run_trial_catching_failure(scenario, 1) == UNNAMED
     host, trial = NodeHost(), WindowedTrial(scenario, 1, 0)
     host.open([(0, node, scenario, 1) for node in range(3)])
-    while orders := trial.next_orders():
-        trial.apply_reports(
+    while orders := trial.node_orders_for_next_window():
+        trial.apply_node_reports(
             [report[1:] for report in decode_reports(host.run_windows(encode(orders)))]
         )
     assert trial.failure == UNNAMED

@@ -34,7 +34,7 @@ def test_every_endless_timeout_fits_the_compiled_event_queue(policy):
             assert setting.split("_")[0] in str(error) and f"'{10**10}s'" not in str(error)
             continue
         trial.advance(trial.scenario.end_us)
-        assert trial.record().digest()
+        assert trial.build_record().digest()
         assert max((event[0] for event in trial.node_events), default=0) < 2**63, setting
 
 

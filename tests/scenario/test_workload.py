@@ -22,7 +22,7 @@ def arrivals(client: Client, until: int) -> list[int]:
     at, out = client.first_request_time(), []
     while at < until:
         out.append(at)
-        at += client.sample_gap()
+        at += client.sample_time_to_next_request()
     return out
 
 
@@ -96,7 +96,7 @@ def test_zipf_weights_do_not_depend_on_the_callers_decimal_context() -> None:
 def test_the_request_sequence_is_determined_by_seed_and_node() -> None:
     def first(seed: int, node: int) -> list[tuple[int, tuple[str, str, object]]]:
         client = Client(Workload(), node, 3, seed)
-        return [(client.sample_gap(), client.next_request()) for _ in range(20)]
+        return [(client.sample_time_to_next_request(), client.next_request()) for _ in range(20)]
 
     assert first(1, 0) == first(1, 0) and first(1, 0) != first(2, 0) and first(1, 0) != first(1, 1)
 
@@ -138,10 +138,10 @@ def test_a_reply_determines_the_operations_type_completion_time_and_result(
 def test_only_requests_past_their_deadline_time_out() -> None:
     client = Client(Workload(deadline_us=100), 0, 1, 1)
     early, late = client.begin(0, "write", "k0", 1), client.begin(50, "write", "k0", 2)
-    client.expire(100)
+    client.time_out_overdue_operations(100)
     assert list(client.open) == [late] and client.oldest_deadline() == 150
     assert not client.finish(120, early, "ok", None, None) and client.late_answers == 1
-    client.expire(150)
+    client.time_out_overdue_operations(150)
     assert [(o.type, o.error) for o in client.history] == [
         ("info", "timeout")
     ] * 2 and client.oldest_deadline() is None
@@ -150,7 +150,7 @@ def test_only_requests_past_their_deadline_time_out() -> None:
 def test_listing_unfinished_operations_leaves_them_open() -> None:
     client = Client(Workload(), 0, 1, 1)
     write, read = client.begin(0, "write", "k0", 1), client.begin(1, "read", "k0", None)
-    assert [(o.f, o.type, o.complete) for o in client.unfinished(9)] == [
+    assert [(o.f, o.type, o.complete) for o in client.snapshot_pending_operations(9)] == [
         ("write", "info", None),
         ("read", "fail", 9),
     ]

@@ -120,7 +120,7 @@ def test_checking_invariants_does_not_change_a_trial() -> None:
     crash = {"kind": "crash-host", "nodes": ["leader"], "at": "1s", "for": "500ms"}
     scenario = scenario_of("etcd", faults=[crash], clients=[{"count": 1}])
     ended = run(scenario, 1, invariants_of(Etcd))
-    assert not ended.noticed and ended.trial.record() == simulate(scenario, 1)
+    assert not ended.noticed and ended.trial.build_record() == simulate(scenario, 1)
 
 
 def test_an_invariant_that_raises_an_error_counts_as_violated() -> None:

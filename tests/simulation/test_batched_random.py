@@ -13,7 +13,7 @@ from capray.scenario.links import Link
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
 from capray.simulation import batched_random
-from capray.simulation.batched_random import sampler_for
+from capray.simulation.batched_random import shared_sampler_for_table
 from capray.simulation.net.network import Network
 from capray.simulation.nodes.client import Client, request_schedule
 from capray.simulation.nodes.machine import sync_times
@@ -25,7 +25,9 @@ def drawn(
     """So many latencies of three lanes that leave one node, one of them seldom used; now and then
     something else (a dial, a reset) draws from a lane's stream in between."""
     network = Network(Scenario(policy="abd", nodes=40, link=link).resolved(), seed, [])
-    network.presampler.sampler = sampler_for(network.latency_tables[0]) if ahead else None
+    network.presampler.sampler = (
+        shared_sampler_for_table(network.latency_tables[0]) if ahead else None
+    )
     lanes, chance, out, blocks = (
         [network._default_lane(0, peer) for peer in (1, 2, 3)],
         Random(seed),
@@ -85,7 +87,7 @@ def test_batched_and_unbatched_sampling_give_the_same_client_requests(workload: 
     first, requests = request_schedule(Client(workload, 2, 5, 7), 7)
     singly = Client(workload, 2, 5, 7)
     assert first == singly.first()
-    assert list(islice(requests, 20_000)) == list(islice(singly.requests(), 20_000))
+    assert list(islice(requests, 20_000)) == list(islice(singly.generate_requests(), 20_000))
 
 
 def test_batched_and_unbatched_sampling_give_the_same_disk_latencies() -> None:
@@ -107,7 +109,7 @@ def test_the_sample_cache_is_bounded_and_eviction_does_not_change_results(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     link = Link(floor_us=200, latency=Exponential(75))
-    drawer = sampler_for(
+    drawer = shared_sampler_for_table(
         Network(Scenario(policy="abd", nodes=3, link=link).resolved(), 1, []).latency_tables[0]
     )
     honest = drawn(link, 1, True, 0.0)

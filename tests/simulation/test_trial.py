@@ -119,10 +119,10 @@ def test_taking_intermediate_snapshots_does_not_change_the_digest(record: Record
     trial = Trial(cut(), 1)
     for until in (1, 4 * S, 5 * S, 5 * S + 1, 9_999_999, 12 * S):
         trial.advance(until)
-        seen = trial.record(until)
+        seen = trial.build_record(until)
         assert seen.end == until and all(o.invoke <= until for o in seen.history)
     trial.advance(trial.scenario.end_us)
-    assert trial.record().digest() == record.digest()
+    assert trial.build_record().digest() == record.digest()
 
 
 def test_stepping_event_by_event_does_not_change_the_digest(record: Record) -> None:
@@ -134,7 +134,7 @@ def test_stepping_event_by_event_does_not_change_the_digest(record: Record) -> N
             trial.network.handle_event(event)
         else:
             trial.nodes[event[1]].handle(event)
-    assert trial.record().digest() == record.digest()
+    assert trial.build_record().digest() == record.digest()
 
 
 def test_a_leftover_stop_event_does_not_end_a_resumed_trial(record: Record) -> None:
@@ -143,14 +143,14 @@ def test_a_leftover_stop_event_does_not_end_a_resumed_trial(record: Record) -> N
     trial.advance(S)
     push(trial.node_events, (2 * S, STOP))
     trial.advance(trial.scenario.end_us)
-    assert trial.record().digest() == record.digest()
+    assert trial.build_record().digest() == record.digest()
 
 
 def begun(scenario: Scenario, seed: int) -> Record:
     """What there is of a trial after five seconds."""
     trial = Trial(scenario, seed)
     trial.advance(5 * S)
-    return trial.record(5 * S)
+    return trial.build_record(5 * S)
 
 
 def test_the_same_seed_gives_the_same_requests_across_policies_faults_and_links() -> None:

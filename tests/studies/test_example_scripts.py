@@ -12,7 +12,7 @@ import pytest
 
 import capray
 from capray.commands.support import experiment_script_cli
-from capray.sweep.grid import points, scenario_of
+from capray.sweep.grid import build_trial_scenario, points
 
 EXPERIMENTS = Path(__file__).parents[2] / "experiments"
 EXAMPLES = ("by_partition_duration", "by_cluster_size", "cassandra_repair", "timeout_vs_failover")
@@ -67,7 +67,7 @@ def test_cassandra_replicas_converge_with_hinted_handoff_but_not_without_any_rep
     converged = {}
     for point in points(sweep):
         if point.duration == "5s" and point.variant.label in ("Hints only", "Neither"):
-            row = capray.measure(capray.simulate(scenario_of(sweep, point, 0)))
+            row = capray.measure(capray.simulate(build_trial_scenario(sweep, point, 0)))
             assert row["operations_during_write"] == row["operations_write"] == script["KEYS"]
             converged[point.variant.label] = not row["convergence_censored"]
     assert converged == {"Hints only": True, "Neither": False}

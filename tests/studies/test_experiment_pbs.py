@@ -130,7 +130,7 @@ def test_each_key_is_written_once_and_read_at_the_commit_and_once_later():
     setup = Setup(fit="lnkd-ssd", t_us=(2_000,), curve_us=(500, 1_000))
     batch = Batch(setup, 8, 0)
     batch.run()
-    record = batch.trial.record(batch.trial.now)
+    record = batch.trial.build_record(batch.trial.now)
     asked = sorted(operation.key for operation in record.history)
     assert asked == sorted(f"k{key}" for key in range(1, 9) for _ in range(3))
     commits = {
@@ -159,7 +159,7 @@ def test_the_wan_setup_picks_the_local_replica_independently_for_writes_and_read
     batch = Batch(setup, 300, 0)
     batch.run()
     pairs: dict[str, dict[str, int]] = {}
-    for operation in batch.trial.record(batch.trial.now).history:
+    for operation in batch.trial.build_record(batch.trial.now).history:
         pairs.setdefault(operation.key, {})[operation.f] = operation.node
     together = sum(one["write"] == one["read"] for one in pairs.values())
     assert 70 < together < 130  # a third of 300

@@ -25,13 +25,13 @@ from capray.simulation.nodes.client import NEVER_US, Client
 from capray.simulation.trial import simulate
 from capray.studies import real_server_validation as script
 from capray.studies.framework.measured_vs_published import Answer
-from capray.sweep.grid import points, scenario_of
-from capray.sweep.import_runs import real_server_index, real_server_record
+from capray.sweep.grid import build_trial_scenario, points
+from capray.sweep.import_runs import read_real_server_record, read_real_server_run_index
 
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
-INDEX: dict[str, dict[str, Any]] = real_server_index(REAL_SERVERS)
+INDEX: dict[str, dict[str, Any]] = read_real_server_run_index(REAL_SERVERS)
 
 
 @lru_cache(maxsize=8)
@@ -43,7 +43,7 @@ def answers(*arguments: str, seeds: int) -> dict[str, Answer]:
     rows = []
     for point in points(sweep):
         for seed in range(seeds):
-            scenario = scenario_of(sweep, point, seed)
+            scenario = build_trial_scenario(sweep, point, seed)
             place = {"label": point.variant.label, "duration": point.duration}
             rows.append({**place, **script.row_of(scenario, simulate(scenario, seed))})
     return {answer.measure: answer for answer in script.answers(sweep, rows)}
@@ -74,7 +74,7 @@ def test_the_studys_reference_values_match_the_index_of_real_runs() -> None:
 @pytest.mark.parametrize("name", list(INDEX))
 def test_metrics_computed_from_real_histories_match_the_index(name: str) -> None:
     found, measured = (
-        script.script_measures(real_server_record(name, REAL_SERVERS)),
+        script.script_measures(read_real_server_record(name, REAL_SERVERS)),
         INDEX[name]["measured"],
     )
     for column in ("failover_w_all", "failover_r_all", "min_last_ok_r", "min_last_ok_w"):
@@ -170,9 +170,9 @@ class Again(Client):
         self.last = 0
 
     def first_request_time(self) -> int:
-        return self.sample_gap()
+        return self.sample_time_to_next_request()
 
-    def sample_gap(self) -> int:
+    def sample_time_to_next_request(self) -> int:
         due = self.left[0].invoke if self.left else NEVER_US
         self.last, since = due, due - self.last
         return since
@@ -188,7 +188,7 @@ def test_replaying_real_cassandra_requests_reproduces_stale_read_count_and_age(
     """The oldest stale read, and how many there are, hang on who wrote which key when: over other
     requests the oldest is 1.1 s old in the median, over the recorded ones of write ANY, read ONE
     1.5 s, as recorded."""
-    measured = real_server_record("cassandra_rf3_wany_rone_minority2_D10", REAL_SERVERS)
+    measured = read_real_server_record("cassandra_rf3_wany_rone_minority2_D10", REAL_SERVERS)
     cut = measured.faults[0]
     assert cut.until is not None
     asked = [op for op in measured.history if not op.final]
@@ -289,7 +289,7 @@ def test_real_measurements_are_not_compared_if_a_service_time_is_set(
     """The measured runs tell nothing of them. What a message takes is a field of the scenario."""
     words = ["--system", "postgres", "--variant", "leader_cut", *more]
     _, sweep, _ = parse_request("real_servers", words)
-    assert scenario_of(sweep, points(sweep)[0], 0).service_us == service_us
+    assert build_trial_scenario(sweep, points(sweep)[0], 0).service_us == service_us
     assert bool(script.comparable_measurements(sweep)) == (not service_us)
 
 

@@ -17,8 +17,8 @@ from capray.errors import InputError
 from capray.simulation.trial import simulate
 from capray.studies import zookeeper_minority as script
 from capray.studies.framework.measured_vs_published import Answer
-from capray.sweep.grid import points, scenario_of
-from capray.sweep.import_runs import real_server_record
+from capray.sweep.grid import build_trial_scenario, points
+from capray.sweep.import_runs import read_real_server_record
 
 ROOT = Path(__file__).parents[2]
 
@@ -32,7 +32,7 @@ def answers(*arguments: str, seeds: int = 1) -> dict[tuple[str, str, str], Answe
     rows = []
     for point in points(sweep):
         for seed in range(seeds):
-            scenario = scenario_of(sweep, point, seed)
+            scenario = build_trial_scenario(sweep, point, seed)
             place = {"label": point.variant.label, "duration": point.duration}
             rows.append({**place, **script.row_of(scenario, simulate(scenario, seed))})
     return {
@@ -104,7 +104,7 @@ def test_the_studys_reference_values_match_the_index_of_real_runs() -> None:
         for name, value in script.PUBLISHED[variant, True].items():
             assert value == run["median"][names[name]]
         assert script.minority_serving_time_s(
-            real_server_record(f"zookeeper_{variant}_D10", REAL_SERVERS)
+            read_real_server_record(f"zookeeper_{variant}_D10", REAL_SERVERS)
         ) == pytest.approx(run["measured"]["min_last_ok_r"], abs=0.0006)
 
 

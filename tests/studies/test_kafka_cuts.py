@@ -14,7 +14,7 @@ from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate
 from capray.studies.kafka_cuts.real_data import EVENTS, REAL, SETTINGS, RealMeasurement
 from capray.studies.kafka_cuts.study import answers, row_of
-from capray.sweep.grid import points, scenario_of
+from capray.sweep.grid import build_trial_scenario, points
 
 HEADS = {"gap_out": "gapkept_out", "gap_min": "gapkept_min", "gap_maj": "gapkept_maj"}
 HEADS |= {"news_out": "consumer_gap_out", "news_min": "consumer_gap_min"}
@@ -39,7 +39,7 @@ def test_an_isolated_leader_with_acks_1_loses_as_many_writes_as_real_kafka() -> 
     """One trial, and the numbers of the study's own table."""
     _, sweep, _ = parse_request("kafka_cuts", ["--only", "leader_10", "--seeds", "1"])
     point = next(one for one in points(sweep) if one.variant.about["setting"] == "acks1")
-    scenario = scenario_of(sweep, point, 0)
+    scenario = build_trial_scenario(sweep, point, 0)
     row = {"label": point.variant.label, **row_of(scenario, simulate(scenario, 0))}
     assert 7 < row["new_leader"] < 10 and 80 < row["lost"] < 140
     found = {one.measure: one for one in answers(sweep, [row])}

@@ -15,7 +15,7 @@ from capray.report.figures.static.message_outcomes_by_config import (
 )
 from capray.simulation.trial import simulate
 from capray.studies.kafka_unclean_election import FATES, draw_outcomes_svg
-from capray.sweep.grid import points, scenario_of
+from capray.sweep.grid import build_trial_scenario, points
 
 
 @pytest.fixture(scope="module")
@@ -24,7 +24,7 @@ def rows() -> dict[str, dict[str, Any]]:
     study, sweep, _ = parse_request("kafka", ["--scale", "ci", "--seeds", "1"])
     measured = {}
     for point in points(sweep):
-        scenario, label = scenario_of(sweep, point, 0), point.variant.label
+        scenario, label = build_trial_scenario(sweep, point, 0), point.variant.label
         if not label.startswith("acks=all"):
             continue
         measured[label] = {"label": label, **study.row_of(scenario, simulate(scenario, 0))}

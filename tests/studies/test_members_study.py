@@ -20,7 +20,7 @@ from capray.studies.replace_member import (
     page,
     row_of,
 )
-from capray.sweep.grid import points, scenario_of
+from capray.sweep.grid import build_trial_scenario, points
 
 DOCS = Path(__file__).parents[2] / "docs" / "faults.md"
 OF_THREE = CASES[0]
@@ -35,7 +35,7 @@ def table(store: str) -> dict[str, Answer]:
     rows = []
     for point in points(sweep):
         if OF_THREE.said in point.variant.label:
-            scenario = scenario_of(sweep, point, 0)
+            scenario = build_trial_scenario(sweep, point, 0)
             label = {"label": point.variant.label, "duration": point.duration}
             rows.append({**label, **row_of(scenario, simulate(scenario, 0))})
     return {one["order"]: one for one in answers(sweep, rows)}

@@ -9,7 +9,7 @@ from capray.errors import InputError
 from capray.simulation.trial import simulate
 from capray.studies.mongodb.real_data import REAL, SOURCES
 from capray.studies.mongodb.study import CHOICES, answers, page, row_of, sweep_of
-from capray.sweep.grid import points, scenario_of
+from capray.sweep.grid import build_trial_scenario, points
 
 pytestmark = pytest.mark.slow
 
@@ -19,7 +19,9 @@ FULL = bool(os.environ.get("CAPRAY_FULL"))
 def rows_of(only, seeds, labels=None):
     sweep = sweep_of(Namespace(only=only, scale="ci"))
     wanted = [point for point in points(sweep) if not labels or point.variant.label in labels]
-    trials = [(p, scenario_of(sweep, p, seed), seed) for p in wanted for seed in range(seeds)]
+    trials = [
+        (p, build_trial_scenario(sweep, p, seed), seed) for p in wanted for seed in range(seeds)
+    ]
     return sweep, [
         {"label": point.variant.label, **row_of(scenario, simulate(scenario, seed))}
         for point, scenario, seed in trials

@@ -11,14 +11,14 @@ from capray.plain_data import Row
 from capray.simulation.trial import simulate
 from capray.studies.mysql.real_data import METRICS, REAL
 from capray.studies.mysql.study import STUDY, build_page, build_sweep, collect_answers
-from capray.sweep.grid import points, scenario_of
+from capray.sweep.grid import build_trial_scenario, points
 
 SWEEP = build_sweep(Namespace(only=None, scale="default"))
 
 
 def run_trial(label: str) -> Row:
     [point] = [point for point in points(SWEEP) if point.variant.label == label]
-    scenario = scenario_of(SWEEP, point, 0)
+    scenario = build_trial_scenario(SWEEP, point, 0)
     return {"label": label, **STUDY.row_of(scenario, simulate(scenario, 0))}
 
 

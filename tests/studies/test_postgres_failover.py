@@ -12,7 +12,7 @@ from capray.plain_data import Row
 from capray.simulation.trial import simulate
 from capray.studies.postgres_failover.real_data import REAL, RealMeasurement
 from capray.studies.postgres_failover.study import MEASURED, STUDY
-from capray.sweep.grid import points, scenario_of
+from capray.sweep.grid import build_trial_scenario, points
 
 pytestmark = pytest.mark.slow
 
@@ -33,7 +33,7 @@ def trial(label: str, *options: str, seed: int = 1) -> Row:
     load = {**whole.base["workload"], "rate": 0.25}
     sweep = msgspec.structs.replace(whole, base={**whole.base, "workload": load})
     point = next(point for point in points(sweep) if point.variant.label == label)
-    scenario = scenario_of(sweep, point, seed)
+    scenario = build_trial_scenario(sweep, point, seed)
     return STUDY.row_of(scenario, simulate(scenario, seed))
 
 

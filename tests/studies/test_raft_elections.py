@@ -24,7 +24,7 @@ from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import Trial, simulate
 from capray.studies import raft_elections as study
 from capray.studies.framework.study import draw, figures
-from capray.sweep.grid import points, scenario_of
+from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 
@@ -44,7 +44,7 @@ def elections(arguments: list[str], trials: int) -> dict[str, list[dict[str, Any
     """The rows of each range."""
     _, sweep, _ = parse_request("raft_elections", arguments)
     return {
-        point.variant.label: elected(scenario_of(sweep, point, 0), trials)
+        point.variant.label: elected(build_trial_scenario(sweep, point, 0), trials)
         for point in points(sweep)
     }
 

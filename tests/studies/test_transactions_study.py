@@ -15,7 +15,7 @@ from capray.simulation.trial import simulate
 from capray.studies.transactions.configurations import CONFIGURATIONS
 from capray.studies.transactions.real_data import MEASUREMENTS, MEASURES
 from capray.studies.transactions.study import STUDY
-from capray.sweep.grid import points, scenario_of
+from capray.sweep.grid import build_trial_scenario, points
 
 SWEEP = STUDY.sweep(Namespace(part=None, scale="default"))
 POINTS = {point.variant.label: point for point in points(SWEEP)}
@@ -25,7 +25,7 @@ FULL = bool(os.environ.get("CAPRAY_FULL"))
 
 @cache
 def trial(label: str, seed: int = 0) -> Row:
-    scenario = scenario_of(SWEEP, POINTS[label], seed)
+    scenario = build_trial_scenario(SWEEP, POINTS[label], seed)
     return {"label": label, **STUDY.row_of(scenario, simulate(scenario, seed))}
 
 
@@ -61,7 +61,7 @@ def test_tcp_retransmission_timing_matches_the_real_server(
 
 
 def test_a_commit_still_waiting_at_the_old_primary_has_an_unknown_outcome() -> None:
-    scenario = scenario_of(SWEEP, POINTS["failover, synchronous"], 0)
+    scenario = build_trial_scenario(SWEEP, POINTS["failover, synchronous"], 0)
     record = simulate(replace(scenario, duration_us=8_000_000))
     unknown = [one.session for one in record.history if one.type == "info"]
     assert max(unknown) >= 4 and STUDY.row_of(scenario, record)["unknown"] == len(unknown)

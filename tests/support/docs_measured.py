@@ -40,7 +40,7 @@ from capray.studies.mongodb import real_data as mongodb
 from capray.studies.mysql import real_data as mysql
 from capray.studies.postgres_failover import real_data as patroni
 from capray.studies.transactions import real_data as transactions
-from capray.sweep.grid import Sweep, points, scenario_of
+from capray.sweep.grid import Sweep, build_trial_scenario, points
 from capray.sweep.run import run_sweep
 from support.doc_pages import ROOT
 from support.validation_tables import tabulate_counts, tabulate_differences
@@ -122,7 +122,7 @@ def describe_inputs(name: str) -> str:
     if name == "other":
         return f"{OTHER}{measure_other(OTHER.measurements[0], 0)}"
     study, sweep = parse_experiment(name)
-    scenario = scenario_of(sweep, next(iter(points(sweep))), 0)
+    scenario = build_trial_scenario(sweep, next(iter(points(sweep))), 0)
     row = study.row_of(scenario, simulate(scenario, 0))
     found = {key: value for key, value in row.items() if key not in ("record", "messages")}
     return f"{EXPERIMENTS[name]}{found}"

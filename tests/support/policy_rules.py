@@ -17,7 +17,7 @@ NODE_DOWN_ERRORS = ("connection refused", "host down", "connection reset", "time
 def _run_to_end(trial: Trial) -> Record:
     """Run a trial to its end and return its record."""
     trial.advance(trial.scenario.end_us)
-    return trial.record()
+    return trial.build_record()
 
 
 def replicas_agree(trial: Trial) -> None:
@@ -33,7 +33,9 @@ def replicas_agree(trial: Trial) -> None:
 def always_available(trial: Trial) -> None:
     """Assert everything that `replicas_agree` does, and that no running node rejects a request."""
     replicas_agree(trial)
-    refused = {op.error for op in trial.record().history if op.type != "ok"} - set(NODE_DOWN_ERRORS)
+    refused = {op.error for op in trial.build_record().history if op.type != "ok"} - set(
+        NODE_DOWN_ERRORS
+    )
     assert not refused, f"a node that is up refuses: {refused}"
 
 

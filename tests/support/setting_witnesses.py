@@ -13,7 +13,7 @@ from capray.errors import InputWarning
 from capray.plain_data import Raw
 from capray.record.record import Operation
 from capray.scenario.scenario import Scenario, from_dict
-from capray.simulation.trial import Trial, node_record
+from capray.simulation.trial import Trial, build_node_record
 
 SEED = 1
 STEP_US = 250_000  # how often the two histories are compared
@@ -39,7 +39,7 @@ def resolve_with_notes(raw: Raw) -> tuple[Scenario, list[str]]:
 
 
 def _histories(trial: Trial) -> list[list[Operation]]:
-    return [node_record(node, trial.now).history for node in trial.nodes]
+    return [build_node_record(node, trial.now).history for node in trial.nodes]
 
 
 class Baseline:

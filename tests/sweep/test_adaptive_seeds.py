@@ -12,7 +12,7 @@ from capray.commands import cli
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
 from capray.measures import measure
-from capray.sweep.adaptive_seeds import SeedStoppingRule, parse_until
+from capray.sweep.adaptive_seeds import SeedStoppingRule, parse_stopping_rule
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
@@ -131,15 +131,15 @@ def test_an_unmeasured_metric_needs_no_more_seeds_and_verdicts_use_wilsons_inter
 )
 def test_an_invalid_stopping_rule_is_rejected_with_a_single_line_error(text, seeds, most, named):
     with pytest.raises(InputError, match=named) as error:
-        parse_until(text, seeds, most).validate(seeds)
+        parse_stopping_rule(text, seeds, most).validate(seeds)
     assert "\n" not in str(error.value)
 
 
 def test_the_interval_width_may_have_a_unit_and_max_seeds_has_a_default():
-    assert parse_until("failover_write_us=500ms", 8) == SeedStoppingRule(
+    assert parse_stopping_rule("failover_write_us=500ms", 8) == SeedStoppingRule(
         measure="failover_write_us", width=500_000.0, max_seeds=160
     )
-    assert parse_until("failover_write_us=500000", 8).width == 500_000.0
+    assert parse_stopping_rule("failover_write_us=500000", 8).width == 500_000.0
 
 
 def test_the_command_line_accepts_until_interval_and_max_seeds(monkeypatch, capsys, tmp_path):
@@ -180,7 +180,7 @@ def test_the_command_line_accepts_until_interval_and_max_seeds(monkeypatch, caps
 
 def test_a_column_that_was_renamed_is_found_by_its_earlier_name(monkeypatch, tmp_path):
     monkeypatch.setattr(measure, "EARLIER", {"answered": "availability"})
-    until = parse_until("answered=0.9", WANTED.seeds)
+    until = parse_stopping_rule("answered=0.9", WANTED.seeds)
     sweep = msgspec.structs.replace(WANTED, variants=WANTED.variants[:1], until=until)
     sweep.validate()
     _, rows = run_sweep(sweep, tmp_path / "a", "local")

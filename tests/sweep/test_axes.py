@@ -4,19 +4,19 @@ import msgspec
 import pytest
 
 from capray.errors import InputError
-from capray.sweep.axes import parse_over
+from capray.sweep.axes import parse_grid_axis_options
 from capray.sweep.grid import (
     Grid,
     Sweep,
     Variant,
+    add_metrics_and_axes_to_sweep,
+    build_trial_scenario,
     coordinates,
-    extend_sweep,
     points,
-    scenario_of,
     sweep_from_dict,
     variant_display_names,
 )
-from capray.sweep.run import manifest_of, run_sweep
+from capray.sweep.run import build_sweep_manifest, run_sweep
 from capray.sweep.trial_replay import scenario_toml
 
 ETCD = Variant(label="etcd", policy="etcd", name="{nodes} servers of etcd")
@@ -32,7 +32,7 @@ SWEEP = Sweep(
 
 
 def over(*texts):
-    return extend_sweep(SWEEP, (), parse_over(list(texts)))
+    return add_metrics_and_axes_to_sweep(SWEEP, (), parse_grid_axis_options(list(texts)))
 
 
 def test_every_combination_of_axis_values_gets_its_own_label_and_grid_coordinates():
@@ -46,7 +46,7 @@ def test_every_combination_of_axis_values_gets_its_own_label_and_grid_coordinate
         ),
         *("abd, rate 10", "abd, rate 100"),  # it has no elections
     ]
-    scenario = scenario_of(sweep, found[3], 0)
+    scenario = build_trial_scenario(sweep, found[3], 0)
     assert scenario.policy_settings.election_timeout_us == 3_000_000
     assert (scenario.workload.rate, scenario.workload.keys) == (100, 2)
     row = coordinates(sweep, found[3], scenario, 0)
@@ -56,7 +56,7 @@ def test_every_combination_of_axis_values_gets_its_own_label_and_grid_coordinate
         "grid_election_timeout_us": 3_000_000,
         "grid_rate": 100,
     }
-    names = variant_display_names(manifest_of(sweep, "local", ""), 3)
+    names = variant_display_names(build_sweep_manifest(sweep, "local", ""), 3)
     assert names["etcd, election_timeout 3s, rate 100"] == (
         "3 servers of etcd, election_timeout 3s, rate 100"
     )
@@ -82,7 +82,7 @@ def test_every_combination_of_axis_values_gets_its_own_label_and_grid_coordinate
 )
 def test_an_axis_may_name_a_setting_or_a_workload_link_or_scenario_field(text, of):
     sweep = over(text)
-    assert of(scenario_of(sweep, points(sweep)[0], 0))
+    assert of(build_trial_scenario(sweep, points(sweep)[0], 0))
 
 
 def test_an_axis_is_read_from_a_sweep_file_and_appears_in_the_replay_scenario():
@@ -91,8 +91,10 @@ def test_an_axis_is_read_from_a_sweep_file_and_appears_in_the_replay_scenario():
     sweep = sweep_from_dict(raw, "grid")
     assert sweep.grids[0].over == {"rate": (10, 20)}
     point = points(sweep)[1]
-    scenario = scenario_of(sweep, point, 0)
-    text = scenario_toml(manifest_of(sweep, "local", ""), coordinates(sweep, point, scenario, 0))
+    scenario = build_trial_scenario(sweep, point, 0)
+    text = scenario_toml(
+        build_sweep_manifest(sweep, "local", ""), coordinates(sweep, point, scenario, 0)
+    )
     assert text is not None and "rate = 20" in text
 
 
@@ -123,4 +125,4 @@ def test_an_unknown_or_malformed_axis_is_rejected(text, said):
 @pytest.mark.parametrize("second", ["election-timeout=2s", " election_timeout =2s"])
 def test_a_repeated_axis_is_rejected_in_any_spelling(second):
     with pytest.raises(InputError, match="each name only once"):
-        parse_over(["election_timeout=1s", second])
+        parse_grid_axis_options(["election_timeout=1s", second])

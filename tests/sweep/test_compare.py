@@ -18,7 +18,7 @@ from capray.sweep.compare import (
     Thresholds,
     compare_results,
     compare_rows,
-    default_measures,
+    default_metrics_to_compare,
     parse_thresholds,
 )
 from capray.sweep.results import Results, new_manifest
@@ -149,10 +149,10 @@ def test_points_are_matched_by_label_or_pair_option_and_by_nearly_equal_duration
 
 
 def test_the_default_metrics_are_those_present_in_both_results() -> None:
-    assert default_measures(rows([1.0]), rows([1.0])) == ["availability"]
+    assert default_metrics_to_compare(rows([1.0]), rows([1.0])) == ["availability"]
     study = rows([1.0], measure="leaderless_us")
-    assert default_measures(study, study) == ["leaderless_us"]
-    assert default_measures(study, rows([1.0])) == []
+    assert default_metrics_to_compare(study, study) == ["leaderless_us"]
+    assert default_metrics_to_compare(study, rows([1.0])) == []
 
 
 def test_thresholds_are_parsed_with_units_and_invalid_values_are_rejected() -> None:

@@ -10,10 +10,10 @@ from capray.errors import InputError
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.adaptive_seeds import SeedStoppingRule
-from capray.sweep.extend_seeds import restore_initial_seeds, reuse_trials_of_fewer_seeds
+from capray.sweep.extend_seeds import restore_fixed_seed_count, reuse_trials_of_fewer_seeds
 from capray.sweep.grid import Grid, Sweep, Variant, points, variant_display_names
 from capray.sweep.results import Results
-from capray.sweep.run import manifest_of, run_sweep
+from capray.sweep.run import build_sweep_manifest, run_sweep
 from capray.sweep.trial_replay import scenario_of_row, scenario_toml
 
 OWN_CUT = {"kind": "partition", "shape": "isolate", "at_us": 600_000, "for_us": 700_000}
@@ -54,8 +54,10 @@ def test_a_new_directory_reuses_trials_of_the_same_sweep_with_fewer_seeds(tmp_pa
     whole, _ = counted(tmp_path / "elsewhere" / "whole", 3)
     counted(tmp_path / "a", 1)
     counted(tmp_path / "b", 2)
-    wanted = manifest_of(of_seeds(3), "local", "")
-    other = manifest_of(msgspec.structs.replace(of_seeds(3), after_us=600_000), "local", "")
+    wanted = build_sweep_manifest(of_seeds(3), "local", "")
+    other = build_sweep_manifest(
+        msgspec.structs.replace(of_seeds(3), after_us=600_000), "local", ""
+    )
     assert (
         reuse_trials_of_fewer_seeds(other, tmp_path / "c") is None and not (tmp_path / "c").exists()
     )
@@ -73,10 +75,10 @@ def test_an_adaptive_sweep_resumes_a_directory_started_with_the_maximum_seed_cou
     """With as many seeds for every point as it could add: so did earlier versions."""
     counted(tmp_path / "a", 4)
     counted(tmp_path / "b", 3)
-    assert restore_initial_seeds(AS_NEEDED, tmp_path / "a") == of_seeds(4)
+    assert restore_fixed_seed_count(AS_NEEDED, tmp_path / "a") == of_seeds(4)
     assert (
-        restore_initial_seeds(AS_NEEDED, tmp_path / "b")
-        == restore_initial_seeds(AS_NEEDED, tmp_path / "c")
+        restore_fixed_seed_count(AS_NEEDED, tmp_path / "b")
+        == restore_fixed_seed_count(AS_NEEDED, tmp_path / "c")
         == AS_NEEDED
     )
 
@@ -86,10 +88,11 @@ def test_a_fixed_seed_sweep_reuses_the_trials_of_an_adaptive_sweep(tmp_path):
     _, rows = run_sweep(AS_NEEDED, tmp_path / "a", "local")
     assert len(rows) == 6  # they were narrow enough
     assert (
-        reuse_trials_of_fewer_seeds(manifest_of(of_seeds(3), "local", ""), tmp_path / "b") is None
+        reuse_trials_of_fewer_seeds(build_sweep_manifest(of_seeds(3), "local", ""), tmp_path / "b")
+        is None
     )
     assert (
-        reuse_trials_of_fewer_seeds(manifest_of(of_seeds(4), "local", ""), tmp_path / "b")
+        reuse_trials_of_fewer_seeds(build_sweep_manifest(of_seeds(4), "local", ""), tmp_path / "b")
         == tmp_path / "a"
     )
     assert counted(tmp_path / "b", 4) == (whole, 2)
@@ -135,6 +138,6 @@ def test_a_users_folder_with_a_part_suffix_is_not_deleted(tmp_path):
     run_sweep(SWEEP, tmp_path / "few", "local")
     (tmp_path / "many.part").mkdir()
     (notes := tmp_path / "many.part/notes.txt").write_text("mine")
-    manifest = manifest_of(msgspec.structs.replace(SWEEP, seeds=3), "local", "")
+    manifest = build_sweep_manifest(msgspec.structs.replace(SWEEP, seeds=3), "local", "")
     assert reuse_trials_of_fewer_seeds(manifest, tmp_path / "many") == tmp_path / "few"
     assert notes.read_text() == "mine" and (tmp_path / "many/trials.jsonl").exists()

@@ -9,7 +9,7 @@ from capray.errors import InputError
 from capray.scenario.toml_format import read_toml
 from capray.sweep import provenance
 from capray.sweep.grid import sweep_from_dict
-from capray.sweep.provenance import changed_sources, code_digest, sources_of
+from capray.sweep.provenance import changed_sources, code_digest, custom_policy_source_files
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 
@@ -105,11 +105,11 @@ def test_a_policys_sources_are_its_module_and_its_local_imports(tmp_path, monkey
     (tmp_path / "unrelated.py").write_text("")
     monkeypatch.syspath_prepend(tmp_path)
     files = ["__init__.py", "parts.py", "replica.py"]
-    assert list(sources_of("store_of_mine.replica:A")) == [
+    assert list(custom_policy_source_files("store_of_mine.replica:A")) == [
         "shared_rules.py",
         *(f"store_of_mine/{name}" for name in files),
     ]
-    assert sources_of("etcd") == {}
+    assert custom_policy_source_files("etcd") == {}
 
 
 def test_comments_and_formatting_do_not_change_the_code_digest():
@@ -177,11 +177,11 @@ def test_a_directory_of_an_earlier_version_resumes_only_if_its_inputs_are_unchan
 
 def test_after_capray_changes_a_stored_trial_is_rerun_and_compared(measured, monkeypatch):
     digest, _ = run(measured)
-    monkeypatch.setattr(provenance, "capray_digest", lambda: "another")
+    monkeypatch.setattr(provenance, "capray_source_digest", lambda: "another")
     assert run(measured)[0] == digest
     trials = measured / "out/trials.jsonl"
     trials.write_text(trials.read_text().replace('"availability": 1.0', '"availability": 0.5'))
-    monkeypatch.setattr(provenance, "capray_digest", lambda: "a third")
+    monkeypatch.setattr(provenance, "capray_source_digest", lambda: "a third")
     with pytest.raises(InputError, match="availability of trial .* was 0.5 and is now 1.0"):
         run(measured)
 
@@ -216,7 +216,7 @@ def test_the_digest_of_capray_covers_every_folder_that_can_change_a_row(
     digests = set()
     for text in ("retries = 1", "retries = 2"):
         (tmp_path / folder / "module.py").write_text(text)
-        digests.add(provenance.capray_digest.__wrapped__())
+        digests.add(provenance.capray_source_digest.__wrapped__())
     assert (len(digests) == 2) == decides
 
 

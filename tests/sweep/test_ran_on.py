@@ -16,10 +16,10 @@ from capray.engines import engine
 from capray.engines.trial_jobs import (
     JobResult,
     Site,
-    actor_key,
+    outcome_or_failure_if_runs_differ,
     pick_cross_checked_jobs,
-    reconcile_outcomes,
     run_local,
+    toggle_actor_copy_key,
 )
 from capray.errors import InputError, TrialFailure, TrialsFailed
 from capray.scenario.scenario import Scenario
@@ -49,16 +49,16 @@ def fake_ray(
             yield ending
         for job, (key, row, __) in zip(on_actors, run_local(on_actors, then)):
             seeds.append(job[2])
-            sites[actor_key(key)] = Site(
+            sites[toggle_actor_copy_key(key)] = Site(
                 "actors",
                 frozenset("b"),
                 opened.where.nodes_per_actor,
                 predicted=job.scenario.nodes == 4,
             )
-            yield JobResult(actor_key(key), alter_on_actors(row), 1)
+            yield JobResult(toggle_actor_copy_key(key), alter_on_actors(row), 1)
 
-    monkeypatch.setattr(engine, "_ray_is_up", lambda: True)
-    monkeypatch.setattr(engine.Engine, "_connect", lambda _: True)
+    monkeypatch.setattr(engine, "_is_connected_to_ray", lambda: True)
+    monkeypatch.setattr(engine.Engine, "_start_or_join_ray", lambda _: True)
     monkeypatch.setattr(engine.Engine, "_run_on_ray", run_on_ray)
     return seeds
 
@@ -166,7 +166,7 @@ def test_a_sweep_finishes_locally_if_ray_does_not_start_in_time(
     def time_out(*_: Any) -> None:
         raise ray_cluster.RayStartTimeout("timed out")
 
-    monkeypatch.setattr(engine, "_ray_is_up", lambda: False)
+    monkeypatch.setattr(engine, "_is_connected_to_ray", lambda: False)
     monkeypatch.setattr(ray_cluster, "start_ray", time_out)
     run_sweep(small(), tmp_path / "mixed")
     assert counts(tmp_path / "mixed") == (0, 0, 6, 1, 0)
@@ -188,8 +188,8 @@ def test_nan_is_not_a_disagreement_but_nan_against_a_number_is() -> None:
     def row(value: str) -> dict[str, Any]:
         return {"record": "cd", "ratio": float(value), "parts": [1, float(value)]}
 
-    assert not isinstance(reconcile_outcomes(row("nan"), row("nan")), TrialFailure)
-    assert isinstance(reconcile_outcomes(row("nan"), row("2")), TrialFailure)
+    assert not isinstance(outcome_or_failure_if_runs_differ(row("nan"), row("nan")), TrialFailure)
+    assert isinstance(outcome_or_failure_if_runs_differ(row("nan"), row("2")), TrialFailure)
 
 
 def test_choosing_a_sample_leaves_the_global_random_generator_alone() -> None:

@@ -14,7 +14,7 @@ import pytest
 
 from capray.errors import InputError
 from capray.sweep import results as store
-from capray.sweep.results import Results, digest, first_difference, new_manifest
+from capray.sweep.results import Results, describe_first_difference, digest, new_manifest
 
 
 def manifest(**changes):
@@ -141,14 +141,14 @@ def test_a_second_writer_is_rejected_and_a_killed_writer_leaves_no_lock(tmp_path
 
 def test_first_difference_names_the_innermost_differing_field():
     assert (
-        first_difference({"a": {"b": [1, 2]}}, {"a": {"b": [1, 3]}}, "spec")
+        describe_first_difference({"a": {"b": [1, 2]}}, {"a": {"b": [1, 3]}}, "spec")
         == "spec.a.b[1] is 2 in the stored results and 3 in this run"
     )
     assert (
-        first_difference([1], [1, 2], "x")
+        describe_first_difference([1], [1, 2], "x")
         == "x has length 1 in the stored results and 2 in this run"
     )
-    assert first_difference({"a": 1}, {"a": 1}, "x") == ""
+    assert describe_first_difference({"a": 1}, {"a": 1}, "x") == ""
 
 
 # ---- a full disk, and how much is held -----------------------------------------------------------

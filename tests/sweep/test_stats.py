@@ -11,7 +11,7 @@ import pytest
 from capray.sweep import stats
 from capray.sweep.stats import (
     Summary,
-    binomial_ranks,
+    binomial_tail_quantiles,
     difference,
     independent_difference,
     mean_interval,
@@ -130,7 +130,7 @@ def test_binomial_ranks_match_scipy(share: float) -> None:
         drawn = binom(trials, share)
         for tail in (0.0005, 0.025):
             ends = int(drawn.isf(tail)), int(drawn.ppf(tail))
-            assert binomial_ranks(trials, share, tail) == ends
+            assert binomial_tail_quantiles(trials, share, tail) == ends
 
 
 def test_the_bootstrap_agrees_with_scipys_bca() -> None:
@@ -230,7 +230,7 @@ def test_the_bootstrap_replaces_the_t_interval_at_the_trial_count_threshold(
         used.append(len(values))
         return 0.0, 9.0
 
-    monkeypatch.setattr(stats, "_bca", noted)
+    monkeypatch.setattr(stats, "_bca_bootstrap_interval", noted)
     mean_interval(skewed(1, stats.BOOTSTRAP_FROM - 1))
     mean_interval(skewed(1, stats.BOOTSTRAP_FROM))
     assert used == [stats.BOOTSTRAP_FROM]

@@ -12,7 +12,7 @@ from capray.commands.support.sweep_options import resolve_name_and_directory
 from capray.errors import InputError, TrialsFailed, duration_us
 from capray.report.summary_by_database import pick_size_and_duration
 from capray.scenario.faults import draw_duration
-from capray.simulation.host_turn_scheduler import TrialBatch, run_turn
+from capray.simulation.host_turn_scheduler import TrialBatch, run_turn_on_node_host
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import NodeHost, WindowedTrial, decode_reports, encode
 from capray.studies.partition_sweep import CORE, GRIDS, SET_UPS, build_partition_sweep
@@ -20,10 +20,10 @@ from capray.sweep.grid import (
     Grid,
     Sweep,
     Variant,
+    build_trial_scenario,
     coordinates,
     inline_sweep_sample_files,
     points,
-    scenario_of,
     sweep_from_dict,
     sweep_to_dict,
     variant_display_names,
@@ -45,7 +45,10 @@ def test_latency_sample_files_are_inlined_into_the_sweep(tmp_path):
     file.unlink()
     held = {"shape": "samples", "times_us": (400, 2000), "counts": (1, 1)}
     assert sweep.base["link"]["latency"] == held
-    assert scenario_of(sweep, points(sweep)[0], 0).link_used.latency.times_us == (400, 2000)
+    assert build_trial_scenario(sweep, points(sweep)[0], 0).link_used.latency.times_us == (
+        400,
+        2000,
+    )
     assert inline_sweep_sample_files(TINY_SWEEP) == TINY_SWEEP
 
 
@@ -138,7 +141,7 @@ def test_a_setting_may_be_the_number_of_nodes():
     sweep = build_partition_sweep("ci")
     wanted = ("cassandra ONE, RF n", 5, "20s")
     point = next(p for p in points(sweep) if (p.variant.label, p.nodes, p.duration) == wanted)
-    assert scenario_of(sweep, point, 0).policy_settings.replication_factor == 5
+    assert build_trial_scenario(sweep, point, 0).policy_settings.replication_factor == 5
 
 
 def test_a_duration_from_production_data_is_sampled_by_seed_and_recorded_in_the_row():
@@ -150,7 +153,7 @@ def test_a_duration_from_production_data_is_sampled_by_seed_and_recorded_in_the_
     point = points(sweep)[0]
     for _ in range(2):
         drawn = [
-            coordinates(sweep, point, scenario_of(sweep, point, seed), seed)["duration_us"]
+            coordinates(sweep, point, build_trial_scenario(sweep, point, seed), seed)["duration_us"]
             for seed in range(4)
         ]
         assert drawn == [draw_duration("incidents", seed) for seed in range(4)]
@@ -192,7 +195,7 @@ def test_a_sweep_reads_from_toml_data_with_units():
         },
         "mine",
     )
-    scenario = scenario_of(sweep, points(sweep)[0], 0)
+    scenario = build_trial_scenario(sweep, points(sweep)[0], 0)
     assert (sweep.name, scenario.faults[0].at_us) == ("mine", 2_000_000)
     assert (scenario.load_us, scenario.workload.deadline_us) == (6_000_000, 500_000)
 
@@ -230,7 +233,7 @@ def test_the_built_in_sweep_has_a_40_second_partition_and_6_configurations_on_9_
 def test_the_built_in_sweep_names_each_configuration_after_its_settings():
     sweep = build_partition_sweep("full")
     for point in (p for p in points(sweep) if p.duration == "5s" and p.nodes < 25):
-        settings = msgspec.structs.asdict(scenario_of(sweep, point, 0).policy_settings)
+        settings = msgspec.structs.asdict(build_trial_scenario(sweep, point, 0).policy_settings)
         if settings.get("w") == "default":
             settings["w"] = "majority"
         expected = database_name(point.variant.policy, settings, point.nodes)
@@ -265,32 +268,37 @@ def test_a_trial_that_raises_is_logged_with_a_replay_command_and_others_continue
 
 def test_on_the_windowed_engine_a_policy_exception_fails_only_its_own_trial(monkeypatch):
     monkeypatch.syspath_prepend(TESTS)
-    bad, good = (scenario_of(FAILS, point, 0) for point in reversed(points(FAILS)))
+    bad, good = (build_trial_scenario(FAILS, point, 0) for point in reversed(points(FAILS)))
     host, trials = NodeHost(), {0: WindowedTrial(bad, 0, 0), 1: WindowedTrial(good, 0, 1)}
     for slot, trial in trials.items():
         host.open([(slot, node, trial.scenario, 0) for node in range(3)])
     while orders := [
-        order for one in trials.values() if not one.is_over for order in one.next_orders()
+        order
+        for one in trials.values()
+        if not one.is_over
+        for order in one.node_orders_for_next_window()
     ]:
         reports = decode_reports(host.run_windows(encode(orders)))
         for slot, trial in trials.items():
             if mine := [report[1:] for report in reports if report[0] == slot]:
-                trial.apply_reports(mine)
+                trial.apply_node_reports(mine)
     assert "too much" in trials[0].failure
-    record = trials[1].record([host.finish(1, node) for node in range(3)])
+    record = trials[1].build_record([host.finish(1, node) for node in range(3)])
     assert record.digest() == simulate(good, 0).digest()
 
 
 def test_on_actors_a_raising_constructor_ends_its_own_trial_only(monkeypatch):
     monkeypatch.syspath_prepend(TESTS)
-    good = scenario_of(FAILS, points(FAILS)[0], 0)
+    good = build_trial_scenario(FAILS, points(FAILS)[0], 0)
     bad = msgspec.structs.replace(good, policy="support.failing_policy:Unconstructable")
     host, batch, ended = NodeHost(), TrialBatch(1, 3), {}
     batch.begin(0, bad, 0)
     batch.begin(1, good, 0)
     while batch.trials:
-        for trial, parts in batch.apply_answer(run_turn(host, batch.next_turn()[1])):
-            ended[trial.slot] = trial.failure or trial.record(parts).digest()
+        for trial, parts in batch.apply_actor_answer(
+            run_turn_on_node_host(host, batch.choose_next_actor_turn()[1])
+        ):
+            ended[trial.slot] = trial.failure or trial.build_record(parts).digest()
     assert "node 1 cannot be built" in ended[0]
     assert ended[1] == simulate(good, 0).digest()
     assert not host.hosted and not host.open_errors

@@ -9,7 +9,7 @@ from support.tiny_sweep import TINY_SWEEP
 import capray
 from capray.errors import InputError, TrialsFailed
 from capray.report.pages.labels_and_captions import select_measure_columns
-from capray.sweep.compare import default_measures
+from capray.sweep.compare import default_metrics_to_compare
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 from capray.sweep.user_measures import load_user_measure
@@ -58,7 +58,7 @@ def test_a_custom_metric_adds_columns_that_reports_and_compare_use(tmp_path):
     assert all(row["reads"] > 0 and row["age"] is None for row in rows)
     assert rows.frame("reads")["reads"].sum() == sum(row["reads"] for row in rows)
     assert ("reads", "reads", "count") in select_measure_columns(rows)
-    assert default_measures(rows, rows)[-1] == "reads"
+    assert default_metrics_to_compare(rows, rows)[-1] == "reads"
 
 
 def test_a_custom_metrics_source_is_saved_with_the_results_for_reproduction(mine, run_in_folder):

@@ -7,7 +7,7 @@ from types import ModuleType
 
 import pytest
 
-from capray.sweep.user_sources import sources_of_main
+from capray.sweep.user_sources import extract_definitions_from_main_script
 
 SCRIPT = '''
 """Mine."""
@@ -91,9 +91,9 @@ def test_only_a_notebooks_latest_definitions_are_saved_without_its_side_effects(
     notebook = ModuleType("__main__")
     notebook.In = cells
     monkeypatch.setitem(sys.modules, "__main__", notebook)
-    kept = sources_of_main(["Mine", "waits"])["capray_main.py"]
+    kept = extract_definitions_from_main_script(["Mine", "waits"])["capray_main.py"]
     assert kept.startswith("from __future__ import annotations\n\n")
     names = ("LIMIT = 2", "LIMIT += 1", "def later():\n    return 0", "class Mine", "def waits")
     assert all(name in kept for name in names)
     assert not any(name in kept for name in ("return 1", "class Slow", "notes.txt", "run_sweep"))
-    assert sources_of_main([]) == {}
+    assert extract_definitions_from_main_script([]) == {}

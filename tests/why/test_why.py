@@ -103,7 +103,7 @@ def test_reseeding_a_trial_keeps_its_past_and_changes_its_future() -> None:
         if luck:
             reseed_trial(trial, luck)
         trial.advance(scenario.end_us)
-        histories.append(trial.record().history)
+        histories.append(trial.build_record().history)
     own, other, again = histories
     assert other == again
     for one in (own, other):
@@ -161,7 +161,7 @@ def test_every_fault_necessary_for_the_failure_is_named() -> None:
 
 def test_timer_events_are_described_without_code_identifiers() -> None:
     trial = Trial(from_dict({"policy": "kafka", "nodes": 3, "duration": "1s"}), 0)
-    said = {one.said for one in narrate_events_until(trial, 700_000, trial.record(0), "ABC")}
+    said = {one.said for one in narrate_events_until(trial, 700_000, trial.build_record(0), "ABC")}
     timers = [one for one in said if " fired" in one]
     assert timers and all(", and now it " in one for one in timers)
     assert not any("_" in one or "{" in one for one in said)

@@ -20,7 +20,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     },
     "capray.engines.actors.fleets": {
         "Fleet": {
-            "ask": "submit",
+            "ask": "submit_waiting_jobs",
             "fresh": "unsent",
             "given": "unfinished",
             "load": "estimated_load",
@@ -28,11 +28,11 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         },
         "FleetRun": {
             "alone": "suspect_tasks",
-            "ask": "submit",
+            "ask": "submit_waiting_jobs",
             "deaths": "job_deaths",
             "failures": "fleet_deaths",
             "share": "in_flight_per_fleet",
-            "take": "collect",
+            "take": "collect_finished_trials",
         },
     },
     "capray.engines.actors.network_actor": {
@@ -42,26 +42,44 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "host_processes": "node_actor_process_ids",
             "hosts": "node_actors",
             "prepare": "ensure_node_actors",
+            "record": "build_record",
+            "work": "run_jobs_until_one_finishes",
         }
     },
     "capray.engines.actors.node_actor": {
-        "NodeActor": {"attend": "serve_socket", "serve": "serve_call"}
+        "NodeActor": {
+            "attend": "serve_turns_over_socket",
+            "machine": "ray_node_id",
+            "serve": "serve_turn_from_ray_call",
+        }
     },
     "capray.engines.engine": {"Engine": {"known": "compared_policies"}},
+    "capray.engines.interactive_cluster": {"LocalInteractiveTrial": {"record": "build_record"}},
+    "capray.engines.interactive_trial": {
+        "InteractiveTrial": {
+            "ask": "submit_request_and_wait",
+            "finished": "completed_operation",
+            "struck": "nodes_affected_by_fault",
+        }
+    },
     "capray.engines.mixed_cross_check": {
-        "CrossCheckRun": {"ask": "submit", "how": "run_arguments", "take": "collect"}
+        "CrossCheckRun": {
+            "ask": "submit_waiting_jobs",
+            "how": "run_arguments",
+            "take": "collect_finished_trials",
+        }
     },
     "capray.engines.ray_cluster": {
-        "MachineMonitor": {"call": "report_deaths", "due": "next_check"}
+        "MachineMonitor": {"call": "report_dead_machines", "due": "next_check"}
     },
     "capray.engines.tasks": {
-        "Run": {"ask": "submit", "take": "collect"},
+        "Run": {"ask": "submit_waiting_jobs", "take": "collect_finished_trials"},
         "TaskRun": {
-            "ask": "submit",
+            "ask": "submit_waiting_jobs",
             "limit": "most_tasks",
             "most": "most_per_task",
             "size": "next_task_size",
-            "take": "collect",
+            "take": "collect_finished_trials",
         },
     },
     "capray.play.animation.player_session": {
@@ -91,11 +109,12 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     },
     "capray.simulation.host_turn_scheduler": {
         "TrialBatch": {
-            "absorb": "apply_answer",
+            "absorb": "apply_actor_answer",
             "busy": "busy_actors",
             "by_node": "orders_by_node",
             "closes": "ended_nodes",
             "left": "node_records",
+            "next_turn": "choose_next_actor_turn",
             "nodes_per_host": "nodes_per_actor",
             "opens": "new_nodes",
             "windows": "orders",
@@ -135,9 +154,9 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "distinct": "distinct_levels",
             "draw": "sample_latency",
             "floor": "floor_us",
-            "forget_ahead": "discard_presampled",
-            "go_on_as": "adopt_streams",
-            "is_alone": "has_lone_segment",
+            "forget_ahead": "discard_presampled_latencies",
+            "go_on_as": "adopt_random_streams",
+            "is_alone": "has_only_one_segment_in_flight",
             "last": "last_arrival",
             "least": "peek_min_latency",
             "luck": "loss_stream",
@@ -169,32 +188,36 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "away": "non_members",
             "begin": "begin_fault",
             "beside": "remote_client_sides",
+            "boot_host": "boot_host_without_process",
             "call_off": "cancel_pending_faults",
             "cut": "block_links",
             "happen": "handle_event",
             "led": "has_had_leader",
             "lulls": "partition_gaps",
-            "occur": "fire_triggers",
-            "tell": "notify_node",
+            "occur": "schedule_triggered_faults",
+            "tell": "queue_fault_event_for_node",
         }
     },
     "capray.simulation.net.sockets": {
         "Sockets": {
             "abandon": "abandon_connect",
+            "admit": "check_connection_for_message",
             "blocked": "is_blocked",
             "boots": "initial_uptimes",
-            "changing": "begin_state_change",
+            "changing": "get_connection_and_disable_fast_path",
+            "deliver_orphan": "deliver_orphaned_socket_data",
             "dial_again": "retry_connect",
             "give_up": "abort_on_timeout",
             "half_open": "make_half_open",
-            "is_own": "has_own_connection",
+            "is_own": "is_on_separate_client_connection",
             "known": "connections",
+            "lane_of": "lane_of_connection",
             "leave_out": "disconnect_non_member",
-            "let_go": "drop_held",
+            "let_go": "drop_held_messages",
             "names_of": "named_connections_of",
             "notices": "notice_count",
             "orphaned": "orphan_count",
-            "reopen": "schedule_retries",
+            "reopen": "schedule_retransmits_and_syn_retries",
         }
     },
     "capray.simulation.net.transport": {
@@ -214,9 +237,9 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "drawn_ahead": "presampler",
             "heard": "message_observer",
             "held_by": "faults_on_node",
-            "horizon": "earliest_arrival",
+            "horizon": "earliest_arrival_from_node",
             "label": "message_name",
-            "lane_for": "lane_in_row",
+            "lane_for": "get_or_create_named_lane",
             "lane_under": "lane_of_message",
             "look_again": "invalidate_fast_paths",
             "mend_links": "remove_degradations",
@@ -243,15 +266,18 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         "Client": {
             "asked": "request_count",
             "choices": "level_stream",
+            "expire": "time_out_overdue_operations",
             "first": "first_request_time",
             "free": "idle_processes",
-            "gap": "sample_gap",
-            "level": "sample_level",
+            "gap": "sample_time_to_next_request",
+            "level": "sample_consistency_level",
             "lose": "abort_pending",
             "names": "key_names",
             "of_logs": "uses_logs",
+            "requests": "generate_requests",
             "seen": "last_read_elements",
             "slots": "process_count",
+            "unfinished": "snapshot_pending_operations",
             "wishes": "request_options",
         }
     },
@@ -283,7 +309,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     "capray.simulation.nodes.node": {
         "Node": {
             "ends_by_name": "on_disconnected_takes_name",
-            "hear": "handle_notice",
+            "hear": "handle_connection_notice",
             "meet_request": "handle_request",
             "meet_timer": "handle_timer",
             "opens_by_name": "on_connected_takes_name",
@@ -293,7 +319,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         "ConnectionEnd": {"hung_up": "close_count", "number": "name_code"},
         "Peers": {
             "ended": "closed_in_pause",
-            "hear": "apply_notice",
+            "hear": "apply_connection_notice",
             "lose": "close_all",
             "named": "open_names",
             "takes": "accepts_message",
@@ -308,20 +334,27 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "wrapped": "overrides_call_synced",
         }
     },
-    "capray.simulation.trial": {"Trial": {"soonest": "next_event_time", "take": "pop_event"}},
+    "capray.simulation.trial": {
+        "Trial": {"record": "build_record", "soonest": "next_event_time", "take": "pop_event"}
+    },
     "capray.simulation.windowed": {
-        "NodeHost": {"leave": "partial_record", "round": "run_windows"},
+        "NodeHost": {
+            "finished": "completed_operation",
+            "leave": "encode_node_record_so_far",
+            "round": "run_windows",
+        },
         "WindowedTrial": {
-            "absorb": "apply_reports",
+            "absorb": "apply_node_reports",
             "ahead": "extends_windows",
             "awaited": "missing_reports",
             "deeds": "calls",
-            "hear": "add_report",
+            "hear": "add_node_report",
             "limit": "window_end",
             "order": "plan_next_window",
             "over": "is_over",
             "overrun": "must_restart",
-            "plan": "next_orders",
+            "plan": "node_orders_for_next_window",
+            "record": "build_record",
             "rounds": "window_count",
             "wakes": "next_event_times",
         },

@@ -37,7 +37,7 @@ from capray.studies.framework.study import figures, read_study_results, study_na
 from capray.studies.pbs import page as pbs
 from capray.studies.pbs.study import answers_of
 from capray.sweep.results import Results
-from capray.sweep.study_registry import STUDIES, module_of
+from capray.sweep.study_registry import STUDIES, import_study_module
 from capray.theme import format_duration, join_names
 
 COMMAND = "python -m capray.commands.maintenance.results_index"
@@ -224,7 +224,7 @@ def _definitions(result: StoredResult) -> Mapping[str, Any]:
     """Return the names that the result's experiment defines, or nothing if it has no script."""
     script = result.path.parents[1] / "experiments" / _script(result)
     if script.stem in STUDIES:
-        return vars(module_of(script.stem))
+        return vars(import_study_module(script.stem))
     return runpy.run_path(str(script)) if script.is_file() else {}
 
 

@@ -26,7 +26,7 @@ from capray.commands.sweep_progress_and_report import run_sweep_with_progress, s
 from capray.commands.terminal.exit_status import run_to_end
 from capray.engines.engine import ENGINES, EngineConfig
 from capray.errors import InputError
-from capray.sweep.grid import Sweep, apply_until_interval
+from capray.sweep.grid import Sweep, apply_seed_stopping_options
 from capray.sweep.results import LazyRows, Results
 from capray.sweep.run import run_sweep
 
@@ -112,7 +112,7 @@ def apply_script_options(sweep: Sweep, given: argparse.Namespace) -> tuple[Sweep
     """
     if given.scale == "full" and "full" not in sweep.name:
         sweep = msgspec.structs.replace(sweep, name=f"full-{sweep.name}")
-    wanted = apply_until_interval(sweep, given.until_interval, given.max_seeds)
+    wanted = apply_seed_stopping_options(sweep, given.until_interval, given.max_seeds)
     return resolve_name_and_directory(wanted, given.own_question, given.out)
 
 

@@ -42,9 +42,9 @@ from capray.report.pages.trial_section import trial_section
 from capray.report.plot_series import project_columns
 from capray.report.summary_by_database import default_size_and_duration
 from capray.scenario.faults import FIELD_DURATIONS
-from capray.sweep.grid import Point, key_of, points, sweep_of
+from capray.sweep.grid import Point, points, sweep_from_manifest, trial_key
 from capray.sweep.results import Results, parse_json_line
-from capray.sweep.run import run_one
+from capray.sweep.run import run_one_trial
 
 ALONE_S = 10.0  # a trial that takes longer is left to the sweep's engine
 # With more configurations, no trials run here, because they would take half of the sweep's time.
@@ -67,7 +67,7 @@ class LivePageRenderer:
         self.rows: dict[str, dict[str, Any]] = {}  # by key
         self.records: dict[str, Any] = {}  # the records of featured trials, by digest
         self.cost_s = 0.0  # the CPU time of the last update
-        self.sweep = sweep_of(self.manifest)
+        self.sweep = sweep_from_manifest(self.manifest)
         self.missing = {_place(point) for point in points(self.sweep)}  # points without a trial
         self.is_small = len(self.missing) <= MOST_POINTS
 
@@ -94,10 +94,10 @@ class LivePageRenderer:
             if self.rows and time.monotonic() >= due:
                 due = math.inf
                 meanwhile()
-            if key_of(point, sweep.first_seed) not in self.rows:
+            if trial_key(point, sweep.first_seed) not in self.rows:
                 signal.setitimer(signal.ITIMER_REAL, ALONE_S)
                 with suppress(Exception):
-                    row, record = run_one(sweep, point, sweep.first_seed)
+                    row, record = run_one_trial(sweep, point, sweep.first_seed)
                     self.records[row["record"]] = record
                     self.keep(row)
                 signal.setitimer(signal.ITIMER_REAL, 0)

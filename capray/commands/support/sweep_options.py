@@ -13,9 +13,9 @@ from typing import Any
 
 import msgspec
 
-from capray.engines.engine import EngineConfig, parse_fleets
+from capray.engines.engine import EngineConfig, parse_fleet_count
 from capray.engines.trial_jobs import DEFAULT_IN_FLIGHT
-from capray.sweep.grid import Sweep, backward_compatible_spec
+from capray.sweep.grid import Sweep, spec_without_display_names_and_unused_fields
 
 
 def engine_config_from_options(
@@ -37,7 +37,7 @@ def engine_config_from_options(
         address=address,
         in_flight=DEFAULT_IN_FLIGHT if in_flight is None else in_flight,
         nodes_per_actor=nodes_per_actor,
-        fleets=parse_fleets(fleets),
+        fleets=parse_fleet_count(fleets),
         placement=placement,
         on_actors=on_actors,
         ray_calls=ray_calls,
@@ -62,6 +62,6 @@ def resolve_name_and_directory(
     wanted: Sweep, own_question: bool, out: Path | None
 ) -> tuple[Sweep, Path]:
     """Return the sweep with its final name, and its results directory (`out` or results/NAME)."""
-    request = backward_compatible_spec(msgspec.structs.replace(wanted, name=""))
+    request = spec_without_display_names_and_unused_fields(msgspec.structs.replace(wanted, name=""))
     name = name_for(wanted.name, request, own_question or out is not None)
     return msgspec.structs.replace(wanted, name=name), out or Path("results") / name

@@ -28,7 +28,7 @@ from capray.report.prose.trial_headline import (
 from capray.report.prose.workload import describe_workload
 from capray.report.request_tallies import OutcomeRow
 from capray.scenario.scenario import Scenario
-from capray.sweep.workload_and_fault_spec import summarize_load
+from capray.sweep.workload_and_fault_spec import build_offered_load
 from capray.theme import format_count, format_duration
 
 LONG_US = 1_000_000  # A shorter outage or lag is not worth a line.
@@ -63,7 +63,7 @@ def list_setup(record: Record, scenario: Scenario | None) -> list[Pair]:
     if scenario is not None:
         is_log = any(op.f in ("append", "poll") for op in record.history[:1])
         noun = "topic partition" if is_log else "key"
-        load = summarize_load(scenario.workload, scenario.clients, bool(scenario.transactions))
+        load = build_offered_load(scenario.workload, scenario.clients, bool(scenario.transactions))
         pairs.append(("Workload", describe_workload(load, noun)))
     return pairs
 

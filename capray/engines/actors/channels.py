@@ -26,7 +26,7 @@ from typing import Any, Final
 import ray
 from ray.exceptions import GetTimeoutError, RayError, RayTaskError
 
-from capray.engines.ray_cluster import current_machine
+from capray.engines.ray_cluster import current_ray_node_id
 
 # A turn can take minutes on an overloaded machine. A dead actor is noticed without this timeout.
 TURN_TIMEOUT_S: Final = 3600.0
@@ -45,7 +45,7 @@ class NodeActorDied(Exception):
 
 
 @contextmanager
-def _translate_actor_death() -> Iterator[None]:
+def _convert_ray_error_to_node_actor_died() -> Iterator[None]:
     """Turn Ray's report of a dead actor into NodeActorDied, but pass the actor's own exceptions."""
     try:
         yield
@@ -60,9 +60,9 @@ def open_channel(hosts: list[Any], ray_calls: bool = False) -> Channel:
 
     The channel uses Unix sockets if all the actors are on this machine, unless `ray_calls` is set.
     """
-    with _translate_actor_death():
-        machines = ray.get([actor.machine.remote() for actor in hosts], timeout=TURN_TIMEOUT_S)
-    on_one_machine = set(machines) == {current_machine()}
+    with _convert_ray_error_to_node_actor_died():
+        machines = ray.get([actor.ray_node_id.remote() for actor in hosts], timeout=TURN_TIMEOUT_S)
+    on_one_machine = set(machines) == {current_ray_node_id()}
     use_sockets = on_one_machine and hasattr(socket, "AF_UNIX") and not ray_calls
     channel = UnixSockets(hosts) if use_sockets else RayCallChannel(hosts)
     channel.machines = machines
@@ -80,11 +80,11 @@ class RayCallChannel:
 
     def send_turn(self, host: int, orders: bytes) -> None:
         """Send `orders` to the idle node actor with the index `host`, without waiting."""
-        self.calls[host] = self.node_actors[host].serve_call.remote(orders)
+        self.calls[host] = self.node_actors[host].serve_turn_from_ray_call.remote(orders)
 
     def receive_answer(self, host: int) -> bytes:
         """Wait for the answer of the node actor `host`. Raises NodeActorDied if it has died."""
-        with _translate_actor_death():
+        with _convert_ray_error_to_node_actor_died():
             return bytes(ray.get(self.calls.pop(host), timeout=TURN_TIMEOUT_S))
 
     def close(self) -> None:
@@ -117,7 +117,7 @@ class FramedSocket:
         self.socket.close()
 
 
-def _use_batch_scheduling() -> None:
+def _set_os_batch_scheduling_policy() -> None:
     """Keep this thread from preempting the sender whenever a message wakes the thread.
 
     The sender usually has more to send, so Linux's batch scheduling saves an eighth of the time on
@@ -130,7 +130,7 @@ def _use_batch_scheduling() -> None:
 
 def connect_framed_socket(path: str) -> FramedSocket:
     """Connect a node actor to the network actor, which listens on the Unix socket at `path`."""
-    _use_batch_scheduling()
+    _set_os_batch_scheduling_policy()
     with socket.socket(socket.AF_UNIX) as end:
         end.connect(path)
         return FramedSocket(end.dup())
@@ -139,18 +139,18 @@ def connect_framed_socket(path: str) -> FramedSocket:
 class UnixSockets(RayCallChannel):
     """A channel with one Unix socket to each node actor, all of which must be on this machine.
 
-    Each node actor stays in one long Ray call, `serve_socket`, and takes no other call until
+    Each node actor stays in one long Ray call, `serve_turns_over_socket`, and takes no other call until
     `close`.
     """
 
     def __init__(self, hosts: list[Any]) -> None:
         """Make every node actor connect. Raises NodeActorDied if a node actor is dead."""
         super().__init__(hosts)
-        _use_batch_scheduling()
+        _set_os_batch_scheduling_policy()
         self.most_busy = MOST_BUSY_ACTORS
         self.serve_calls: list[Any] = []
         self.sockets: list[FramedSocket] = []
-        folder = _private_folder()
+        folder = _create_private_socket_folder()
         try:
             with socket.socket(socket.AF_UNIX) as listener:
                 listener.bind(str(folder / "s"))
@@ -158,13 +158,13 @@ class UnixSockets(RayCallChannel):
                 listener.settimeout(CHECK_EVERY_S)
                 # One actor connects at a time, so that the sockets are in the order of the actors.
                 for actor in hosts:
-                    self.serve_calls.append(actor.serve_socket.remote(str(folder / "s")))
+                    self.serve_calls.append(actor.serve_turns_over_socket.remote(str(folder / "s")))
                     self.sockets.append(self._accept(listener))
         finally:
             shutil.rmtree(folder, ignore_errors=True)
 
     def _accept(self, listener: socket.socket) -> FramedSocket:
-        """Accept the connection of the node actor on which `serve_socket` was just called."""
+        """Accept the connection of the node actor on which `serve_turns_over_socket` was just called."""
         while True:
             try:
                 end = listener.accept()[0]
@@ -177,7 +177,7 @@ class UnixSockets(RayCallChannel):
     def _raise_if_dead(self, wait_s: float = 0.0) -> None:
         """Raise NodeActorDied or the actor's own exception if an actor fails within `wait_s`."""
         finished, _ = ray.wait(self.serve_calls, timeout=wait_s)
-        with _translate_actor_death():
+        with _convert_ray_error_to_node_actor_died():
             ray.get(finished)
 
     def _wait_for_cause_of_death(self) -> NodeActorDied:
@@ -208,7 +208,7 @@ class UnixSockets(RayCallChannel):
 Channel = RayCallChannel | UnixSockets
 
 
-def _private_folder() -> Path:
+def _create_private_socket_folder() -> Path:
     """Create a folder that only this user can enter, with a path short enough for a Unix socket."""
     folder = Path(tempfile.mkdtemp(prefix="capray-"))
     if len(bytes(folder)) + 2 <= LONGEST_SOCKET_PATH:
@@ -217,7 +217,7 @@ def _private_folder() -> Path:
     return Path(tempfile.mkdtemp(prefix="capray-", dir="/tmp"))
 
 
-def probe_actors(hosts: list[Any]) -> list[bool]:
+def probe_which_actors_are_alive(hosts: list[Any]) -> list[bool]:
     """Return for each node actor whether it still answers. The channel must be closed."""
     alive = []
     for call in [actor.process_id.remote() for actor in hosts]:

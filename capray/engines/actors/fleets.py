@@ -26,8 +26,8 @@ from ray.exceptions import RayError, RayTaskError
 
 from capray.engines.actors.network_actor import SUSPECT_AFTER_DEATHS, NetworkActor
 from capray.engines.actors.reservation import release_cpus, reserve_cpus
-from capray.engines.ray_cluster import actor_options, machines
-from capray.engines.tasks import TaskRun, first_line, iter_finished_jobs
+from capray.engines.ray_cluster import actor_placement_options, machines
+from capray.engines.tasks import TaskRun, drive_runs_and_yield_finished_jobs, first_line_of_error
 from capray.engines.trial_jobs import (
     DEFAULT_IN_FLIGHT,
     Job,
@@ -90,14 +90,14 @@ class Fleet:
         self.unsent: list[Job] = []  # The jobs that are assigned but not sent yet.
         self.predictions: dict[int, Prediction] = {}  # Those of the unfinished jobs.
         self.calls: deque[Any] = deque()
-        self.network = self._start()
+        self.network = self._start_network_actor()
 
-    def _start(self) -> Any:
+    def _start_network_actor(self) -> Any:
         title = self.title + (f" start {self.restarts + 1}" if self.restarts and self.title else "")
         options: dict[str, Any] = {"name": title.replace("{}", "network")} if title else {}
         if self.machine:
             self.reservation = reserve_cpus(self.machine, CPUS_PER_FLEET)
-            options |= actor_options(self.machine, self.reservation)
+            options |= actor_placement_options(self.machine, self.reservation)
         return (
             ray.remote(NetworkActor)
             .options(num_cpus=0, **options)
@@ -109,19 +109,21 @@ class Fleet:
         return sum(estimate_trial_cost(scenario) for _, scenario, _ in self.unfinished.values())
 
     def assign(self, job: JobTuple, prediction: Prediction | None = None) -> None:
-        """Assign `job` to this fleet. The next call of `submit` sends it to the network actor."""
+        """Assign `job` to this fleet. The next call of `submit_waiting_jobs` sends it to the network actor."""
         named = Job(*job)
         self.unfinished[named.key] = named
         self.unsent.append(named)
         if prediction:
             self.predictions[named.key] = prediction
 
-    def submit(self, in_flight: int) -> None:
+    def submit_waiting_jobs(self, in_flight: int) -> None:
         """Send the newly assigned jobs, and keep `PENDING_CALLS` calls pending until all end."""
         while self.unfinished and len(self.calls) < PENDING_CALLS:
             known = self.predictions
             predictions = {job.key: known[job.key] for job in self.unsent if job.key in known}
-            self.calls.append(self.network.work.remote(self.unsent, in_flight, predictions))
+            self.calls.append(
+                self.network.run_jobs_until_one_finishes.remote(self.unsent, in_flight, predictions)
+            )
             self.unsent = []
 
     def restart(self) -> list[Job]:
@@ -131,15 +133,15 @@ class Fleet:
         self.restarts += 1
         self.close()
         if self.machine and self.machine not in {node["NodeID"] for node in machines()}:
-            self.machine = place_fleets(1)[0]
-        self.network = self._start()
+            self.machine = choose_machines_for_fleets(1)[0]
+        self.network = self._start_network_actor()
         return lost
 
     def run(
         self, jobs: Iterable[JobTuple], in_flight: int = DEFAULT_IN_FLIGHT
     ) -> Iterator[JobResult]:
         """Run all `jobs` on this fleet alone, and yield each job when it finishes."""
-        return iter_finished_jobs(FleetRun([self], jobs, in_flight))
+        return drive_runs_and_yield_finished_jobs(FleetRun([self], jobs, in_flight))
 
     def close(self) -> None:
         """Stop the fleet's actors and release its CPUs."""
@@ -166,7 +168,7 @@ class Fleets:
         self.placement, self.title = placement, title
         self.ray_calls = ray_calls
 
-    def limit_to(self, jobs: list[Job]) -> None:
+    def limit_actors_to_jobs_and_memory(self, jobs: list[Job]) -> None:
         """Limit the actors that will start to what `jobs` need and to what fits into memory.
 
         The engine `mixed` calls this, because its user did not ask for hundreds of processes. A
@@ -182,13 +184,17 @@ class Fleets:
             print(f"capray: note: {note}", file=sys.stderr, flush=True)
         fitting = most_actors // -(-hosts // self.nodes_per_actor)
         self.number = self.number or min(
-            len(place_fleets()), fitting, -(-len(jobs) // FEWEST_JOBS_PER_FLEET)
+            len(choose_machines_for_fleets()), fitting, -(-len(jobs) // FEWEST_JOBS_PER_FLEET)
         )
 
     @cached_property
     def fleets(self) -> list[Fleet]:
         """Return the fleets, starting their network actors on first use."""
-        places, title, sweep_number = place_fleets(self.number), self.title, next(_sweep_numbers)
+        places, title, sweep_number = (
+            choose_machines_for_fleets(self.number),
+            self.title,
+            next(_sweep_numbers),
+        )
         if title:
             # Ray may not have released the actor names of this process's previous sweep yet.
             title += " {}" + (f" sweep {sweep_number}" if sweep_number > 1 else "")
@@ -210,7 +216,9 @@ class Fleets:
 
         The arguments are those of `FleetRun`. Raises InputError if the actors keep dying.
         """
-        return iter_finished_jobs(FleetRun(self.fleets, jobs, in_flight, then, sites))
+        return drive_runs_and_yield_finished_jobs(
+            FleetRun(self.fleets, jobs, in_flight, then, sites)
+        )
 
     def close(self) -> None:
         """Stop the fleets that have been started."""
@@ -218,7 +226,7 @@ class Fleets:
             fleet.close()
 
 
-def place_fleets(number: int = 0) -> list[str]:
+def choose_machines_for_fleets(number: int = 0) -> list[str]:
     """Choose a machine for each of `number` fleets, and return Ray's ids of those machines.
 
     Each fleet goes to the machine with the most CPUs per fleet. If `number` is 0, there is one
@@ -239,7 +247,7 @@ def place_fleets(number: int = 0) -> list[str]:
 
 
 class FleetRun:
-    """The state of a list of jobs that runs on fleets. `iter_finished_jobs` drives the run."""
+    """The state of a list of jobs that runs on fleets. `drive_runs_and_yield_finished_jobs` drives the run."""
 
     def __init__(
         self,
@@ -277,7 +285,7 @@ class FleetRun:
         self.fleet_deaths = 0  # The deaths of fleets since a trial last finished.
         self.suspect_tasks = TaskRun([], 1, then, sites)
 
-    def submit(self) -> list[Any]:
+    def submit_waiting_jobs(self) -> list[Any]:
         """Assign waiting jobs to the least loaded fleets, and return the pending Ray calls."""
         # A fleet gets a few spare jobs, so that it can continue without waiting for the driver.
         most_jobs = self.in_flight_per_fleet + self.in_flight_per_fleet // 8 + 1
@@ -292,18 +300,18 @@ class FleetRun:
             job = self.waiting.popleft()
             min(with_room, key=Fleet.estimated_load).assign(job, self.predictions.get(job.key))
         for fleet in self.fleets:
-            fleet.submit(self.in_flight_per_fleet)
+            fleet.submit_waiting_jobs(self.in_flight_per_fleet)
         return [
             fleet.calls[0] for fleet in self.fleets if fleet.calls
-        ] + self.suspect_tasks.submit()
+        ] + self.suspect_tasks.submit_waiting_jobs()
 
-    def collect(self, call: Any) -> Iterator[JobResult]:
+    def collect_finished_trials(self, call: Any) -> Iterator[JobResult]:
         """Yield the trials that the completed Ray call `call` has finished.
 
         Raises InputError if the actors keep dying.
         """
         if call in self.suspect_tasks.running:
-            yield from self.suspect_tasks.collect(call)
+            yield from self.suspect_tasks.collect_finished_trials(call)
             return
         fleet = next(fleet for fleet in self.fleets if fleet.calls and fleet.calls[0] == call)
         try:
@@ -338,7 +346,7 @@ class FleetRun:
         self.fleet_deaths += 1
         if self.fleet_deaths >= MOST_STARTS * len(self.fleets):
             raise InputError(
-                f"engine: The Ray actors keep dying ({first_line(error)}). The finished trials are "
+                f"engine: The Ray actors keep dying ({first_line_of_error(error)}). The finished trials are "
                 "kept, and the same command resumes the sweep."
             )
         time.sleep(0.1 * self.fleet_deaths)

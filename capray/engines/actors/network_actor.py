@@ -22,12 +22,17 @@ from typing import Any, NamedTuple
 
 import ray
 
-from capray.engines.actors.channels import Channel, NodeActorDied, open_channel, probe_actors
+from capray.engines.actors.channels import (
+    Channel,
+    NodeActorDied,
+    open_channel,
+    probe_which_actors_are_alive,
+)
 from capray.engines.actors.node_actor import NodeActor
 from capray.engines.interactive_trial import InteractiveTrial
-from capray.engines.ray_cluster import current_machine, node_actor_options
-from capray.engines.shared_prefix import group_families
-from capray.engines.trial_jobs import Job, JobTuple, as_jobs, relax_gc
+from capray.engines.ray_cluster import current_ray_node_id, node_actor_options
+from capray.engines.shared_prefix import group_jobs_by_shared_prefix
+from capray.engines.trial_jobs import Job, JobTuple, as_jobs, reduce_gc_frequency
 from capray.errors import InputError
 from capray.record.record import Record
 from capray.scenario.faults import Fault
@@ -68,19 +73,19 @@ def run_until_trial_ends(batch: TrialBatch, channel: Channel) -> list[FinishedTr
         # The actors get new turns before finished trials are returned, so that they keep working
         # while the records are assembled.
         while len(batch.busy_actors) < channel.most_busy:
-            actor, turn = batch.next_turn()
+            actor, turn = batch.choose_next_actor_turn()
             if actor < 0:
                 break
             channel.send_turn(actor, turn)
         if finished:
             return finished
-        finished = batch.apply_answer(channel.receive_answer(batch.busy_actors[0]))
+        finished = batch.apply_actor_answer(channel.receive_answer(batch.busy_actors[0]))
 
 
 class NetworkActor(InteractiveTrial):
     """The network of all the trials in flight on one fleet. `ray.remote` makes it an actor.
 
-    Sweeps call `work`. To drive one trial step by step, call `open`, then `advance`, `call`,
+    Sweeps call `run_jobs_until_one_finishes`. To drive one trial step by step, call `open`, then `advance`, `call`,
     `partition` or `heal`, and finally `close`.
     """
 
@@ -100,12 +105,12 @@ class NetworkActor(InteractiveTrial):
                 `network`. If the title is empty, the actors have no names.
             ray_calls: Whether to send turns as plain Ray calls even within one machine.
         """
-        relax_gc()
+        reduce_gc_frequency()
         self.nodes_per_actor = nodes_per_actor
         self.placement = placement
         self.title = title
         self.ray_calls = ray_calls
-        self.machine = current_machine()
+        self.machine = current_ray_node_id()
         self.node_actors: list[Any] = []
         self.starts: Counter[int] = Counter()  # How often each node actor was started.
         self.channel: Channel | None = None
@@ -121,13 +126,13 @@ class NetworkActor(InteractiveTrial):
         """Start enough node actors for a cluster of `nodes` nodes, and return their number."""
         wanted = -(-nodes // self.nodes_per_actor)
         if len(self.node_actors) < wanted:
-            self._requeue_and_disconnect()
+            self._requeue_trials_and_close_channel()
             self.node_actors += [
                 self._start_node_actor(index) for index in range(len(self.node_actors), wanted)
             ]
         return len(self.node_actors)
 
-    def _requeue_and_disconnect(self) -> None:
+    def _requeue_trials_and_close_channel(self) -> None:
         """Close the channel to the node actors, and queue the trials in flight to start again."""
         trials, self.batch = self.batch.trials.values(), TrialBatch(0, self.nodes_per_actor)
         self.waiting.extendleft(Job(trial.slot, trial.scenario, trial.seed) for trial in trials)
@@ -156,7 +161,7 @@ class NetworkActor(InteractiveTrial):
 
     def node_actor_process_ids(self) -> list[int]:
         """Return the process ids of the node actors, so that tests can kill them."""
-        self._requeue_and_disconnect()
+        self._requeue_trials_and_close_channel()
         return list(ray.get([actor.process_id.remote() for actor in self.node_actors]))
 
     def state(self) -> dict[str, int]:
@@ -167,7 +172,7 @@ class NetworkActor(InteractiveTrial):
         }
 
     # ---- many trials -----------------------------------------------------------------------------
-    def work(
+    def run_jobs_until_one_finishes(
         self,
         jobs: Sequence[JobTuple],
         in_flight: int,
@@ -187,7 +192,7 @@ class NetworkActor(InteractiveTrial):
                 self._begin_waiting_trials(in_flight)
                 self.channel = self.channel or open_channel(self.node_actors, self.ray_calls)
                 finished = run_until_trial_ends(self.batch, self.channel)
-                ended = [self._build_result(*trial) for trial in finished]
+                ended = [self._build_finished_trial_result(*trial) for trial in finished]
             except NodeActorDied:
                 ended = self._replace_dead_actors()
         return ended
@@ -207,16 +212,16 @@ class NetworkActor(InteractiveTrial):
                 break
             job = waiting.popleft()
             if job.key in self.predictions:
-                batch.begin_predicted(*job, self.predictions[job.key])
+                batch.begin_trial_with_predicted_arrivals(*job, self.predictions[job.key])
             else:
                 starting.append(job)
-        for family in group_families(starting, len(starting)):
-            batch.begin_family(family)
+        for family in group_jobs_by_shared_prefix(starting, len(starting)):
+            batch.begin_trials_with_shared_prefix(family)
 
-    def _build_result(self, trial: WindowedTrial, parts: list[bytes]) -> TrialResult:
+    def _build_finished_trial_result(self, trial: WindowedTrial, parts: list[bytes]) -> TrialResult:
         del self.deaths[trial.slot]
         self.predictions.pop(trial.slot, None)
-        record = b"" if trial.failure else encode(trial.record(parts))
+        record = b"" if trial.failure else encode(trial.build_record(parts))
         assert self.channel is not None
         used_actors = -(-trial.scenario.hosts // self.nodes_per_actor)
         machines = tuple({self.machine, *self.channel.machines[:used_actors]})
@@ -241,8 +246,8 @@ class NetworkActor(InteractiveTrial):
         for key in suspects:
             del self.deaths[key], self.batch.trials[key]
             self.predictions.pop(key, None)
-        self._requeue_and_disconnect()
-        for index, alive in enumerate(probe_actors(self.node_actors)):
+        self._requeue_trials_and_close_channel()
+        for index, alive in enumerate(probe_which_actors_are_alive(self.node_actors)):
             if not alive:
                 ray.kill(self.node_actors[index])
                 self.node_actors[index] = self._start_node_actor(index)
@@ -253,51 +258,59 @@ class NetworkActor(InteractiveTrial):
         """Start one trial that the caller drives step by step."""
         self.ensure_node_actors(scenario.hosts)
         # A node actor that serves a socket takes no Ray calls, which the methods below need.
-        self._requeue_and_disconnect()
+        self._requeue_trials_and_close_channel()
         # A trial cannot restart after the caller has seen its answers, so its windows are fixed.
         self.trial = WindowedTrial(scenario, seed, 0, plain=True)
         nodes = range(scenario.hosts)
-        ray.get([self._actor_of(node).open.remote([(0, node, scenario, seed)]) for node in nodes])
+        ray.get(
+            [
+                self._actor_hosting_node(node).open.remote([(0, node, scenario, seed)])
+                for node in nodes
+            ]
+        )
 
-    def _open_trial(self) -> WindowedTrial:
+    def _require_open_trial(self) -> WindowedTrial:
         if self.trial is None:
             raise InputError("No trial is open. Call open(scenario, seed) first.")
         return self.trial
 
     def _network(self) -> Network:
-        return self._open_trial().network
+        return self._require_open_trial().network
 
-    def _actor_of(self, node: int) -> Any:
+    def _actor_hosting_node(self, node: int) -> Any:
         """Return the node actor that hosts `node`."""
-        self._open_trial()
+        self._require_open_trial()
         return self.node_actors[node // self.nodes_per_actor]
 
     def advance(self, until: int) -> None:
         """Run the open trial up to and including the virtual time `until`, in microseconds."""
-        trial = self._open_trial()
+        trial = self._require_open_trial()
         trial.until = until
-        while orders := trial.next_orders():
+        while orders := trial.node_orders_for_next_window():
             calls = [
-                self._actor_of(order[1]).run_windows.remote(encode([order])) for order in orders
+                self._actor_hosting_node(order[1]).run_windows.remote(encode([order]))
+                for order in orders
             ]
             reports = map(decode_reports, ray.get(calls))
-            trial.apply_reports([row[1:] for report in reports for row in report])
+            trial.apply_node_reports([row[1:] for report in reports for row in report])
 
     def call(self, node: int, at: int, f: str, key: str, value: Any) -> int:
         """Submit a request from the client of `node` at virtual time `at`, and return its id."""
-        request, report = ray.get(self._actor_of(node).call.remote(0, node, at, f, key, value))
-        self._open_trial().apply_reports([row[1:] for row in decode_reports(report)])
+        request, report = ray.get(
+            self._actor_hosting_node(node).call.remote(0, node, at, f, key, value)
+        )
+        self._require_open_trial().apply_node_reports([row[1:] for row in decode_reports(report)])
         return int(request)
 
-    def finished(self, node: int, request: int) -> Any:
+    def completed_operation(self, node: int, request: int) -> Any:
         """Return the operation of the newest request, or None while `request` is still open."""
-        return ray.get(self._actor_of(node).finished.remote(0, node, request))
+        return ray.get(self._actor_hosting_node(node).completed_operation.remote(0, node, request))
 
     def peek(self, node: int, key: str) -> Any:
         """Return the value that the replica on `node` holds for `key`, or None if its process is
         down.
         """
-        return ray.get(self._actor_of(node).peek.remote(0, node, key))
+        return ray.get(self._actor_hosting_node(node).peek.remote(0, node, key))
 
     def partition(self, groups: str, at: int) -> int:
         """Partition the network at virtual time `at`, and return the index of the new fault.
@@ -312,15 +325,18 @@ class NetworkActor(InteractiveTrial):
             if interval.kind == "partition":
                 self.end_fault(at, index)
 
-    def record(self, end: int) -> Record:
+    def build_record(self, end: int) -> Record:
         """Return the record of the open trial up to virtual time `end`. The trial stays open."""
-        nodes = range(self._open_trial().scenario.hosts)
+        nodes = range(self._require_open_trial().scenario.hosts)
         parts = ray.get(
-            [self._actor_of(node).partial_record.remote(0, node, end) for node in nodes]
+            [
+                self._actor_hosting_node(node).encode_node_record_so_far.remote(0, node, end)
+                for node in nodes
+            ]
         )
-        return self._open_trial().record(parts, end)
+        return self._require_open_trial().build_record(parts, end)
 
     def close(self) -> bytes:
         """End the open trial, and return its record as MessagePack."""
-        record, self.trial = self.record(self._open_trial().scenario.end_us), None
+        record, self.trial = self.build_record(self._require_open_trial().scenario.end_us), None
         return encode(record)

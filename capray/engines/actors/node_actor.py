@@ -15,9 +15,9 @@ from contextlib import closing, suppress
 import ray
 
 from capray.engines.actors.channels import connect_framed_socket
-from capray.engines.trial_jobs import relax_gc
+from capray.engines.trial_jobs import reduce_gc_frequency
 from capray.engines.watchdog import Watchdog
-from capray.simulation.host_turn_scheduler import run_turn
+from capray.simulation.host_turn_scheduler import run_turn_on_node_host
 from capray.simulation.windowed import NodeHost
 
 
@@ -26,7 +26,7 @@ class NodeActor(NodeHost):
 
     def __init__(self, title: str = "node") -> None:
         """`title` is the actor's name in Ray's dashboard and logs."""
-        relax_gc()
+        reduce_gc_frequency()
         super().__init__()
         self.title = title
         # Turns run on a plain NodeHost that shares the nodes, because Ray wraps every method of an
@@ -39,7 +39,7 @@ class NodeActor(NodeHost):
     def __repr__(self) -> str:
         return self.title or "node"
 
-    def machine(self) -> str:
+    def ray_node_id(self) -> str:
         """Return Ray's id of the machine that runs this actor."""
         return str(ray.get_runtime_context().get_node_id())
 
@@ -47,7 +47,7 @@ class NodeActor(NodeHost):
         """Return the id of this actor's operating system process."""
         return os.getpid()
 
-    def serve_socket(self, path: str) -> None:
+    def serve_turns_over_socket(self, path: str) -> None:
         """Serve turns over the Unix socket at `path` until the network actor closes the socket."""
         with (
             suppress(ConnectionError, EOFError),
@@ -57,7 +57,7 @@ class NodeActor(NodeHost):
             while True:
                 connection.send(serve_turn(self, connection.receive()))
 
-    def serve_call(self, order: bytes) -> bytes:
+    def serve_turn_from_ray_call(self, order: bytes) -> bytes:
         """Serve one turn that arrives as a plain Ray call, and return the answer."""
         with self.watchdog:
             return serve_turn(self, order)
@@ -69,4 +69,4 @@ def serve_turn(actor: NodeActor, order: bytes) -> bytes:
     The answer has the nodes' network calls, and the records of the nodes whose trial has ended.
     """
     actor.turns += 1
-    return run_turn(actor.host, order)
+    return run_turn_on_node_host(actor.host, order)

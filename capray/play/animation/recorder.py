@@ -286,7 +286,7 @@ class AnimationRecorder:
 
     def animation(self) -> Animation:
         """Return the animation of everything recorded so far, with its anomalies and verdict."""
-        whole = self.trial.record(self.now)
+        whole = self.trial.build_record(self.now)
         people = build_animated_clients(self.people, self.servers_used, whole)
         record = without_lock_notifications(whole)
         findings = find_trial_anomalies(record)

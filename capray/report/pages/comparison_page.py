@@ -18,7 +18,7 @@ from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.pages.trial_table import trials_table
 from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, normalize_rows, sort_rows
 from capray.report.prose.comparison import NarratedComparison
-from capray.sweep.compare import describe_left_out
+from capray.sweep.compare import describe_left_out_trials
 
 MOST_DIFFERENCES = 500
 NUMBER = {"class": "n"}  # The attributes of a right-aligned cell.
@@ -158,7 +158,9 @@ def _all(table: Sequence[Mapping[str, Any]]) -> str:
 
 
 def _lines(lines: Sequence[Mapping[str, Any]]) -> str:
-    shown = ({**line, "left_out": describe_left_out(line)} for line in lines[:MOST_DIFFERENCES])
+    shown = (
+        {**line, "left_out": describe_left_out_trials(line)} for line in lines[:MOST_DIFFERENCES]
+    )
     rows = [[_cell(line.get(name)) for name in COLUMNS] for line in shown]
     return DisplayTable(rows, [[HEADINGS.get(name, name) for name in COLUMNS]]).html()
 

@@ -12,7 +12,7 @@ from capray.measures.definition import Definition
 from capray.measures.measure import DEFINITIONS, definition_of
 from capray.report.plot_series import BROKE, OF_RESULT, WORKLOAD
 from capray.sweep.stats import is_censored
-from capray.sweep.user_measures import is_user_measure
+from capray.sweep.user_measures import is_user_measure_column
 
 __all__ = ["DEFINITIONS", "Definition", "definition_of"]
 
@@ -68,7 +68,7 @@ def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureCol
             "us" if name.endswith("_us") else "count",
         )
         for name in columns
-        if name not in (OF_RESULT, BROKE, WORKLOAD) and is_user_measure(name)
+        if name not in (OF_RESULT, BROKE, WORKLOAD) and is_user_measure_column(name)
     ]
     lines = [*SUMMARY, *custom]
     known = {

@@ -20,7 +20,12 @@ from capray.report.summary_by_database import (
     default_size_and_duration,
     summarize_partition,
 )
-from capray.sweep.compare import Line, Place, describe_left_out, is_undecided
+from capray.sweep.compare import (
+    Line,
+    Place,
+    describe_left_out_trials,
+    is_inconclusive_from_left_out_trials,
+)
 from capray.sweep.grid import variant_display_names
 from capray.sweep.stats import describe_censoring
 from capray.theme import format_duration, join_names, percent
@@ -124,7 +129,9 @@ def _left_out_notes(lines: Sequence[Line], names: tuple[str, str]) -> list[str]:
             key: line[key] for key in line if key.endswith(("_total", "_censored", "_omitted"))
         }
         counts.setdefault(line["measure"], Counter()).update(totals)
-    notes = {name: describe_left_out({**n, "measure": name}, names) for name, n in counts.items()}
+    notes = {
+        name: describe_left_out_trials({**n, "measure": name}, names) for name, n in counts.items()
+    }
     return [
         f"The means of {_SUBJECTS.get(measure) or _name(measure)} leave out trials ({note})."
         for measure, note in notes.items()
@@ -137,7 +144,7 @@ def _is_visible_change(line: Line) -> bool:
 
     A metric that is undecided because trials lack a value is always shown.
     """
-    if is_undecided(line) or _censoring_decides(line):
+    if is_inconclusive_from_left_out_trials(line) or _censoring_decides(line):
         return True
     first, second = (_value(line[which], line["measure"]) for which in ("first", "second"))
     return bool(line["told_apart"]) and first != second
@@ -258,7 +265,7 @@ def _describe_scope(rows: Both, place: Place, table: Sequence[Line], here: Seque
 def _trials_of(line: Line) -> int:
     """Return the number of trials behind a compared value, including those without a value."""
     totals = line.get("first_total"), line.get("second_total")
-    return int(min(filter(None, totals)) if describe_left_out(line) else line["trials"])
+    return int(min(filter(None, totals)) if describe_left_out_trials(line) else line["trials"])
 
 
 def _count(number: int, noun: str) -> str:
@@ -308,7 +315,7 @@ def _describe_change(line: Line) -> str:
     """Return for example `stale reads fell from 40% to 0%`."""
     measure = line["measure"]
     subject = _SUBJECTS.get(measure) or _name(measure)
-    if _censoring_decides(line) or is_undecided(line):
+    if _censoring_decides(line) or is_inconclusive_from_left_out_trials(line):
         kind = "censored" if _censoring_decides(line) else "omitted"
         what = describe_censoring(measure) if kind == "censored" else f"had no value for {subject}"
         before, now = (
@@ -340,7 +347,9 @@ def _change(line: Line) -> Change:
         "never" if line[side] is None else _value(line[side], measure)
         for side in ("first", "second")
     )
-    if _censoring_decides(line) or is_undecided(line):  # The means cover different trials.
+    if _censoring_decides(line) or is_inconclusive_from_left_out_trials(
+        line
+    ):  # The means cover different trials.
         verdict = (
             {True: "worse", False: "better"}[line["worse"]] if line["told_apart"] else "undecided"
         )

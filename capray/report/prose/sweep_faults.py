@@ -11,8 +11,8 @@ from typing import Any
 
 from capray.record.record import FaultWindow
 from capray.report.prose.trial_faults import fault_wording
-from capray.sweep.grid import points, sweep_of
-from capray.sweep.import_runs import runs_of
+from capray.sweep.grid import points, sweep_from_manifest
+from capray.sweep.import_runs import runs_listed_in_manifest
 from capray.sweep.partition_side_sizes import side_sizes
 from capray.sweep.workload_and_fault_spec import planned_fault_windows
 from capray.theme import format_duration
@@ -29,11 +29,11 @@ def describe_sweep_faults(manifest: Mapping[str, Any]) -> dict[Place, str]:
 
 def _faults(manifest: Mapping[str, Any]) -> Iterator[tuple[Place, Sequence[FaultWindow]]]:
     if manifest.get("kind") == "recorded":
-        for run in runs_of(dict(manifest)):
+        for run in runs_listed_in_manifest(dict(manifest)):
             others = [fault for fault in run.faults if fault.kind != "partition"]
             yield (run.label, run.nodes, run.duration), others
     elif manifest.get("kind") == "sweep":
-        sweep = sweep_of(dict(manifest))
+        sweep = sweep_from_manifest(dict(manifest))
         for point in points(sweep):
             place = point.variant.label, point.nodes, point.duration
             yield place, planned_fault_windows(sweep, point)

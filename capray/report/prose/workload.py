@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from capray.report.prose.sweep_faults import Place
-from capray.sweep.grid import points, raw_scenario, sweep_of
-from capray.sweep.workload_and_fault_spec import OfferedLoad, planned_load
+from capray.sweep.grid import build_scenario_dict, points, sweep_from_manifest
+from capray.sweep.workload_and_fault_spec import OfferedLoad, offered_load_of_point
 from capray.theme import format_count, format_duration, percent
 
 
@@ -38,12 +38,12 @@ def describe_sweep_workloads(manifest: Mapping[str, Any]) -> dict[Place, str]:
     """
     if manifest.get("kind") != "sweep":
         return {}
-    sweep = sweep_of(dict(manifest))
+    sweep = sweep_from_manifest(dict(manifest))
     return {
         (point.variant.label, point.nodes, point.duration): describe_workload(load)
-        + _describe_scheduled(raw_scenario(sweep, point, 0))
+        + _describe_scheduled(build_scenario_dict(sweep, point, 0))
         for point in points(sweep)
-        if (load := planned_load(sweep, point)) is not None
+        if (load := offered_load_of_point(sweep, point)) is not None
     }
 
 

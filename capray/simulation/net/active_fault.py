@@ -102,14 +102,14 @@ class ActiveFault:
         effects, self.node_effects = self.node_effects, []
         for node, effect in effects:
             if effect in CRASHES:
-                self._end_crash(t, node, effect)
+                self._restart_node_after_crash(t, node, effect)
             else:
-                network.notify_node(t, node, "end-" + effect, self.index)
+                network.queue_fault_event_for_node(t, node, "end-" + effect, self.index)
             if effect == "disk-full":
                 # The network learns of a process exit one lookahead later.
                 network.timers.add(t + network.lookahead + 1, "revive", node)
 
-    def _end_crash(self, t: int, node: int, effect: str) -> None:
+    def _restart_node_after_crash(self, t: int, node: int, effect: str) -> None:
         """Restart a crashed node. If another crash is still active, restart at most its host."""
         network = self.network
         others = network.faults_on_node(node, CRASHES)
@@ -117,13 +117,13 @@ class ActiveFault:
         # still overlap it.
         if not others:
             network.restart(t, node)
-            network.notify_node(t, node, "end-" + effect, self.index)
+            network.queue_fault_event_for_node(t, node, "end-" + effect, self.index)
             return
         holder, _ = others[0]
         host_up = not any(other == "crash-host" for _, other in others)
         if host_up and network.hosts_down >> node & 1:
-            network.boot_host(t, node)
-        network.notify_node(t, node, "stays-down", holder, host_up)
+            network.boot_host_without_process(t, node)
+        network.queue_fault_event_for_node(t, node, "stays-down", holder, host_up)
 
     # ---- Actions ---------------------------------------------------------------------------------
     def _resolve_links(self, where: str) -> ResolvedPartition:
@@ -135,9 +135,9 @@ class ActiveFault:
         network, cut, window = self.network, self._resolve_links(where), self.window
         servers = tuple([node for node in cut.unplugged if node < self.nodes])
         if servers and network.clients_outside:
-            network.unplug(self.index, servers)
+            network.disconnect_outside_clients(self.index, servers)
             for node in servers:
-                network.notify_node(self.now, node, "unplug", self.index)
+                network.queue_fault_event_for_node(self.now, node, "unplug", self.index)
                 self.node_effects.append((node, "unplug"))
         # Combine with the links that this fault already blocks.
         if self.index in network.blocked_links:
@@ -166,7 +166,7 @@ class ActiveFault:
 
         An empty `where` means all links of the nodes that the fault names, or else every link.
         """
-        pairs = self._resolve_links(where).blocked if where else self._all_links()
+        pairs = self._resolve_links(where).blocked if where else self._links_of_target_nodes()
         ppm = [round(share * 1_000_000) for share in (loss, reordering, duplication)]
         until = self.window.at + self.fault.for_us if self.fault.for_us else NEVER_US
         if self.fault.cycle_us:
@@ -189,7 +189,7 @@ class ActiveFault:
             sorted({*self.window.nodes, *(n for pair in pairs for n in pair)})
         )
 
-    def _all_links(self) -> Pairs:
+    def _links_of_target_nodes(self) -> Pairs:
         """Return all directed links of the nodes that the fault names, or else every link."""
         targets = self.struck if self.fault.nodes else tuple(range(self.nodes))
         every = range(self.nodes)
@@ -200,27 +200,27 @@ class ActiveFault:
         """Crash the processes on `nodes`. With `host`, crash the hosts and lose unsynced writes."""
         for node in nodes:
             self.network.crash(self.now, node, host, self.index)
-            self._apply_to_node(node, "crash-host" if host else "crash-process")
+            self._apply_undoable_node_effect(node, "crash-host" if host else "crash-process")
 
     def pause(self, *nodes: int) -> None:
         """Pause the processes on `nodes`, like SIGSTOP."""
         for node in nodes:
-            self._apply_to_node(node, "pause")
+            self._apply_undoable_node_effect(node, "pause")
 
     def slow(self, *nodes: int, factor: int = 1, service_us: int = 0) -> None:
         """Multiply service and sync times by `factor`. Each message takes at least `service_us`."""
         for node in nodes:
-            self._apply_to_node(node, "slow", factor, service_us)
+            self._apply_undoable_node_effect(node, "slow", factor, service_us)
 
     def skew(self, *nodes: int, offset_us: int) -> None:
         """Shift the wall clocks of `nodes` by `offset_us`."""
         for node in nodes:
-            self._apply_to_node(node, "skew", offset_us)
+            self._apply_undoable_node_effect(node, "skew", offset_us)
 
     def fill_disk(self, *nodes: int) -> None:
         """Fill the disks of `nodes`. A process that writes exits, and restarts after the fault."""
         for node in nodes:
-            self._apply_to_node(node, "disk-full")
+            self._apply_undoable_node_effect(node, "disk-full")
 
     def change_members(self) -> None:
         """Carry out the membership change that the fault describes."""
@@ -228,9 +228,9 @@ class ActiveFault:
         if self.fault.kind == "wipe" and self.window.until is None:
             self.node_effects.append((self.struck[0], "wipe"))
 
-    def _apply_to_node(self, node: int, effect: str, *arguments: int) -> None:
+    def _apply_undoable_node_effect(self, node: int, effect: str, *arguments: int) -> None:
         """Send `node` a key of NODE_FAULT_HANDLERS (node.py), and note that effect for `undo`."""
-        self.network.notify_node(self.now, node, effect, self.index, *arguments)
+        self.network.queue_fault_event_for_node(self.now, node, effect, self.index, *arguments)
         self.node_effects.append((node, effect))
         if node not in self.window.nodes:
             self.window.nodes = (*self.window.nodes, node)

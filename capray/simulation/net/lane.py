@@ -15,7 +15,12 @@ from mypy_extensions import i64
 
 from capray.replica.random_streams import ONE_BY_ONE, Stream, after, mix
 from capray.scenario.latency.inverse_cdf import TAIL_BIN, InverseCdf
-from capray.simulation.batched_random import LONG_BLOCK, BatchSampler, Block, sampler_for
+from capray.simulation.batched_random import (
+    LONG_BLOCK,
+    BatchSampler,
+    Block,
+    shared_sampler_for_table,
+)
 from capray.simulation.events import Delivery, delivery
 
 if TYPE_CHECKING:
@@ -78,7 +83,7 @@ class Lane:
         self.block_length = 0
         self.block_start_state: i64 = state  # The stream's state before `presampled` was sampled.
         # Whether messages can take the fast path. `Transport._handshake_wait_us` sets this flag,
-        # and `Transport.invalidate_fast_paths` and `Sockets.begin_state_change` reset it.
+        # and `Transport.invalidate_fast_paths` and `Sockets.get_connection_and_disable_fast_path` reset it.
         self.is_fast = False
         self.connection: Connection | None = None  # None while the connection is simply open.
         self.held: list[Delivery] = []  # The messages that a partition holds.
@@ -116,7 +121,7 @@ class Lane:
     def sample_tcp_latency(self, kind: int = 4) -> int:
         """Sample a latency for a handshake, reset or retransmission, from a whole random number."""
         if self.presampled and self.block_length:
-            self.discard_presampled()
+            self.discard_presampled_latencies()
         self.singles_left = SINGLES_BEFORE_BLOCKS
         self.state = state = after(self.state)
         due = int(self.floor_us) + self.tables[kind & 7].drawn(mix(state))
@@ -130,11 +135,11 @@ class Lane:
         """Return when the oldest unacknowledged message on this lane was sent."""
         return self.unacked_since if self.unacked else self.held[0].sent
 
-    def has_lone_segment(self, rto_us: int) -> bool:
+    def has_only_one_segment_in_flight(self, rto_us: int) -> bool:
         """Return whether no message followed the first held message within one TCP timeout."""
         return len(self.held) < 2 or self.held[1].sent - self.held[0].sent >= rto_us
 
-    def discard_presampled(self) -> None:
+    def discard_presampled_latencies(self) -> None:
         """Discard the presampled latencies, and rewind the stream to just after the last
         message.
         """
@@ -144,7 +149,7 @@ class Lane:
         for _ in range(used):
             self.sample_latency(0)
 
-    def adopt_streams(self, other: Lane) -> None:
+    def adopt_random_streams(self, other: Lane) -> None:
         """Continue with the random streams of the lane `other`."""
         self.state = other.state
         self.spare_bits, self.presampled, self.loss_stream = 1, NOT_PRESAMPLED, other.loss_stream
@@ -179,7 +184,7 @@ class PresampledLatencies:
         """
         self.default_lanes = out
         self.sampler: BatchSampler | None = (
-            None if times is None or ONE_BY_ONE else sampler_for(times)
+            None if times is None or ONE_BY_ONE else shared_sampler_for_table(times)
         )
 
     def sample_latency(self, lane: Lane, kind: int) -> int:
@@ -188,17 +193,17 @@ class PresampledLatencies:
             return lane.sample_latency(kind)
         if lane.singles_left:
             lane.singles_left -= 1
-            return self._sample_three(lane, kind)
+            return self._sample_latency_and_store_two_more(lane, kind)
         lane.block_start_state = lane.state
-        block = self.sampler.cached_blocks.get((lane.state, lane.floor_us)) or self._next_block(
-            lane
-        )
+        block = self.sampler.cached_blocks.get(
+            (lane.state, lane.floor_us)
+        ) or self._sample_next_latency_block(lane)
         times, lane.state = block
         lane.block_length = len(times)
         lane.presampled = times.copy()
         return lane.presampled.pop()
 
-    def _sample_three(self, lane: Lane, kind: int) -> int:
+    def _sample_latency_and_store_two_more(self, lane: Lane, kind: int) -> int:
         """Sample three latencies from one random number, return the first and keep the others."""
         state = after(lane.state)
         word = int(mix(state))
@@ -213,7 +218,7 @@ class PresampledLatencies:
         ]
         return floor + level[i] + ((level[i + 1] - level[i]) * (word >> 1 & 0x1FF) >> 9)
 
-    def _next_block(self, lane: Lane) -> Block:
+    def _sample_next_latency_block(self, lane: Lane) -> Block:
         """Sample a lane's next block of latencies.
 
         The first block is sampled together with those of the source's other lanes, because one

@@ -73,7 +73,7 @@ class Network(Transport):
             self.timers.add(request.at_us, "ask", request)
         self.timers.advance()  # Move past the start marker, which queues the first entry.
 
-    def notify_node(self, t: int, node: int, what: str, *about: Any) -> None:
+    def queue_fault_event_for_node(self, t: int, node: int, what: str, *about: Any) -> None:
         """Queue a fault event for a node. `what` is a key of NODE_FAULT_HANDLERS in node.py."""
         self.timers.count += 1
         push(self.queue, (t, node, FAULT, -1, self.timers.count, what, *about))
@@ -89,25 +89,25 @@ class Network(Transport):
         The node that most recently announced the role `leader` counts as the leader.
         """
         if name == PERSISTED:
-            self.fire_triggers(t, node, name)
+            self.schedule_triggered_faults(t, node, name)
             return
         self.roles[node] = name
         self.role_changes.append((t, node, name))
         if name == "leader":
             self.leader, self.has_had_leader = node, True
-        self.fire_triggers(t, node, ROLE + name)
+        self.schedule_triggered_faults(t, node, ROLE + name)
         if name in (EXITED, REMOVED):
             # The peers' connections are reset one lookahead later, for the reason given in
-            # `fire_triggers`.
+            # `schedule_triggered_faults`.
             self.timers.add(t + self.lookahead, "exit", node, name == REMOVED)
 
     # ---- faults ----------------------------------------------------------------------------------
     def arm_fault(self, fault: ArmedFault) -> None:
         """Make a triggered fault start waiting for its event."""
         self.armed_faults.append(fault)
-        self._update_message_observer()
+        self._observe_messages_if_trigger_waits()
 
-    def fire_triggers(self, t: int, node: int, event: str) -> None:
+    def schedule_triggered_faults(self, t: int, node: int, event: str) -> None:
         """Schedule the faults that `event` triggers to begin one lookahead later."""
         for armed in [
             waiting for waiting in self.armed_faults if waiting.count_trigger_event(node, event)
@@ -117,21 +117,25 @@ class Network(Transport):
             # already have run up to one lookahead further. The `local` engine waits too, to give
             # the same result.
             self.timers.add(t + self.lookahead, "begin", armed.fault)
-            self._update_message_observer()
+            self._observe_messages_if_trigger_waits()
 
-    def _update_message_observer(self) -> None:
+    def _observe_messages_if_trigger_waits(self) -> None:
         """Inspect every message if a fault waits for a message, and stop inspecting otherwise."""
         awaits_message = any(armed.event.startswith(MESSAGE) for armed in self.armed_faults)
-        self.message_observer = self._fire_message_triggers if awaits_message else None
+        self.message_observer = (
+            self._schedule_faults_triggered_by_message if awaits_message else None
+        )
         self.invalidate_fast_paths()
 
-    def _fire_message_triggers(self, message: Delivery) -> None:
-        self.fire_triggers(message.sent, message.src, MESSAGE + self.message_name(message.body))
+    def _schedule_faults_triggered_by_message(self, message: Delivery) -> None:
+        self.schedule_triggered_faults(
+            message.sent, message.src, MESSAGE + self.message_name(message.body)
+        )
 
     def cancel_pending_faults(self) -> None:
         """Cancel all faults that have not begun. Active faults end as scheduled."""
         self.armed_faults.clear()
-        self._update_message_observer()
+        self._observe_messages_if_trigger_waits()
         self.timers.cancel("begin", "arm")
 
     def begin_fault(self, t: int, fault: Fault) -> int:
@@ -181,16 +185,18 @@ class Network(Transport):
         keeps_down = self.faults_on_node(node, (*CRASHES, "disk-full"))
         if self.processes_down >> node & 1 and not keeps_down and node not in self.non_members:
             self.restart(t, node)
-            self.notify_node(t, node, "end-crash-process")
+            self.queue_fault_event_for_node(t, node, "end-crash-process")
 
     def _issue_scheduled_request(self, t: int, request: ScheduledRequest) -> None:
         """Pass a scheduled request to its client, resolving `leader` to the current leader."""
         node = self.leader if request.node == LEADER else request.node
         to = -1 if request.to is None else self.leader if request.to == LEADER else request.to
-        self.notify_node(t, node, "ask", request.f, request.key, request.value, request.level, to)
+        self.queue_fault_event_for_node(
+            t, node, "ask", request.f, request.key, request.value, request.level, to
+        )
 
     # ---- Network partitions ----------------------------------------------------------------------
-    def _widen_partition(self, t: int, index: int, cut: ResolvedPartition) -> None:
+    def _block_second_stage_links(self, t: int, index: int, cut: ResolvedPartition) -> None:
         """Block the remaining links of a two-stage partition, unless the partition has ended."""
         if (
             self.fault_windows[index].until is None
@@ -211,21 +217,23 @@ class Network(Transport):
         self.blocked_links[index] = frozenset(blocked)
         self.update_reachability()
         if self.cut_mode != "deliver":
-            self._filter_in_flight(self._is_on_blocked_link, self._survives_partition)
+            self._filter_messages_in_flight(self._is_on_blocked_link, self._survives_partition)
 
-    def unplug(self, index: int, nodes: tuple[int, ...]) -> None:
+    def disconnect_outside_clients(self, index: int, nodes: tuple[int, ...]) -> None:
         """Cut the clients with `client_placement = "outside"` off from `nodes`, until `heal`."""
         self.unplugged[index] = (*self.unplugged.get(index, ()), *nodes)
         self.invalidate_fast_paths()
         if self.cut_mode != "deliver":
-            self._filter_in_flight(_is_of_outside_client, self._survives_unplugging)
+            self._filter_messages_in_flight(
+                _is_outside_client_message, self._survives_client_disconnection
+            )
 
-    def _survives_unplugging(self, message: Delivery) -> bool:
-        return not self.drop_if_unplugged(message)
+    def _survives_client_disconnection(self, message: Delivery) -> bool:
+        return not self.drop_if_outside_client_disconnected(message)
 
     def _is_on_blocked_link(self, message: Delivery) -> bool:
         """Return whether a message in flight is on a blocked link. Outside clients are exempt."""
-        is_exempt = _is_of_outside_client(message)
+        is_exempt = _is_outside_client_message(message)
         return not is_exempt and bool(self.unreachable[message.src] >> message.dst & 1)
 
     def _survives_partition(self, message: Delivery) -> bool:
@@ -241,7 +249,7 @@ class Network(Transport):
         self.drop_or_hold(message, self.lane_of_message(message))
         return False
 
-    def _filter_in_flight(
+    def _filter_messages_in_flight(
         self, is_affected: Callable[[Delivery], bool], survives: Callable[[Delivery], bool]
     ) -> None:
         """Remove the affected messages in flight that do not survive, in arrival order."""
@@ -272,7 +280,7 @@ class Network(Transport):
         self.unplugged.pop(index, None)
         self.update_reachability()
         # Reachability is updated first, because a lane that is still blocked gets no retry.
-        self.sockets.schedule_retries(t)
+        self.sockets.schedule_retransmits_and_syn_retries(t)
 
     # ---- crashes ---------------------------------------------------------------------------------
     def crash(self, t: int, node: int, host: bool, index: int) -> None:
@@ -287,7 +295,7 @@ class Network(Transport):
             self.drop(message, "crashed")
             return False
 
-        self._filter_in_flight(lambda message: message.dst == node, survives_crash)
+        self._filter_messages_in_flight(lambda message: message.dst == node, survives_crash)
         self.processes_down |= 1 << node
         if self.tcp:
             self.sockets.crash(t, node, host)
@@ -299,13 +307,13 @@ class Network(Transport):
         """Mark a node's host as running, and also its process if the node is a member."""
         if node not in self.non_members:
             self.processes_down &= ~(1 << node)
-        self.boot_host(t, node)
+        self.boot_host_without_process(t, node)
 
-    def boot_host(self, t: int, node: int) -> None:
+    def boot_host_without_process(self, t: int, node: int) -> None:
         """Make a crashed host reachable again, without starting its process."""
         self.hosts_down &= ~(1 << node)
         self.update_reachability()
-        self.sockets.schedule_retries(t)
+        self.sockets.schedule_retransmits_and_syn_retries(t)
 
     # ---- Membership changes ----------------------------------------------------------------------
     def change_members(self, t: int, change: ActiveFault) -> None:
@@ -317,22 +325,28 @@ class Network(Transport):
         fault, window, node = change.fault, change.window, change.struck[0]
         window.nodes = (node,) if fault.by < 0 else (node, fault.by)
         if fault.kind == "wipe":
-            self._wipe(t, change, node)
+            self._wipe_disk_and_restart(t, change, node)
             return
         window.until = t
-        contact = node if fault.kind == "force-new-cluster" else self._choose_member_to_ask(node)
+        contact = (
+            node
+            if fault.kind == "force-new-cluster"
+            else self._choose_membership_change_receiver(node)
+        )
         if contact < 0 or self.processes_down >> contact & 1:
             window.note = "no member runs that could be asked"
             return
-        self.notify_node(t, contact, "change", change.index, fault.kind, node, fault.by)
+        self.queue_fault_event_for_node(
+            t, contact, "change", change.index, fault.kind, node, fault.by
+        )
         newcomer = node if fault.kind == "add" else fault.by
         if newcomer in self.non_members or (newcomer >= 0 and self.processes_down >> newcomer & 1):
             self.non_members.discard(newcomer)
             if not self.faults_on_node(newcomer, CRASHES):
                 self.restart(t, newcomer)
-            self.notify_node(t, newcomer, "join")
+            self.queue_fault_event_for_node(t, newcomer, "join")
 
-    def _wipe(self, t: int, wipe: ActiveFault, node: int) -> None:
+    def _wipe_disk_and_restart(self, t: int, wipe: ActiveFault, node: int) -> None:
         """Erase a node's disk and restart the process. A crashed node restarts when its crash
         ends.
         """
@@ -342,9 +356,9 @@ class Network(Transport):
             self.crash(t, node, False, wipe.index)
             end = t + max(wipe.fault.for_us, self.scenario.lookahead_us)
             self.timers.add(end, "end", wipe.index)
-        self.notify_node(t, node, "wipe", wipe.index)
+        self.queue_fault_event_for_node(t, node, "wipe", wipe.index)
 
-    def _choose_member_to_ask(self, subject: int) -> int:
+    def _choose_membership_change_receiver(self, subject: int) -> int:
         """Choose the member that receives a membership change, or return -1 if none is running.
 
         The leader is preferred, then the first running member. The node `about`, which the change
@@ -356,14 +370,14 @@ class Network(Transport):
         others = [node for node in running if node != subject] or running
         return self.leader if self.leader in others else next(iter(others), -1)
 
-    def _on_process_exit(self, t: int, node: int, removed: bool) -> None:
+    def _reset_connections_after_exit(self, t: int, node: int, removed: bool) -> None:
         """Reset the connections of a process that terminated itself one lookahead ago."""
         if removed:
             self.non_members.add(node)
         self.crash(t, node, False, -1)
 
 
-def _is_of_outside_client(message: Delivery) -> bool:
+def _is_outside_client_message(message: Delivery) -> bool:
     """Return whether a message travels between a server and a client outside of all partitions."""
     kind = message.kind
     return bool(kind >= 0 and kind & OUTSIDE_CLIENT and not kind & ORPHANED)
@@ -390,11 +404,11 @@ NETWORK_EVENT_HANDLERS: Final[dict[str, Callable[..., Any]]] = {
     "arm": lambda network, _, fault: network.arm_fault(ArmedFault(fault)),
     "ask": Network._issue_scheduled_request,
     "turn": Network._toggle_periodic_fault,
-    "widen": Network._widen_partition,
-    "exit": Network._on_process_exit,
+    "widen": Network._block_second_stage_links,
+    "exit": Network._reset_connections_after_exit,
     "revive": Network._restart_after_full_disk,
     "dial": lambda network, t, *about: network.sockets.retry_connect(t, *about),
     "retransmit": lambda network, t, *about: network.sockets.retransmit(t, *about),
-    "orphan": lambda network, t, number: network.sockets.deliver_orphan(t, number),
+    "orphan": lambda network, t, number: network.sockets.deliver_orphaned_socket_data(t, number),
     "abort": lambda network, t, *about: network.sockets.abort_on_timeout(t, *about),
 }

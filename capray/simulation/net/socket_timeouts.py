@@ -34,7 +34,7 @@ class SocketTimeouts:
         self.user_timeout = user_timeout  # The servers' TCP_USER_TIMEOUT in microseconds, or 0.
         self.initial_uptimes: dict[int, int] = {}  # Caches `kernel_phase` by host.
 
-    def _abort_time(self, lane: Lane) -> int:
+    def _connection_abort_time(self, lane: Lane) -> int:
         """Return the time at which TCP gives up on the messages held on `lane`."""
         sent, timeout, rto_us = (
             lane.oldest_unacked_time(),
@@ -44,10 +44,14 @@ class SocketTimeouts:
         if not timeout:
             return sent + GIVE_UP_US
         return abandoned_at(
-            sent, timeout, rto_us, self._initial_uptime(lane.src), lane.has_lone_segment(rto_us)
+            sent,
+            timeout,
+            rto_us,
+            self._host_uptime_at_start(lane.src),
+            lane.has_only_one_segment_in_flight(rto_us),
         )
 
-    def _first_timeout_us(self, lane: Lane, sent: int, is_streaming: bool) -> int:
+    def _first_retransmission_timeout_us(self, lane: Lane, sent: int, is_streaming: bool) -> int:
         """Return the first retransmission timeout of the segment that `lane` sent at `sent`.
 
         A link that sets `rto` has exactly that timeout. The random part does not depend on the
@@ -63,7 +67,7 @@ class SocketTimeouts:
         """Return a lane's TCP_USER_TIMEOUT, which is 0 on connections with remote clients."""
         return self.user_timeout if max(lane.src, lane.dst) < self.network.scenario.nodes else 0
 
-    def _initial_uptime(self, host: int) -> int:
+    def _host_uptime_at_start(self, host: int) -> int:
         """Return a host's uptime at virtual time 0, which is sampled once and then cached."""
         uptime = self.initial_uptimes.get(host, -1)
         if uptime < 0:

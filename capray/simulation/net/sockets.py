@@ -68,17 +68,20 @@ class Sockets(SocketTimeouts):
         connection = self.connections.get(key)
         if connection is None:
             low, high, network = key[0], key[1], self.network
-            lanes = [network.lane_in_row(low, high, name), network.lane_in_row(high, low, name)]
+            lanes = [
+                network.get_or_create_named_lane(low, high, name),
+                network.get_or_create_named_lane(high, low, name),
+            ]
             connection = self.connections[key] = Connection(key, lanes)
             if name:
                 lanes[0].connection = lanes[1].connection = connection
         return connection
 
-    def lane_of(self, src: int, dst: int, name: str) -> Lane:
+    def lane_of_connection(self, src: int, dst: int, name: str) -> Lane:
         """Return the lane from `src` to `dst` of the connection called `name`."""
         return self._get_connection(src, dst, name).lanes[int(src > dst)]
 
-    def begin_state_change(self, a: int, b: int, name: str = "") -> Connection:
+    def get_connection_and_disable_fast_path(self, a: int, b: int, name: str = "") -> Connection:
         """Return a connection whose state is about to change, and take its lanes off the fast
         path.
         """
@@ -127,10 +130,10 @@ class Sockets(SocketTimeouts):
         if connection.up[1 - side] and self._has_lingering_data(outgoing):
             reaches_peer = False  # The FIN waits behind the held messages, and shares their timer.
         else:
-            self.drop_held(t, outgoing)
+            self.drop_held_messages(t, outgoing)
         if reaches_peer or not connection.up[1 - side]:  # Otherwise the peer keeps retransmitting.
-            self.drop_held(t, incoming)
-        # `drop_held` may have restarted the connection attempt.
+            self.drop_held_messages(t, incoming)
+        # `drop_held_messages` may have restarted the connection attempt.
         connection.connecting_since[side] = -1
         if connection.up[1 - side]:
             if reaches_peer:
@@ -154,7 +157,9 @@ class Sockets(SocketTimeouts):
         return all(message.kind >= 0 and not message.kind & CLIENT for message in lane.held)
 
     # ---- Sending on a connection -----------------------------------------------------------------
-    def admit(self, message: Delivery, lane: Lane, connection: Connection) -> int:
+    def check_connection_for_message(
+        self, message: Delivery, lane: Lane, connection: Connection
+    ) -> int:
         """Check a message against its connection's state, and connect first if that is closed.
 
         Returns the earliest arrival time, which is 0 if the connection adds no delay. Returns -1 if
@@ -177,10 +182,10 @@ class Sockets(SocketTimeouts):
             return -1
         if not connection.up[1 - side]:
             if network.are_separated(lane.src, lane.dst) or (
-                lane.held and not self.has_own_connection(message, lane)
+                lane.held and not self.is_on_separate_client_connection(message, lane)
             ):
                 # The connection is half-open, and no reset can come back. The sender considers it
-                # open, so the message passes here and `Transport._apply_partitions` holds it.
+                # open, so the message passes here and `Transport._apply_partitions_and_connection_state` holds it.
                 return 0
             self._send_reset(connection, side, lane.last_arrival)
             network.drop(message, "closed")
@@ -205,7 +210,7 @@ class Sockets(SocketTimeouts):
             return False
         return lane.unacked > WINDOW_BYTES or t >= lane.unacked_since + self.network.rto_us
 
-    def has_own_connection(self, message: Delivery, lane: Lane) -> bool:
+    def is_on_separate_client_connection(self, message: Delivery, lane: Lane) -> bool:
         """Return whether a message on the default connection is really a client's traffic.
 
         Such a message would have its own connection in a real system, so it does not wait behind
@@ -243,7 +248,9 @@ class Sockets(SocketTimeouts):
         closing.
         """
         notice: Notice = message.body
-        connection = self.begin_state_change(message.src, message.dst, notice.name)
+        connection = self.get_connection_and_disable_fast_path(
+            message.src, message.dst, notice.name
+        )
         side = int(message.dst > message.src)
         if (
             connection.epoch == notice.epoch
@@ -254,7 +261,7 @@ class Sockets(SocketTimeouts):
             connection.notified_at[side] = 0
 
     # ---- Recovery after a heal or a restart ------------------------------------------------------
-    def schedule_retries(self, t: int) -> None:
+    def schedule_retransmits_and_syn_retries(self, t: int) -> None:
         """Schedule the next retransmissions and SYN retries after a heal or a host restart.
 
         If `cut_mode` is `hold`, they happen at once instead.
@@ -263,25 +270,25 @@ class Sockets(SocketTimeouts):
         # The retransmissions during the fault would all have been lost, so none was simulated. Only
         # the first one after `t` gets an event.
         for lane in network.all_lanes():
-            abort_at = self._abort_time(lane) if lane.held else 0
+            abort_at = self._connection_abort_time(lane) if lane.held else 0
             if not network.unreachable[lane.dst] >> lane.src & 1:
                 lane.unacked = 0
             if not lane.held or self.is_blocked(lane, t):
                 continue
             if self.cut_mode == "hold":
-                self._release_held(lane, t)
+                self._send_held_messages(lane, t)
                 continue
-            sent, uptime = lane.held[0].sent, self._initial_uptime(lane.src)
-            is_alone = lane.has_lone_segment(rto_us)
-            first_us = self._first_timeout_us(lane, sent, is_streaming=not is_alone)
+            sent, uptime = lane.held[0].sent, self._host_uptime_at_start(lane.src)
+            is_alone = lane.has_only_one_segment_in_flight(rto_us)
+            first_us = self._first_retransmission_timeout_us(lane, sent, is_streaming=not is_alone)
             retry_at = retransmission_at(sent, t, first_us, uptime, is_alone)
             if retry_at < abort_at:
                 network.timers.add(retry_at, "retransmit", lane, sent)
         for number in list(self.orphans):
             if self.cut_mode == "hold":
-                self.deliver_orphan(t, number)
+                self.deliver_orphaned_socket_data(t, number)
             elif not network.unreachable[self.orphans[number].src] >> self.orphans[number].dst & 1:
-                self._schedule_orphan_retry(t, number)
+                self._schedule_orphaned_socket_retransmit(t, number)
         connecting = [
             key
             for key, candidate in self.connections.items()
@@ -296,7 +303,7 @@ class Sockets(SocketTimeouts):
                     self._send_syn(connection, side, t)
                 elif since >= 0:
                     retry_at = connect_retry_at(
-                        since, t, self._initial_uptime(connection.endpoints(side)[0])
+                        since, t, self._host_uptime_at_start(connection.endpoints(side)[0])
                     )
                     network.timers.add(retry_at, "dial", key, side, since)
 
@@ -305,10 +312,10 @@ class Sockets(SocketTimeouts):
         # Timers are never cancelled. `sent` shows whether the lane still holds the message for
         # which this timer was set.
         if lane.held and lane.held[0].sent == sent and not self.is_blocked(lane, t):
-            self._drop_expired(t, lane)
-            self._release_held(lane, t)
+            self._drop_expired_data_of_closed_socket(t, lane)
+            self._send_held_messages(lane, t)
 
-    def _drop_expired(self, t: int, lane: Lane) -> None:
+    def _drop_expired_data_of_closed_socket(self, t: int, lane: Lane) -> None:
         """Drop the data that a server's closed socket has stopped retransmitting by time `t`.
 
         The FIN stays, because it also stands for the keepalive that would tell an idle peer.
@@ -318,7 +325,7 @@ class Sockets(SocketTimeouts):
             return
         if t - sent > ORPHAN_US and lane.held[-1].kind == DISCONNECTED:
             fin = lane.held.pop()
-            self.drop_held(t, lane)
+            self.drop_held_messages(t, lane)
             lane.held.append(fin)
 
     def retry_connect(self, t: int, key: Key, side: int, since: int) -> None:
@@ -327,9 +334,9 @@ class Sockets(SocketTimeouts):
         if connection.connecting_since[side] == since:
             self._send_syn(connection, side, t)
 
-    def _release_held(self, lane: Lane, t: int) -> None:
+    def _send_held_messages(self, lane: Lane, t: int) -> None:
         """Send a lane's held messages in order. A peer that has closed its end sends a reset."""
-        network, waiting = self.network, self._take_held(lane)
+        network, waiting = self.network, self._pop_held_messages(lane)
         connection = lane.connection
         side = int(lane.src > lane.dst)
         if connection is not None and not connection.up[1 - side]:
@@ -356,23 +363,23 @@ class Sockets(SocketTimeouts):
         """Abort the sender's side of a connection if TCP has timed out on the held messages."""
         if not lane.held or lane.held[0].sent != sent:
             return
-        if t < (due := self._abort_time(lane)):
+        if t < (due := self._connection_abort_time(lane)):
             self.network.timers.add(due, "abort", lane, sent)
             return
-        self.drop_held(t, lane)
-        connection = self.begin_state_change(lane.src, lane.dst, lane.name)
+        self.drop_held_messages(t, lane)
+        connection = self.get_connection_and_disable_fast_path(lane.src, lane.dst, lane.name)
         side = int(lane.src > lane.dst)
         if connection.up[side]:
             self._close_and_notify(connection, side, t)
 
-    def drop_held(self, t: int, lane: Lane) -> None:
+    def drop_held_messages(self, t: int, lane: Lane) -> None:
         """Drop the messages held on a closed connection's lane, but keep sending client traffic."""
         lane.unacked = 0
         if not lane.held:
             return
-        for message in self._take_held(lane):
+        for message in self._pop_held_messages(lane):
             if self._outlives_connection(message, lane):
-                self._add_orphan(t, OrphanedSocket(lane.src, lane.dst, message))
+                self._keep_orphaned_socket_data(t, OrphanedSocket(lane.src, lane.dst, message))
                 continue
             self.network.drop(message, "closed")
             if message.kind == CONNECTED:  # The receiver never learns of this connection.
@@ -382,7 +389,9 @@ class Sockets(SocketTimeouts):
                     connection.up[side] = False
                     if message.body.hung_up >= 0:  # The receiver keeps trying to connect.
                         connection.connecting_since[side] = message.sent
-                        retry_at = connect_retry_at(message.sent, t, self._initial_uptime(lane.dst))
+                        retry_at = connect_retry_at(
+                            message.sent, t, self._host_uptime_at_start(lane.dst)
+                        )
                         key = connection.key
                         self.network.timers.add(retry_at, "dial", key, side, message.sent)
 
@@ -405,27 +414,29 @@ class Sockets(SocketTimeouts):
             retransmits and message.kind & 7 != CONTROL and self._is_client_traffic(message, lane)
         )
 
-    def _add_orphan(self, t: int, orphan: OrphanedSocket) -> None:
+    def _keep_orphaned_socket_data(self, t: int, orphan: OrphanedSocket) -> None:
         """Keep the data of a client's closed socket, to be retransmitted once the path is open."""
         self.orphan_count += 1
         self.orphans[self.orphan_count] = orphan
         if not self.network.unreachable[orphan.src] >> orphan.dst & 1:
-            self._schedule_orphan_retry(t, self.orphan_count)
+            self._schedule_orphaned_socket_retransmit(t, self.orphan_count)
 
-    def _schedule_orphan_retry(self, t: int, number: int) -> None:
+    def _schedule_orphaned_socket_retransmit(self, t: int, number: int) -> None:
         orphan = self.orphans[number]
         sent, lane = orphan.message.sent, self.network.lane_between(orphan.src, orphan.dst)
-        first_us = self._first_timeout_us(lane, sent, is_streaming=False)
-        retry_at = orphan_retransmission_at(sent, t, first_us, self._initial_uptime(orphan.src))
+        first_us = self._first_retransmission_timeout_us(lane, sent, is_streaming=False)
+        retry_at = orphan_retransmission_at(
+            sent, t, first_us, self._host_uptime_at_start(orphan.src)
+        )
         if retry_at >= 0:
             self.network.timers.add(retry_at, "orphan", number)
         else:
-            self._drop_orphan(number)
+            self._drop_orphaned_socket_data(number)
 
-    def _drop_orphan(self, number: int) -> None:
+    def _drop_orphaned_socket_data(self, number: int) -> None:
         self.network.drop(self.orphans.pop(number).message, "closed")
 
-    def deliver_orphan(self, t: int, number: int) -> None:
+    def deliver_orphaned_socket_data(self, t: int, number: int) -> None:
         """Deliver the data of a client's closed socket, independently of other connections'
         order.
         """
@@ -443,7 +454,7 @@ class Sockets(SocketTimeouts):
         )
         lane.last_arrival = max(lane.last_arrival, newest)
 
-    def _take_held(self, lane: Lane) -> list[Delivery]:
+    def _pop_held_messages(self, lane: Lane) -> list[Delivery]:
         """Remove and return the messages held on `lane`."""
         held, lane.held = lane.held, []
         return held
@@ -475,14 +486,14 @@ class Sockets(SocketTimeouts):
         if network.processes_down >> outgoing.dst & 1:
             outgoing.last_arrival = arrival
             self.abandon_connect(connection, side)
-            refused_at = self._queue_notice(
+            refused_at = self._queue_connection_notice(
                 connection, incoming, arrival + incoming.sample_tcp_latency(), REFUSED, close_count
             )
             # Messages sent before the refusal arrives are lost.
             connection.notified_at[side] = refused_at
             return
-        self.drop_held(t, outgoing)
-        self.drop_held(t, incoming)
+        self.drop_held_messages(t, outgoing)
+        self.drop_held_messages(t, incoming)
         was_up = connection.up[other]
         # The epoch lets a node tell a late notice about the old connection from one about this
         # connection.
@@ -492,10 +503,10 @@ class Sockets(SocketTimeouts):
         connection.notified_at[side] = 0
         connection.connecting_since = [-1, -1]
         ready_at = connection.ready_at
-        ready_at[other] = self._queue_notice(connection, outgoing, arrival, CONNECTED)
+        ready_at[other] = self._queue_connection_notice(connection, outgoing, arrival, CONNECTED)
         if was_up:  # Until then, the peer considers the old connection open.
             connection.notified_at[other] = ready_at[other]
-        ready_at[side] = self._queue_notice(
+        ready_at[side] = self._queue_connection_notice(
             connection,
             incoming,
             ready_at[other] + incoming.sample_tcp_latency(),
@@ -503,11 +514,11 @@ class Sockets(SocketTimeouts):
             close_count,
         )
         if connection.pending[side]:
-            self._send_pending(connection, side)
+            self._send_messages_awaiting_handshake(connection, side)
         if connection.pending[other]:
-            self._send_pending(connection, other)
+            self._send_messages_awaiting_handshake(connection, other)
 
-    def _send_pending(self, connection: Connection, side: int) -> None:
+    def _send_messages_awaiting_handshake(self, connection: Connection, side: int) -> None:
         """Send the messages that were waiting for the handshake."""
         lane, waiting = connection.lanes[side], connection.pending[side]
         for message in waiting:
@@ -516,7 +527,7 @@ class Sockets(SocketTimeouts):
             )
         waiting.clear()
 
-    def _queue_notice(
+    def _queue_connection_notice(
         self, connection: Connection, lane: Lane, at: int, kind: int, close_count: int = -1
     ) -> int:
         """Queue a connection notice behind the messages on `lane`, and return its arrival time."""
@@ -531,7 +542,7 @@ class Sockets(SocketTimeouts):
     def _close_and_notify(self, connection: Connection, side: int, at: int) -> None:
         """Close one side of a connection, and notify that side's node no earlier than `at`."""
         connection.up[side] = False
-        connection.notified_at[side] = self._queue_notice(
+        connection.notified_at[side] = self._queue_connection_notice(
             connection, connection.lanes[1 - side], at, DISCONNECTED
         )
 
@@ -548,7 +559,10 @@ class Sockets(SocketTimeouts):
         """
         peers = [(peer, "") for peer in range(self.network.host_count) if peer != node]
         for peer, name in [*peers, *self.named_connections_of(node)]:
-            connection, side = self.begin_state_change(node, peer, name), int(node > peer)
+            connection, side = (
+                self.get_connection_and_disable_fast_path(node, peer, name),
+                int(node > peer),
+            )
             connection.crashed[side] = True
             # This also ends connections that the node has not seen yet.
             connection.notified_at[side] = 0
@@ -557,14 +571,14 @@ class Sockets(SocketTimeouts):
                 continue
             self.abandon_connect(connection, side)
             connection.up[side] = False
-            self.drop_held(t, connection.lanes[side])
+            self.drop_held_messages(t, connection.lanes[side])
         lost_orphans = [
             number
             for number, orphan in self.orphans.items()
             if orphan.dst == node or (host and orphan.src == node)
         ]
         for number in lost_orphans:
-            self._drop_orphan(number)
+            self._drop_orphaned_socket_data(number)
 
     def disconnect_non_member(self, node: int) -> None:
         """Close all default connections of a node that is not a member at the start of the
@@ -572,5 +586,5 @@ class Sockets(SocketTimeouts):
         """
         for peer in range(self.network.host_count):
             if peer != node:
-                connection = self.begin_state_change(node, peer)
+                connection = self.get_connection_and_disable_fast_path(node, peer)
                 connection.up, connection.crashed[int(node > peer)] = [False, False], True

@@ -152,7 +152,7 @@ class Transport(Wire):
         loss_stream = Stream(self.seed, "loss", *lane_id) if self.lossy else None
         return Lane(row, src, dst, floor_us, state, latencies, loss_stream, name)
 
-    def lane_in_row(self, row: int, dst: int, name: str) -> Lane:
+    def get_or_create_named_lane(self, row: int, dst: int, name: str) -> Lane:
         """Return the lane of the connection called `name`, creating it if needed."""
         if not name:
             return self._default_lane(row, dst)
@@ -167,7 +167,7 @@ class Transport(Wire):
         """Return and cache the lane for a message of an outside client or a named connection."""
         name = self.connection_names[kind & CONNECTION_BITS]
         if kind & OUTSIDE_CLIENT:
-            lane = self.lane_in_row(src + self.host_count, dst, name)
+            lane = self.get_or_create_named_lane(src + self.host_count, dst, name)
         else:
             lane = self.lane_between(src, dst, name)
         self._default_lane(src, dst).sibling_lanes[kind] = lane
@@ -181,7 +181,11 @@ class Transport(Wire):
 
     def lane_between(self, src: int, dst: int, name: str = "") -> Lane:
         """Return the lane from `src` to `dst` of the connection called `name`."""
-        return self.sockets.lane_of(src, dst, name) if name else self._default_lane(src, dst)
+        return (
+            self.sockets.lane_of_connection(src, dst, name)
+            if name
+            else self._default_lane(src, dst)
+        )
 
     def all_lanes(self) -> list[Lane]:
         """Return all lanes created so far, in a deterministic order."""
@@ -192,9 +196,9 @@ class Transport(Wire):
         """Reseed the random streams of all lanes."""
         self.seed = seed
         for lane in self.all_lanes():
-            lane.adopt_streams(self._new_lane(lane.row, lane.dst, lane.name))
+            lane.adopt_random_streams(self._new_lane(lane.row, lane.dst, lane.name))
 
-    def earliest_arrival(self, node: int, t: int) -> int:
+    def earliest_arrival_from_node(self, node: int, t: int) -> int:
         """Return the earliest time at which anything that `node` sends from `t` on can arrive.
 
         This holds only for TCP, where each lane's next latency is known in advance and later
@@ -292,7 +296,7 @@ class Transport(Wire):
         """Close the end that `src` has of its TCP connection with `dst`."""
         if self.tcp and src != dst:
             connection, side = (
-                self.sockets.begin_state_change(src, dst, name),
+                self.sockets.get_connection_and_disable_fast_path(src, dst, name),
                 1 if src > dst else 0,
             )
             connection.close_count[side] += 1
@@ -343,15 +347,17 @@ class Transport(Wire):
         survivor: Delivery | None = message
         if not message.kind & OUTSIDE_CLIENT:
             if self.degradations:
-                survivor = self._apply_degradations(message, lane)
+                survivor = self._apply_link_degradations(message, lane)
             if survivor is not None:
-                survivor = self._apply_partitions(survivor, lane)
-        elif self.drop_if_unplugged(message):  # the only network fault that outside clients meet
+                survivor = self._apply_partitions_and_connection_state(survivor, lane)
+        elif self.drop_if_outside_client_disconnected(
+            message
+        ):  # the only network fault that outside clients meet
             return
         if survivor is not None and (self.tcp or not self._is_datagram_lost(survivor, lane)):
             self.deliver(survivor, lane)
 
-    def drop_if_unplugged(self, message: Delivery) -> bool:
+    def drop_if_outside_client_disconnected(self, message: Delivery) -> bool:
         """Drop an outside client's message if its sender or receiver is unplugged.
 
         Returns whether the message was dropped. The message is not retransmitted, because outside
@@ -373,15 +379,17 @@ class Transport(Wire):
             self.drop(message, "loss")
             return True
         if self.duplication_ppm and lane.chance(self.duplication_ppm):
-            self._duplicate(message, message.sent + lane.sample_tcp_latency(message.kind))
+            self._schedule_duplicate_datagram(
+                message, message.sent + lane.sample_tcp_latency(message.kind)
+            )
         return False
 
-    def _duplicate(self, message: Delivery, due: int) -> None:
+    def _schedule_duplicate_datagram(self, message: Delivery, due: int) -> None:
         """Schedule a duplicate of a datagram to arrive at `due`."""
         # Senders use only even counters, so the odd number keeps the duplicate's event unique.
         push(self.queue, message._replace(due=due, counter=message.counter + 1))
 
-    def _apply_degradations(self, message: Delivery, lane: Lane) -> Delivery | None:
+    def _apply_link_degradations(self, message: Delivery, lane: Lane) -> Delivery | None:
         """Apply the active `link` faults to a message. Returns the message, or None if it is
         lost.
         """
@@ -399,7 +407,9 @@ class Transport(Wire):
                 return None
             elif degradation.duplicates_packet() and not self.unreachable[lane.src] >> lane.dst & 1:
                 self.count_affected_message(degradation.index, "doubled")
-                self._duplicate(message, due + lane.sample_tcp_latency(message.kind))
+                self._schedule_duplicate_datagram(
+                    message, due + lane.sample_tcp_latency(message.kind)
+                )
             if added_us:
                 self.count_affected_message(degradation.index, "delayed")
                 due += added_us
@@ -428,7 +438,9 @@ class Transport(Wire):
             lane.is_fast = False
         self.fast_lanes = []
 
-    def _apply_partitions(self, message: Delivery, lane: Lane) -> Delivery | None:
+    def _apply_partitions_and_connection_state(
+        self, message: Delivery, lane: Lane
+    ) -> Delivery | None:
         """Apply partitions, host crashes and the connection's state to a message.
 
         Returns the message if it can be delivered, and None if it was held or dropped.
@@ -438,7 +450,7 @@ class Transport(Wire):
             # Later messages must not arrive before this time, even if this message is lost.
             lane.last_arrival = message.due
         if connection is not None:
-            ready = sockets.admit(message, lane, connection)
+            ready = sockets.check_connection_for_message(message, lane, connection)
             if ready < 0:
                 return None
             if message.due < ready:
@@ -451,7 +463,9 @@ class Transport(Wire):
         if sockets.is_blocked(lane, message.sent):
             self.drop_or_hold(message, lane)
             return None
-        if lane.held and not (self.cut_mode == "tcp" and sockets.has_own_connection(message, lane)):
+        if lane.held and not (
+            self.cut_mode == "tcp" and sockets.is_on_separate_client_connection(message, lane)
+        ):
             # The path is open again, but TCP delivers the held messages first.
             self.count_affected_message(lane.fault, "delayed")
             lane.held.append(message)
@@ -473,7 +487,7 @@ class Transport(Wire):
                 lane.last_arrival = due
         push(self.queue, (due,) + message[1:])
         if self.trace is not None:
-            self._trace(message, due, None)
+            self._record_message_in_trace(message, due, None)
 
     def drop_or_hold(self, message: Delivery, lane: Lane) -> None:
         """Drop or hold a message that a partition or host crash blocks, according to `cut_mode`."""
@@ -488,15 +502,15 @@ class Transport(Wire):
             return
         self.count_affected_message(fault, "delayed")
         self.sockets.hold(message, lane, fault)
-        self._trace(message, None, "cut")
+        self._record_message_in_trace(message, None, "cut")
 
     def drop(self, message: Delivery, why: str) -> None:
         """Count and trace a lost message under the reason `why`. Connection notices are ignored."""
         if message.kind >= 0:
             self.dropped[why] = self.dropped.get(why, 0) + 1
-            self._trace(message, None, why)
+            self._record_message_in_trace(message, None, why)
 
-    def _trace(self, message: Delivery, due: int | None, why: str | None) -> None:
+    def _record_message_in_trace(self, message: Delivery, due: int | None, why: str | None) -> None:
         """Record a message's arrival time or loss, if it was sent during the traced interval."""
         if self.trace is not None and message.kind >= 0:
             first, last = self.scenario.trace_us

@@ -26,7 +26,7 @@ _decode_raw: Final = msgspec.msgpack.Decoder(
 ).decode
 
 
-def pack_if_wide(message: Any) -> Any:
+def pack_if_integers_exceed_64_bits(message: Any) -> Any:
     """Return `message` itself if its integers fit into MessagePack, and otherwise its wide form."""
     try:
         _encode(message)
@@ -36,10 +36,10 @@ def pack_if_wide(message: Any) -> Any:
     return message
 
 
-def unpack_wide_arrivals(
+def decode_arrivals_with_big_integers(
     arrivals: msgspec.Raw, decode: Callable[[bytes], Any], messages: tuple[type[Message], ...]
 ) -> list[Entry]:
-    """Decode a node's arrivals one by one, restoring the messages that `pack_if_wide` packed.
+    """Decode a node's arrivals one by one, restoring the messages that `pack_if_integers_exceed_64_bits` packed.
 
     `decode` is the normal decoder for a list of arrivals, and `messages` are the policy's message
     classes. Raises msgspec.ValidationError if a message does not match its declared types.

@@ -80,9 +80,13 @@ class Client:
         """Return the time of the client's first request, or `NEVER_US` if its rate is 0."""
         if not self.workload.rate:
             return NEVER_US
-        return self.sample_gap() if self.gaps else self.even_gap * (self.node + 1) // self.nodes
+        return (
+            self.sample_time_to_next_request()
+            if self.gaps
+            else self.even_gap * (self.node + 1) // self.nodes
+        )
 
-    def sample_gap(self) -> int:
+    def sample_time_to_next_request(self) -> int:
         """Sample the number of microseconds until the next request."""
         if self.gaps is None:
             return self.even_gap
@@ -123,12 +127,12 @@ class Client:
             return "write-for", key, [value, self.workload.ttl_us]
         return "write", key, -value if subtract else value
 
-    def requests(self) -> Iterator[tuple[str, str, Any, int]]:
+    def generate_requests(self) -> Iterator[tuple[str, str, Any, int]]:
         """Yield requests forever as (operation, key, value, microseconds until the next one)."""
         while True:
-            yield (*self.next_request(), self.sample_gap())
+            yield (*self.next_request(), self.sample_time_to_next_request())
 
-    def sample_level(self) -> str:
+    def sample_consistency_level(self) -> str:
         """Sample the next request's consistency level. "" means the policy's own setting."""
         bits = self.level_stream.below(1_000_000)
         return next((name for below, name in self.levels if bits < below), "")
@@ -169,7 +173,7 @@ class Client:
                 return deadline
         return None
 
-    def expire(self, now: int) -> None:
+    def time_out_overdue_operations(self, now: int) -> None:
         """End every operation whose deadline has passed with a timeout."""
         due = [
             request for request, operation in self.open.items() if (operation.deadline or 0) <= now
@@ -177,10 +181,10 @@ class Client:
         for request in due:
             self.finish(now, request, "info", None, "timeout")
 
-    def unfinished(self, now: int) -> list[Operation]:
+    def snapshot_pending_operations(self, now: int) -> list[Operation]:
         """Return copies of the pending operations as timeouts, for a history that ends at `now`."""
         return [
-            _set_outcome(copy(operation), now, "info", "timeout")
+            _set_outcome_without_result(copy(operation), now, "info", "timeout")
             for operation in self.open.values()
         ]
 
@@ -205,7 +209,7 @@ class Client:
             operation.type, operation.error = "ok", error
             operation.result, operation.complete = result, now
             self.idle_processes.append(operation.process)
-        elif _set_outcome(operation, now, outcome, error).type != "info":
+        elif _set_outcome_without_result(operation, now, outcome, error).type != "info":
             self.idle_processes.append(operation.process)
         if self.delete_ppm and operation.f == "read" and isinstance(operation.result, list):
             self.last_read_elements[str(operation.key)] = operation.result
@@ -213,7 +217,9 @@ class Client:
         return True
 
 
-def _set_outcome(operation: Operation, now: int, outcome: str, error: str | None) -> Operation:
+def _set_outcome_without_result(
+    operation: Operation, now: int, outcome: str, error: str | None
+) -> Operation:
     """Set the outcome of an operation without a result. An unknown read or poll becomes `fail`."""
     if outcome == "info" and operation.f in ("read", "poll"):
         outcome = "fail"
@@ -240,7 +246,7 @@ def _cached_request_schedule(
     workload: Workload, node: int, nodes: int, seed: int
 ) -> RequestSchedule:
     client = Client(workload, node, nodes, seed)
-    first, requests = client.first_request_time(), client.requests()
+    first, requests = client.first_request_time(), client.generate_requests()
     needs_single_draws = client.zipf or client.update_ppm or workload.increments or workload.ttl_us
     if IN_BLOCKS and client.gaps is not None and not needs_single_draws:
         # Each request uses two random numbers, and the first gap uses one.
@@ -260,6 +266,6 @@ def request_schedule(client: Client, seed: int) -> RequestSchedule:
     can depend on earlier reads, or for subclasses of `Client`.
     """
     if client.delete_ppm or type(client) is not Client:
-        return client.first_request_time(), client.requests()
+        return client.first_request_time(), client.generate_requests()
     first, requests = _cached_request_schedule(client.workload, client.node, client.nodes, seed)
     return first, copy(requests)

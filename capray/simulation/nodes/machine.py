@@ -129,7 +129,7 @@ class Machine:
         self.has_exact_clock = not (self.offset_us or self.drift_ppm)
         self.replica.clock_set_us = self.offset_us
 
-    def _count_slowed(self) -> None:
+    def _count_slowed_message_or_sync(self) -> None:
         """Count one slowed message or disk sync for each active slowdown fault."""
         for index in self.slowdowns:
             counts = self.fault_counters[index]
@@ -150,7 +150,7 @@ class Machine:
         waiting, self.held_events = self.held_events, []
         return waiting
 
-    def _hold(self, event: Entry) -> None:
+    def _hold_event_during_pause(self, event: Entry) -> None:
         self.held_events.append(event)
         self.fault_counters[self.paused[-1]]["held"] += 1
 
@@ -185,7 +185,7 @@ class Machine:
         self.replica.now = self.clock(t)
         if self.disk.lost_records:
             self.disk.lost_records = False
-            self.replica.effects.append(_restart_marker(forgot=True))
+            self.replica.effects.append(_build_restart_marker_effect(forgot=True))
         if self.erased_by:
             wiped, self.erased_by = self.erased_by == "wipe", ""
             self.replica.on_join(wiped)
@@ -194,11 +194,11 @@ class Machine:
             effects = self.replica.effects
             if exited_by_itself:  # No fault ends here, so the record needs a restart marker.
                 reports_versions = any(effect[0] == VERSION for effect in effects)
-                effects.insert(0, _restart_marker(forgot=reports_versions))
+                effects.insert(0, _build_restart_marker_effect(forgot=reports_versions))
         return True
 
 
-def _restart_marker(forgot: bool) -> tuple[Any, ...]:
+def _build_restart_marker_effect(forgot: bool) -> tuple[Any, ...]:
     """Build the effect that marks a restart in the record.
 
     With `forgot`, only the versions that the replica reports from now on count as held.
@@ -214,7 +214,7 @@ def clock_reading(t: int, offset_us: int, drift_ppm: int) -> int:
     return t + offset_us + t * drift_ppm // PPM
 
 
-def virtual_delay(t: int, delay: int, drift_ppm: int) -> int:
+def virtual_delay_for_drifting_clock(t: int, delay: int, drift_ppm: int) -> int:
     """Return the virtual time from `t` until a drifting clock has advanced by `delay`.
 
     The result is rounded up. Otherwise a replica could find that its deadline has not come yet, and
@@ -227,15 +227,15 @@ def virtual_delay(t: int, delay: int, drift_ppm: int) -> int:
     return virtual
 
 
-def _sample_sync_times(times: InverseCdf, stream: Stream) -> Iterator[int]:
+def _sample_sync_durations(times: InverseCdf, stream: Stream) -> Iterator[int]:
     while True:  # mypyc would turn a generator expression into a list.
         yield times.least if times.constant else times.drawn(stream.word())
 
 
 @lru_cache(maxsize=128)
-def _cached_sync_times(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
+def _cached_sync_durations(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
     stream = Stream(seed, "disk", node)
-    samples = _sample_sync_times(times, stream)
+    samples = _sample_sync_durations(times, stream)
     if IN_BLOCKS and not times.constant:
         samples = chain(
             islice(samples, ALONE), chain.from_iterable(sample_time_batches(times, stream))
@@ -248,7 +248,7 @@ def sync_times(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
 
     Trials with the same seed get the same durations, so the samples are cached in the process.
     """
-    return copy(_cached_sync_times(times, seed, node))
+    return copy(_cached_sync_durations(times, seed, node))
 
 
 class Disk:

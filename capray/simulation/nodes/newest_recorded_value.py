@@ -12,7 +12,7 @@ from typing import Any
 from capray.record.record import Version
 
 
-def newest_held(versions: Iterable[Version], key: str) -> Any:
+def newest_value_held_by_replica(versions: Iterable[Version], key: str) -> Any:
     """Return the newest value of `key` according to one replica's reported versions.
 
     The result is a list if the replica merges values, and None if the replica has no value.
@@ -37,7 +37,9 @@ def newest_held(versions: Iterable[Version], key: str) -> Any:
     return merged or (held[max(held)] if held else None)
 
 
-def make_discard_versions(versions: Iterable[Version], at: int, node: int) -> list[Version]:
+def build_discard_records_for_held_writes(
+    versions: Iterable[Version], at: int, node: int
+) -> list[Version]:
     """Return a `discard` version at time `at` for each write that a replica still holds."""
     held: dict[tuple[str, tuple[int, ...]], Version] = {}
     for version in versions:

@@ -36,12 +36,12 @@ from capray.simulation.events import (
     TIMER,
     WAITING_REQUEST,
     Entry,
-    pop_pending_service,
+    pop_events_awaiting_service,
     push,
 )
 from capray.simulation.net.wire_interface import Wire
 from capray.simulation.nodes.client import Client, request_schedule
-from capray.simulation.nodes.newest_recorded_value import newest_held
+from capray.simulation.nodes.newest_recorded_value import newest_value_held_by_replica
 from capray.simulation.nodes.process import SYNCED, Process
 from capray.simulation.nodes.remote_client import RemoteClient
 
@@ -97,15 +97,15 @@ class Node(Process):
         cls: int = event[2]
         if cls == DELIVERY:
             if self.is_healthy:
-                self._receive(t, event)
+                self._deliver_message_to_replica(t, event)
             elif self.paused:
-                self._hold(event)
+                self._hold_event_during_pause(event)
             elif not self.up:
                 self._count_dropped("crashed")
-            elif self._must_queue(t):
+            elif self._must_queue_for_service(t):
                 self._queue_for_service(t, event)
             else:
-                self._receive(t, event)
+                self._deliver_message_to_replica(t, event)
         elif cls == TIMER:
             self.handle_timer(t, event)
         elif cls == REQUEST:
@@ -113,7 +113,7 @@ class Node(Process):
         else:
             self._handle_fault(t, event)
 
-    def _receive(self, t: int, event: Entry) -> None:
+    def _deliver_message_to_replica(self, t: int, event: Entry) -> None:
         """Pass a message or connection notice to the replica. `Trial.advance` inlines this.
 
         A message is dropped if this node's end of the connection is closed.
@@ -123,7 +123,7 @@ class Node(Process):
         replica = self.replica
         replica.now = t if self.has_exact_clock else self.clock(t)
         if kind < 0:
-            self.handle_notice(t, src, kind, event[5])
+            self.handle_connection_notice(t, src, kind, event[5])
         elif self.peers.accepts_message(src, kind):
             replica.on_message(src, event[5])
             if replica.effects:
@@ -131,9 +131,9 @@ class Node(Process):
         else:
             self._count_dropped("closed")
 
-    def handle_notice(self, t: int, peer: int, kind: int, news: Notice) -> None:
+    def handle_connection_notice(self, t: int, peer: int, kind: int, news: Notice) -> None:
         """Call `on_disconnected` and `on_connected` for the changes that a notice reports."""
-        ended, opened = self.peers.apply_notice(peer, kind, news)
+        ended, opened = self.peers.apply_connection_notice(peer, kind, news)
         replica = self.replica
         untyped: Any = replica  # The handlers may have an extra `name` parameter.
         if ended and self.on_disconnected_takes_name:
@@ -147,7 +147,7 @@ class Node(Process):
         if replica.effects:
             self.apply_effects(t, replica.effects)
 
-    def _must_queue(self, t: int) -> bool:
+    def _must_queue_for_service(self, t: int) -> bool:
         """Return whether a message must queue, because of service time or earlier messages."""
         if self.min_service_us:
             return True
@@ -161,7 +161,7 @@ class Node(Process):
         self.busy_until = max(self.busy_until, t) + max(
             self.service_us * self.slow_factor, self.slow_service_us
         )
-        self._count_slowed()
+        self._count_slowed_message_or_sync()
         self._schedule_event(self.busy_until, TIMER, SERVED, self.generation, event)
 
     def handle_timer(self, t: int, event: Entry) -> None:
@@ -171,8 +171,8 @@ class Node(Process):
         # paused.
         if tag == DEADLINE:
             self.deadline_at = 0
-            self.client.expire(t)
-            self._arm_deadline()
+            self.client.time_out_overdue_operations(t)
+            self._schedule_oldest_request_timeout()
             return
         if event[6] != self.generation:
             return
@@ -181,7 +181,7 @@ class Node(Process):
         if tag == DISK_DONE:
             self.disk.mark_synced(t, event[7])
         if self.paused:
-            self._hold(event)
+            self._hold_event_during_pause(event)
         elif tag == REPLICA_TIMER:
             name = event[7]
             if self.timers.get(name) != event[4]:
@@ -193,22 +193,22 @@ class Node(Process):
             if replica.effects:
                 self.apply_effects(t, replica.effects)
         elif tag == DISK_DONE:
-            self._on_sync_done(t, event[8])
+            self._apply_effects_after_disk_sync(t, event[8])
         else:
-            self._on_service_done(t, event[7])
+            self._deliver_after_service_time(t, event[7])
 
-    def _on_service_done(self, t: int, queued: Entry) -> None:
+    def _deliver_after_service_time(self, t: int, queued: Entry) -> None:
         """Pass a queued message or request to the replica, now that its service time is over."""
         if queued[FIELD_CLASS] == DELIVERY:
-            self._receive(t, queued)
+            self._deliver_message_to_replica(t, queued)
         else:
-            self._route_request(t, request=queued[FIELD_ARGUMENTS])
+            self._deliver_hold_or_fail_request(t, request=queued[FIELD_ARGUMENTS])
 
-    def _on_sync_done(self, t: int, waiting: list[tuple[Any, ...]]) -> None:
+    def _apply_effects_after_disk_sync(self, t: int, waiting: list[tuple[Any, ...]]) -> None:
         """Carry out the effects that were waiting for a disk sync."""
         self.replica.now = self.clock(t)
         if len(waiting) == 1 and waiting[0][0] == SYNCED:  # A faster equivalent of `apply_effects`.
-            self._call_synced(waiting[0][1], waiting[0][2])
+            self._run_callback_after_sync(waiting[0][1], waiting[0][2])
         else:
             self.apply_effects(t, waiting)
         if self.replica.effects:  # The callbacks of `when_synced` recorded these effects.
@@ -226,7 +226,12 @@ class Node(Process):
                 self._deliver_request(t, client.begin(t, f, key, value, False))
             elif not (self.is_non_member or (self.blocking and client.open)):
                 self._begin_request(
-                    t, f, key, value, False, client.sample_level() if client.levels else ""
+                    t,
+                    f,
+                    key,
+                    value,
+                    False,
+                    client.sample_consistency_level() if client.levels else "",
                 )
             # The next request is scheduled even if this one was skipped or failed at once. The
             # offered load is then the same for every policy and fault.
@@ -239,7 +244,7 @@ class Node(Process):
         elif tag == SCHEDULED:
             self._begin_request(t, *event[6])
         else:
-            self._route_request(t, event[6], may_wait=True)
+            self._deliver_hold_or_fail_request(t, event[6], may_wait=True)
 
     def _begin_request(
         self,
@@ -255,13 +260,13 @@ class Node(Process):
         client = self.client
         request = client.begin(t, f, key, value, final)
         if not self.deadline_at:
-            self._arm_deadline()
+            self._schedule_oldest_request_timeout()
         if level or once:
             client.request_options[request] = level, to, once
-        self._route_request(t, request, may_wait=True)
+        self._deliver_hold_or_fail_request(t, request, may_wait=True)
         return request
 
-    def _route_request(self, t: int, request: int, may_wait: bool = False) -> None:
+    def _deliver_hold_or_fail_request(self, t: int, request: int, may_wait: bool = False) -> None:
         """Fail, hold, queue or deliver a request, depending on the state of the node.
 
         `may_wait` is False if the request has already waited for its service time.
@@ -273,8 +278,10 @@ class Node(Process):
                 why = "connection refused" if self.host_up else "host down"
                 self.client.finish(t, request, "fail", None, why)
         elif self.paused:
-            self._hold((t, self.id, REQUEST, self.id, 0, WAITING_REQUEST, request))
-        elif may_wait and not self.is_healthy and self._must_queue(t):
+            self._hold_event_during_pause(
+                (t, self.id, REQUEST, self.id, 0, WAITING_REQUEST, request)
+            )
+        elif may_wait and not self.is_healthy and self._must_queue_for_service(t):
             self._queue_for_service(t, (t, self.id, REQUEST, self.id, 0, WAITING_REQUEST, request))
         elif request in self.client.open:  # The request may have timed out while it waited.
             self._deliver_request(t, request)
@@ -312,10 +319,10 @@ class Node(Process):
         if not self.up:
             return None
         if self.scenario.policy_class.peek is Replica.peek:
-            return newest_held(self.versions, key)
+            return newest_value_held_by_replica(self.versions, key)
         return self.replica.peek(key)
 
-    def _arm_deadline(self) -> None:
+    def _schedule_oldest_request_timeout(self) -> None:
         # All requests have the same timeout, so the oldest expires first. One event for the oldest
         # request saves an event for each of the others.
         if (due := self.client.oldest_deadline()) is not None:
@@ -327,7 +334,7 @@ class Node(Process):
         """Run a fault event's entry in NODE_FAULT_HANDLERS, unless a pause holds the event."""
         tag: str = event[FIELD_TAG]
         if self.paused and tag in HELD_BY_A_PAUSE:
-            self._hold(event)
+            self._hold_event_during_pause(event)
         else:
             NODE_FAULT_HANDLERS[tag](self, t, *event[FIELD_ARGUMENTS:])
             self._update_is_healthy()
@@ -343,14 +350,14 @@ class Node(Process):
         if self._restart(t):
             self.apply_effects(t, self.replica.effects)
 
-    def _on_join(self, t: int) -> None:
+    def _start_as_new_member(self, t: int) -> None:
         """Start this node as a new member with an empty disk."""
         self.is_non_member = False
         self._erase_disk(t, "join")
         if not self.crashed_by_fault:
             self._on_restart(t)
 
-    def _on_wipe(self, t: int, index: int) -> None:
+    def _crash_and_erase_disk(self, t: int, index: int) -> None:
         self._on_crash(t, False, index)
         self._erase_disk(t, "wipe")
 
@@ -361,7 +368,7 @@ class Node(Process):
             self.replica.on_change(Change(fault, *details))
             self.apply_effects(t, self.replica.effects)
 
-    def _on_scheduled_request(
+    def _queue_scheduled_request(
         self, t: int, f: str, key: str, value: Any, level: str, to: int
     ) -> None:
         """Queue a scheduled request, which runs after the other events of this instant."""
@@ -375,7 +382,7 @@ class Node(Process):
         counts["processes"] = counts.get("processes", 0) + int(up)
         counts["unsynced"] = counts.get("unsynced", 0) + unsynced
 
-    def _on_stay_down(self, t: int, holder: int, host_up: bool) -> None:
+    def _keep_down_for_overlapping_crash(self, t: int, holder: int, host_up: bool) -> None:
         """Keep the process down at the end of one crash, because the fault `holder` continues."""
         self.host_up = host_up
         counts = self.fault_counters.setdefault(holder, {"processes": 0, "unsynced": 0})
@@ -399,13 +406,13 @@ class Node(Process):
         self._pause(index)
         if self.paused and self.busy_until > t:
             self.busy_until = 0
-            for served in pop_pending_service(self.queue, self.id, self.generation):
-                self._hold(served)
+            for served in pop_events_awaiting_service(self.queue, self.id, self.generation):
+                self._hold_event_during_pause(served)
 
-    def _on_unplug(self, t: int, index: int) -> None:
+    def _on_outside_clients_disconnected(self, t: int, index: int) -> None:
         self.unplugged += 1
 
-    def _on_plug_in(self, t: int, index: int) -> None:
+    def _on_outside_clients_reconnected(self, t: int, index: int) -> None:
         self.unplugged -= 1
 
     def _on_disk_full(self, t: int, index: int) -> None:
@@ -424,29 +431,29 @@ class Node(Process):
         self._set_slowdown(index, factor, service_us)
         if self.busy_until > t:
             self.busy_until = t
-            for served in pop_pending_service(self.queue, self.id, self.generation):
+            for served in pop_events_awaiting_service(self.queue, self.id, self.generation):
                 self._queue_for_service(t, served)
 
 
 # The handler for each fault event. It receives the node, the time and the arguments of
-# `Network.notify_node`. An effect that begins with "pause" ends with "end-pause", and so on
+# `Network.queue_fault_event_for_node`. An effect that begins with "pause" ends with "end-pause", and so on
 # (active_fault.py).
 NODE_FAULT_HANDLERS: Final[dict[str, Callable[..., None]]] = {
     "start": Node._on_start,
-    "join": Node._on_join,
-    "wipe": Node._on_wipe,
+    "join": Node._start_as_new_member,
+    "wipe": Node._crash_and_erase_disk,
     "change": Node._on_membership_change,
-    "ask": Node._on_scheduled_request,
+    "ask": Node._queue_scheduled_request,
     "crash-process": lambda node, t, index: node._on_crash(t, False, index),
     "crash-host": lambda node, t, index: node._on_crash(t, True, index),
     "end-crash-process": Node._on_restart,
     "end-crash-host": Node._on_restart,
     "end-wipe": Node._on_restart,
-    "stays-down": Node._on_stay_down,
+    "stays-down": Node._keep_down_for_overlapping_crash,
     "pause": Node._on_pause,
     "end-pause": Node._on_resume,
-    "unplug": Node._on_unplug,
-    "end-unplug": Node._on_plug_in,
+    "unplug": Node._on_outside_clients_disconnected,
+    "end-unplug": Node._on_outside_clients_reconnected,
     "disk-full": Node._on_disk_full,
     "end-disk-full": Node._on_disk_freed,
     "slow": Node._on_slowdown_change,

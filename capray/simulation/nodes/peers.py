@@ -57,7 +57,7 @@ class Peers:
         # process has handled the notice.
         self.closed_in_pause: set[ConnectionId] = set()
 
-    def _new_end(self, peer: int, name: str) -> ConnectionEnd:
+    def _create_connection_end(self, peer: int, name: str) -> ConnectionEnd:
         if self.ends[peer] is NO_ENDS:
             self.ends[peer], self.open_names[peer] = {}, set()
         is_open = not name and peer not in self.closed
@@ -74,12 +74,12 @@ class Peers:
             kind & (OUTSIDE_CLIENT | ORPHANED)
         )
 
-    def apply_notice(self, peer: int, kind: int, news: Notice) -> tuple[bool, bool]:
+    def apply_connection_notice(self, peer: int, kind: int, news: Notice) -> tuple[bool, bool]:
         """Apply a connection notice, and return (a connection closed, a connection opened).
 
         Both are true if a new connection replaces a half-open one.
         """
-        end = self.ends[peer].get(news.name) or self._new_end(peer, news.name)
+        end = self.ends[peer].get(news.name) or self._create_connection_end(peer, news.name)
         if self.closed_in_pause:
             self.closed_in_pause.discard((peer, end.name_code))
         close_count, known_epoch = news.hung_up, end.epoch
@@ -103,7 +103,7 @@ class Peers:
         The result is False if the connection had already ended during a pause, because the network
         may have a newer connection that must stay open.
         """
-        end = self.ends[peer].get(name) or self._new_end(peer, name)
+        end = self.ends[peer].get(name) or self._create_connection_end(peer, name)
         if end.epoch >= 0:
             self._mark_closed(peer, end)
         if self.closed_in_pause and (peer, end.name_code) in self.closed_in_pause:

@@ -47,8 +47,8 @@ from capray.simulation.events import (
 from capray.simulation.net.wire_interface import EXITED, REMOVED, Wire
 from capray.simulation.nodes.client import Client
 from capray.simulation.nodes.fault_trigger_disk import wrap_disk_for_triggers
-from capray.simulation.nodes.machine import Machine, virtual_delay
-from capray.simulation.nodes.newest_recorded_value import make_discard_versions
+from capray.simulation.nodes.machine import Machine, virtual_delay_for_drifting_clock
+from capray.simulation.nodes.newest_recorded_value import build_discard_records_for_held_writes
 
 SYNCED: Final = -1  # Replaces the tag WHEN_SYNCED in effects that are waiting for the disk.
 
@@ -115,7 +115,9 @@ class Process(Machine):
                 if to == me:
                     push(self.queue, (t, me, DELIVERY, me, counter, message, 0, t, 0))
                     continue
-                kind, size = self.kinds_and_sizes.get(type(message)) or self._kind_and_size(message)
+                kind, size = self.kinds_and_sizes.get(type(message)) or self._message_kind_and_size(
+                    message
+                )
                 if tag == SEND_ON and self.tcp:
                     name_code = self.name_codes.get(effect[3]) or self._cache_name_code(effect[3])
                     if name_code not in peers.open_names[to] and not is_client_response(kind):
@@ -137,17 +139,17 @@ class Process(Machine):
                 self.disk.journal.append(effect[1])
                 # The later effects wait for the sync. Otherwise a replica could acknowledge a
                 # record that a host crash then loses.
-                if effect[2] and self._sync(t, live_effects, effect):
+                if effect[2] and self._start_disk_sync(t, live_effects, effect):
                     break
             elif tag == REPLY:
                 if not self.unplugged:
                     self.client.finish(t, effect[1], effect[2], effect[3], effect[4])
             elif tag == WHEN_SYNCED:
-                self._when_synced(t, effect[1], effect[2])
+                self._defer_callback_until_synced(t, effect[1], effect[2])
             elif tag == SEND_ALL:
                 self._multicast(t, effect[1], effect[2])
             elif tag == CLOSE:
-                self._close(t, effect[1], effect[2] if len(effect) > 2 else "")
+                self._close_connection(t, effect[1], effect[2] if len(effect) > 2 else "")
             else:
                 self._apply_rare_effect(t, effect)
                 if tag == EXIT:
@@ -155,13 +157,13 @@ class Process(Machine):
         effects.clear()
 
     def _multicast(self, t: int, dsts: tuple[int, ...], message: Message) -> None:
-        kind, size = self.kinds_and_sizes.get(type(message)) or self._kind_and_size(message)
+        kind, size = self.kinds_and_sizes.get(type(message)) or self._message_kind_and_size(message)
         self.wire.multicast(
             t, self.id, self.counter + 2, dsts, message, kind, size if size >= 0 else message.size
         )
         self.counter += 2 * len(dsts)
 
-    def _kind_and_size(self, message: Message) -> tuple[int, int]:
+    def _message_kind_and_size(self, message: Message) -> tuple[int, int]:
         """Return a message's kind bits and size, and cache them for its class if they are constant.
 
         The size is -1 if each message of the class has its own size.
@@ -185,14 +187,14 @@ class Process(Machine):
 
     def _set_timer(self, t: int, name: Any, delay: int) -> None:
         if self.drift_ppm:
-            delay = virtual_delay(t, delay, self.drift_ppm)
+            delay = virtual_delay_for_drifting_clock(t, delay, self.drift_ppm)
         due, me = t + delay if delay > 0 else t, self.id  # A negative delay counts as 0.
         # Removing an event from a heap is slow, so a replaced or cancelled timer stays queued.
         # `Node.handle_timer` recognises it by its outdated counter.
         self.timers[name] = self.counter = counter = self.counter + 2
         push(self.queue, (due, me, TIMER, me, counter, REPLICA_TIMER, self.generation, name))
 
-    def _close(self, t: int, peer: int, name: str) -> None:
+    def _close_connection(self, t: int, peer: int, name: str) -> None:
         if not self.tcp or peer == self.id or self.peers.close(peer, name):
             self.wire.close(t, self.id, peer, name)
 
@@ -201,7 +203,7 @@ class Process(Machine):
         if tag == CANCEL_TIMER:
             self.timers.pop(effect[1], None)
         elif tag == SYNCED:
-            self._call_synced(effect[1], effect[2])
+            self._run_callback_after_sync(effect[1], effect[2])
         elif tag == ROLE:
             self.wire.announce(t, self.id, effect[1])
         elif tag == CONNECT:
@@ -227,15 +229,17 @@ class Process(Machine):
         """Erase the disk, and record every write that this node held as discarded."""
         self.disk.erase()
         self.erased_by = why
-        self.versions += make_discard_versions(self.versions, t, self.id)
+        self.versions += build_discard_records_for_held_writes(self.versions, t, self.id)
 
-    def _sync(self, t: int, effects: list[tuple[Any, ...]], persist: tuple[Any, ...]) -> bool:
+    def _start_disk_sync(
+        self, t: int, effects: list[tuple[Any, ...]], persist: tuple[Any, ...]
+    ) -> bool:
         """Start a disk sync for the effect `persist`, and return whether later effects must wait.
 
         The same sync also covers the records that the handler persists later.
         """
         if self.slowdowns:
-            self._count_slowed()
+            self._count_slowed_message_or_sync()
         disk = self.disk
         done = disk.sync(t, self.slow_factor)
         if done == t:
@@ -253,10 +257,12 @@ class Process(Machine):
             waiting.append((SYNCED, effect[1], effect[2]) if tag == WHEN_SYNCED else effect)
             if tag == EXIT:
                 break
-        self._await_disk(done, len(disk.journal), waiting)
+        self._schedule_effects_after_sync(done, len(disk.journal), waiting)
         return True
 
-    def _await_disk(self, due: int, records: int, waiting: list[tuple[Any, ...]]) -> None:
+    def _schedule_effects_after_sync(
+        self, due: int, records: int, waiting: list[tuple[Any, ...]]
+    ) -> None:
         """Schedule the effects in `waiting` for time `due`, when `records` records are synced."""
         me = self.id
         self.counter = counter = self.counter + 2
@@ -264,15 +270,21 @@ class Process(Machine):
             self.queue, (due, me, TIMER, me, counter, DISK_DONE, self.generation, records, waiting)
         )
 
-    def _when_synced(self, t: int, method: Callable[..., None], arguments: tuple[Any, ...]) -> None:
+    def _defer_callback_until_synced(
+        self, t: int, method: Callable[..., None], arguments: tuple[Any, ...]
+    ) -> None:
         """Call `method` after the pending sync and after connection notices held during a pause."""
         if (last := self.disk.last_sync_end(t)) or self.peers.closed_in_pause:
             # This starts no new sync.
-            self._await_disk(last or t, 0, [(SYNCED, method, arguments)])
+            self._schedule_effects_after_sync(last or t, 0, [(SYNCED, method, arguments)])
         else:
-            self._call_synced(method, arguments)  # Its effects are appended to the current list.
+            self._run_callback_after_sync(
+                method, arguments
+            )  # Its effects are appended to the current list.
 
-    def _call_synced(self, method: Callable[..., None], arguments: tuple[Any, ...]) -> None:
+    def _run_callback_after_sync(
+        self, method: Callable[..., None], arguments: tuple[Any, ...]
+    ) -> None:
         if self.overrides_call_synced:
             self.replica.call_synced(method, *arguments)
         else:

@@ -41,9 +41,9 @@ class RemoteClient(Client):
                 self.gaps = inverse_cdf_table(Exponential(1_000_000 / workload.rate))
         return super().first_request_time()
 
-    def requests(self) -> Iterator[tuple[str, str, Any, int]]:
+    def generate_requests(self) -> Iterator[tuple[str, str, Any, int]]:
         """Return the client's requests, which are transactions if its library runs transactions."""
-        library, key_requests = self.library, super().requests()
+        library, key_requests = self.library, super().generate_requests()
         if not isinstance(library, Application):
             return key_requests
         client, settings = self.node - library.nodes, library.settings
@@ -73,7 +73,7 @@ class RemoteClient(Client):
             if attempt.again is not None:
                 attempt.again.request = self.begin(now, operation.f, "", None)
                 library.tries[attempt.again.request] = attempt.again
-            self._fill_from_attempt(operation, attempt, now)
+            self._copy_transaction_attempt_to_operation(operation, attempt, now)
             return True
         if operation.f == "update":  # Record an update as a cas or a write, with the value it read.
             operation.f = "cas" if self.library.checks else "write"
@@ -88,9 +88,9 @@ class RemoteClient(Client):
         self._set_server_and_session(operation, self.library.forget(request))
         return True
 
-    def unfinished(self, now: int) -> list[Operation]:
+    def snapshot_pending_operations(self, now: int) -> list[Operation]:
         """Return the pending operations and lock notifications for a history that ends at `now`."""
-        operations, library = super().unfinished(now), self.library
+        operations, library = super().snapshot_pending_operations(now), self.library
         for request, operation in zip(self.open, operations):
             if operation.f in TRANSACTS and isinstance(library, Application):
                 # If the client is paused, its library has not seen the request yet.
@@ -100,14 +100,14 @@ class RemoteClient(Client):
                     0,
                     -1,
                 )
-                self._fill_from_attempt(operation, attempt, now)
+                self._copy_transaction_attempt_to_operation(operation, attempt, now)
             else:
                 self._set_server_and_session(operation, library.asked.get(request))
         return operations + [
-            self._lock_notification(*notification) for notification in library.news
+            self._build_lock_change_operation(*notification) for notification in library.news
         ]
 
-    def _fill_from_attempt(
+    def _copy_transaction_attempt_to_operation(
         self, operation: Operation, attempt: TransactionAttempt, now: int
     ) -> None:
         """Copy a transaction attempt into its operation. An attempt without a COMMIT has failed."""
@@ -118,7 +118,7 @@ class RemoteClient(Client):
         operation.deadline = operation.invoke + self.deadline_us
         self._set_server_and_session(operation, attempt.server)
 
-    def _lock_notification(self, at: int, f: str, key: str, why: str) -> Operation:
+    def _build_lock_change_operation(self, at: int, f: str, key: str, why: str) -> Operation:
         """Build the operation that records that a client has lost or regained a lock."""
         client = self.node - self.library.nodes
         return Operation(

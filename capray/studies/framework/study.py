@@ -30,10 +30,10 @@ from capray.studies.framework.measured_vs_published import (
     render_html_table,
 )
 from capray.studies.framework.page import Page, Part, write_study
-from capray.sweep.grid import Sweep, sweep_of
+from capray.sweep.grid import Sweep, sweep_from_manifest
 from capray.sweep.results import Results
 from capray.sweep.run import build_default_row
-from capray.sweep.study_registry import load_study, report_user_errors
+from capray.sweep.study_registry import convert_study_errors_to_input_errors, load_study
 from capray.sweep.trial_replay import replay, scenario_of_row
 
 
@@ -154,12 +154,15 @@ def read_study_results(directory: str | Path) -> StudyResults:
         raise invalid_value(
             "directory", str(directory), "a results directory with at least one finished trial"
         )
-    study, sweep = study_named(manifest["spec"]["study"]), with_coordinates(sweep_of(manifest))
+    study, sweep = (
+        study_named(manifest["spec"]["study"]),
+        with_coordinates(sweep_from_manifest(manifest)),
+    )
     rows = [
         row if row.keys() >= set(study.beside) else backfill_study_columns(study, manifest, row)
         for row in rows
     ]
-    with report_user_errors(manifest["spec"]["study"]):
+    with convert_study_errors_to_input_errors(manifest["spec"]["study"]):
         answers = study.answers(sweep, rows) if study.answers else []
         if not (
             isinstance(answers, list) and all(isinstance(answer, Answer) for answer in answers)

@@ -63,7 +63,7 @@ from capray.studies.ladder.verdict_table import (
     violation_rate_bound,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.run import manifest_of
+from capray.sweep.run import build_sweep_manifest
 from capray.sweep.trial_replay import replay_command
 from capray.theme import join_names
 
@@ -192,7 +192,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
         parts=[
             Part("Violated and undecided guarantees", render_deviations(table)),
             Part("Results by configuration", render_policy_tables(table)),
-            Part("Counterexamples", counterexamples(table, manifest_of(sweep, "", ""))),
+            Part("Counterexamples", counterexamples(table, build_sweep_manifest(sweep, "", ""))),
             Part("Consistency levels", render_level_glossary()),
         ],
         reading=render_reading_guide(rows, table),

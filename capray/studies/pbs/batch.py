@@ -330,7 +330,7 @@ class Batch:
     def row(self, seed: int) -> Row:
         """Return the batch's row, with its own estimates and the raw counts that the study pools."""
         scenario = self.trial.scenario
-        record = self.trial.record(self.trial.now)
+        record = self.trial.build_record(self.trial.now)
         setup = self.setup
         out: Row = {
             "key": f"{setup.label}|{scenario.nodes}|0s|{seed:06d}",

@@ -43,7 +43,7 @@ from capray.studies.pbs.batch import (
 from capray.sweep.provenance import build_provenance
 from capray.sweep.results import Results, new_manifest, sort_rows_by_key
 from capray.sweep.run import Progress
-from capray.sweep.stats import Z, binomial_ranks, round_significant, wilson_interval
+from capray.sweep.stats import Z, binomial_tail_quantiles, round_significant, wilson_interval
 
 KIND = "pbs"
 REPORTED = (("p50", 0.5), ("p99", 0.99), ("p999", 0.999))
@@ -247,7 +247,7 @@ def _sure(counts: list[tuple[int, int]], n: int, share: float) -> tuple[float, f
     def at(above: int) -> float:
         return round_significant(quantile(counts, 1 - (above - 0.5) / n) / 1000)
 
-    most, fewest = binomial_ranks(n, 1 - share, SURE_TAIL)
+    most, fewest = binomial_tail_quantiles(n, 1 - share, SURE_TAIL)
     return at(most + 1) if most < n else 0.0, at(fewest) if fewest else math.inf
 
 

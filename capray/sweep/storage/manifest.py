@@ -44,10 +44,10 @@ def read_manifest(directory: Path) -> dict[str, Any]:
     if manifest.get("format") != FORMAT:
         accepts = f"format {FORMAT}, which this version of capray writes, in {path}"
         raise invalid_value("format", manifest.get("format"), accepts)
-    return as_of_today(manifest, _first_labels(directory))
+    return as_of_today(manifest, _labels_of_first_stored_trials(directory))
 
 
-def _first_labels(directory: Path) -> Iterator[str]:
+def _labels_of_first_stored_trials(directory: Path) -> Iterator[str]:
     """Yield the labels of the first `LABEL_SAMPLE_SIZE` stored trials."""
     with suppress(OSError, ValueError), (directory / "trials.jsonl").open("rb") as file:
         for line in islice(file, LABEL_SAMPLE_SIZE):

@@ -9,13 +9,13 @@ from typing import Any
 from capray.real.stored_records import is_real
 from capray.scenario.links import inline_sample_files
 from capray.sweep.comparable_spec import without_display_fields
-from capray.sweep.extend_seeds import with_more_seeds
+from capray.sweep.extend_seeds import spec_with_larger_seed_count
 from capray.sweep.provenance import changed_sources
 from capray.sweep.storage.manifest import SOURCES, read_manifest, source_digests
 from capray.sweep.user_sources import MAIN_FILE
 
 
-def describe_mismatch(directory: Path, manifest: dict[str, Any]) -> str:
+def describe_why_sweep_cannot_resume(directory: Path, manifest: dict[str, Any]) -> str:
     """Say why the sweep of `manifest` cannot resume in `directory`, or return "" if it can."""
     stored = read_manifest(directory)
     wanted = json.loads(json.dumps(manifest))
@@ -23,12 +23,12 @@ def describe_mismatch(directory: Path, manifest: dict[str, Any]) -> str:
     spec = json.loads(json.dumps(inline_sample_files(stored["spec"])))
     for name in ("kind", "name"):
         if stored.get(name) != wanted.get(name):
-            return first_difference(stored.get(name), wanted.get(name), name)
+            return describe_first_difference(stored.get(name), wanted.get(name), name)
     if is_real(stored) != is_real(wanted):
         kind = "ran on real servers" if is_real(stored) else "are simulated"
         return f"the stored trials {kind}"
-    spec = with_more_seeds(spec, wanted["spec"])
-    difference = first_difference(
+    spec = spec_with_larger_seed_count(spec, wanted["spec"])
+    difference = describe_first_difference(
         without_display_fields(spec), without_display_fields(wanted["spec"]), "spec"
     )
     if difference:
@@ -46,7 +46,7 @@ def describe_mismatch(directory: Path, manifest: dict[str, Any]) -> str:
     return ""
 
 
-def first_difference(a: Any, b: Any, where: str) -> str:
+def describe_first_difference(a: Any, b: Any, where: str) -> str:
     """Describe the first difference between a stored value `a` and a new value `b`, or return "".
 
     `where` is the path of the values. An empty field that only one side has is ignored, because
@@ -59,14 +59,14 @@ def first_difference(a: Any, b: Any, where: str) -> str:
                     continue
                 source = "this run" if name in b else "the stored results"
                 return f"{where}.{name} is set only in {source}"
-            if difference := first_difference(a[name], b[name], f"{where}.{name}"):
+            if difference := describe_first_difference(a[name], b[name], f"{where}.{name}"):
                 return difference
         return ""
     if isinstance(a, list) and isinstance(b, list):
         if len(a) != len(b):
             return f"{where} has length {len(a)} in the stored results and {len(b)} in this run"
         differences = (
-            first_difference(x, y, f"{where}[{i}]") for i, (x, y) in enumerate(zip(a, b))
+            describe_first_difference(x, y, f"{where}[{i}]") for i, (x, y) in enumerate(zip(a, b))
         )
         return next(filter(None, differences), "")
     return "" if a == b else f"{where} is {a!r} in the stored results and {b!r} in this run"

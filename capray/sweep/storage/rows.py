@@ -14,13 +14,13 @@ from capray.measures.measure import current_name, downgrade_row, find_column, un
 from capray.plain_data import Row
 from capray.sweep.export_tables import (
     COORDINATE_COLUMNS,
-    display_name_in,
-    natural_order,
-    schema_of,
-    table_row,
+    infer_table_schema,
+    make_display_name_lookup,
+    row_positions_in_table_order,
+    select_row_cells,
 )
 from capray.sweep.storage.manifest import read_manifest
-from capray.sweep.storage.trial_lines import read_rows_at
+from capray.sweep.storage.trial_lines import read_rows_at_offsets
 from capray.sweep.user_measures import AXIS_PREFIX
 from capray.vocabulary import metric_column
 
@@ -42,7 +42,7 @@ class LazyRows(Sequence[Row]):
         return len(self.offsets)
 
     def __iter__(self) -> Iterator[Row]:
-        return read_rows_at(self.path, self.offsets)
+        return read_rows_at_offsets(self.path, self.offsets)
 
     @overload
     def __getitem__(self, at: int) -> Row: ...
@@ -50,8 +50,8 @@ class LazyRows(Sequence[Row]):
     def __getitem__(self, at: slice) -> list[Row]: ...
     def __getitem__(self, at: int | slice) -> Row | list[Row]:
         if isinstance(at, slice):
-            return list(read_rows_at(self.path, self.offsets[at]))
-        return next(read_rows_at(self.path, [self.offsets[at]]))
+            return list(read_rows_at_offsets(self.path, self.offsets[at]))
+        return next(read_rows_at_offsets(self.path, [self.offsets[at]]))
 
     def __repr__(self) -> str:
         return f"<{len(self):,} result rows of {str(self.path.parent)!r}>"
@@ -59,7 +59,7 @@ class LazyRows(Sequence[Row]):
     def in_table_order(self) -> LazyRows:
         """Return the same rows sorted by configuration, cluster size, duration and seed."""
         rows = copy(self)
-        rows.offsets = [self.offsets[at] for at in natural_order(self)]
+        rows.offsets = [self.offsets[at] for at in row_positions_in_table_order(self)]
         return rows
 
     def frame(self, *measures: str) -> polars.DataFrame:
@@ -67,9 +67,9 @@ class LazyRows(Sequence[Row]):
         import polars
 
         has_manifest = self.path.with_name("manifest.json").exists()
-        name_of = display_name_in(read_manifest(self.path.parent) if has_manifest else {})
+        name_of = make_display_name_lookup(read_manifest(self.path.parent) if has_manifest else {})
         rows = self.in_table_order()
-        schema = schema_of(rows, has_names=True)
+        schema = infer_table_schema(rows, has_names=True)
         if measures:
             coordinates = [
                 *COORDINATE_COLUMNS,
@@ -77,20 +77,20 @@ class LazyRows(Sequence[Row]):
             ]
             columns = {name: name for name in coordinates if name in schema}
             for name in measures:  # A column has the name that the caller used for its metric.
-                column = resolve_column(name, schema)
+                column = resolve_metric_column(name, schema)
                 is_whole = column in (current_name(name), metric_column(name))
                 columns[name if is_whole else column] = column
             schema = {name: schema[column] for name, column in columns.items()}
-        cells = [table_row(row, schema, name_of) for row in rows]
+        cells = [select_row_cells(row, schema, name_of) for row in rows]
         return polars.DataFrame(cells, schema=schema, strict=False)
 
 
-def resolve_column(name: str, columns: Collection[str]) -> str:
+def resolve_metric_column(name: str, columns: Collection[str]) -> str:
     """Return the column that a user's name for a metric denotes, or raise InputError.
 
     `find_column` says which names are accepted.
 
-    >>> resolve_column("convergence", ["seed", "convergence_us"])
+    >>> resolve_metric_column("convergence", ["seed", "convergence_us"])
     'convergence_us'
     """
     if column := find_column(name, columns):
@@ -98,7 +98,7 @@ def resolve_column(name: str, columns: Collection[str]) -> str:
     raise unknown_metric("measure", name, name, columns)
 
 
-def require_coordinates(rows: LazyRows, directory: Path) -> LazyRows:
+def require_coordinate_columns(rows: LazyRows, directory: Path) -> LazyRows:
     """Return `rows` after checking that each has `label`, `nodes`, `duration` and `seed`.
 
     Raises InputError otherwise.

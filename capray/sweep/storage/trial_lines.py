@@ -46,7 +46,7 @@ def is_complete_row(line: bytes) -> bool:
         return False
 
 
-def read_rows_at(path: Path, offsets: list[int]) -> Iterator[Row]:
+def read_rows_at_offsets(path: Path, offsets: list[int]) -> Iterator[Row]:
     if not offsets:
         return
     # To save memory, rows with the same columns share the strings of their column names.
@@ -59,7 +59,7 @@ def read_rows_at(path: Path, offsets: list[int]) -> Iterator[Row]:
             yield upgrade_column_names(dict(zip(names.setdefault(columns, columns), row.values())))
 
 
-def index_rows(path: Path) -> dict[str, int]:
+def index_row_offsets_by_key(path: Path) -> dict[str, int]:
     """Map each key in the file `path` to the byte offset of its row. Raises InputError."""
     if not path.exists():
         return {}

@@ -9,7 +9,7 @@ import pytest
 from capray.commands import sweep_command
 from capray.commands.support.sweep_axes import parse_sweep_axes
 from capray.errors import InputError
-from capray.sweep.grid import points, scenario_of
+from capray.sweep.grid import build_trial_scenario, points
 
 FILE = """
 variants = [{ label = "a", policy = "abd" }, { label = "e", policy = "etcd" }]
@@ -29,7 +29,7 @@ def grid_of(sweep):
 def test_every_combination_of_the_three_axes_runs():
     sweep = sweep_with(["etcd,zookeeper"], ["5s,10s"], ["3", "5,3"])
     assert grid_of(sweep) == sorted(product(("etcd", "zookeeper"), ("5s", "10s"), (3, 5)))
-    assert all(scenario_of(sweep, point, 0).faults for point in points(sweep))
+    assert all(build_trial_scenario(sweep, point, 0).faults for point in points(sweep))
 
 
 def test_a_policy_outside_the_built_in_sweep_runs_with_its_default_settings():
@@ -39,7 +39,9 @@ def test_a_policy_outside_the_built_in_sweep_runs_with_its_default_settings():
 
 def test_without_a_policy_the_configurations_that_fit_any_size_run():
     sweep = sweep_with(nodes=["3,7"])
-    assert len(sweep.variants) > 4 and all(scenario_of(sweep, it, 0) for it in points(sweep))
+    assert len(sweep.variants) > 4 and all(
+        build_trial_scenario(sweep, it, 0) for it in points(sweep)
+    )
 
 
 def test_the_options_replace_the_axes_of_a_file_and_select_its_configurations(tmp_path):

@@ -107,7 +107,7 @@ def test_mixed_engine_returns_every_trial_exactly_once(
     jobs = [
         (3 * seed + i, short(p), seed) for seed in (0, 1) for i, p in enumerate(("abd", "etcd"))
     ]
-    runs = list(mixed.run_mixed(jobs, SimpleNamespace(fleets=[fleet]), 8))
+    runs = list(mixed.run_in_tasks_with_actor_cross_check(jobs, SimpleNamespace(fleets=[fleet]), 8))
     assert len(runs) == 4 and digests(runs) == expected(jobs)
     assert {key for key, _, rounds in runs if rounds} == {3, 4}  # compared, under the last seed
 
@@ -231,10 +231,10 @@ def test_finished_call_is_matched_if_ray_wait_returns_an_equal_reference(
         def __init__(self) -> None:
             self.calls = [("call", 1)]
 
-        def submit(self) -> list[Any]:
+        def submit_waiting_jobs(self) -> list[Any]:
             return self.calls
 
-        def collect(self, call: Any) -> Iterator[JobResult]:
+        def collect_finished_trials(self, call: Any) -> Iterator[JobResult]:
             assert call is self.calls.pop()
             yield 0, "ended", 1
 
@@ -242,7 +242,7 @@ def test_finished_call_is_matched_if_ray_wait_returns_an_equal_reference(
         return [tuple(iter(calls[0]))], []  # another object
 
     monkeypatch.setattr(ray, "wait", wait)
-    assert list(tasks.iter_finished_jobs(Calls())) == [(0, "ended", 1)]
+    assert list(tasks.drive_runs_and_yield_finished_jobs(Calls())) == [(0, "ended", 1)]
 
 
 def test_ray_startup_error_message_is_included_in_the_error(
@@ -270,7 +270,7 @@ def test_a_fleet_reserves_cpus_and_gives_the_same_records_with_plain_ray_calls()
     try:
         assert digests(running.run(jobs, sites=sites)) == expected(jobs)
         assert {job: site[:2] for job, site in sites.items()} == {
-            4: ("actors", {raycluster.current_machine()})
+            4: ("actors", {raycluster.current_ray_node_id()})
         }
         assert reserved() == min(2, ray.cluster_resources()["CPU"] - 1)
         assert digests(tasks.run_tasks(jobs)) == expected(jobs)  # A CPU is left for tasks.

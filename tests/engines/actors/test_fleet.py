@@ -59,7 +59,7 @@ def test_fleets_are_placed_on_the_machines_with_the_most_free_cpus(
     machines: dict[str, int], asked: int, places: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     processors(monkeypatch, **machines)
-    found = [machine[0] for machine in fleet.place_fleets(asked)]
+    found = [machine[0] for machine in fleet.choose_machines_for_fleets(asked)]
     assert sorted(found) == sorted(places) and found[0] == "a"
 
 
@@ -75,7 +75,8 @@ def test_node_actors_are_packed_with_the_network_actor_or_spread_round_robin(
     )
     assert (
         "".join(
-            raycluster.node_actor_scheduling(placement, number).node_id[0] for number in range(5)
+            raycluster.node_actor_scheduling_strategy(placement, number).node_id[0]
+            for number in range(5)
         )
         == stand
     )
@@ -84,9 +85,9 @@ def test_node_actors_are_packed_with_the_network_actor_or_spread_round_robin(
 class Unstarted(fleet.Fleet):  # type: ignore[misc,name-defined]
     """A fleet whose actors nobody starts: it counts what it is asked."""
 
-    def _start(self) -> Any:
+    def _start_network_actor(self) -> Any:
         return SimpleNamespace(
-            work=SimpleNamespace(
+            run_jobs_until_one_finishes=SimpleNamespace(
                 remote=lambda fresh, in_flight, _: ([key for key, *_ in fresh], in_flight)
             )
         )
@@ -96,7 +97,7 @@ def test_next_trial_goes_to_the_least_loaded_fleet_up_to_its_limit() -> None:
     one, two = Unstarted(), Unstarted()
     jobs = [job(1, 5, 40), *(job(key, 3, 10) for key in range(2, 20))]
     run = fleet.FleetRun([one, two], jobs, in_flight=8)
-    assert run.submit() == [one.calls[0], two.calls[0]]
+    assert run.submit_waiting_jobs() == [one.calls[0], two.calls[0]]
     assert list(one.unfinished)[:1] == [1]
     assert len(one.unfinished) == len(two.unfinished) == 4 + 1
     # 5 x 40 is 6.7 times 3 x 10: the other came last again
@@ -105,8 +106,8 @@ def test_next_trial_goes_to_the_least_loaded_fleet_up_to_its_limit() -> None:
         call[1] for call in one.calls
     } == {4}
     del one.unfinished[1]
-    assert run.submit() and len(one.unfinished) == 5
-    assert not fleet.FleetRun([Unstarted()], [], in_flight=4).submit()
+    assert run.submit_waiting_jobs() and len(one.unfinished) == 5
+    assert not fleet.FleetRun([Unstarted()], [], in_flight=4).submit_waiting_jobs()
 
 
 def test_closed_fleet_submits_no_further_calls(
@@ -115,23 +116,25 @@ def test_closed_fleet_submits_no_further_calls(
     monkeypatch.setattr("ray.is_initialized", lambda: False)
     idle = Unstarted()
     run = fleet.FleetRun([idle], [job(7)])
-    assert run.submit()
+    assert run.submit_waiting_jobs()
     idle.unfinished.clear()
     idle.close()
-    assert not run.submit()
+    assert not run.submit_waiting_jobs()
 
 
 def test_fleet_gets_trials_without_predicted_arrivals_first_and_few_of_the_others() -> None:
     predictions = {key: ["a window"] for key in range(20)}
     one = Unstarted()
-    fleet.FleetRun([one], [job(key) for key in range(22)], predictions=predictions).submit()
+    fleet.FleetRun(
+        [one], [job(key) for key in range(22)], predictions=predictions
+    ).submit_waiting_jobs()
     assert list(one.unfinished) == [20, 21, *range(fleet.MOST_PREDICTED)]
 
 
 def test_the_largest_clusters_are_run_first_and_of_each_size_the_costliest() -> None:
     jobs = [job(1, 3, 5), job(2, 5, 5), job(3, 3, 50), job(4, 5, 5, rate=90.0)]
     run = fleet.FleetRun([Unstarted()], jobs, in_flight=8)
-    run.submit()
+    run.submit_waiting_jobs()
     assert list(run.fleets[0].unfinished) == [4, 2, 3, 1]
 
 
@@ -183,20 +186,32 @@ def test_actors_start_after_the_first_seed_of_every_scenario_has_finished(
         def __init__(self, jobs: list[Any], *_: Any) -> None:
             self.jobs = list(jobs)
 
-        def submit(self) -> list[int]:
+        def submit_waiting_jobs(self) -> list[int]:
             return [one[0] for one in self.jobs[:1]]
 
-        def collect(self, call: int) -> Any:
+        def collect_finished_trials(self, call: int) -> Any:
             ended.append(self.jobs.pop(0)[0])
             yield JobResult(call, "same")
 
     monkeypatch.setattr(mixed_cross_check, "TaskRun", lambda jobs, *_: OneByOne(jobs))
     monkeypatch.setattr(mixed_cross_check, "FleetRun", lambda _, jobs, *__, **___: OneByOne(jobs))
     monkeypatch.setattr("ray.wait", lambda calls, num_returns: (calls[:1], []))
-    told = [key for key, _, _ in mixed_cross_check.run_mixed(jobs, Actors(), 1)]
+    told = [
+        key
+        for key, _, _ in mixed_cross_check.run_in_tasks_with_actor_cross_check(jobs, Actors(), 1)
+    ]
     assert sorted(told) == [0, 1, 2, 3] and started == [[0, 1]]
     policy = jobs[0][1].policy
-    assert len(list(mixed_cross_check.run_mixed(jobs, Actors(), 1, None, {policy}))) == 4
+    assert (
+        len(
+            list(
+                mixed_cross_check.run_in_tasks_with_actor_cross_check(
+                    jobs, Actors(), 1, None, {policy}
+                )
+            )
+        )
+        == 4
+    )
     assert len(started) == 1, "of a policy that was compared before, nothing is"
 
 
@@ -226,12 +241,14 @@ def test_trial_fails_if_actors_and_tasks_give_different_results(
     jobs = [job(0), job(1, 5)]
     ended = [(-1, on_actors, 7), (0, in_task, 0), (1, "b", 0)]
     monkeypatch.setattr(
-        mixed_cross_check, "iter_finished_jobs", lambda *_: map(JobResult._make, ended)
+        mixed_cross_check,
+        "drive_runs_and_yield_finished_jobs",
+        lambda *_: map(JobResult._make, ended),
     )
     monkeypatch.setattr(mixed_cross_check, "FleetRun", lambda *_, **__: None)
     monkeypatch.setattr(mixed_cross_check, "TaskRun", lambda *_: None)
     fleets = SimpleNamespace(fleets=[])
-    answers = list(mixed_cross_check.run_mixed(jobs, fleets, 1))
+    answers = list(mixed_cross_check.run_in_tasks_with_actor_cross_check(jobs, fleets, 1))
     assert answers == [(0, told, 7), (1, "b", 0)] and type(answers[0][1]) is type(told)
 
 
@@ -244,9 +261,9 @@ def test_dead_machine_is_reported_only_once(
     monkeypatch.setattr(raycluster, "CHECK_EVERY_S", 0)
     monkeypatch.setattr(raycluster, "_joined_address", "a head")
     roll = raycluster.MachineMonitor()
-    roll.report_deaths()
+    roll.report_dead_machines()
     alive.pop()
-    roll.report_deaths()
-    roll.report_deaths()
+    roll.report_dead_machines()
+    roll.report_dead_machines()
     said = "capray: note: The machine b.example has died, so its trials will run again.\n"
     assert capsys.readouterr().err == said

@@ -90,7 +90,7 @@ def jobs(count: int, largest: int = 3) -> list[Any]:
 def run(network: Any, some: list[Any]) -> None:
     """Run jobs, and compare each record with that of the plain loop."""
     found = {}
-    while ended := network.work([] if found else some, 4):
+    while ended := network.run_jobs_until_one_finishes([] if found else some, 4):
         for one in ended:
             assert not one.error and not one.given_back
             found[one.key] = msgspec.msgpack.decode(one.record, type=Record).digest()

@@ -53,7 +53,9 @@ def test_reservations_leave_one_cpu_for_tasks(
     cpus: dict[str, int], asked: int, reserved: list[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake_cluster(monkeypatch, cpus)
-    groups = [reservation.reserve_cpus(machine, 2) for machine in fleets.place_fleets(asked)]
+    groups = [
+        reservation.reserve_cpus(machine, 2) for machine in fleets.choose_machines_for_fleets(asked)
+    ]
     assert [group.entry["bundles"][0]["CPU"] if group else 0 for group in groups] == reserved
 
 
@@ -74,5 +76,5 @@ def test_mixed_engine_starts_only_the_actors_that_are_needed_and_fit_in_memory(
 ) -> None:
     fake_cluster(monkeypatch, {"a": 16}, memory=100 * fleets.ACTOR_BYTES)
     planned = fleets.Fleets()
-    planned.limit_to([(0, Scenario(policy="abd", nodes=nodes), 0)] * trials)
+    planned.limit_actors_to_jobs_and_memory([(0, Scenario(policy="abd", nodes=nodes), 0)] * trials)
     assert (planned.number, planned.nodes_per_actor) == (number, nodes_per_actor)

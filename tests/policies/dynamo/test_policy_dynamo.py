@@ -509,7 +509,7 @@ def test_the_divergence_metric_matches_replica_state_with_truncated_vector_clock
             most = max(most, *map(len, held))
             pairs += sum(a != b for a, b in combinations(held, 2))
         seen[at] = pairs
-    record = trial.record()
+    record = trial.build_record()
     assert {
         point.at: point.differing
         for point in sample_divergence(

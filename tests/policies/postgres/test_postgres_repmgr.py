@@ -76,7 +76,9 @@ def test_a_standby_reconnects_at_the_next_tcp_syn_after_a_long_partition(length:
     trial.advance(heal)
     receiver = trial.nodes[1].replica.server.receiver
     assert receiver.state == DIALS
-    expected = connect_retry_at(receiver.dialled, heal, trial.network.sockets._initial_uptime(1))
+    expected = connect_retry_at(
+        receiver.dialled, heal, trial.network.sockets._host_uptime_at_start(1)
+    )
     trial.advance(expected - 1_000)
     assert receiver.state == DIALS
     trial.advance(expected + 20_000)

@@ -418,7 +418,7 @@ def test_history_stays_linearizable_under_varied_partition_topologies_and_crashe
     )
     trial = Trial(Scenario(policy="write-all", nodes=5, faults=cuts + crashes).resolved(), seed)
     trial.advance(trial.scenario.end_us)
-    history = trial.record().history
+    history = trial.build_record().history
     assert linearizable_register(history).status == "valid"
     for node in trial.nodes:
         assert (

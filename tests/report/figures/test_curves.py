@@ -23,7 +23,7 @@ from capray.report.figures.static.curves_svg import draw_curves_svg
 from capray.report.pages.comparison_panels import render_comparison_panels
 from capray.report.pages.sweep_page import write_report
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.run import manifest_of
+from capray.sweep.run import build_sweep_manifest
 from capray.theme import DARK, LINES
 
 Rows = list[dict[str, Any]]
@@ -115,7 +115,7 @@ def test_a_panel_shows_minority_and_majority_sides_with_timeout_and_loss_labels(
         for seconds, lost in ((6, 0), (8, 5))
         for row in trials("mine", 7, seconds, policy="redis", lost_writes=lost, **sides)
     ]
-    curves = build_curves(rows, manifest_of(sweep, "local", ""))
+    curves = build_curves(rows, build_sweep_manifest(sweep, "local", ""))
     assert [side.points["mine"][0].estimate.mean for side in curves.panels[0][0].sides] == [1, 0.25]
     labels = {"Minority side", "Majority side", "down-after, 7 s", "from 8 s"}
     assert labels <= texts_of(curves, width)

@@ -23,8 +23,8 @@ from capray.report.pages.html import extract_embedded_data, plotly_js
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.sweep.grid import Grid, Sweep, Variant, coordinates, points, scenario_of
-from capray.sweep.run import manifest_of
+from capray.sweep.grid import Grid, Sweep, Variant, build_trial_scenario, coordinates, points
+from capray.sweep.run import build_sweep_manifest
 from capray.sweep.trial_replay import format_toml, replay_command
 
 pytestmark = pytest.mark.slow
@@ -85,7 +85,7 @@ def rows() -> list[dict[str, Any]]:
     out = []
     for point in points(SWEEP):
         for seed in range(SWEEP.seeds):
-            place = coordinates(SWEEP, point, scenario_of(SWEEP, point, seed), seed)
+            place = coordinates(SWEEP, point, build_trial_scenario(SWEEP, point, seed), seed)
             out.append(
                 {
                     **place,
@@ -98,7 +98,10 @@ def rows() -> list[dict[str, Any]]:
 
 @pytest.fixture(scope="module")
 def manifest() -> dict[str, Any]:
-    return {**manifest_of(SWEEP, "local", "capray sweep two.toml --seeds 3"), "digest": "d1" * 16}
+    return {
+        **build_sweep_manifest(SWEEP, "local", "capray sweep two.toml --seeds 3"),
+        "digest": "d1" * 16,
+    }
 
 
 @pytest.fixture(scope="module")

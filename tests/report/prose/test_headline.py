@@ -32,7 +32,7 @@ from capray.report.summary_by_database import (
     summarize_partition,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.run import manifest_of
+from capray.sweep.run import build_sweep_manifest
 from capray.theme import LIGHT
 
 S = 1_000_000
@@ -415,7 +415,9 @@ def test_configurations_are_ranked_by_the_number_of_writes_that_they_lost() -> N
 def test_the_summary_states_the_workload_and_the_other_cluster_sizes() -> None:
     grid = Grid(nodes=(5, 7), durations=("20s",), base={"workload": {"rate": 3, "keys": 40}})
     variants = tuple(Variant(label=label, policy="etcd") for label in ("eager", "slow"))
-    manifest = manifest_of(Sweep(name="sizes", variants=variants, grids=(grid,)), "local", "")
+    manifest = build_sweep_manifest(
+        Sweep(name="sizes", variants=variants, grids=(grid,)), "local", ""
+    )
     rows = [one | {"nodes": nodes} for one in (EAGER, SLOW) for nodes in grid.nodes]
     cut, sizes = summarize_default_and_sizes(rows, manifest)
     text = "\n".join(line.plain for line in format_sweep_table(cut, sizes, 80, " |"))

@@ -17,7 +17,7 @@ from capray.scenario.latency.distributions import (
 )
 from capray.scenario.latency.regions import read_regions
 from capray.scenario.toml_format import read_toml
-from capray.sweep.import_runs import import_runs, runs_of
+from capray.sweep.import_runs import import_runs, runs_listed_in_manifest
 from capray.sweep.results import Results
 
 
@@ -165,4 +165,6 @@ def test_a_fault_time_may_be_a_wall_clock_timestamp_like_those_in_the_history(
     run = f'[[runs]]\nhistory = "h.csv"\nlabel = "a"\n[[runs.faults]]\nshape = "0|1"\nat = {at}\n'
     (tmp_path / "r.toml").write_text(run)
     import_runs([tmp_path / "r.toml"], tmp_path / "out", "")
-    assert runs_of(Results(tmp_path / "out").manifest())[0].faults[0].at == 1_500_000
+    assert (
+        runs_listed_in_manifest(Results(tmp_path / "out").manifest())[0].faults[0].at == 1_500_000
+    )

@@ -117,7 +117,7 @@ def test_recorded_versions_match_replica_state_after_a_full_disk(policy, steps, 
     faults = [{**FULL, "nodes": [full]}]
     trial = Trial(story_from_dict({**story, "steps": lines, "faults": faults}).scenario(), 0)
     trial.advance(trial.scenario.end_us)
-    record = trial.record()
+    record = trial.build_record()
     assert record.faults[-1].touched == {"processes": 1}
     told = (build_key_versions(record) or {})["x"]
     assert [told.newest(node.id) for node in trial.nodes] == [[n.peek("x")] for n in trial.nodes]
@@ -212,8 +212,8 @@ def test_an_error_in_a_custom_fault_names_its_line_and_fails_only_that_trial(own
     there = WindowedTrial(jobs[0][1], 1, 0)
     host = NodeHost()
     host.open([(0, node, jobs[0][1], 1) for node in range(3)])
-    while orders := there.next_orders():
-        there.apply_reports(
+    while orders := there.node_orders_for_next_window():
+        there.apply_node_reports(
             [report[1:] for report in decode_reports(host.run_windows(encode(orders)))]
         )
     for text in (failed, there.failure):

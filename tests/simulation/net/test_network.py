@@ -239,14 +239,14 @@ def test_a_kernel_timer_fires_late_by_at_most_the_timer_wheel_granularity(
 def test_hosts_booted_at_different_times_retransmit_at_different_times() -> None:
     scenario = Scenario(policy="abd", nodes=3, duration_us=S).resolved()
     boots = [
-        Network(scenario, seed, []).sockets._initial_uptime(host)
+        Network(scenario, seed, []).sockets._host_uptime_at_start(host)
         for seed in (1, 2)
         for host in range(3)
     ]
     assert len(set(boots)) == 6
     one = from_dict({"policy": "abd", "nodes": 3, "link": {"one_kernel": True}})
     assert [
-        len({Network(one, seed, []).sockets._initial_uptime(host) for host in range(3)})
+        len({Network(one, seed, []).sockets._host_uptime_at_start(host) for host in range(3)})
         for seed in (1, 2)
     ] == [
         1,

@@ -683,12 +683,12 @@ def test_applied_versions_are_recorded_and_roles_are_announced_to_the_network() 
 
 
 def test_a_timer_on_a_drifting_clock_never_fires_early_by_that_clock() -> None:
-    from capray.simulation.nodes.machine import clock_reading, virtual_delay
+    from capray.simulation.nodes.machine import clock_reading, virtual_delay_for_drifting_clock
 
     for ppm in (-900, -1, 1, 200, 499_999):
         for t in (0, 1, 999, 9_499_000, 10**12 + 7):
             for delay in (0, 1, 2, 999, 100_000, 7_000_003):
-                true = virtual_delay(t, delay, ppm)
+                true = virtual_delay_for_drifting_clock(t, delay, ppm)
                 assert clock_reading(t + true, 17, ppm) - clock_reading(t, 17, ppm) >= delay
                 assert (
                     true == 0

@@ -23,8 +23,14 @@ from capray.studies.framework.measured_vs_published import (
 from capray.studies.framework.page import Page, split_off_title, write_study
 from capray.studies.framework.study import study_named
 from capray.sweep.comparable_spec import without_display_fields
-from capray.sweep.grid import Grid, Sweep, Variant, backward_compatible_spec, sweep_of
-from capray.sweep.run import manifest_of
+from capray.sweep.grid import (
+    Grid,
+    Sweep,
+    Variant,
+    spec_without_display_names_and_unused_fields,
+    sweep_from_manifest,
+)
+from capray.sweep.run import build_sweep_manifest
 from capray.sweep.study_registry import STUDIES
 
 
@@ -141,10 +147,15 @@ def test_configuration_coordinates_are_optional_and_do_not_change_a_sweeps_ident
         grids=(Grid(nodes=(3,), durations=("0s",)),),
     )
     placed = replace(plain, variants=(replace(plain.variants[0], about={"store": "abd"}),))
-    assert "about" not in manifest_of(plain, "local", "")["spec"]["variants"][0]
-    spec = manifest_of(placed, "local", "")["spec"]
-    assert spec["variants"][0]["about"] == {"store": "abd"} and sweep_of({"spec": spec}) == placed
-    assert backward_compatible_spec(placed) == backward_compatible_spec(plain)
+    assert "about" not in build_sweep_manifest(plain, "local", "")["spec"]["variants"][0]
+    spec = build_sweep_manifest(placed, "local", "")["spec"]
+    assert (
+        spec["variants"][0]["about"] == {"store": "abd"}
+        and sweep_from_manifest({"spec": spec}) == placed
+    )
+    assert spec_without_display_names_and_unused_fields(
+        placed
+    ) == spec_without_display_names_and_unused_fields(plain)
     assert without_display_fields(spec) == without_display_fields(
-        manifest_of(plain, "local", "")["spec"]
+        build_sweep_manifest(plain, "local", "")["spec"]
     )
