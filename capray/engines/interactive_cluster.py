@@ -45,7 +45,7 @@ class LocalInteractiveTrial(InteractiveTrial):
     def call(self, node: int, at: int, f: str, key: str, value: Any) -> int:
         return self.trial.nodes[node].call(at, f, key, value)
 
-    def completed_operation(self, node: int, request: int) -> Operation | None:
+    def get_operation_if_completed(self, node: int, request: int) -> Operation | None:
         client = self.trial.nodes[node].client
         return None if request in client.open else client.history[-1]
 

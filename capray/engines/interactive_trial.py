@@ -27,7 +27,7 @@ class InteractiveTrial:
         """Submit a request from the client of `node` at virtual time `at`, and return its id."""
         raise NotImplementedError
 
-    def completed_operation(self, node: int, request: int) -> Operation | None:
+    def get_operation_if_completed(self, node: int, request: int) -> Operation | None:
         """Return the operation of the newest request, or None while `request` is still open."""
         raise NotImplementedError
 
@@ -39,7 +39,7 @@ class InteractiveTrial:
         Returns the virtual time that was reached, and the operation.
         """
         request = self.call(node, at, f, key, value)
-        while (operation := self.completed_operation(node, request)) is None:
+        while (operation := self.get_operation_if_completed(node, request)) is None:
             at += step
             self.advance(at)
         return at, operation

@@ -42,10 +42,10 @@ class ScriptedNetwork(Network):
         """Keep all messages on the slow path."""
         self.slow_path_only = True
 
-    def announce(self, t: int, node: int, name: str) -> None:
+    def report_role_exit_or_sync(self, t: int, node: int, name: str) -> None:
         """Add a node's new role to the transcript, and pass it on to the network."""
         self.link.note(f"{node} becomes {name}")
-        super().announce(t, node, name)
+        super().report_role_exit_or_sync(t, node, name)
 
     def close(self, t: int, src: int, dst: int, name: str = "") -> None:
         """Close one end of a connection, and add that to the transcript if the end was open."""

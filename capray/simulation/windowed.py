@@ -217,7 +217,7 @@ class NodeHost:
             [(slot, node, hosted_node.queue[0][0] if hosted_node.queue else NEVER_US, calls)]
         )
 
-    def completed_operation(self, slot: int, node: int, request: int) -> Operation | None:
+    def get_operation_if_completed(self, slot: int, node: int, request: int) -> Operation | None:
         """Return the operation of the latest interactive request, or None while it is pending."""
         client = self.hosted[slot, node].node.client
         return None if request in client.open else client.history[-1]
@@ -502,7 +502,7 @@ class WindowedTrial:
     ) -> None:
         """Pass a call that is no message to the network: an announcement, a close or a connect."""
         if kind == ANNOUNCE_CALL:
-            self.network.announce(t, node, name)
+            self.network.report_role_exit_or_sync(t, node, name)
         elif kind == CLOSE_CALL:
             self.network.close(t, node, dst, name)
         else:

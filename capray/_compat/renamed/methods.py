@@ -58,7 +58,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     "capray.engines.interactive_trial": {
         "InteractiveTrial": {
             "ask": "submit_request_and_wait",
-            "finished": "completed_operation",
+            "finished": "get_operation_if_completed",
             "struck": "nodes_affected_by_fault",
         }
     },
@@ -156,7 +156,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "floor": "floor_us",
             "forget_ahead": "discard_presampled_latencies",
             "go_on_as": "adopt_random_streams",
-            "is_alone": "has_only_one_segment_in_flight",
+            "is_alone": "first_held_message_was_alone",
             "last": "last_arrival",
             "least": "peek_min_latency",
             "luck": "loss_stream",
@@ -183,6 +183,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     },
     "capray.simulation.net.network": {
         "Network": {
+            "announce": "report_role_exit_or_sync",
             "arm": "arm_fault",
             "armed": "armed_faults",
             "away": "non_members",
@@ -200,6 +201,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     },
     "capray.simulation.net.sockets": {
         "Sockets": {
+            "hold": "hold_blocked_message",
             "abandon": "abandon_connect",
             "admit": "check_connection_for_message",
             "blocked": "is_blocked",
@@ -260,7 +262,12 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         }
     },
     "capray.simulation.net.wire_interface": {
-        "Wire": {"carry": "multicast", "deeds": "outbox", "post": "send"}
+        "Wire": {
+            "announce": "report_role_exit_or_sync",
+            "carry": "multicast",
+            "deeds": "outbox",
+            "post": "send",
+        }
     },
     "capray.simulation.nodes.client": {
         "Client": {
@@ -339,7 +346,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     },
     "capray.simulation.windowed": {
         "NodeHost": {
-            "finished": "completed_operation",
+            "finished": "get_operation_if_completed",
             "leave": "encode_node_record_so_far",
             "round": "run_windows",
         },

@@ -302,9 +302,11 @@ class NetworkActor(InteractiveTrial):
         self._require_open_trial().apply_node_reports([row[1:] for row in decode_reports(report)])
         return int(request)
 
-    def completed_operation(self, node: int, request: int) -> Any:
+    def get_operation_if_completed(self, node: int, request: int) -> Any:
         """Return the operation of the newest request, or None while `request` is still open."""
-        return ray.get(self._actor_hosting_node(node).completed_operation.remote(0, node, request))
+        return ray.get(
+            self._actor_hosting_node(node).get_operation_if_completed.remote(0, node, request)
+        )
 
     def peek(self, node: int, key: str) -> Any:
         """Return the value that the replica on `node` holds for `key`, or None if its process is

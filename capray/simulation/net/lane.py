@@ -135,7 +135,7 @@ class Lane:
         """Return when the oldest unacknowledged message on this lane was sent."""
         return self.unacked_since if self.unacked else self.held[0].sent
 
-    def has_only_one_segment_in_flight(self, rto_us: int) -> bool:
+    def first_held_message_was_alone(self, rto_us: int) -> bool:
         """Return whether no message followed the first held message within one TCP timeout."""
         return len(self.held) < 2 or self.held[1].sent - self.held[0].sent >= rto_us
 

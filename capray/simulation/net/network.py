@@ -83,7 +83,7 @@ class Network(Transport):
         self.timers.advance()
         NETWORK_EVENT_HANDLERS[event[FIELD_TAG]](self, event[FIELD_TIME], *event[FIELD_ARGUMENTS:])
 
-    def announce(self, t: int, node: int, name: str) -> None:
+    def report_role_exit_or_sync(self, t: int, node: int, name: str) -> None:
         """Handle a node's new role, exit or disk sync, and fire any fault that waits for it.
 
         The node that most recently announced the role `leader` counts as the leader.

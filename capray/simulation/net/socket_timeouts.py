@@ -48,7 +48,7 @@ class SocketTimeouts:
             timeout,
             rto_us,
             self._host_uptime_at_start(lane.src),
-            lane.has_only_one_segment_in_flight(rto_us),
+            lane.first_held_message_was_alone(rto_us),
         )
 
     def _first_retransmission_timeout_us(self, lane: Lane, sent: int, is_streaming: bool) -> int:

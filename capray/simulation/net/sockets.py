@@ -225,7 +225,7 @@ class Sockets(SocketTimeouts):
         connection = lane.connection
         return connection is None or not connection.crashed[int(lane.dst > lane.src)]
 
-    def hold(self, message: Delivery, lane: Lane, fault: int) -> None:
+    def hold_blocked_message(self, message: Delivery, lane: Lane, fault: int) -> None:
         """Hold a message that `fault` blocks.
 
         If `cut_mode` is `tcp`, a lane's first held message also schedules the check for TCP giving
@@ -279,7 +279,7 @@ class Sockets(SocketTimeouts):
                 self._send_held_messages(lane, t)
                 continue
             sent, uptime = lane.held[0].sent, self._host_uptime_at_start(lane.src)
-            is_alone = lane.has_only_one_segment_in_flight(rto_us)
+            is_alone = lane.first_held_message_was_alone(rto_us)
             first_us = self._first_retransmission_timeout_us(lane, sent, is_streaming=not is_alone)
             retry_at = retransmission_at(sent, t, first_us, uptime, is_alone)
             if retry_at < abort_at:

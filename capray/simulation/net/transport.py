@@ -501,7 +501,7 @@ class Transport(Wire):
             self.drop(message, "cut" if self._is_partitioned(lane) else "crashed")
             return
         self.count_affected_message(fault, "delayed")
-        self.sockets.hold(message, lane, fault)
+        self.sockets.hold_blocked_message(message, lane, fault)
         self._record_message_in_trace(message, None, "cut")
 
     def drop(self, message: Delivery, why: str) -> None:

@@ -54,6 +54,6 @@ class Wire:
         """Close the end that `src` has of its connection with `dst`."""
         self.outbox.append((t, src, 0, dst, CLOSE_CALL, 0, name))
 
-    def announce(self, t: int, node: int, name: str) -> None:
+    def report_role_exit_or_sync(self, t: int, node: int, name: str) -> None:
         """Report a node's new role, its exit (EXITED or REMOVED) or a disk sync (PERSISTED)."""
         self.outbox.append((t, node, 0, 0, ANNOUNCE_CALL, 0, name))

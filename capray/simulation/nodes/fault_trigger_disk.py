@@ -25,7 +25,7 @@ class ReportingDisk(Disk):
         """Request a sync and return its completion time. Report an instant sync right away."""
         done = super().sync(t, factor)
         if done == t:
-            self.wire.announce(t, self.node, PERSISTED)
+            self.wire.report_role_exit_or_sync(t, self.node, PERSISTED)
         return done
 
     def mark_synced(self, t: int, records: int) -> None:
@@ -35,7 +35,7 @@ class ReportingDisk(Disk):
         before = self.synced
         super().mark_synced(t, records)
         if self.synced > before:  # A sync that completed during a pause was reported then.
-            self.wire.announce(t, self.node, PERSISTED)
+            self.wire.report_role_exit_or_sync(t, self.node, PERSISTED)
 
 
 def wrap_disk_for_triggers(disk: Disk, scenario: Scenario, node: int, wire: Wire) -> Disk:

@@ -205,7 +205,7 @@ class Process(Machine):
         elif tag == SYNCED:
             self._run_callback_after_sync(effect[1], effect[2])
         elif tag == ROLE:
-            self.wire.announce(t, self.id, effect[1])
+            self.wire.report_role_exit_or_sync(t, self.id, effect[1])
         elif tag == CONNECT:
             self.wire.connect(t, self.id, *effect[1:])
         elif tag == MEMBERS:
@@ -223,7 +223,7 @@ class Process(Machine):
         self.client.abort_pending(t, "connection reset")
         self._crash(False)
         self.is_non_member, self.crashed_by_fault = removed, False
-        self.wire.announce(t, self.id, REMOVED if removed else EXITED)
+        self.wire.report_role_exit_or_sync(t, self.id, REMOVED if removed else EXITED)
 
     def _erase_disk(self, t: int, why: str) -> None:
         """Erase the disk, and record every write that this node held as discarded."""

@@ -899,12 +899,12 @@ def test_a_triggered_fault_starts_a_lookahead_interval_after_its_trigger() -> No
     story = Story()
     story.queue, story.net = queue, Network(scenario, 1, queue)
     story.run(S)
-    story.net.announce(S, 1, "leader")  # not armed yet
+    story.net.report_role_exit_or_sync(S, 1, "leader")  # not armed yet
     story.run(6 * S)
     assert story.net.fault_windows == []
-    story.net.announce(7 * S, 2, "follower")
-    story.net.announce(7 * S, 2, "leader")
-    story.net.announce(7 * S + 1, 1, "leader")  # leads when it happens
+    story.net.report_role_exit_or_sync(7 * S, 2, "follower")
+    story.net.report_role_exit_or_sync(7 * S, 2, "leader")
+    story.net.report_role_exit_or_sync(7 * S + 1, 1, "leader")  # leads when it happens
     story.run(20 * S)
     (window,) = story.net.fault_windows
     assert (window.at, window.until, window.groups) == (7 * S + MS, 8 * S + MS, ((1,), (0, 2)))

@@ -120,7 +120,7 @@ class Story(Wire):
     def close(self, t: int, src: int, dst: int, name: str = "") -> None:
         self.sent.append((t, dst, "close"))
 
-    def announce(self, t: int, node: int, name: str) -> None:
+    def report_role_exit_or_sync(self, t: int, node: int, name: str) -> None:
         self.sent.append((t, node, name))
 
     # the story
