@@ -94,6 +94,7 @@ class Agent:
         That cycle is repeated to build up the agent's state, but it has already renewed the lease.
         """
         self.client.renewed_at, self.client.skips_renewal = began, True
+        yield from self.synchronous.wait_for_first_standbys()
         yield from self.run(began)
 
     def run(self, due: int) -> Thread[None]:

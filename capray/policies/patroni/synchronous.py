@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 SYNC = "sync"  # the etcd key that holds [primary, synchronous standby or -1]
 SETTLE_US = 2_000_000  # process_sync_replication: time for the new name to take effect
+FIRST_WAIT_US = 1_000_000
 ANY_STANDBY = Names(False, 1, ())
 
 
@@ -63,6 +64,19 @@ class SynchronousMode:
             return False
         self.instance.set_names(self.nobody)
         return True
+
+    def wait_for_first_standbys(self) -> Thread[None]:
+        """Delay the primary's first cycle of a trial until its standbys stream, or for a second.
+
+        In a running cluster they would have connected long ago. Without the delay, the race of their
+        connections would decide the synchronous standby, or leave the primary without one.
+        """
+        owner = self.instance.owner
+        if not self.on or owner.node != owner.settings.server:
+            return
+        standbys = set(owner.servers).intersection(owner.first_members) - {owner.node}
+        while owner.elapsed < FIRST_WAIT_US and standbys - self.instance.senders.connected.keys():
+            yield from sleep(FIRST_WAIT_US // 100)
 
     def process(self) -> Thread[None]:
         """Update the synchronous standby in each cycle of the leader (process_sync_replication)."""

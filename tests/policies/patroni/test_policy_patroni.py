@@ -14,7 +14,7 @@ from capray.policies.patroni.etcd_client import calculate_timeouts
 from capray.policies.patroni.replica import Patroni
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import from_dict
-from capray.simulation.trial import simulate
+from capray.simulation.trial import Trial, simulate
 
 S = 1_000_000
 
@@ -387,3 +387,11 @@ def test_reloading_the_member_list_can_delay_a_demotion_beyond_retry_timeout() -
 
     assert failing_cycle_s([0, 1, 2, 3, 4]) <= 10.1
     assert failing_cycle_s([2, 0, 1, 3, 4]) == pytest.approx(11, abs=0.11)
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_the_first_standby_is_synchronous_soon_after_the_start_with_every_seed(seed: int) -> None:
+    scenario = {"policy": "patroni", "nodes": 5, "settings": {"synchronous_mode": True}}
+    trial = Trial(from_dict({**scenario, "workload": {"rate": 5}}), seed)
+    trial.advance(3_000_000)  # Patroni waits 2 s if the chosen standby lacks a commit.
+    assert trial.nodes[0].replica.agent.client.value("sync") == [0, 1]
