@@ -74,7 +74,9 @@ class SynchronousMode:
         owner = self.instance.owner
         if not self.on or owner.node != owner.settings.server:
             return
-        standbys = set(owner.servers).intersection(owner.first_members) - {owner.node}
+        standbys = set(owner.settings.servers(owner.nodes)).intersection(owner.first_members) - {
+            owner.node
+        }
         while owner.elapsed < FIRST_WAIT_US and standbys - self.instance.senders.connected.keys():
             yield from sleep(FIRST_WAIT_US // 100)
 
