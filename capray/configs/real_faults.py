@@ -138,7 +138,7 @@ class RealFaultTable(NamedTuple):
         if self.busy_faults:
             sentences.append(
                 f"The machine was too busy in the trials in which {', or '.join(self.busy_faults)}. "
-                "Repeat the command on an idle machine, or with --fleets 1."
+                "Repeat the command on an idle machine."
             )
         return sentences
 

@@ -71,6 +71,8 @@ class MessagesDrawing(Drawing):
         x = 230.0 if self.wide else 0.0
         self.y += 0 if self.wide else 21
         for mark, meaning, width in LEGEND:
+            if not (self.wide or width):  # A narrow figure has no room for the last entry.
+                x, self.y = 0.0, self.y + 21
             self.marks(mark, [(x + 5, self.y - 4.5)], 10)
             self.text(x + 15, meaning, 13)
             x += width
