@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
@@ -35,8 +36,10 @@ def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, A
     for option, value in {**files, "measure": ", ".join(request.measures)}.items():
         if value:
             raise invalid_value(option, str(value), "a single trial, so add --fault or --partition")
-    if out is not None and out.exists() and not out.is_dir():
-        raise invalid_value("out", str(out), "a directory")
+    if out is not None:  # Real trials take minutes, so a wrong path must not wait for them.
+        existing = next(path for path in (out, *out.absolute().parents) if path.exists())
+        if not (existing.is_dir() and os.access(existing, os.W_OK)):
+            raise invalid_value("out", str(out), "a directory that can be written")
     request.where.validate()
     table, real = _run_faults(request, config, raw)
     violations = table.violations(constraints) + (real.violations(constraints) if real else [])

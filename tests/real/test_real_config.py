@@ -65,3 +65,10 @@ def test_a_missing_server_is_reported_before_any_trial_runs(servers, monkeypatch
     monkeypatch.setattr(engine, "plan_trial", refuse)
     code, _, err = run_cli(monkeypatch, capsys, *COMMAND, "--out", "table")
     assert code == 2 and "Simulating" not in err and not Path("table").exists()
+
+
+def test_an_unusable_output_directory_is_reported_before_any_trial_runs(
+    servers, monkeypatch, capsys
+):
+    code, _, err = run_cli(monkeypatch, capsys, *COMMAND, "--out", "redis.conf/table")
+    assert (code, servers.trials) == (2, 0) and "a directory that can be written" in err
