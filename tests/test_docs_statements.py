@@ -26,6 +26,18 @@ def test_partitions_shorter_than_the_timeout_cause_a_failover(trials):
     assert trials["zookeeper, leader in minority", 5, "8s"]["leader_changes"] > 0
 
 
+def test_the_explanation_of_patronis_difference_matches_the_stored_trials():
+    def failovers_s(directory):
+        rows = Results(ROOT / "results" / directory).rows()
+        own = (row for row in rows if row["label"] == "patroni, synchronous, standby in majority")
+        return [row["failover_write_us"] / 1e6 for row in own]
+
+    [real], simulated = failovers_s("main-experiment-real"), failovers_s("main-experiment")
+    text = " ".join(MANUAL["validation.md"].split())
+    assert f"took {real:.1f} s and theirs up to {max(simulated):.1f} s" in text
+    assert "four of the ten" in text and sum(seconds > 34 for seconds in simulated) == 4
+
+
 def test_mongodb_majority_side_is_unavailable_with_nine_or_more_nodes(trials):
     sizes = {
         (nodes, row["availability_during_majority"] < 0.05)
