@@ -75,9 +75,9 @@ def _run_faults(
             return build_fault_table(raw, request.seed, engine, _show_progress, config), None
     from capray.configs.real_faults import RealFaultRun
 
-    real = RealFaultRun(raw, config, request.seed, request.where, _show_progress)
+    real = RealFaultRun(raw, config, request.seed, request.where, request.out, _show_progress)
     table = build_fault_table(raw, request.seed, real.runner.engine, _show_progress, config)
-    return table, real.run(request.out)
+    return table, real.run()
 
 
 def _real_table(real: RealFaultTable) -> list[str]:

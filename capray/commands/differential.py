@@ -25,6 +25,7 @@ from capray.studies.differential.judge import (
     judge_schedules,
 )
 from capray.studies.differential.schedules import SETTINGS, build_sweep
+from capray.studies.framework.measured_vs_published import group_by
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 from capray.sweep.trial_replay import scenario_toml
@@ -135,9 +136,7 @@ def _write_disagreements(
 
 
 def _print_verdicts(verdicts: Sequence[ScheduleVerdict], directory: Path) -> None:
-    by_server: dict[str, list[ScheduleVerdict]] = {}
-    for verdict in verdicts:
-        by_server.setdefault(verdict.row["real_server"], []).append(verdict)
+    by_server = group_by(verdicts, lambda verdict: verdict.row["real_server"])
     counts = [(server, *map(str, count_verdicts(own))) for server, own in by_server.items()]
     print_table([("Server", "Agree", "Differ", "Undecided"), *counts])
     lines = [

@@ -154,7 +154,7 @@ class RealFaultRun:
     """The real trials of a cluster's usual faults.
 
     The constructor raises InputError if this machine or the driver cannot run them, so that the user
-    does not wait for the simulated table first.
+    does not wait for the simulated table first. The real records are kept in `directory`.
     """
 
     def __init__(
@@ -163,6 +163,7 @@ class RealFaultRun:
         config: ClusterConfig,
         seed: int,
         where: EngineConfig,
+        directory: Path | None,
         progress: Progress,
     ) -> None:
         engine = Engine(EngineConfig(engine="local"))
@@ -186,14 +187,13 @@ class RealFaultRun:
             )
             for number, row in enumerate(self.rows)
         ]
-        self.real_engine = RealEngine(where, None, self.jobs)
+        self.real_engine = RealEngine(where, directory, self.jobs)
 
-    def run(self, directory: Path | None) -> RealFaultTable:
-        """Run the real trials and their simulations, and keep the real records in `directory`.
+    def run(self) -> RealFaultTable:
+        """Run the real trials and their simulations.
 
         Raises TrialsFailed if a trial fails.
         """
-        self.real_engine.directory = directory
         stage, rows = "Running the faults on real servers", list(self.rows)
         self.progress(stage, 0, len(rows))
         endings = self.real_engine.run_and_report_where_jobs_ran(self.jobs, _measure_real_trial)
@@ -206,7 +206,8 @@ class RealFaultRun:
         seeds = range(self.seed, self.seed + SIMULATED_SEEDS)
         simulated = self.runner.run("Simulating the same trials", [(r, {}, seeds) for r in rows])
         comparisons = [
-            compare_rows(real, own, job[1]) for real, own, job in zip(rows, simulated, self.jobs)
+            compare_rows(real, own, job.scenario)
+            for real, own, job in zip(rows, simulated, self.jobs)
         ]
         table = FaultTable(self.runner.scenario({}), rows, None, self.config)
         names = [name.removesuffix("_us") for name in self.unapplied]
