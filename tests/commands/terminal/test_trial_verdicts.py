@@ -9,14 +9,17 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 from support.command_line import run_cli
+from support.stored_real_trials import REAL
 
 from capray.commands.terminal.trial_text import list_key_metrics
 from capray.measures.measure import measure
+from capray.real.stored_records import load_record
 from capray.record.record import Record
 from capray.report.prose.trial import summarize_trial
 from capray.report.prose.trial_headline import describe_trial_outcome
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
+from capray.sweep.results import Results
 from capray.why.bad_outcomes import ENDS, count_requests_to_failed_nodes
 
 CUT = {"shape": "leader-minority", "at": "3s", "for": "6s"}
@@ -43,6 +46,15 @@ def test_writes_on_both_sides_are_reported_without_any_loss() -> None:
         and "split brain" not in said["Both sides"]
     )
     assert "on the minority side and" in said["Both sides"]
+
+
+@pytest.mark.parametrize(
+    ("policy", "begins"),
+    [("cassandra", "none was seen, but"), ("etcd", "no acknowledged write was lost")],
+)
+def test_real_trial_rules_out_a_loss_only_if_the_server_keeps_a_log(policy, begins) -> None:
+    row = next(row for row in Results(REAL).rows() if row["policy"] == policy)
+    assert lines(load_record(REAL, row["record"]))["Data loss"].startswith(begins)
 
 
 def test_acknowledged_writes_on_two_primaries_are_reported_as_split_brain() -> None:
