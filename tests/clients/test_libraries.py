@@ -11,13 +11,17 @@ from capray.simulation.trial import simulate
 CUT = {"shape": "leader-minority", "at": "5s", "for": "10s"}
 
 
-def row(policy, fault, seed=1, duration="16s", **more):
+def trial(policy, fault, seed=1, duration="16s", **more):
     """Five clients outside of a cut, and five on its smaller side; until a second after the cut,
     unless its test looks at what comes later."""
     clients = [{"name": "out", "count": 5}, {"name": "near", "beside": "minority", "count": 5}]
     scenario = {"policy": policy, "nodes": 5, "clients": clients, "faults": [fault]}
     usual = {"duration": duration, "quiet": "0s", "workload": {"rate": 5}}
-    return measure(simulate(from_dict({**usual, **scenario, **more}), seed))
+    return simulate(from_dict({**usual, **scenario, **more}), seed)
+
+
+def row(*given, **more):
+    return measure(trial(*given, **more))
 
 
 def test_etcd_client_keeps_sending_requests_to_partitioned_members():
@@ -69,10 +73,15 @@ def test_redis_clients_go_to_the_new_primary():
 def test_cassandra_driver_retries_on_another_coordinator_after_unavailable():
     quorum = {"write_consistency": "QUORUM", "read_consistency": "QUORUM", "replication_factor": 5}
     longer = {**CUT, "for": "35s"}  # after 20 s the nodes take each other for down: UNAVAILABLE
-    found = row("cassandra", longer, duration="41s", settings=quorum)
+    record = trial("cassandra", longer, duration="41s", settings=quorum)
+    found = measure(record)
     assert found["client_availability_during_out"] > 0.6
-    # A request from the partition's last second can still succeed after the heal.
+    # A request from the partition's last second can still succeed, but only after the heal.
     assert found["client_availability_during_near"] < 0.01
+    [cut] = record.faults
+    near = [op for op in record.history if op.session is not None and op.invoke >= cut.at]
+    near = [op for op in near if record.visitors[op.session].group == "near"]
+    assert min(op.complete for op in near if op.type == "ok") >= cut.until
 
 
 def test_load_balancer_avoids_crashed_servers_but_not_partitioned_servers():
