@@ -9,8 +9,10 @@ from support.command_line import run_cli
 from support.mock_sandbox import replace_sandbox
 
 from capray.configs import fault_table, real_faults, usual_faults
+from capray.configs.fault_trials import FaultRow
 from capray.errors import InputError
 from capray.real import engine
+from capray.scenario.scenario import from_dict
 
 COMMAND = ("run", "--config", "redis.conf", "--config", "sentinel.conf", "--engine", "real")
 
@@ -56,6 +58,22 @@ def test_writes_lost_only_on_real_servers_fail_a_requirement_with_exit_code_1(
     lost = answer["real"]["faults"][0]["comparison"][0]
     assert answer["faults"][0]["lost_writes"] == 0 and lost["real"] > 0 and lost["is_outside"]
     assert code == 1 and "is violated when the primary is isolated (on real servers)" in err
+
+
+def test_a_requirement_is_not_confirmed_by_a_trial_on_a_busy_machine(servers, monkeypatch, capsys):
+    servers.lags = [900_000]
+    code, _, err = run_cli(monkeypatch, capsys, *COMMAND, "--require", "gap_write_us<=60s")
+    assert code == 1 and "cannot be confirmed on real servers, because the machine was" in err
+
+
+def test_an_unknown_real_loss_does_not_agree_with_a_simulated_loss_of_zero():
+    def row(lost_writes):
+        trial = {"lost_writes": lost_writes, "gap_write_us": 0, "stale_share_ordered": 0.0}
+        return FaultRow(usual_faults.UsualFault("a node is isolated", {}), "", {0: trial})
+
+    scenario = from_dict({"policy": "redis", "nodes": 3})
+    assert real_faults.compare_rows(row(0), row(0), scenario)[0].is_outside is False
+    assert real_faults.compare_rows(row(None), row(0), scenario)[0].is_outside is None
 
 
 def test_a_missing_server_is_reported_before_any_trial_runs(servers, monkeypatch, capsys):
