@@ -139,14 +139,14 @@ class Own {
         this.editor.wrong(slip.says ? slip : null);
         if (!this.player.page) $("stage").textContent = "No machines run this code yet.";
       }
-      this._followFilm();
+      this._followAnimation();
       document.body.classList.remove("working");
     });
     return this.turn;
   }
 
   /** Show the number of machines that are playing, because a check brings its own number. */
-  _followFilm() {
+  _followAnimation() {
     const playing = this.player.page?.shown.stores[0].film.names.length;
     if (!this.told || !playing) return;
     $("nodes").value = playing;

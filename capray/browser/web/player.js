@@ -1,5 +1,5 @@
 // Embeds the player of `capray play` in an iframe, and routes its requests to the worker instead of
-// a server. The worker supplies only film data and never HTML, so code in the worker cannot inject
+// a server. The worker supplies only animation data and never HTML, so code in the worker cannot inject
 // content into this page.
 
 import {slipOf} from "./carrier.js";
@@ -19,15 +19,15 @@ export class Player {
     this.answered = () => {};
   }
 
-  /** Return the HTML of the player with `films`, a JSON text, embedded. */
-  _page(films) {
-    const page = new DOMParser().parseFromString(this.empty, "text/html"), shown = JSON.parse(films);
+  /** Return the HTML of the player with `animations`, a JSON text, embedded. */
+  _page(animations) {
+    const page = new DOMParser().parseFromString(this.empty, "text/html"), shown = JSON.parse(animations);
     page.title = shown.title;
     page.getElementById("shown").textContent = JSON.stringify(shown).replaceAll("<", "\\u003c");
     return `<!doctype html>\n${page.documentElement.outerHTML}`;
   }
 
-  /** Request and show the films of the databases in `cast`. If `steps` is null, the story's own
+  /** Request and show the animations of the databases in `cast`. If `steps` is null, the story's own
    * steps are used. Resolves to an error, or to null on success. */
   async stage(cast, steps = null) {
     const answer = await this.ask("/stage", cast, {steps});
@@ -36,9 +36,9 @@ export class Player {
     return null;
   }
 
-  /** Show films that are already recorded, and resolve when the player is ready. */
-  async show(cast, films, steps = null) {
-    const frame = Object.assign(document.createElement("iframe"), {id: "frame", title: "The machines", srcdoc: this._page(films)});
+  /** Show animations that are already recorded, and resolve when the player is ready. */
+  async show(cast, animations, steps = null) {
+    const frame = Object.assign(document.createElement("iframe"), {id: "frame", title: "The machines", srcdoc: this._page(animations)});
     frame.carry = (path, {body}) => this._carry(cast, path, body);
     frame.addEventListener("load", () => { // This also fires when the user starts over.
       this.steps = steps;

@@ -29,7 +29,7 @@ SOON_US, LATE_US = 2_000, 1_000_000
 TELLS = {"ok": ("✓ ok", "answered"), "fail": ("✗ refused", "cut"), "info": ("no answer", "cut")}
 STILL = "@media (prefers-reduced-motion: reduce) { .frame { display: none } .last { opacity: 1 !important } }"
 
-Film = Mapping[str, Any]
+AnimationData = Mapping[str, Any]
 Told = tuple[str, str, str]  # The request's label, the response's label and the response's colour.
 
 
@@ -68,18 +68,18 @@ def build_lesson_frames(shown: Mapping[str, Any]) -> list[LessonFrame]:
     Each request gets one frame while it is pending and another with its response. An additional
     first and last frame show the outcome.
     """
-    films = [store["film"] for store in shown["stores"]]
+    animations = [store["film"] for store in shown["stores"]]
     kinds = [scene["do"] for scene in shown["scenes"]]
     first, healed = kinds.index("cut"), kinds.index("heal") if "heal" in kinds else len(kinds)
     scenes = shown["scenes"][first:healed]
     ends = [scene["at"] for scene in shown["scenes"][first + 1 : healed + 1]]
-    labels: list[dict[int, Told]] = [{} for _ in films]
-    writes: list[dict[int, Told]] = [{} for _ in films]
+    labels: list[dict[int, Told]] = [{} for _ in animations]
+    writes: list[dict[int, Told]] = [{} for _ in animations]
     frames: list[LessonFrame] = []
     settled = int(shown["until"])
     for scene, end in zip(scenes, [*ends, shown["until"]]):
         settled = end - 1
-        asks = [_request_of(film, scene) for film in films]
+        asks = [_request_of(animation, scene) for animation in animations]
         if any(asks):
             question = _question(scene, asks)
             for words, ask in zip(labels, asks):
@@ -87,23 +87,23 @@ def build_lesson_frames(shown: Mapping[str, Any]) -> list[LessonFrame]:
                     words[ask["node"]] = (question, "…", "faint")
             before = [dict(words) for words in labels]
             frames.append(LessonFrame(ASKED_S, _caption(scene), scene["at"] - 1, before, asks))
-            for words, kept, film, ask in zip(labels, writes, films, asks):
+            for words, kept, animation, ask in zip(labels, writes, animations, asks):
                 if ask:
-                    words[ask["node"]] = _reply(film, ask, question)
+                    words[ask["node"]] = _reply(animation, ask, question)
                     if ask["f"] == "write":
                         kept[ask["node"]] = words[ask["node"]]
         lasts = TOLD_S if any(asks) else CUT_S
         frames.append(
             LessonFrame(lasts, _caption(scene), settled, [dict(words) for words in labels])
         )
-    outcomes = [_outcome(film) for film in films]
+    outcomes = [_outcome(animation) for animation in animations]
     last = LessonFrame(LAST_S, CLOSING, settled, writes, ends=outcomes)
     return [last._replace(seconds=FIRST_S, words=str(shown["title"])), *frames, last]
 
 
-def _request_of(film: Film, scene: Mapping[str, Any]) -> Mapping[str, Any] | None:
+def _request_of(animation: AnimationData, scene: Mapping[str, Any]) -> Mapping[str, Any] | None:
     """Return the request that a story step made, or None if the step is not a request."""
-    asked = (op for op in film["asked"] if op["at"] == scene["at"] and op["f"] == scene["do"])
+    asked = (op for op in animation["asked"] if op["at"] == scene["at"] and op["f"] == scene["do"])
     return next(asked, None)
 
 
@@ -118,7 +118,7 @@ def _caption(scene: Mapping[str, Any]) -> str:
     return re.split(r"[,.;:]", scene["remark"] or scene["words"])[0] + "."
 
 
-def _reply(film: Film, ask: Mapping[str, Any], question: str) -> Told:
+def _reply(animation: AnimationData, ask: Mapping[str, Any], question: str) -> Told:
     """Return the labels and the colour to show above a node after it has responded."""
     if ask["f"] == "read" and ask["type"] == "ok":
         result = str(ask.get("result"))
@@ -131,16 +131,16 @@ def _reply(film: Film, ask: Mapping[str, Any], question: str) -> Told:
         (earlier["f"], earlier["type"], earlier["key"]) == ("write", "ok", ask["key"])
         and earlier["at"] < ask["at"]
         and earlier.get("side") not in (None, ask.get("side"))
-        for earlier in film["asked"]
+        for earlier in animation["asked"]
     )
     if ask["type"] == "ok" and conflicts:  # The other side has already acknowledged a write.
         return question, "✓ ok, too", "said"
     return question, *TELLS[ask["type"]]
 
 
-def _outcome(film: Film) -> tuple[str, str]:
+def _outcome(animation: AnimationData) -> tuple[str, str]:
     """Return a sentence on which writes were acknowledged during the partition, and its colour."""
-    writes = [op for op in film["asked"] if op.get("side") and op["f"] == "write"]
+    writes = [op for op in animation["asked"] if op.get("side") and op["f"] == "write"]
     acknowledged = [str(op["value"]) for op in writes if op["type"] == "ok"]
     if len(acknowledged) < 2:
         return (
@@ -154,9 +154,9 @@ def _outcome(film: Film) -> tuple[str, str]:
     )
 
 
-def _holds(film: Film, node: int, key: str, at: int) -> list[str]:
+def _holds(animation: AnimationData, node: int, key: str, at: int) -> list[str]:
     """Return a node's values for a key at the time `at`. There are several if it keeps siblings."""
-    look = [snapshot for snapshot in film["looks"][node] if snapshot[0] <= at][-1]
+    look = [snapshot for snapshot in animation["looks"][node] if snapshot[0] <= at][-1]
     value = look[4].get(key, [])
     return sorted(map(str, value if isinstance(value, list) else [value]))
 
@@ -201,9 +201,9 @@ class LessonAnimation:
     def _store(self, picture: LessonFrame, number: int) -> str:
         """Draw the nodes of one database in a row, grouped by their side of the partition."""
         store = self.stores[number]
-        film, out = store["film"], Drawing(self.panel, self.colours)
-        xs, cut = _places(film, self.panel)
-        if not any(fault["groups"] and fault["at"] <= picture.at for fault in film["faults"]):
+        animation, out = store["film"], Drawing(self.panel, self.colours)
+        xs, cut = _places(animation, self.panel)
+        if not any(fault["groups"] and fault["at"] <= picture.at for fault in animation["faults"]):
             cut = None
         out.text(0, store["title"], 17 if self.wide else 15.5, weight=700, down=20)
         if cut is None:
@@ -215,14 +215,14 @@ class LessonAnimation:
             out.text(cut, "cut", 13, "cut", 600, "middle", 42)
             out.path(f"M{cut:.0f} 49V{LINE + 38}", "cut", 3, 'stroke-dasharray="7 6"')
         ask = picture.asks[number] if picture.asks else None
-        out.parts += self._messages(film, ask, xs, cut, picture.seconds) if ask else []
+        out.parts += self._messages(animation, ask, xs, cut, picture.seconds) if ask else []
         for node, x in enumerate(xs):
-            self._machine(out, film, node, x, picture.at)
+            self._machine(out, animation, node, x, picture.at)
             if node in picture.told[number]:
                 asked, answer, colour = picture.told[number][node]
                 out.text(x, asked, 14, "faint", anchor="middle", down=48)
                 out.text(x, answer, 18, colour, 700, "middle", 70)
-        stopped = ask is not None and cut is not None and self._is_stopped(film, ask)
+        stopped = ask is not None and cut is not None and self._is_stopped(animation, ask)
         if stopped and not picture.ends:
             out.text(0, "● a message that the cut stops", 14, "cut", down=185)
         if picture.ends:
@@ -230,9 +230,11 @@ class LessonAnimation:
             out.text(0, outcome, 16 if self.wide else 15, colour, 700, down=185)
         return "".join(out.parts)
 
-    def _machine(self, out: Drawing, film: Film, node: int, x: float, at: int) -> None:
+    def _machine(
+        self, out: Drawing, animation: AnimationData, node: int, x: float, at: int
+    ) -> None:
         """Draw a node with its name and its value, in the colour of that value."""
-        value = "+".join(_holds(film, node, self.key, at))
+        value = "+".join(_holds(animation, node, self.key, at))
         fill, edge = self.colours["paper"], self.colours["missing"]
         if value:
             fill, edge = LOOK.people[self.cast(value)][2 * self.dark :][:2]
@@ -241,23 +243,23 @@ class LessonAnimation:
             f'<circle cx="{x:.0f}" cy="{LINE}" r="{R}" fill="{fill}" stroke="{edge}" stroke-width="3"/>'
         )
         for down, label, size, colour in (
-            (-14, film["names"][node], 15, ink),
+            (-14, animation["names"][node], 15, ink),
             (9, value, 20, ink),
         ):
             look = f'font-size="{size}" font-weight="700" fill="{colour}" text-anchor="middle"'
             out.parts.append(f'<text x="{x:.0f}" y="{LINE + down}" {look}>{escape(label)}</text>')
 
-    def _is_stopped(self, film: Film, ask: Mapping[str, Any]) -> bool:
+    def _is_stopped(self, animation: AnimationData, ask: Mapping[str, Any]) -> bool:
         """Return whether the partition blocks a message that a node sends for this request."""
         return any(
             arrived is None or arrived > ask["at"] + LATE_US
-            for sent, arrived, src, *_ in film["messages"]
+            for sent, arrived, src, *_ in animation["messages"]
             if src == ask["node"] and ask["at"] <= sent < ask["at"] + SOON_US
         )
 
     def _messages(
         self,
-        film: Film,
+        animation: AnimationData,
         ask: Mapping[str, Any],
         xs: Sequence[float],
         cut: float | None,
@@ -271,7 +273,7 @@ class LessonAnimation:
         src, at = ask["node"], ask["at"]
         sent = [
             message
-            for message in film["messages"]
+            for message in animation["messages"]
             if message[2] == src and at <= message[0] < at + SOON_US
         ]
         out = []
@@ -305,12 +307,12 @@ class LessonAnimation:
         )
 
 
-def _places(film: Film, width: int) -> tuple[list[float], float | None]:
+def _places(animation: AnimationData, width: int) -> tuple[list[float], float | None]:
     """Return the x coordinates of the nodes, and of the first partition's line if there is one."""
-    cut = next((fault for fault in film["faults"] if fault["groups"]), None)
-    groups = cut["groups"] if cut else [range(len(film["names"]))]
-    step = (width - LEFT - RIGHT) / (len(film["names"]) - 1 + 0.55 * (len(groups) - 1))
-    xs, x, line = [0.0] * len(film["names"]), float(LEFT), None
+    cut = next((fault for fault in animation["faults"] if fault["groups"]), None)
+    groups = cut["groups"] if cut else [range(len(animation["names"]))]
+    step = (width - LEFT - RIGHT) / (len(animation["names"]) - 1 + 0.55 * (len(groups) - 1))
+    xs, x, line = [0.0] * len(animation["names"]), float(LEFT), None
     for i, group in enumerate(groups):
         if i:
             x += 0.55 * step

@@ -15,26 +15,26 @@ const brand = ({title}) => title.split(/, | with | under /)[0];
 
 /** Describe a lost write or a stale read that the visitor has caused, or return "".
  * @param {Store} store */
-function won({film}, {since, at}) {
-  const lost = film.asked.findLast((op) => op.at >= since && op.gone <= at);
+function won({film: animation}, {since, at}) {
+  const lost = animation.asked.findLast((op) => op.at >= since && op.gone <= at);
   if (lost) return `The write of ${plain(wrote(lost))} was answered ok, and it is gone (a lost write).`;
-  const old = film.asked.findLast((op) => op.at >= since && op.stale && op.ended <= at);
-  return old && !film.asked.some((op) => op.at >= since && op.at <= at && op.lost) ? `A read found ${plain(old.result)}, which was out of date (a stale read).` : "";
+  const old = animation.asked.findLast((op) => op.at >= since && op.stale && op.ended <= at);
+  return old && !animation.asked.some((op) => op.at >= since && op.at <= at && op.lost) ? `A read found ${plain(old.result)}, which was out of date (a stale read).` : "";
 }
 
 /** Return the banner for one database during a network partition, if there is news.
  * @param {Store} store @returns {Banner | undefined} */
-function whileCut({film, decides}, {at, cut, fresh}) {
-  const asked = film.asked.filter((op) => op.at >= cut.at && op.ended <= at), leaders = leadersAt(film, at);
-  const [old] = leadersAt(film, cut.at), small = cut.groups.reduce((least, side) => (side.length < least.length ? side : least), cut.groups[0] ?? []);
-  const name = (node) => film.names[node], told = asked.filter((op) => writes(op) && op.type === "ok");
+function whileCut({film: animation, decides}, {at, cut, fresh}) {
+  const asked = animation.asked.filter((op) => op.at >= cut.at && op.ended <= at), leaders = leadersAt(animation, at);
+  const [old] = leadersAt(animation, cut.at), small = cut.groups.reduce((least, side) => (side.length < least.length ? side : least), cut.groups[0] ?? []);
+  const name = (node) => animation.names[node], told = asked.filter((op) => writes(op) && op.type === "ok");
   const away = asked.findLast((op) => !isAnswered(op)), isLast = away && away === asked.at(-1);
   if (leaders.length > 1 && decides === "primary" && !(isLast && small.includes(away.node))) {
     const then = told.some((op) => small.includes(op.node)) ? "Now" : `Write ${fresh} at ${name(old ?? leaders[0])}. Then`;
     return {bold: `Two leaders: ${leaders.map(name).join(" and ")}.`, says: `Neither knows of the other (split brain). ${then} heal the network: whose write is gone?`, kind: "warn"};
   }
-  const pair = film.verdict.rivals.findLast(([, second]) => told.includes(film.asked[second]));
-  if (pair) return {bold: `Yes to both ${pair.map((i) => plain(wrote(film.asked[i]))).join(" and ")}.`, says: "Now heal the network: whose write is gone?", kind: "warn"};
+  const pair = animation.verdict.rivals.findLast(([, second]) => told.includes(animation.asked[second]));
+  if (pair) return {bold: `Yes to both ${pair.map((i) => plain(wrote(animation.asked[i]))).join(" and ")}.`, says: "Now heal the network: whose write is gone?", kind: "warn"};
   if (isLast) return {bold: `Turned away at ${name(away.node ?? small[0])}.`, says: `${decides ? "" : "That is the price of one truth (linearizability). "}Try the other side, let time run, or heal the network.`};
   if (decides === "primary" && small.includes(old)) {
     return {bold: `${name(old)} is cut off, and still leads.`, says: "Let time run: do the others choose a new leader? 10× hurries."};
@@ -66,6 +66,6 @@ export function banner(stores, now) {
     const [store, one] = said.find(([, {kind}]) => kind) ?? said[0] ?? [];
     return one ? {...one, bold: within(store) + one.bold} : {bold: "The network is cut.", says: "Write on one side, then read or write on the other."};
   }
-  const doomed = stores.some(({film}) => film.asked.some((op) => op.at >= now.since && op.at <= now.at && op.lost));
+  const doomed = stores.some(({film: animation}) => animation.asked.some((op) => op.at >= now.since && op.at <= now.at && op.lost));
   return doomed ? {bold: "The network works again.", says: "The machines compare their copies\u00a0…"} : task(stores, now);
 }

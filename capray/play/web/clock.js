@@ -24,9 +24,9 @@ export function median(numbers) {
  * @param {import("./types.js").Shown} shown @returns {Stretch[]} */
 function watched(shown) {
   const found = [], steps = new Set(shown.scenes.map((scene) => scene.at));
-  for (const {film} of shown.stores) {
-    for (const op of film.asked.filter(({at}) => steps.has(at))) {
-      const begun = film.messages.filter(([sent, arrived]) =>
+  for (const {film: animation} of shown.stores) {
+    for (const op of animation.asked.filter(({at}) => steps.has(at))) {
+      const begun = animation.messages.filter(([sent, arrived]) =>
         sent >= op.at && sent < op.at + LONGEST_US && arrived !== null && arrived < sent + SECOND);
       const flight = Math.max(median(begun.map(([sent, arrived]) => arrived - sent)), 1);
       const over = Math.min(op.ended ?? op.at, op.at + LONGEST_US) + flight / 2;
@@ -81,8 +81,8 @@ export function stretches(shown) {
  * @param {import("./types.js").Shown} shown @param {Stretch[]} stretches @param {number} at
  * @param {number} end */
 export function settled(shown, stretches, at, end) {
-  const answers = shown.stores.flatMap(({film}) =>
-    film.asked.filter((op) => op.at === at).map((op) => op.ended ?? end));
+  const answers = shown.stores.flatMap(({film: animation}) =>
+    animation.asked.filter((op) => op.at === at).map((op) => op.ended ?? end));
   if (!answers.length) return end;
   const flights = stretches.filter((one) => one.pace < SLOW && one.from >= at && one.from < end);
   return Math.min(end, Math.max(...answers, ...flights.map((one) => one.to)) + AFTER_US);

@@ -31,13 +31,13 @@ const sideName = (side, names) => side.split(",").map((node) => names[Number(nod
 
 /** Count the requests up to time `at` and their successes, in total and for each side of a network
  * partition. The total also counts failures, reads and stale reads.
- * @param {import("./types.js").Film} film @param {number} at */
-export function served(film, at) {
+ * @param {import("./types.js").Animation} animation @param {number} at */
+export function served(animation, at) {
   const total = {ok: 0, all: 0, failed: 0, stale: 0, reads: 0}, sides = new Map();
-  for (const op of film.asked) {
+  for (const op of animation.asked) {
     if (op.at > at) break;
     const ended = op.ended !== undefined && op.ended <= at, ok = ended && isAnswered(op);
-    const side = op.side ? sideName(op.side, film.names) : "";
+    const side = op.side ? sideName(op.side, animation.names) : "";
     if (side && !sides.has(side)) sides.set(side, {ok: 0, all: 0});
     for (const tally of side ? [total, sides.get(side)] : [total]) {
       tally.all += 1;
@@ -52,18 +52,18 @@ export function served(film, at) {
 
 /** Describe the operations that prove a history not linearizable. Each entry is a sentence and, for
  * the decisive read, what a linearizable store would have returned.
- * @param {import("./types.js").Film} film @returns {[string, string][]} */
-export function proof(film) {
-  const {operations, proof: decisive, instead} = film.judged.broken;
-  return [...operations].sort((a, b) => film.asked[a].at - film.asked[b].at).map((i) => {
-    const op = film.asked[i];
-    return [`${seconds(op.at)}: ${request(film, op)}: ${answered(op, Infinity)}`,
+ * @param {import("./types.js").Animation} animation @returns {[string, string][]} */
+export function proof(animation) {
+  const {operations, proof: decisive, instead} = animation.judged.broken;
+  return [...operations].sort((a, b) => animation.asked[a].at - animation.asked[b].at).map((i) => {
+    const op = animation.asked[i];
+    return [`${seconds(op.at)}: ${request(animation, op)}: ${answered(op, Infinity)}`,
       i === decisive ? `One copy would have said ${instead.map(plain).join(" or ")}.` : ""];
   });
 }
 
 export class Figures {
-  /** `why` is called with a film to show the evidence that it is not linearizable. */
+  /** `why` is called with an animation to show the evidence that it is not linearizable. */
   constructor(why) {
     this.why = why;
     this.element = make("dl", {class: "figures"});
@@ -77,9 +77,9 @@ export class Figures {
     this.said = {};
   }
 
-  /** Switch to another film or key. @param {import("./types.js").Film} film @param {string} key */
-  load(film, key) {
-    this.film = film;
+  /** Switch to another animation or key. @param {import("./types.js").Animation} animation @param {string} key */
+  load(animation, key) {
+    this.animation = animation;
     this.key = key;
     this.said = {};
   }
@@ -93,39 +93,39 @@ export class Figures {
 
   /** Show whether the replicas agree at time `at`, and their values if they differ. */
   _alike(at) {
-    const said = copies(this.film, this.key, at), differ = said.length > 1;
+    const said = copies(this.animation, this.key, at), differ = said.length > 1;
     const values = said.length > MOST_VALUES ? `${said.length} values` : said.map(plain).join(", ");
     this._say("alike", differ ? (PHONE.matches ? "no" : `no: ${values}`) : said.length ? "yes" : "–");
   }
 
   /** Show the metrics at time `at`. If the story has `ended`, show its final verdict. */
   show(at, ended) {
-    const {total, sides} = served(this.film, at);
+    const {total, sides} = served(this.animation, at);
     this.element.classList.toggle("empty", !total.all);
     this._say("answered", total.all ? `${total.ok} of ${total.all}` : "–", total.failed ? "bad" : "");
     const cut = [...sides].map(([side, {ok, all}]) => `${side} ${ok} of ${all}`).join(" · ");
     this._say("sides", cut && `while cut: ${cut}`, "sides");
     this._say("stale", total.reads ? `${total.stale} of ${total.reads}${PHONE.matches ? "" : ` read${total.reads === 1 ? "" : "s"}`}` : "–", total.stale ? "stale" : "");
     this._alike(at);
-    const {broken} = this.film.judged, {figure} = this.film.verdict;
+    const {broken} = this.animation.judged, {figure} = this.animation.verdict;
     const [, said, truth] = figure[ended ? figure.length - 1 : newest(figure, at)];
     const over = truth === "no" && broken && (ended || broken.at <= at);
     this._say("one", total.all ? said : "–", total.all && truth !== "yes" ? "stale" : "");
     if (!over && this.rows.one.querySelector("button")) this.rows.one.textContent = said;
     if (over && !this.rows.one.querySelector("button")) {
-      this.rows.one.append(" ", make("button", {onclick: () => this.why(this.film)}, "why?"));
+      this.rows.one.append(" ", make("button", {onclick: () => this.why(this.animation)}, "why?"));
     }
   }
 }
 
 /** Return [node names, status] for each distinct node status at time `at`.
- * @param {import("./types.js").Film} film @param {number} at */
-export function doings(film, at) {
+ * @param {import("./types.js").Animation} animation @param {number} at */
+export function doings(animation, at) {
   const said = new Map();
-  film.looks.forEach((looks, node) => {
+  animation.looks.forEach((looks, node) => {
     const [, up, paused, , , doing] = looks[Math.max(0, newest(looks, at))];
     const line = !up ? "is down" : paused ? "stands still" : doing;
-    if (line) said.set(line, [...(said.get(line) ?? []), film.names[node]]);
+    if (line) said.set(line, [...(said.get(line) ?? []), animation.names[node]]);
   });
   return [...said].map(([line, who]) => [who.length > 6 ? `${who.length} machines` : who.join(", "), line]);
 }

@@ -1,4 +1,4 @@
-// The player's entry point. It shows the films of several databases side by side, and controls
+// The player's entry point. It shows the animations of several databases side by side, and controls
 // playback and captions.
 
 import {SECOND, isFast, isSlow, later, seconds, settled, stretches, turnsOf} from "./clock.js";
@@ -14,7 +14,7 @@ import {Server} from "./server.js";
 /** Return the element with this ID. @param {string} id @returns {any} */
 const $ = (id) => document.getElementById(id);
 const FAST = 10;
-const AHEAD = 20 * SECOND; // Films are requested this far ahead of the current time.
+const AHEAD = 20 * SECOND; // Animations are requested this far ahead of the current time.
 const TOLD_NEXT = /\s*[^.]*:$/; // Matches a remark's closing lead-in, such as "She is told:".
 
 class Page {
@@ -36,14 +36,14 @@ class Page {
   }
 
   _column(shown, store) {
-    const ring = new Ring(shown, store), figures = new Figures((film) => this.why(film));
+    const ring = new Ring(shown, store), figures = new Figures((animation) => this.why(animation));
     const doing = make("ul", {class: "doing"}), moral = make("div", {class: "moral"}), accounts = new Accounts(ring);
     $("stores").append(make("section", {class: "store", "aria-label": store.title},
       heading(store), store.film.bank ? make("div", {class: "bank"}, ring.svg, accounts.element) : ring.svg, moral, doing, figures.element));
     return {ring, people: new People(ring), figures, accounts, doing, moral, said: "", ended: ""};
   }
 
-  /** Load new films of the same databases. @param {import("./types.js").Shown} shown */
+  /** Load new animations of the same databases. @param {import("./types.js").Shown} shown */
   load(shown) {
     this.shown = shown;
     this.stretches = stretches(shown);
@@ -82,7 +82,7 @@ class Page {
     const isLastWrite = step === scenes.length - 1 && !["read", "poll"].includes(scene.do);
     const last = this._last(step);
     if (isLastWrite) return last;
-    const turns = this.shown.stores.map(({film}) => takeover(film, scene.at, last)?.[0] ?? 0);
+    const turns = this.shown.stores.map(({film: animation}) => takeover(animation, scene.at, last)?.[0] ?? 0);
     return Math.max(settled(this.shown, this.stretches, scene.at, last), ...turns);
   }
 
@@ -146,7 +146,7 @@ class Page {
     if (this.running) requestAnimationFrame((then) => this._frame(then));
   }
 
-  /** Request longer films. If the films cannot be extended, stop at their end. */
+  /** Request longer animations. If the animations cannot be extended, stop at their end. */
   async _goOn() {
     const {live, until, longest} = this.shown;
     if (!live || until >= longest) {
@@ -154,7 +154,7 @@ class Page {
     } else if (!this.asking) {
       this.asking = true;
       await this._inTurn(async () => {
-        const shown = await this.server.films(this.shown, Math.min(until + AHEAD * (this.fast ? FAST : 1), longest));
+        const shown = await this.server.animations(this.shown, Math.min(until + AHEAD * (this.fast ? FAST : 1), longest));
         if (shown) this.load(shown);
         else this.stop();
       });
@@ -180,7 +180,7 @@ class Page {
     const at = Math.max(Math.ceil(this.at / 1000) * 1000, kept.at(-1)?.at ?? 0);
     this.stop();
     const scenes = [...kept, {line: `${at}us ${words}`}];
-    const shown = await this.server.films({opening: this.shown.opening, scenes}, at + AHEAD);
+    const shown = await this.server.animations({opening: this.shown.opening, scenes}, at + AHEAD);
     if (!shown) return;
     if (gone && !this.told) this.note(`What you did later (${gone}) is gone: time was turned back`);
     this.since = this.told ? at : Math.min(this.since, at);
@@ -204,7 +204,7 @@ class Page {
 
   /** The node names of the database that has the most nodes. */
   get names() {
-    return this.shown.stores.map(({film}) => film.names).reduce((most, names) => (names.length > most.length ? names : most));
+    return this.shown.stores.map(({film: animation}) => animation.names).reduce((most, names) => (names.length > most.length ? names : most));
   }
 
   /** Return the network partitions that are active now. */
@@ -227,7 +227,7 @@ class Page {
   }
 
   /** Return whether a node is up and whether it is paused now. All databases get the same faults,
-   * so the first film is used. */
+   * so the first animation is used. */
   state(node) {
     const looks = this.shown.stores[0].film.looks[node];
     const [, up, paused] = looks[Math.max(0, newest(looks, this.at))];
@@ -273,9 +273,9 @@ class Page {
     this.noted = setTimeout(() => { $("note").textContent = ""; }, 15_000);
   }
 
-  /** Open the dialog with the operations that prove a film not linearizable. */
-  why(film) {
-    $("operations").replaceChildren(...proof(film).map(([line, instead]) =>
+  /** Open the dialog with the operations that prove an animation not linearizable. */
+  why(animation) {
+    $("operations").replaceChildren(...proof(animation).map(([line, instead]) =>
       make("li", {class: instead && "proves"}, line, instead ? make("b", {}, instead) : "")));
     $("proof").showModal();
   }
@@ -285,12 +285,12 @@ class Page {
     this._follow();
     this.furthest = Math.max(this.furthest, this.at);
     this.columns.forEach((column, i) => {
-      const {film} = this.shown.stores[i];
+      const {film: animation} = this.shown.stores[i];
       column.ring.show(this.at, before, this._opensWithValue() ? this._end(0) : this.at);
       column.people.show(this.at);
-      column.accounts.show(film, this.at);
+      column.accounts.show(animation, this.at);
       column.figures.show(this.at, this.ended);
-      this._doing(column, film);
+      this._doing(column, animation);
       this._moral(column, this.shown.stores[i]);
     });
     document.body.classList.toggle("ended", this.columns.some(({moral}) => moral.childElementCount > 0));
@@ -348,7 +348,7 @@ class Page {
     if (!scene) return {bold: "", says: opening || title};
     const says = scene.remark || scene.says;
     if (!PHONE.matches) return {bold: "", says};
-    const both = stores.map(({film}) => bothTold(film, this._asked(film, scene), this.at).length > 0);
+    const both = stores.map(({film: animation}) => bothTold(animation, this._asked(animation, scene), this.at).length > 0);
     const who = both.every(Boolean) ? "Both" : both[0] ? "Above, both" : "Below, both";
     return {bold: both.includes(true) ? `${who} were told yes.` : "", says: says.replace(TOLD_NEXT, "") || says};
   }
@@ -364,10 +364,10 @@ class Page {
     if (told && matchMedia("(hover: none), (max-width: 760px)").matches && !event.target.closest("button, [data-node]")) this.note(told);
   }
 
-  /** Return the operation that a scene started in a film, if any.
-   * @param {import("./types.js").Film} film */
-  _asked(film, scene) {
-    return film.asked.findLast(({at, f, key, who = ""}) =>
+  /** Return the operation that a scene started in an animation, if any.
+   * @param {import("./types.js").Animation} animation */
+  _asked(animation, scene) {
+    return animation.asked.findLast(({at, f, key, who = ""}) =>
       at === scene?.at && f === scene.f && key === scene.key && who === scene.who);
   }
 
@@ -387,11 +387,11 @@ class Page {
 
   /** Return [text, CSS class, detail] for the result of a scene in one database. */
   _cameOf(store, scene) {
-    const {film} = store, op = this._asked(film, scene);
+    const {film: animation} = store, op = this._asked(animation, scene);
     if (scene.do === "heal") return mended(store, this.key, scene.at, this.at, this.running);
-    const turn = scene.do === "cut" || op ? takeover(film, scene.at, this.at + 1) : undefined, took = turn ? `${film.names[turn[1]]} takes over` : "";
+    const turn = scene.do === "cut" || op ? takeover(animation, scene.at, this.at + 1) : undefined, took = turn ? `${animation.names[turn[1]]} takes over` : "";
     if (!op) return took ? [took, "stale"] : [];
-    const both = bothTold(film, op, this.at), locked = holdTogether(film, this.at).find(({lock}) => lock === op.key);
+    const both = bothTold(animation, op, this.at), locked = holdTogether(animation, this.at).find(({lock}) => lock === op.key);
     const more = both.length ? `yes to both ${both.join(" and ")}` : locked ? `${locked.names.join(" and ")} both hold ${op.key}` : took && `then ${took}`;
     return [answered(op, this.at), answer(op, this.at)[1], more];
   }
@@ -428,11 +428,11 @@ class Page {
       moral ? make("strong", {}, moral) : "");
   }
 
-  _doing(column, film) {
-    const op = this.told ? this._asked(film, this.shown.scenes[this.step]) : undefined;
+  _doing(column, animation) {
+    const op = this.told ? this._asked(animation, this.shown.scenes[this.step]) : undefined;
     const waits = op?.who && answer(op, this.at)[1] !== "ok";
-    const all = waits && (op.f === "acquire" || this.at < (op.ended ?? Infinity)) ? [whyWaits(film, op, this.at)]
-      : op ? [[decider(film, op), reason(op, this.at)]].filter(([, why]) => why) : doings(film, this.at);
+    const all = waits && (op.f === "acquire" || this.at < (op.ended ?? Infinity)) ? [whyWaits(animation, op, this.at)]
+      : op ? [[decider(animation, op), reason(op, this.at)]].filter(([, why]) => why) : doings(animation, this.at);
     const lines = this.told && !op ? all.filter(([, doing]) => LACKS.test(doing)) : all;
     const said = JSON.stringify(lines);
     if (said === column.said) return;
@@ -443,11 +443,11 @@ class Page {
 
 /** Build the heading above a cluster: the database's name, its settings and the legend.
  * @param {import("./types.js").Store} store */
-function heading({title, about, film}) {
+function heading({title, about, film: animation}) {
   const settings = make("details", {}, make("summary", {}, "settings"),
     make("ul", {}, ...about.split(", ").map((one) => make("li", {}, one))));
   return make("div", {class: "head"}, make("h2", {}, title), about ? settings : "",
-    make("span", {class: "legend", title: "Dots are messages between the machines; a red one waits where the network is cut"}, make("i"), "a message", film.names.length > 5 ? "" : make("span", {class: "named"}, ", named as in the protocol"),
+    make("span", {class: "legend", title: "Dots are messages between the machines; a red one waits where the network is cut"}, make("i"), "a message", animation.names.length > 5 ? "" : make("span", {class: "named"}, ", named as in the protocol"),
       make("span", {class: "stopped"}, make("i"), "stopped")));
 }
 
@@ -461,14 +461,14 @@ function places([one, other]) {
  * @param {import("./types.js").Shown} shown */
 function momentsOf(shown) {
   const all = [...shown.scenes.map((scene) => scene.at), ...turnsOf(shown)];
-  for (const {film} of shown.stores) {
-    for (const looks of film.looks) all.push(...looks.map(([at]) => at));
-    for (const op of film.asked) all.push(op.at, op.ended ?? op.at);
+  for (const {film: animation} of shown.stores) {
+    for (const looks of animation.looks) all.push(...looks.map(([at]) => at));
+    for (const op of animation.asked) all.push(op.at, op.ended ?? op.at);
   }
   return [...new Set(all)].sort((a, b) => a - b);
 }
 
-/** Decode film data that was embedded in the page as gzip in base64 (`text`).
+/** Decode animation data that was embedded in the page as gzip in base64 (`text`).
  * @param {string} text base64 @returns {Promise<import("./types.js").Shown>} */
 function unpacked(text) {
   const bytes = Uint8Array.from(atob(text), (character) => character.charCodeAt(0));

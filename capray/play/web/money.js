@@ -17,7 +17,7 @@ function sheetAt({sheets, primaries}, at) {
 
 /** Return the name of another client that has locked a row which the transaction `op` needs, or
  * undefined.
- * @param {import("./types.js").Film} film @param {import("./types.js").Asked} op
+ * @param {import("./types.js").Animation} animation @param {import("./types.js").Asked} op
  * @param {number} at */
 export function blocker({bank}, op, at) {
   const holders = bank && op.f !== "check" ? sheetAt(bank, at)[2] : [];
@@ -25,7 +25,7 @@ export function blocker({bank}, op, at) {
 }
 
 /** Return the menu's actions for a story with transactions, as [button label, story step].
- * @param {import("./types.js").Film} film @param {string} server @returns {[string, string][]} */
+ * @param {import("./types.js").Animation} animation @param {string} server @returns {[string, string][]} */
 export function dealings({bank, people}, server) {
   const [one, other] = bank.rows, names = people.map(({name}) => name), some = names.slice(0, 2);
   const does = bank.on_call ? [[one, other], [other, one]].map(([who, stays]) => [`${who} leaves`, `${who} leaves if ${stays} stays`])
@@ -39,13 +39,13 @@ export class Accounts {
    * @param {import("./ring.js").Ring} ring */
   constructor(ring) {
     this.element = make("div", {class: "accounts"});
-    if (!ring.film.bank) return;
+    if (!ring.animation.bank) return;
     // All clients are drawn at the same node.
-    if (ring.row) ring.large = Math.min(ring.large, ABOVE / ring.film.people.length);
+    if (ring.row) ring.large = Math.min(ring.large, ABOVE / ring.animation.people.length);
     if (!ring.row && ring.count < 3) ring.svg.setAttribute("viewBox", `0 115 ${ring.count > 1 ? WIDTH : 300} 250`);
   }
 
-  /** @param {import("./types.js").Film} film @param {number} at */
+  /** @param {import("./types.js").Animation} animation @param {number} at */
   show({bank}, at) {
     const sheet = bank && sheetAt(bank, at);
     if (sheet === this.sheet) return;

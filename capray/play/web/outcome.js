@@ -5,7 +5,7 @@ import {seconds} from "./clock.js";
 import {bothHeld} from "./people.js";
 import {answer, decider, newest, plain, reads, request, writes, wrote} from "./ring.js";
 
-/** @typedef {import("./types.js").Film} Film */
+/** @typedef {import("./types.js").Animation} Animation */
 /** @typedef {import("./types.js").Store} Store */
 /** @typedef {import("./types.js").Asked} Asked */
 
@@ -24,10 +24,10 @@ export function reason(op, at) {
 }
 
 /** Return the distinct values of `key` on the replicas that are up at time `at`.
- * @param {Film} film @param {string} key @param {number} at @returns {any[]} */
-export function copies(film, key, at) {
-  const keepers = film.judged.keepers?.[key], said = new Map();
-  film.looks.forEach((looks, node) => {
+ * @param {Animation} animation @param {string} key @param {number} at @returns {any[]} */
+export function copies(animation, key, at) {
+  const keepers = animation.judged.keepers?.[key], said = new Map();
+  animation.looks.forEach((looks, node) => {
     const [, up, , , holds] = looks[Math.max(0, newest(looks, at))], value = holds[key];
     if (!up || !(keepers ? keepers.includes(node) : value !== undefined)) return;
     const one = Array.isArray(value) ? [...value].sort() : value;
@@ -38,17 +38,17 @@ export function copies(film, key, at) {
 
 /** Return the values that all replicas of `key` agree on (none, one or several siblings), or null
  * if the replicas differ.
- * @param {Film} film @param {string} key @param {number} at */
-function agreed(film, key, at) {
-  const said = copies(film, key, at);
+ * @param {Animation} animation @param {string} key @param {number} at */
+function agreed(animation, key, at) {
+  const said = copies(animation, key, at);
   return said.length === 1 ? [said[0] ?? []].flat().map(plain) : null;
 }
 
 /** Return the write whose value is the only final value (`last`). Return undefined if there is no
  * such write, as in a log.
- * @param {Film} film @param {string} key @param {string[] | null} last */
-const winner = (film, key, last) => last?.length === 1
-  ? film.asked.findLast((op) => writes(op) && op.f !== "append" && op.key === key && plain(wrote(op)) === last[0]) : undefined;
+ * @param {Animation} animation @param {string} key @param {string[] | null} last */
+const winner = (animation, key, last) => last?.length === 1
+  ? animation.asked.findLast((op) => writes(op) && op.f !== "append" && op.key === key && plain(wrote(op)) === last[0]) : undefined;
 
 /** Explain why the write `by` replaced the write `op`.
  * @param {Store} store @param {Asked} op @param {Asked} by */
@@ -59,10 +59,10 @@ function replaced({decides}, op, by) {
 }
 
 /** Return both values if `op` was acknowledged after a conflicting write, and otherwise [].
- * @param {Film} film @param {Asked} op @param {number} at */
-export function bothTold(film, op, at) {
-  const pair = film.verdict.rivals.findLast(([, second]) => film.asked[second] === op);
-  return pair && op.ended <= at ? pair.map((i) => plain(wrote(film.asked[i]))) : [];
+ * @param {Animation} animation @param {Asked} op @param {number} at */
+export function bothTold(animation, op, at) {
+  const pair = animation.verdict.rivals.findLast(([, second]) => animation.asked[second] === op);
+  return pair && op.ended <= at ? pair.map((i) => plain(wrote(animation.asked[i]))) : [];
 }
 
 /** Return [text, CSS class] for the state of the replicas after a network partition has healed.
@@ -70,9 +70,9 @@ export function bothTold(film, op, at) {
  * @param {Store} store @param {string} key @param {number} healed @param {number} at
  * @param {boolean} runs */
 export function mended(store, key, healed, at, runs) {
-  const {film} = store, last = agreed(film, key, at), by = winner(film, key, last);
+  const {film: animation} = store, last = agreed(animation, key, at), by = winner(animation, key, last);
   if (!last) return [runs ? "the copies still differ\u00a0…" : "the copies still differ", "waits"];
-  const gone = film.asked.filter((op) => op.key === key && op.at < healed && op.gone <= at);
+  const gone = animation.asked.filter((op) => op.key === key && op.at < healed && op.gone <= at);
   if (!gone.length) return [`all copies say ${last.join(" + ") || "nothing"}`, "ok"];
   if (by?.side) return [replaced(store, gone.at(-1), by), "stale"];
   const values = gone.length > 3 ? `${gone.length} writes` : gone.map((op) => plain(wrote(op))).join(" and ");
@@ -83,8 +83,8 @@ export function mended(store, key, healed, at, runs) {
  * write. `last` has the final values of the key, or is null if they are unknown.
  * @param {Store} store @param {Asked} op @param {string[] | null} last */
 function fate(store, op, last) {
-  const {film} = store, why = `${decider(film, op)} ${op.then}`;
-  const stands = last === null || last.includes(plain(wrote(op))), by = winner(film, op.key, last);
+  const {film: animation} = store, why = `${decider(animation, op)} ${op.then}`;
+  const stands = last === null || last.includes(plain(wrote(op))), by = winner(animation, op.key, last);
   if (op.type === "ok") {
     if (!op.lost) return [stands ? "was answered ok, and stands" : `was answered ok; ${last.join(" + ") || "a delete"} came after it`, "ok"];
     if (stands) return [`was answered ok: ${why}. But it is lost in the end`, "stale"];
@@ -101,14 +101,14 @@ function fate(store, op, last) {
  * @param {Store} store @param {string} key @param {number} at
  * @param {import("./types.js").Scene[]} scenes */
 export function outcome(store, key, at, scenes) {
-  const {film} = store;
-  const during = film.asked.filter((op) => op.side && op.at <= at && op.ended !== undefined && op.ended <= at);
-  const written = film.asked.map((op) => plain(wrote(op))), end = agreed(film, key, at);
+  const {film: animation} = store;
+  const during = animation.asked.filter((op) => op.side && op.at <= at && op.ended !== undefined && op.ended <= at);
+  const written = animation.asked.map((op) => plain(wrote(op))), end = agreed(animation, key, at);
   const last = end?.every((value) => written.includes(value)) ? end : null; // a counter holds sums
   const steps = new Set(scenes.map((scene) => scene.at));
   const lines = during.filter((op) => writes(op) && op.key === key && steps.has(op.at)).map((op) =>
-    [request(film, op), ...fate(store, op, last)]);
-  const locks = bothHeld(film, at);
+    [request(animation, op), ...fate(store, op, last)]);
+  const locks = bothHeld(animation, at);
   lines.push(...locks.map(({names, lock, until, since}) =>
     [names.join(" and "), `both held ${lock} for ${seconds(Math.min(until, at) - since)}`, "stale"]));
   return lines;

@@ -10,11 +10,11 @@ const MOST_ASKING = 3; // The menu offers a lock to at most this many clients.
 const APART = 8; // The gap between two clients at the same node.
 
 /** Return the locks that two clients both believe they hold at time `at`.
- * @param {import("./types.js").Film} film @param {number} at */
-export const holdTogether = (film, at) => bothHeld(film, at).filter(({until}) => at < until);
+ * @param {import("./types.js").Animation} animation @param {number} at */
+export const holdTogether = (animation, at) => bothHeld(animation, at).filter(({until}) => at < until);
 
 /** Return each overlap, begun by time `at`, in which two clients held the same lock.
- * @param {import("./types.js").Film} film @param {number} at */
+ * @param {import("./types.js").Animation} animation @param {number} at */
 export function bothHeld({people}, at) {
   const all = people.flatMap(({name, holds}) => holds.map(([since, until, lock]) => ({name, since, until: until ?? Infinity, lock})));
   return all.flatMap((later) => all.filter((earlier) => earlier.lock === later.lock && earlier.name !== later.name
@@ -28,7 +28,7 @@ const server = ({servers_used: used}, at) => used[Math.max(0, newest(used, at))]
 
 /** Return [clients that hold `lock`, clients that could request it]. The second list may include
  * one new client from `names`.
- * @param {import("./types.js").Film} film @param {string} lock @param {number} at
+ * @param {import("./types.js").Animation} animation @param {string} lock @param {number} at
  * @param {string[]} names */
 export function keysTo({people}, lock, at, names) {
   const has = people.filter(({holds}) => holds.some(([since, until, held]) => held === lock && since <= at && at < (until ?? Infinity)))
@@ -39,22 +39,22 @@ export function keysTo({people}, lock, at, names) {
 }
 
 /** Return [subject, clause] that explains why a named client is waiting.
- * @param {import("./types.js").Film} film @param {import("./types.js").Asked} op
+ * @param {import("./types.js").Animation} animation @param {import("./types.js").Asked} op
  * @param {number} at */
-export function whyWaits(film, op, at) {
-  const person = film.people.find(({name}) => name === op.who), node = server(person, at);
+export function whyWaits(animation, op, at) {
+  const person = animation.people.find(({name}) => name === op.who), node = server(person, at);
   if (node === null) return [op.who, "has no server to ask"];
   const isNow = (since, until) => since <= at && (until === null || at < until);
-  const isCut = film.faults.some((fault) => isNow(fault.at, fault.until)
+  const isCut = animation.faults.some((fault) => isNow(fault.at, fault.until)
     && fault.blocked.some(([a, b]) => a === person.beside && b === node));
   if (isCut || person.outages.some(([since, until, what]) => isNow(since, until) && what === "is unplugged")) {
-    return [film.names[node], `cannot be reached by ${op.who}`];
+    return [animation.names[node], `cannot be reached by ${op.who}`];
   }
-  if (op.fate) return blocker(film, op, at) ? [film.names[node], `keeps the row for ${blocker(film, op, at)}`] : [op.who, "is in the middle of a transaction"];
-  const other = film.people.find(({name, holds}) => name !== op.who
+  if (op.fate) return blocker(animation, op, at) ? [animation.names[node], `keeps the row for ${blocker(animation, op, at)}`] : [op.who, "is in the middle of a transaction"];
+  const other = animation.people.find(({name, holds}) => name !== op.who
     && holds.some(([since, until, lock]) => lock === op.key && since <= at && at < (until ?? Infinity)));
-  const looks = film.looks[node], says = looks[Math.max(0, newest(looks, at))][5];
-  return [film.names[node], op.f === "acquire" && other ? `has given the lock to ${other.name}` : says || "is down"];
+  const looks = animation.looks[node], says = looks[Math.max(0, newest(looks, at))][5];
+  return [animation.names[node], op.f === "acquire" && other ? `has given the lock to ${other.name}` : says || "is down"];
 }
 
 export class People {
@@ -64,17 +64,17 @@ export class People {
     this.drawn = new Map();
   }
 
-  /** Load the clients of another film. Clients that are already drawn keep their position.
-   * @param {import("./types.js").Film} film */
-  load(film) {
-    this.film = film;
-    this.asked = new Map(film.people.map(({name}) => [name, film.asked.filter((op) => op.who === name)]));
+  /** Load the clients of another animation. Clients that are already drawn keep their position.
+   * @param {import("./types.js").Animation} animation */
+  load(animation) {
+    this.animation = animation;
+    this.asked = new Map(animation.people.map(({name}) => [name, animation.asked.filter((op) => op.who === name)]));
     for (const [name, {group}] of this.drawn) {
       if (this.asked.has(name)) continue;
       group.remove();
       this.drawn.delete(name);
     }
-    for (const {name} of film.people) if (!this.drawn.has(name)) this.drawn.set(name, this._draw(name));
+    for (const {name} of animation.people) if (!this.drawn.has(name)) this.drawn.set(name, this._draw(name));
   }
 
   _draw(name) {
@@ -90,8 +90,8 @@ export class People {
   }
 
   show(at) {
-    const places = new Map(), together = holdTogether(this.film, at);
-    for (const person of this.film.people) {
+    const places = new Map(), together = holdTogether(this.animation, at);
+    for (const person of this.animation.people) {
       const node = server(person, at), high = this._write(person, at, together);
       places.set(node, [...(places.get(node) ?? []), [person.name, high]]);
     }

@@ -90,13 +90,13 @@ export function asked({f, key, value}) {
 }
 
 /** Describe a request with its client and its server, such as "ann: read at A".
- * @param {import("./types.js").Film} film @param {import("./types.js").Asked} op */
-export const request = (film, op) =>
-  `${op.who ? `${op.who}: ` : ""}${asked(op)}${op.node === null ? "" : ` at ${film.names[op.node]}`}`;
+ * @param {import("./types.js").Animation} animation @param {import("./types.js").Asked} op */
+export const request = (animation, op) =>
+  `${op.who ? `${op.who}: ` : ""}${asked(op)}${op.node === null ? "" : ` at ${animation.names[op.node]}`}`;
 
 /** Return the name of the server that handled `op`, or of the client if it contacted no server.
- * @param {import("./types.js").Film} film @param {import("./types.js").Asked} op */
-export const decider = (film, op) => (op.node === null ? op.who || "the client" : film.names[op.node]);
+ * @param {import("./types.js").Animation} animation @param {import("./types.js").Asked} op */
+export const decider = (animation, op) => (op.node === null ? op.who || "the client" : animation.names[op.node]);
 
 /** Create the SVG box that shows a client's request and its result. */
 export function clientBox() {
@@ -152,19 +152,19 @@ export class Ring {
     this.load(shown, store, shown.keys[0]);
   }
 
-  /** Load another film of the same database.
+  /** Load another animation of the same database.
    * @param {import("./types.js").Shown} shown @param {import("./types.js").Store} store
    * @param {string} key */
   load(shown, store, key) {
-    this.film = store.film;
+    this.animation = store.film;
     this.key = key;
     this.cast = castOf(writtenValues(shown));
     this.was = {};
-    this.idle = this._idle(this.film);
-    this.flight = Math.max(0, ...this.film.messages.map(([sent, arrived]) =>
+    this.idle = this._idle(this.animation);
+    this.flight = Math.max(0, ...this.animation.messages.map(([sent, arrived]) =>
       arrived === null || arrived - sent > 1e6 ? 0 : arrived - sent));
     this.stuck = new Map(); // The dropped or delayed messages of each directed link.
-    for (const message of this.film.messages) {
+    for (const message of this.animation.messages) {
       const [sent, arrived, src, dst] = message, way = src * this.count + dst;
       if (arrived !== null && arrived - sent <= 1e6) continue;
       if (this.stuck.has(way)) this.stuck.get(way).push(message);
@@ -237,17 +237,17 @@ export class Ring {
    * time whose state the nodes show. */
   show(at, before, held = at) {
     this._showSides(at);
-    const led = leadersAt(this.film, at).length > 0;
+    const led = leadersAt(this.animation, at).length > 0;
     for (let node = 0; node < this.count; node += 1) this._showNode(node, held, led);
     this._showClients(at);
     this._showMessages(at, before);
   }
 
   _showSides(at) {
-    const cuts = this.film.faults.filter((fault) => fault.kind === "partition" && fault.at <= at && (fault.until === null || at < fault.until));
+    const cuts = this.animation.faults.filter((fault) => fault.kind === "partition" && fault.at <= at && (fault.until === null || at < fault.until));
     this.cutSince = new Map(cuts.flatMap((cut) => cut.blocked.map(([a, b]) => [a * this.count + b, cut.at])));
     const blocked = new Set(this.cutSince.keys());
-    const down = this.film.looks.map((looks) => !looks[Math.max(0, newest(looks, at))][1]);
+    const down = this.animation.looks.map((looks) => !looks[Math.max(0, newest(looks, at))][1]);
     const now = [...blocked, ...down].join();
     if (now === this.was.blocked) return;
     this.was.blocked = now;
@@ -295,7 +295,7 @@ export class Ring {
   }
 
   _showNode(node, at, led) {
-    const looks = this.film.looks[node];
+    const looks = this.animation.looks[node];
     const place = newest(looks, at), drawn = this.nodes[node], now = `${place} ${led}`;
     if (this.was[node] === now) return;
     this.was[node] = now;
@@ -322,12 +322,12 @@ export class Ring {
 
   _showClients(at) {
     const last = new Map(); // The latest operation of each node, newest first.
-    for (let i = newest(this.film.asked, at, (op) => op.at); i >= 0 && last.size < MOST_BOXES; i -= 1) {
-      const op = this.film.asked[i];
+    for (let i = newest(this.animation.asked, at, (op) => op.at); i >= 0 && last.size < MOST_BOXES; i -= 1) {
+      const op = this.animation.asked[i];
       if (!op.who && op.node !== null && !last.has(op.node)) last.set(op.node, op);
     }
-    const turns = this.film.faults.flatMap((fault) => [fault.at, fault.until ?? 0]).filter((turn) => turn <= at);
-    const latest = this.film.asked[newest(this.film.asked, at, (op) => op.at)];
+    const turns = this.animation.faults.flatMap((fault) => [fault.at, fault.until ?? 0]).filter((turn) => turn <= at);
+    const latest = this.animation.asked[newest(this.animation.asked, at, (op) => op.at)];
     // Operations before this time are drawn as old.
     this.newestAt = Math.max(latest?.at ?? 0, ...turns);
     this.clients.forEach((drawn, node) => {
@@ -337,7 +337,7 @@ export class Ring {
   }
 
   _showMessages(at, before) {
-    const {messages} = this.film;
+    const {messages} = this.animation;
     const dots = [];
     for (let i = newest(messages, at); i >= 0 && messages[i][0] >= at - this.flight; i -= 1) {
       const [sent, arrived, src, dst, label] = messages[i];
@@ -376,7 +376,7 @@ export class Ring {
 
   /** Return the labels of the messages that nodes send while no request is pending, such as
    * heartbeats. These messages are drawn without a label.
-   * @param {import("./types.js").Film} film */
+   * @param {import("./types.js").Animation} animation */
   _idle({asked, messages}) {
     const idle = new Set();
     let next = 0, ended = 0;
@@ -411,7 +411,7 @@ export class Ring {
 
   /** Highlight the links on which a message was sent since the previous frame. */
   _pulse(at, before) {
-    const {messages} = this.film;
+    const {messages} = this.animation;
     const busy = new Set();
     if (before !== undefined && before < at) {
       for (let i = newest(messages, at); i >= 0 && messages[i][0] > before; i -= 1) {
@@ -424,7 +424,7 @@ export class Ring {
 }
 
 /** Return the x position of each node in the row layout, grouped by the first network partition.
- * @param {import("./types.js").Film} film @returns {number[]} */
+ * @param {import("./types.js").Animation} animation @returns {number[]} */
 function inRow({names, faults}) {
   const cut = faults.find(({kind, groups}) => kind === "partition" && groups.flat().length === names.length);
   const groups = cut ? cut.groups : [names.map((_, node) => node)], places = [];
@@ -441,7 +441,7 @@ function inRow({names, faults}) {
 }
 
 /** Return the running nodes that consider themselves the leader at time `at`.
- * @param {import("./types.js").Film} film @param {number} at */
+ * @param {import("./types.js").Animation} animation @param {number} at */
 export const leadersAt = ({looks}, at) => looks.flatMap((own, node) => {
   const [, up, , role] = own[Math.max(0, newest(own, at))];
   return up && ROLES[role]?.[0] === "leader" ? [node] : [];
@@ -449,9 +449,9 @@ export const leadersAt = ({looks}, at) => looks.flatMap((own, node) => {
 
 /** Return [time, node] for the first node that becomes a leader between `from` and `to` while
  * another node still leads (split brain), or undefined.
- * @param {import("./types.js").Film} film @param {number} from @param {number} to */
-export const takeover = (film, from, to) => film.looks.flatMap((own, node) => own
-  .filter(([at, , , role], i) => from < at && at < to && ROLES[role]?.[0] === "leader" && own[i - 1]?.[3] !== role && leadersAt(film, at).length > 1)
+ * @param {import("./types.js").Animation} animation @param {number} from @param {number} to */
+export const takeover = (animation, from, to) => animation.looks.flatMap((own, node) => own
+  .filter(([at, , , role], i) => from < at && at < to && ROLES[role]?.[0] === "leader" && own[i - 1]?.[3] !== role && leadersAt(animation, at).length > 1)
   .map(([at]) => [at, node])).sort(([a], [b]) => a - b)[0];
 
 /** Return whether a request got a valid response, which includes a failed condition.

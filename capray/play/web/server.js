@@ -1,4 +1,4 @@
-// The player's client for its own server, from which it requests films and files to save.
+// The player's client for its own server, from which it requests animations and files to save.
 
 /** Send a request with `fetch`, or through the enclosing page if that page provides `carry`. */
 const carry = (path, question) => (/** @type {any} */ (globalThis.frameElement)?.carry ?? fetch)(path, question);
@@ -23,8 +23,8 @@ export class Server {
     return null;
   }
 
-  /** Request the films of a story. If that fails, report the error and return null. */
-  async films(story, until) {
+  /** Request the animations of a story. If that fails, report the error and return null. */
+  async animations(story, until) {
     return (await this._ask("/films", story, until))?.json() ?? null;
   }
 
