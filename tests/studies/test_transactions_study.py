@@ -8,6 +8,7 @@ from functools import cache
 
 import pytest
 from msgspec.structs import replace
+from support.doc_pages import ROOT
 
 from capray.plain_data import Row
 from capray.real.agreement import NEVER
@@ -58,6 +59,22 @@ def test_tcp_retransmission_timing_matches_the_real_server(
     label: str, measure: str, least: float, most: float
 ) -> None:
     assert all(least < trial(label, seed)[measure] < most for seed in range(4))
+
+
+@pytest.mark.parametrize(
+    ("label", "minutes", "documented"),
+    [
+        # The tolerance covers the kernel's coarse timers, which expire up to minutes late.
+        ("cut for good", 131, "About 2 hours 11 minutes"),
+        ("cut 20 s; the client gives up", 120, "locked for two hours"),
+        ("cut in a statement", 16, "16 minutes"),
+    ],
+)
+def test_row_locks_are_released_when_the_manual_says(label, minutes, documented) -> None:
+    scenario = replace(build_trial_scenario(SWEEP, POINTS[label], 0), duration_us=9_000_000_000)
+    row = STUDY.row_of(scenario, simulate(scenario))
+    assert row["others_go_on"] / 60 == pytest.approx(minutes, rel=0.03)
+    assert documented in (ROOT / "docs/postgres.md").read_text()
 
 
 def test_a_commit_still_waiting_at_the_old_primary_has_an_unknown_outcome() -> None:
