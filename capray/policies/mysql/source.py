@@ -23,7 +23,7 @@ from capray.policies.mysql.messages import Binlog, Dump, Poll, Rebuild, Received
 from capray.policies.mysql.receiver import STOPPED, STREAMING, Receiver, binlog_connection_name
 from capray.policies.mysql.server import Server
 from capray.policies.mysql.settings import MySqlSettings
-from capray.replica import Doing, Replica
+from capray.replica import LONG_AGO_US, Doing, Replica
 from capray.replica.status_text import node_placeholder
 
 SOURCE = "source"  # the kind of journal record that names the source and its epoch
@@ -52,6 +52,7 @@ class ReplicatingServer(Server):
         self.dumps: dict[int, DumpThread] = {}
         self.receiver = Receiver(self)
         self.operator = Operator(owner, settings)
+        self.polled_at = LONG_AGO_US  # when the operator's latest check arrived
         self.handlers |= {
             Dump: self._on_dump,
             Received: self._on_received,
@@ -105,10 +106,15 @@ class ReplicatingServer(Server):
 
         With `errant_transactions = "keep"`, the old source ignores the choice and stays writable.
         A server with a full disk cannot record the choice, and switches at a later check.
+
+        So does a server that finds several checks waiting after a pause. A real operator sends its
+        statements only after the server has responded, and by then a real source had already
+        executed the requests that were waiting too (schedule mysql-8 of experiments/differential.py).
         """
         node = self.owner.node
         self.owner.send_named(src, OPERATOR, Status(dict(self.executed)))
-        if self.owner.is_disk_full:
+        is_backlog, self.polled_at = self.polled_at == self.owner.elapsed, self.owner.elapsed
+        if self.owner.is_disk_full or is_backlog:
             return
         is_left_alone = self.source == node and self.settings.errant_transactions == "keep"
         if poll.epoch > self.epoch and (poll.source == node or not is_left_alone):

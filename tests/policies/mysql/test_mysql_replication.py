@@ -14,7 +14,7 @@ from support.mysql_cluster import (
     write_seconds,
 )
 
-from capray import simulate
+from capray import measure, simulate
 from capray.choose.question import TuningQuestion, enumerate_candidates
 from capray.errors import InputError
 from capray.policies.common.render_config_files import render_config_files
@@ -141,6 +141,17 @@ def test_the_most_advanced_replica_is_promoted(
     link.crash(0)
     link.restart(0)
     assert (link.roles[0], link.values("x")) == (old_role, values)
+
+
+def test_a_paused_source_serves_its_waiting_clients_before_the_operator_demotes_it() -> None:
+    """A real source did so twice in schedule mysql-8 of experiments/differential.py."""
+    settings = {"replication": "async", "promote_after": "2s", "errant_transactions": "discard"}
+    pause = {"kind": "pause", "nodes": [0], "at": "2s", "for": "5s"}
+    scenario = {"policy": "mysql", "nodes": 3, "settings": settings, "faults": [pause]}
+    record = simulate({**scenario, "duration": "10s", "workload": {"rate": 10}})
+    row = measure(record)
+    assert row["lost_writes"] > 0 and row["stale_share_ordered"] > 0
+    assert any(7 * S < at <= 8.1 * S and node == 0 for at, node, _ in record.roles)
 
 
 def test_no_replica_is_promoted_if_the_operator_is_on_the_minority_side() -> None:

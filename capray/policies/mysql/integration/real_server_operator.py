@@ -19,7 +19,6 @@ from capray.policies.mysql.integration.real_server_sql import connect, is_writab
 from capray.policies.mysql.settings import MySqlSettings
 
 RECEIVED = "select received_transaction_set from performance_schema.replication_connection_status"
-CLIENTS = "select id from performance_schema.processlist where user = 'app'"
 FOLLOW = """change replication source to source_host = %s, source_auto_position = 1,
 source_user = 'repl', source_password = 'repl', source_connect_retry = %s, source_retry_count = %s"""
 
@@ -116,11 +115,12 @@ class Operator:
         settings, discards = self.settings, self.settings.errant_transactions == "discard"
         if not discards and await is_writable(server):
             return  # Nothing fences the old source.
+        # Commits that wait for a replica would block `read_only`, so semisync is switched off first.
+        # That acknowledges them, although no replica has them, unless their clients are gone by then.
+        await query(server, "set global offline_mode = on")
         await query(server, "set persist rpl_semi_sync_source_enabled = off")
         await query(server, "set persist super_read_only = on, persist read_only = on")
-        for (client,) in await query(server, CLIENTS):
-            with suppress(Exception):  # The session may have ended.
-                await query(server, "kill %s", client)
+        await query(server, "set global offline_mode = off")
         await query(server, "stop replica")
         if discards:
             await self._discard_errant_transactions(server)
