@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 from capray.real.database import address_of
 from capray.real.namespaces import DEVICE, bring_up, call_in_network_of, enter_new_network
@@ -22,7 +23,7 @@ def _run_script(program: tuple[str, ...], *lines: str) -> str:
     script = "\n".join(lines) + "\n"
     finished = subprocess.run(program, input=script, text=True, capture_output=True, check=False)
     if finished.returncode:
-        raise RuntimeError(f"{program[0]} failed: {finished.stderr.strip()}")
+        raise RuntimeError(f"{program[0]} failed: {' '.join(finished.stderr.split())}")
     return finished.stdout
 
 
@@ -42,7 +43,9 @@ class Bridge:
     def attach(self, node: int, thread_id: int) -> None:
         """Connect the network namespace of a node's thread, replacing the node's earlier port."""
         if node in self.attached:
-            self._run(IP, f"link delete port{node}")
+            # The kernel deletes the port itself once the old namespace has no process or socket left.
+            with suppress(RuntimeError):
+                self._run(IP, f"link delete port{node}")
         self.attached.add(node)
         peer = f"name {DEVICE} address {_mac_address(node)} netns {thread_id}"
         self._run(IP, f"link add name port{node} up master hub type veth peer {peer}")

@@ -9,8 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from capray.measures.measure import censoring_of, definition_of, measure
 from capray.real.agreement import NEVER, judge_agreement
+from capray.real.database_lookup import registered_databases
+from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import simulate
 
@@ -56,6 +60,20 @@ class ComparedMetric(NamedTuple):
     is_outside: bool | None
     precision: float = 0
     unknown_trials: int = 0
+
+
+def scenario_as_real_trial_began(scenario: Scenario, real: Record) -> Scenario:
+    """Return `scenario` with the settings for what the real servers chose by chance.
+
+    For example, a fault of Kafka's active controller causes a much longer outage than a fault of
+    another node, and real servers cannot be told whom to elect.
+    """
+    database = registered_databases().get(scenario.policy)
+    if not (
+        database and real.real and (chosen := database.settings_for_cluster(real.real.cluster))
+    ):
+        return scenario
+    return replace(scenario, settings={**scenario.settings, **chosen}).resolved()
 
 
 def simulate_rows(scenario: Scenario, first_seed: int) -> list[dict[str, Any]]:

@@ -203,6 +203,15 @@ class Database(ABC):
         """
         return {}
 
+    @classmethod
+    def settings_for_cluster(cls, facts: Mapping[str, str]) -> dict[str, Any]:
+        """Return the settings with which a simulation begins as a real cluster did.
+
+        `facts` is the result of `describe_cluster`. A comparison needs these settings if the servers
+        choose something by chance that the policy takes from a setting.
+        """
+        return {}
+
     async def operate(self) -> None:
         """Run a task of this node beside its servers, such as a failover tool, from time 0 on.
 

@@ -84,6 +84,7 @@ class NetworkActor:
         self.lulls: list[tuple[int, int, int]] = []
         # Faults can overlap, so a node recovers only when the last fault that holds it has ended.
         self.holds: Counter[tuple[int, str]] = Counter()
+        self.pauses: list[set[int]] = [set() for _ in node_actors]  # The faults that pause a node.
         self.isolating_rules: dict[int, int] = {}  # The rule that silences each lost host.
         self.origin_s, self.started_at = 0.0, ""
         self.cluster: dict[str, str] = {}  # The result of `Database.describe_cluster`.
@@ -156,13 +157,28 @@ class NetworkActor:
         self.links.block(rule, links)
         return rule
 
-    def hold(self, nodes: Sequence[int], state: str) -> None:
-        """Put nodes into the state `paused`, `crashed` or `host lost` until `release` is called."""
-        self.holds.update((node, state) for node in nodes)
-        if state == "paused":
-            self._call("pause", nodes=nodes)
-            return
+    def pause(self, nodes: Sequence[int], fault: int) -> None:
+        """Pause nodes until `resume` is called for the same fault, or until they crash.
+
+        As in the simulation, a node that is down has no process that could be paused.
+        """
+        running = [node for node in nodes if not self._is_down(node)]
+        for node in running:
+            self.pauses[node].add(fault)
+        self._call("pause", nodes=running)
+
+    def resume(self, nodes: Sequence[int], fault: int) -> None:
+        """End the pause of `fault`, and continue the nodes that no other fault has paused."""
+        free = [node for node in nodes if self.pauses[node] == {fault}]
         for node in nodes:
+            self.pauses[node].discard(fault)
+        self._call("resume", nodes=free)
+
+    def hold(self, nodes: Sequence[int], state: str) -> None:
+        """Put nodes into the state `crashed` or `host lost` until `release` is called."""
+        self.holds.update((node, state) for node in nodes)
+        for node in nodes:
+            self.pauses[node].clear()
             # Silence comes first, because the peers would otherwise see their connections close.
             if state == "host lost" and node not in self.isolating_rules:
                 others = range(self.scenario.nodes)
@@ -174,17 +190,15 @@ class NetworkActor:
         """End one hold on each node, and let the nodes recover that no other fault holds."""
         self.holds.subtract((node, state) for node in nodes)
         free = [node for node in nodes if not self.holds[node, state]]
-        if state == "paused":
-            self._call("resume", nodes=free)
-            return
         for node in free if state == "host lost" else ():
             self._power_on(node)
             self.links.remove(self.isolating_rules.pop(node))
-        free = [n for n in free if not self.holds[n, "crashed"] and not self.holds[n, "host lost"]]
-        self._call("restart", nodes=free)
-        self._call("pause", nodes=[node for node in free if self.holds[node, "paused"]])
+        self._call("restart", nodes=[node for node in free if not self._is_down(node)])
 
     # ---- internals -------------------------------------------------------------------------------
+    def _is_down(self, node: int) -> bool:
+        return bool(self.holds[node, "crashed"] or self.holds[node, "host lost"])
+
     def _call(self, method: str, *arguments: object, nodes: Iterable[int] | None = None) -> Any:
         """Call a method of `Node` on `nodes`, or on all nodes, and return the list of results."""
         chosen = range(self.scenario.nodes) if nodes is None else nodes

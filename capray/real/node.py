@@ -200,6 +200,7 @@ class Node:
         self.role = None
         self._stop_operator()
         self.servers.kill()
+        self.unpaused.set()  # A crash ends a pause.
         for attempt in self.attempts:  # A pending poll must not consume records that nobody sees.
             attempt.cancel()
         self.client.abort_pending(
@@ -229,8 +230,7 @@ class Node:
         """Continue the servers after `pause`."""
         self.servers.send_signal(signal.SIGCONT)
         self.unpaused.set()
-        if not self.outage:
-            self._start_operator()
+        self._start_operator()
 
     def _start_operator(self) -> None:
         self._stop_operator()

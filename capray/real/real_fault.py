@@ -115,9 +115,7 @@ class RealFault:
     def _block(self, links: Pairs) -> None:
         self.rules.append(self.network.block(links))
 
-    def _hold(self, nodes: tuple[int, ...], state: str) -> None:
-        self.network.hold(nodes, state)
-        self.undo_steps.append(partial(self.network.release, nodes, state))
+    def _note_affected_nodes(self, nodes: tuple[int, ...]) -> None:
         self.window.nodes = tuple(dict.fromkeys((*self.window.nodes, *nodes)))
         self._count({"processes": len(nodes)})
 
@@ -142,11 +140,16 @@ class RealFault:
 
     def crash(self, *nodes: int, host: bool = False) -> None:
         """Kill the servers of `nodes`. With `host`, their peers see only silence."""
-        self._hold(nodes, "host lost" if host else "crashed")
+        state = "host lost" if host else "crashed"
+        self.network.hold(nodes, state)
+        self.undo_steps.append(partial(self.network.release, nodes, state))
+        self._note_affected_nodes(nodes)
 
     def pause(self, *nodes: int) -> None:
         """Stop the servers of `nodes` with SIGSTOP."""
-        self._hold(nodes, "paused")
+        self.network.pause(nodes, self.index)
+        self.undo_steps.append(partial(self.network.resume, nodes, self.index))
+        self._note_affected_nodes(nodes)
 
     def worsen(self, where: str, **effects: Any) -> None:
         """Lose, delay, reorder or duplicate packets on the links that `where` names.

@@ -11,6 +11,7 @@ from support.mock_sandbox import mock_real_record, replace_sandbox
 from capray.commands import differential
 from capray.engines.engine import Engine, EngineConfig
 from capray.measures.inputs.leadership_spans import leaders_at
+from capray.real.comparison import scenario_as_real_trial_began
 from capray.real.plan import require_supported, simulate_first_leader
 from capray.scenario.scenario import from_dict
 from capray.scenario.toml_format import read_toml
@@ -75,3 +76,11 @@ def test_simulated_seeds_are_chosen_to_elect_the_same_leader_as_the_real_trial(m
     }
     assert leaders == set(leaders_at(real, 1_999_999))
     assert len({simulate_first_leader(scenario, seed) for seed in range(3)}) > 1
+
+
+def test_kafka_is_simulated_with_the_active_controller_of_the_real_trial():
+    scenario = from_dict({"policy": "kafka", "nodes": 3, "duration": "1s"})
+    record = mock_real_record(scenario, 0)
+    record.real = msgspec.structs.replace(record.real, cluster={"active controller": "node 1"})
+    assert scenario.policy_settings.first_controller(3) == 2
+    assert scenario_as_real_trial_began(scenario, record).policy_settings.first_controller(3) == 1

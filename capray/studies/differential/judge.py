@@ -13,7 +13,12 @@ from capray.errors import TrialFailure, TrialsFailed
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.measures.measure import measure
 from capray.plain_data import Row
-from capray.real.comparison import SIMULATED_SEEDS, ComparedMetric, compare_with_simulation
+from capray.real.comparison import (
+    SIMULATED_SEEDS,
+    ComparedMetric,
+    compare_with_simulation,
+    scenario_as_real_trial_began,
+)
 from capray.real.plan import simulate_first_leader
 from capray.real.stored_records import load_record
 from capray.record.record import Record
@@ -79,8 +84,11 @@ def judge_schedules(directory: Path, engine: Engine) -> list[ScheduleVerdict]:
     """
     results = Results(directory)
     manifest, rows = results.manifest(), list(results.ordered())
-    scenarios = [scenario_of_row(manifest, row) for row in rows]
     records = [load_record(directory, row["record"]) for row in rows]
+    scenarios = [
+        scenario_as_real_trial_began(scenario_of_row(manifest, row), record)
+        for row, record in zip(rows, records)
+    ]
     trials = [
         (number, seed)
         for number, both in enumerate(zip(scenarios, records))

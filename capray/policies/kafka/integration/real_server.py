@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import json
 import threading
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import cached_property
@@ -128,6 +128,11 @@ class Kafka(LogDatabase):
     async def describe_cluster(self) -> dict[str, str]:
         state = self.directory / "data/__cluster_metadata-0/quorum-state"
         return {"active controller": f"node {json.loads(state.read_text())['leaderId']}"}
+
+    @classmethod
+    def settings_for_cluster(cls, facts: Mapping[str, str]) -> dict[str, Any]:
+        controller = facts.get("active controller")
+        return {"active_controller": int(controller.removeprefix("node "))} if controller else {}
 
     async def write(self, key: str, value: str) -> int | None:
         done: Future[int | None] = Future()

@@ -107,7 +107,12 @@ class Patroni(Database):
             **dict.fromkeys(("listen-client-urls", "advertise-client-urls"), client_url),
         }
         etcd = [self.paths["etcd"], *(f"--{name}={value}" for name, value in flags.items())]
-        return [etcd, [self.paths["patroni"], "patroni.yml"]]
+        patroni = [self.paths["patroni"], "patroni.yml"]
+        # Patroni 4.1 exits if it loses etcd while it starts (`create_lease` in dcs/etcd3.py does not
+        # catch EtcdConnectionFailed). The model assumes systemd's `Restart=on-failure`. The first
+        # start has no such loop, so that an invalid setting is reported at once.
+        supervisor = ["/bin/sh", "-c", 'until "$@"; do sleep 0.1; done', "sh"]
+        return [etcd, [*supervisor, *patroni] if self.is_prepared else patroni]
 
     async def is_ready(self) -> bool:
         async with self._pool.borrow() as primary:
