@@ -51,21 +51,22 @@ SWEEP = Sweep(
 )
 
 
+def start_head(object_store_bytes: int):
+    """Return a Ray cluster on this machine that has only its head node."""
+    from ray.cluster_utils import Cluster
+
+    from capray.engines.ray_cluster import omit_usage_reporter
+
+    head = {"num_cpus": 2, "include_dashboard": False, "object_store_memory": object_store_bytes}
+    with omit_usage_reporter():
+        return Cluster(initialize_head=True, head_node_args=head, connect=False)
+
+
 class Machines:
     """A Ray cluster of several raylets on this machine, and the processes that are its own."""
 
     def __init__(self) -> None:
-        from ray.cluster_utils import Cluster
-
-        self.cluster = Cluster(
-            initialize_head=True,
-            head_node_args={
-                "num_cpus": 2,
-                "include_dashboard": False,
-                "object_store_memory": 400_000_000,
-            },
-            connect=False,
-        )
+        self.cluster = start_head(400_000_000)
         self.others = [self.add(), self.add()]
 
     def add(self) -> object:
@@ -372,23 +373,13 @@ def test_killing_drivers_and_machines_does_not_change_the_digest(
 def test_dead_ray_head_is_reported_and_the_sweep_can_resume_locally(tmp_path: Path) -> None:
     import tomllib
 
-    from ray.cluster_utils import Cluster
-
     (tmp_path / "survival.toml").write_text(TOML.replace("seeds = 130", "seeds = 600"))
     expected = run_sweep(
         sweep_from_dict(tomllib.loads((tmp_path / "survival.toml").read_text()), "survival"),
         tmp_path / "local",
         "local",
     )[0]
-    cluster = Cluster(
-        initialize_head=True,
-        head_node_args={
-            "num_cpus": 2,
-            "include_dashboard": False,
-            "object_store_memory": 200_000_000,
-        },
-        connect=False,
-    )
+    cluster = start_head(200_000_000)
     cluster.add_node(num_cpus=2, object_store_memory=200_000_000)
     arguments = [
         sys.executable,

@@ -15,12 +15,13 @@ import socket
 import sys
 import threading
 import time
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
 import ray
+from ray._private.node import Node
 from ray.job_config import JobConfig
 from ray.util import get_current_placement_group
 from ray.util.scheduling_strategies import (
@@ -69,9 +70,10 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
             os.environ.update({**FAST_START_VARIABLES, **os.environ})
             # The address "local" starts a new Ray even if another cluster runs on this machine.
             options |= {"address": "local", "include_dashboard": dashboard}
-            context = _start_with_retries(
-                lambda: ray.init(job_config=SameCaprayJobConfig(), **options)
-            )
+            with nullcontext() if dashboard else omit_usage_reporter():
+                context = _start_with_retries(
+                    lambda: ray.init(job_config=SameCaprayJobConfig(), **options)
+                )
             if dashboard:
                 _print_dashboard_address(context.dashboard_url)
         else:
@@ -87,6 +89,24 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
         threading.Thread(
             target=_exit_if_head_node_goes_silent, args=(_joined_address,), daemon=True
         ).start()
+
+
+@contextmanager
+def omit_usage_reporter() -> Iterator[None]:
+    """Keep a Ray head node that starts during the block from starting its API server.
+
+    Without a dashboard, that process runs only Ray's usage reporter, which sends requests to the
+    metadata services of three cloud providers even if reporting is disabled (`UsageStatsHead.run`
+    in Ray 2.60). Ray has no option for this, so the block replaces a private method, if it exists.
+    """
+    original = getattr(Node, "start_api_server", None)
+    if original is not None:
+        Node.start_api_server = lambda *_, **__: None
+    try:
+        yield
+    finally:
+        if original is not None:
+            Node.start_api_server = original
 
 
 class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
