@@ -119,8 +119,10 @@ class LivePageRenderer:
                     self.keep(upgrade_column_names(parse_json_line(line)))
 
     def draw(self, where: dict[str, Any], running: bool) -> None:
-        """Write the live report. `where` holds the sweep's trial counts."""
+        """Write the live report, if a trial has finished. `where` holds the sweep's trial counts."""
         rows = list(self.rows.values())
+        if not rows:
+            return
         has_timeline = self.is_small or self.records or not running
         trials = replay_featured_trials(self.manifest, rows, self.records) if has_timeline else []
         began = time.process_time()
@@ -176,7 +178,7 @@ def render_until_done(directory: Path, show: bool) -> None:
             continue
         missing = bool(drawer.missing)
         drawer.look()
-        if time.monotonic() >= due or (missing and not drawer.missing):
+        if drawer.rows and (time.monotonic() >= due or (missing and not drawer.missing)):
             drawn = lines.where["done"]
             drawer.draw(lines.where, running=True)
             if not drawer.missing:  # all points are shown, so give the sweep priority

@@ -211,3 +211,19 @@ def test_a_large_sweep_draws_its_figure_before_any_trial_is_simulated_again(
     renderer.draw_ahead()
     renderer.draw({"total": 8, "failed": 0}, running=True)
     assert "id=single" in renderer.page.read_text()
+
+
+def test_the_live_report_survives_a_sweep_whose_first_trial_is_slow(
+    half: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("capray.commands.support.live_page_process.MOST_POINTS", 3)
+    directory = shutil.copytree(half, tmp_path / "large", ignore=shutil.ignore_patterns("*.html"))
+    trials = (directory / "trials.jsonl").rename(tmp_path / "later.jsonl")
+    renderer = LivePageRenderer(directory)
+    renderer.look()
+    renderer.draw({"total": 8, "failed": 0}, running=True)
+    assert not renderer.page.exists()
+    trials.rename(directory / "trials.jsonl")
+    renderer.look()
+    renderer.draw({"total": 8, "failed": 0}, running=True)
+    assert status_of(renderer.page).startswith("4 of 8 trials")
