@@ -44,6 +44,8 @@ mysql replication=semisync | power | linearizable !converges
 mysql replication=semisync promote_after=5s | cut | !keeps-acknowledged
 mysql replication=group | cut | keeps-acknowledged !linearizable
 mysql replication=group group_replication_consistency=BEFORE | power | linearizable
+mysql replication=group group_replication_consistency=BEFORE routing=local | cut | linearizable
+mysql replication=group group_replication_consistency=BEFORE routing=local | crash | !linearizable
 """
 
 

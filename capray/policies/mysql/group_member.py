@@ -71,7 +71,7 @@ class GroupMember(Server):
         self.last_barrier = self.minority_ticks = self.tries_left = 0
         self.held: deque[tuple[int, Resume]] = deque()  # by the log position that they wait for
         self.is_joining = False
-        self.is_startup = False  # whether the latest attempt to join followed a restart
+        self.is_startup = False  # whether the server has restarted, and has not joined since
         self.partitioned_at = LONG_AGO_US  # when this member last lacked a majority
         self.recovery_us = RECOVERY_US
         for kind in (Alive, Xcom, Read, Learn, Join, Install):
@@ -110,10 +110,14 @@ class GroupMember(Server):
         """Hold a new transaction for as long as group_replication_consistency requires.
 
         At the levels BEFORE, AFTER and BEFORE_AND_AFTER, a member that is not ONLINE fails the
-        transaction instead.
+        transaction instead. No level applies to a restarted server until it has joined, because
+        initialize_plugin_and_join in plugin.cc registers the check only after the first view. A
+        real server (8.4.2) served its old data under BEFORE while its attempts to join failed.
         """
         is_primary = self.primary == self.owner.node
-        if self.state != ONLINE and (self.waits_before or self.waits_after):
+        if self.is_startup:
+            resume("")
+        elif self.state != ONLINE and (self.waits_before or self.waits_after):
             resume(NOT_ONLINE if is_read else MYSQL_READ_ONLY)
         elif self.waits_before:
             self.last_barrier += 1
@@ -194,7 +198,7 @@ class GroupMember(Server):
         if view.number:
             self.owner.counts(tuple(sorted(view.members)))
         if self.is_joining:
-            self.is_joining = False
+            self.is_joining = self.is_startup = False
             self.owner.never(self._join_failed)
             self._set_state(RECOVERING)
             self.owner.later(self._sample_us(self.recovery_us), self._finish_recovery)

@@ -12,7 +12,8 @@ semisynchronous replicas, or with single-primary Group Replication. It follows c
 - With `group`, a majority orders each commit, so no acknowledged write is lost. An unreachable
   primary is replaced after 21 to 22 s. The minority keeps serving stale reads unless
   `group_replication_consistency` is BEFORE or BEFORE_AND_AFTER. At those two levels, the failover
-  of a busy group can take a minute.
+  of a busy group can take a minute. A restarted server serves stale reads at every level until it
+  has joined the group.
 
 A source and its replicas have no failover of their own. With `promote_after`, an operator promotes
 the most advanced replica, and by default nothing fences the old source.
@@ -43,10 +44,9 @@ Simplifications:
   fail a statement or abort, depending on which file it cannot write.
 - A member that cannot hear the Paxos leader learns of commits from the other members' heartbeats,
   up to 1 s later, and cannot propose through them. A real member proposes in its own slots.
-- A restarted server stays read-only until it has joined its group, and at the levels BEFORE, AFTER
-  and BEFORE_AND_AFTER it rejects reads. MySQL's source enforces these levels only after a join, and
-  restores the configured read-only mode after a failed join. A real server outside its group may
-  therefore serve stale reads at every level, and accept writes unless `super_read_only` is set.
+- A restarted server stays read-only until it has joined its group. MySQL's source restores the
+  configured read-only mode after a failed join, so a real server outside its group may accept
+  writes unless `super_read_only` is set.
 - Servers cannot be added, removed or wiped.
 - Clients find the primary by trying all hosts, as libpq does. MySQL Router is not modelled.
 """

@@ -257,6 +257,22 @@ def test_consistency_before_or_after_prevents_stale_reads_on_a_secondary(
     assert send_request(link, 2, "read").result == value
 
 
+@pytest.mark.parametrize("level", ["BEFORE", "AFTER", "BEFORE_AND_AFTER"])
+def test_a_restarted_server_serves_stale_reads_at_every_level_until_it_joins(level: str) -> None:
+    link = group_cluster(consistency=level, member_expel_timeout="0s")
+    link.crash(2)
+    assert send_request(link, 0, "write", 2).outcome == "ok"
+    link.cut("2|0,1")
+    link.restart(2)
+    assert send_request(link, 2, "read").result == 1
+    assert send_request(link, 2, "write", 3).error.startswith("1290")
+    link.heal()
+    seconds_until(link, 2, "recovering")
+    assert send_request(link, 2, "read").error.startswith("3796")
+    seconds_until(link, 2, "follower")
+    assert send_request(link, 2, "read").result == 2
+
+
 def test_with_consistency_before_a_partitioned_member_fails_reads() -> None:
     link = group_cluster(consistency="BEFORE", unreachable_majority_timeout="9s")
     link.cut("0|1,2")

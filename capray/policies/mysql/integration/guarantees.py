@@ -88,7 +88,11 @@ class Guarantees(DatabaseGuarantees):
         if mode == "group":
             is_before = settings.group_replication_consistency in ("BEFORE", "BEFORE_AND_AFTER")
             name = "mysql group BEFORE" if is_before else "mysql group"
-            return self.entry_of(name)._replace(unclaimed=stalls)
+            entry = self.entry_of(name)._replace(unclaimed=stalls)
+            if not is_before or settings.routing == "primary":
+                return entry
+            stale = Claim("none", "reads at a restarted server that has not joined its group")
+            return entry._replace(claims={**entry.claims, "crash": stale, "power": stale})
         if settings.promote_after_us:
             return self.entry_of("mysql semisync, failover")._replace(unclaimed=stalls)
         claim = STRICTEST if settings.routing == "primary" else Claim("none", "reads at a replica")
