@@ -49,7 +49,7 @@ def run_while_ray_starts(
 ) -> Iterator[JobResult]:
     """Run `jobs` in child processes, and yield each result that is ready before Ray.
 
-    The jobs start in order, except that a job starts with the first job of its family. `start`
+    The jobs start in the order of their seeds, and those of the largest clusters first. `start`
     starts Ray. It is called when the jobs of the first seed have finished or after
     `LATEST_RAY_START_S`, unless no job is left. No job runs here if there are no more jobs than
     CPUs, or without `then`, because whole records are too large to send to the parent.
@@ -64,6 +64,8 @@ def run_while_ray_starts(
     families = group_jobs_by_shared_prefix(
         jobs, max(1, len(first_seed_keys) // (FAMILIES_PER_CPU * cpus))
     )
+    # A large cluster that started last would keep one CPU busy for seconds while the others idle.
+    families.sort(key=lambda family: (family[0].seed, -family[0].scenario.hosts))
     received: SimpleQueue[ChildMessage] = SimpleQueue()
     deadline = time.monotonic() + LATEST_RAY_START_S
     with _fork_trial_worker_processes(cpus, families, then, store.wanted, received) as any_is_alive:

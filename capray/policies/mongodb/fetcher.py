@@ -216,7 +216,10 @@ class Reporter:
         me = self.me
         if me.fetcher.source is not None:
             self.is_waiting, self.has_news = True, False
-            alive = (me.progress(), *(peer.progress for peer in me.peers.values() if peer.is_alive))
+            # This is `Peer.is_alive`, which would take a tenth of a trial's time on 25 nodes.
+            since = me.elapsed - me.settings.election_timeout_us
+            others = [peer.progress for peer in me.peers.values() if peer.heard > since]
+            alive = (me.progress(), *others)
             line = me.lines.to(me.fetcher.source.node, "reports")
             line.ask(self._take, REPORT_US, Report, me.term, alive)
 

@@ -72,20 +72,28 @@ class Peer:
         self.heard = me.elapsed
         me.later(me.stream.below(me.settings.heartbeat_interval_us), self.beat)
 
-    def tell(self, progress: Progress) -> bool:
+    def tell(self, progress: Progress, now: int | None = None) -> bool:
         """Record a report of the peer's oplog positions, and return whether any position advanced.
 
-        Every report also counts as a sign that the peer is alive.
+        Every report also counts as a sign that the peer is alive. A caller with many reports passes
+        the monotonic time `now`, because reading the clock would cost as much as the rest.
         """
-        self.heard, known = self.me.elapsed, self.progress
-        if progress != known:
-            self.progress = Progress(
+        self.heard, known = self.me.elapsed if now is None else now, self.progress
+        if progress == known:
+            return False
+        if (
+            progress.applied < known.applied
+            or progress.written < known.written
+            or progress.durable < known.durable
+        ):  # A forwarded report can be older than what a heartbeat has already shown.
+            progress = Progress(
                 self.node,
                 max(known.applied, progress.applied),
                 max(known.written, progress.written),
                 max(known.durable, progress.durable),
             )
-        return self.progress != known
+        self.progress = progress
+        return progress != known
 
     def beat(self) -> None:
         """Send a heartbeat now, and cancel the scheduled heartbeat."""

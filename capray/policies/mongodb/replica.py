@@ -357,10 +357,10 @@ class MongoDB(Replica):
 
     def _on_report(self, src: int, report: Report) -> None:
         self.answer(src, report, Noted, self.term)
-        has_news = False
+        has_news, now = False, self.elapsed
         for progress in report.members:
             if progress.member != self.node:
-                has_news |= self.peers[progress.member].tell(progress)
+                has_news |= self.peers[progress.member].tell(progress, now)
         if self.is_writable or has_news:
             self.progressed()
 
