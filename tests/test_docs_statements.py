@@ -1,13 +1,19 @@
 """Check the results and names that the manual states in its own words."""
 
 import re
+import tomllib
 
 import pytest
 from support.doc_pages import PAGES, ROOT
 
 from capray import Results, vocabulary
+from capray.measures.measure import measure
 from capray.play.site.incidents import chapters
 from capray.policies import POLICIES
+from capray.real.stored_records import load_record
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import simulate
+from capray.studies.partition_sweep import STANDBY_IN_MAJORITY as PATRONI_SYNC
 
 MANUAL = {page.name: page.read_text() for page in PAGES[1:]}
 
@@ -29,13 +35,28 @@ def test_partitions_shorter_than_the_timeout_cause_a_failover(trials):
 def test_the_explanation_of_patronis_difference_matches_the_stored_trials():
     def failovers_s(directory):
         rows = Results(ROOT / "results" / directory).rows()
-        own = (row for row in rows if row["label"] == "patroni, synchronous, standby in majority")
+        own = (row for row in rows if row["label"] == PATRONI_SYNC)
         return [row["failover_write_us"] / 1e6 for row in own]
 
     [real], simulated = failovers_s("main-experiment-real"), failovers_s("main-experiment")
     text = " ".join(MANUAL["validation.md"].split())
     assert f"took {real:.1f} s and theirs up to {max(simulated):.1f} s" in text
     assert "four of the ten" in text and sum(seconds > 34 for seconds in simulated) == 4
+
+
+def test_patronis_real_availability_is_explained_by_the_times_of_the_requests():
+    directory = ROOT / "results/main-experiment-real"
+    [row] = [row for row in Results(directory).rows() if row["label"] == PATRONI_SYNC]
+    record = load_record(directory, row["record"])
+    [fault], failover_us = record.faults, row["failover_write_us"]
+    majority = max(fault.groups, key=len)
+    sent = [
+        op for op in record.history if op.node in majority and fault.at <= op.invoke < fault.until
+    ]
+    late = [op for op in sent if op.invoke >= fault.at + failover_us]
+    shares = f"Only {len(late) / len(sent):.0%} of them fall into the {1 - failover_us / 60e6:.0%}"
+    assert shares in " ".join(MANUAL["validation.md"].split())
+    assert sum(op.type != "ok" for op in late) == 1
 
 
 def test_mongodb_majority_side_is_unavailable_with_nine_or_more_nodes(trials):
@@ -64,3 +85,10 @@ def test_docs_use_no_deprecated_option_or_fault_names():
     former = ["--fear", "--move", "--no-touch", "--end ", "gap_write<", "gap_write <"]
     former += [name for table in tables for name in table if "-" in name]
     assert [(page, name) for page, text in MANUAL.items() for name in former if name in text] == []
+
+
+def test_local_reads_explain_the_stale_reads_of_the_schedule_that_differs():
+    raw = tomllib.loads((ROOT / "results/differential/disagreements/cassandra-5.toml").read_text())
+    raw["settings"] |= {"endpoint_snitch": "gossiping_property_file", "dynamic_snitch": False}
+    stale = measure(simulate(from_dict(raw), 0))["stale_share_ordered"]
+    assert f"the model gives {stale:.0%} stale reads" in " ".join(MANUAL["validation.md"].split())
