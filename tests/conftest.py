@@ -4,6 +4,9 @@ pytest-xdist runs all tests of one file on the same worker, because they share t
 have simulated. All tests that need Ray share one worker too, and run first because they take
 longest. There is one more worker than CPU cores, because many tests wait for Ray or for a browser.
 
+Plain `pytest` leaves out the tests that are marked `extended`, so that it ends within five minutes.
+They run in CI, with CAPRAY_FULL=1, and whenever the command selects tests by path, marker or keyword.
+
 Property tests draw the same examples in every run and have no deadline. With CAPRAY_FULL=1, they
 draw many more examples at random.
 """
@@ -44,15 +47,30 @@ def pytest_xdist_auto_num_workers() -> int:
     return len(os.sched_getaffinity(0)) + 1 if sys.platform == "linux" else os.cpu_count() or 1
 
 
+def is_plain_run(config: pytest.Config) -> bool:
+    """Return whether the command selects no tests and does not ask for the long forms."""
+    option = config.option
+    return not (option.file_or_dir or option.markexpr or option.keyword or os.getenv("CAPRAY_FULL"))
+
+
+def pytest_terminal_summary(
+    terminalreporter: pytest.TerminalReporter, config: pytest.Config
+) -> None:
+    if is_plain_run(config):
+        terminalreporter.write_line("The extended tests were left out: run `pytest -m extended`.")
+
+
 @pytest.hookimpl(tryfirst=True)  # The groups must exist before xdist reads them.
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Order the tests, group those that must share a worker, and mark Ray's tests as slow."""
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Select and order the tests, group those that must share a worker, and mark the slow ones."""
+    if is_plain_run(config):
+        items[:] = [item for item in items if not item.get_closest_marker("extended")]
     items.sort(
         key=lambda item: item.path, reverse=True
     )  # This leaves many short files for the end.
     items.sort(key=lambda item: item.get_closest_marker("ray") is None)
     for item in items:
-        if item.get_closest_marker("ray"):
+        if item.get_closest_marker("ray") or item.get_closest_marker("extended"):
             item.add_marker(pytest.mark.slow)
         item.add_marker(
             pytest.mark.xdist_group("ray" if item.get_closest_marker("ray") else item.path.name)

@@ -12,7 +12,7 @@ from support.doc_pages import ROOT, code_blocks
 
 import capray
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 
 def shell(text: str) -> str:

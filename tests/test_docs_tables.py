@@ -49,7 +49,7 @@ from capray.sweep.grid import points
 from capray.sweep.run import build_default_row
 from capray.vocabulary import metric_column, metric_names
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 DOCS = ROOT / "docs"
 ANEW = "run: python tests/test_docs_tables.py"

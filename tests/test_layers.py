@@ -11,6 +11,8 @@ from typing import NamedTuple
 import pytest
 from support.layers import FILES, MAY_IMPORT, PACKAGE, PART_LAYERS
 
+pytestmark = pytest.mark.extended
+
 # These modules and folders re-export names from every layer, so they may import any layer.
 FACADES = {"__init__", "__main__", "_compat"}
 # The only imports that go against the order of the layers, by file. Each is made by name, when a

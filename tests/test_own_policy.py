@@ -18,6 +18,8 @@ from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
 
+pytestmark = pytest.mark.extended
+
 HERE = Path(__file__).parent
 
 
@@ -39,7 +41,6 @@ def test_the_guide_shows_the_policy_that_is_tested():
     assert "docs/own-policy.md" in (HERE.parent / "README.md").read_text()
 
 
-@pytest.mark.slow
 @unload_page_modules(HERE.parent / "docs" / "own-policy.md")
 def test_every_block_of_the_guide_runs(policy, monkeypatch, capsys, tmp_path):
     from support.command_line import run_cli

@@ -25,7 +25,7 @@ from capray.sweep.results import Results
 from capray.theme import DARK, LIGHT
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.extended,
     pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine"),
 ]
 ROOT = Path(__file__).parents[1]

@@ -35,7 +35,7 @@ from capray.sweep.results import Results
 from capray.sweep.run import rerun_row
 from capray.theme import percent
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 README, RESULTS = ROOT / "README.md", "results/main-experiment"
 MANUAL = ROOT / "docs" / "main-experiment.md"

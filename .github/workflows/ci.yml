@@ -28,9 +28,9 @@ jobs:
       fail-fast: false
       matrix:
         python: ["3.11"] # The oldest supported version runs every step.
-        steps: [lint types docs, releases, reproduce, floors, package, tests, real, browser]
+        steps: [lint types docs, releases, reproduce, floors, package, tests extended, real, browser]
         include: # The newest supported version must pass the tests and give the same results.
-          - { python: "3.14", steps: tests }
+          - { python: "3.14", steps: tests extended }
           - { python: "3.14", steps: reproduce }
     container:
       # .ci/run installs Debian's packages, and Ray keeps its objects in shared memory.

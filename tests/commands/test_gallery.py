@@ -20,7 +20,7 @@ from capray.play.site.story_presentation import load_presentation
 from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 ROOT = Path(__file__).parents[2]
 FEW = ("postgres-failover-in-43s", "lock-holder-stands-still")

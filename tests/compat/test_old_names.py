@@ -19,7 +19,7 @@ from capray._compat.renamed import RENAMED
 from capray.measures.definition import Definition
 from capray.report.pages.first_screen import build_sweep_overview
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 
 def run_python(*arguments):

@@ -18,7 +18,7 @@ from capray.play.player_page import render_player_page
 from capray.play.server import Server
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.extended,
     pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine"),
 ]
 NODE = "document.querySelectorAll('.ring')[{}].querySelector('[data-node=\"{}\"]')"

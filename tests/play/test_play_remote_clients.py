@@ -19,7 +19,7 @@ from capray.play.server import Server
 from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 INCIDENTS = Path(__file__).parents[2] / "experiments" / "incidents"
 WITH_PEOPLE = [

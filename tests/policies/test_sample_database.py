@@ -1,6 +1,5 @@
 """A separate package adds a whole database, as docs/adding-a-database.md describes."""
 
-import os
 import re
 import shutil
 
@@ -8,7 +7,7 @@ import pytest
 from support.doc_pages import ROOT, code_blocks
 from support.sample_database import SAMPLE, install_sample, run_commands
 
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("sample_database")]
+pytestmark = [pytest.mark.extended, pytest.mark.xdist_group("sample_database")]
 
 PAGE = code_blocks(ROOT / "docs" / "adding-a-database.md")
 SMALL = "--nodes 3 --rate 2 --engine local"
@@ -79,12 +78,3 @@ def test_the_choose_command_recommends_configuration_file_lines(outputs):
 def test_the_manual_shows_the_files_of_the_package():
     shown = {block.file: block.text for block in PAGE if block.file}
     assert shown and shown == {file: (SAMPLE / file).read_text() for file in shown}
-
-
-@pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="takes a minute")
-def test_the_commands_of_the_manual_succeed(directory):
-    (directory / "tests").symlink_to(ROOT / "tests")
-    [lines] = [block.text.splitlines() for block in PAGE if block.language == "sh"]
-    simulated = [line for line in lines if line.startswith("capray ") and "engine real" not in line]
-    results = run_commands(directory, {line: line.removeprefix("capray ") for line in simulated})
-    assert len(results) == 5 and {line: out for line, (code, out) in results.items() if code} == {}

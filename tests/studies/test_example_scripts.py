@@ -14,6 +14,8 @@ import capray
 from capray.commands.support import experiment_script_cli
 from capray.sweep.grid import build_trial_scenario, points
 
+pytestmark = pytest.mark.extended
+
 EXPERIMENTS = Path(__file__).parents[2] / "experiments"
 EXAMPLES = ("by_partition_duration", "by_cluster_size", "cassandra_repair", "timeout_vs_failover")
 
@@ -23,7 +25,6 @@ def run_script(monkeypatch: pytest.MonkeyPatch, name: str, *options: str) -> Non
     runpy.run_path(str(EXPERIMENTS / f"{name}.py"), run_name="__main__")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_an_example_runs_its_trials_and_plots_every_database(name, monkeypatch, tmp_path):
     run_script(monkeypatch, name, "--scale", "ci", "--engine", "local", "--out", str(tmp_path))
@@ -60,7 +61,6 @@ def test_an_example_uses_only_the_public_api(name):
     assert not any(isinstance(node, ast.ImportFrom) and "capray" in node.module for node in nodes)
 
 
-@pytest.mark.slow
 def test_cassandra_replicas_converge_with_hinted_handoff_but_not_without_any_repair():
     script = runpy.run_path(str(EXPERIMENTS / "cassandra_repair.py"))
     sweep = script["build_sweep"](False)

@@ -44,7 +44,7 @@ from capray.studies.pbs.study import (
 )
 from capray.sweep.compare import compare_rows
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 
 def measured(fit: str, n: int, r: int, w: int, samples: int, asked=(), seed: int = 0) -> dict:

@@ -28,7 +28,7 @@ from capray.studies.framework.measured_vs_published import Answer
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.import_runs import read_real_server_record, read_real_server_run_index
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 ROOT = Path(__file__).parents[2]
 INDEX: dict[str, dict[str, Any]] = read_real_server_run_index(REAL_SERVERS)

@@ -11,7 +11,7 @@ from capray.studies.mongodb.real_data import REAL, SOURCES
 from capray.studies.mongodb.study import CHOICES, answers, page, row_of, sweep_of
 from capray.sweep.grid import build_trial_scenario, points
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 FULL = bool(os.environ.get("CAPRAY_FULL"))
 

@@ -11,7 +11,7 @@ from capray.studies.framework.study import draw
 from capray.studies.pacelc import trials as pacelc
 from capray.sweep.run import run_sweep
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 NAMES = ["zookeeper", "etcd", "etcd lease reads", "cassandra ONE", "cassandra SERIAL", "crdt"]
 

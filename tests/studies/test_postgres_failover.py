@@ -14,7 +14,7 @@ from capray.studies.postgres_failover.real_data import REAL, RealMeasurement
 from capray.studies.postgres_failover.study import MEASURED, STUDY
 from capray.sweep.grid import build_trial_scenario, points
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 # a turn of Patroni's loop, 0 to 10 s, and a start of PostgreSQL, 3 to 12 s, are chance
 CHANCE_S = 15

@@ -28,7 +28,7 @@ from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 ROOT = Path(__file__).parents[2]
 FULL = bool(os.environ.get("CAPRAY_FULL"))

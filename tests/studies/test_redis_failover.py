@@ -15,6 +15,8 @@ from capray.studies.framework.measured_vs_published import Answer
 from capray.studies.framework.study import StudyResults, read_study_results
 from capray.sweep.run import run_sweep
 
+pytestmark = pytest.mark.extended
+
 ROOT = Path(__file__).parents[2]
 SCRIPT = ROOT / "experiments" / "redis_failover.py"
 
@@ -37,7 +39,6 @@ def answers(tmp_path_factory: pytest.TempPathFactory) -> list[Answer]:
     return found.answers
 
 
-@pytest.mark.slow
 def test_lost_writes_match_jepsens_split_brain_formula(answers: list[Answer]) -> None:
     """The arithmetic of Jepsen's split brain (experiments/redis_failover.py): r x 2 D beside, r x
     (2 D + 3 T) outside; with min-replicas-to-write, max-lag + 1 s in place of D."""
@@ -91,7 +92,6 @@ def test_an_invalid_option_gives_a_single_line_error_and_exit_code_2(tmp_path: P
     ), done.stderr
 
 
-@pytest.mark.slow
 def test_simulated_lost_writes_match_real_redis_within_8_percent(tmp_path: Path) -> None:
     """Redis 7.0.15, cut for 20 s: 368 to 432 with clients beside their nodes (5 runs), 607 with
     clients outside of the cut."""

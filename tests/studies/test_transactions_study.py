@@ -18,6 +18,8 @@ from capray.studies.transactions.real_data import MEASUREMENTS, MEASURES
 from capray.studies.transactions.study import STUDY
 from capray.sweep.grid import build_trial_scenario, points
 
+pytestmark = pytest.mark.extended
+
 SWEEP = STUDY.sweep(Namespace(part=None, scale="default"))
 POINTS = {point.variant.label: point for point in points(SWEEP)}
 MEDIANS = {real.scenario["configuration"]: real.medians for real in MEASUREMENTS.measurements}
@@ -84,7 +86,6 @@ def test_a_commit_still_waiting_at_the_old_primary_has_an_unknown_outcome() -> N
     assert max(unknown) >= 4 and STUDY.row_of(scenario, record)["unknown"] == len(unknown)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("label", "measure", "slack"),
     [

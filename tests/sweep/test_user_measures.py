@@ -91,6 +91,7 @@ long = pytest.mark.skipif(
         pytest.param("mixed", marks=[pytest.mark.ray, long]),
     ],
 )
+@pytest.mark.extended
 def test_an_error_in_a_custom_metric_names_its_line_and_fails_only_that_trial(
     mine, tmp_path, engine, request
 ):

@@ -64,7 +64,7 @@ def python(folder, *words, path=()):
     )
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_results_of_code_defined_in_a_script_can_be_reproduced_elsewhere(tmp_path):
     mine, colleague = tmp_path / "mine", tmp_path / "colleague"
     mine.mkdir()

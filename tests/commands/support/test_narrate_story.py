@@ -517,6 +517,7 @@ def test_invalid_expectation_gives_exit_code_2_and_writes_no_files(
 
 
 @pytest.mark.ray
+@pytest.mark.extended
 def test_story_gives_the_same_digest_on_ray_actors(shared_ray: None) -> None:
     from capray.engines.engine import run as run_on
 

@@ -128,6 +128,7 @@ def test_same_actor_fleet_runs_clusters_of_several_sizes(fleet: object) -> None:
     assert ray.get(fleet.network.state.remote())["hosts"] == 3  # type: ignore[attr-defined]
 
 
+@pytest.mark.extended
 def test_several_nodes_can_share_an_actor_without_changing_the_digest() -> None:
     fleet = fleets.Fleet(nodes_per_actor=3)
     try:
@@ -176,6 +177,7 @@ def test_a_node_actor_that_dies_is_replaced_and_only_its_trials_are_run_again(
     assert after[1] != pids[1] and (after[0], after[2]) == (pids[0], pids[2])
 
 
+@pytest.mark.extended
 def test_a_network_actor_that_dies_is_replaced_with_its_fleet(fleet: object) -> None:
     pid = ray.get(fleet.network.process_id.remote())  # type: ignore[attr-defined]
     found, wanted = run_while_killing(fleet, pid)
@@ -192,6 +194,7 @@ def story(cluster: Cluster) -> Cluster:
     return cluster.restart(1).pause(2).advance("500ms").resume(2).advance("2s")
 
 
+@pytest.mark.extended
 def test_interactive_cluster_gives_the_same_digest_on_actors() -> None:
     here = story(Cluster("abd", nodes=3, seed=5, deadline="300ms"))
     with Cluster("abd", nodes=3, seed=5, deadline="300ms", engine="actors") as there:

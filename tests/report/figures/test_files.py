@@ -24,7 +24,7 @@ from capray.report.figures.for_print import as_csv, build_print_figures
 from capray.report.plot_series import normalize_rows
 from capray.sweep.results import Results
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 RESULTS = Path(__file__).parents[3] / "results" / "ci-partition-sweep"
 SVG = '<svg viewBox="0 0 372 100" width="372" height="100" font-family="{}"></svg>'

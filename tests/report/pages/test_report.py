@@ -27,7 +27,7 @@ from capray.sweep.grid import Grid, Sweep, Variant, build_trial_scenario, coordi
 from capray.sweep.run import build_sweep_manifest
 from capray.sweep.trial_replay import format_toml, replay_command
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 S = 1_000_000
 SWEEP = Sweep(

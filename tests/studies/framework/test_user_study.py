@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from support.doc_pages import ROOT, code_blocks
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 PAGE = ROOT / "docs" / "python.md"
 Typed = Callable[..., tuple[int, str]]

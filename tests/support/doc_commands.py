@@ -1,0 +1,71 @@
+"""Find out which programs the shell blocks of a page call, and with which arguments."""
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+from typing import NamedTuple
+
+from support.doc_pages import PAGES, ROOT, code_blocks
+
+PAGES_WITH_COMMANDS = [
+    page for page in PAGES if any(block.language == "sh" for block in code_blocks(page))
+]
+# Several pages use the files that these pages show.
+SHARED_FILES = {
+    block.file: block.text
+    for page in ("scenarios.md", "researchers.md", "own-policy.md")
+    for block in code_blocks(ROOT / "docs" / page)
+    if block.file
+}
+_PROGRAMS = ("capray", "python", "python3", "pip", "ray")
+_STAND_IN = """#!/bin/sh
+printf '%s\\0' "$PYTHONPATH" "${0##*/}" "$@" >> "$CALLS"
+printf '\\036' >> "$CALLS"
+"""
+
+
+class Call(NamedTuple):
+    """One call of a program, with the value that the command gives to `PYTHONPATH`."""
+
+    python_path: str
+    program: str
+    arguments: list[str]
+
+
+def record_calls(page: Path, folder: Path, shell: str = "bash") -> list[Call]:
+    """Run the page's shell blocks in `folder` with stand-ins for the programs, and list the calls."""
+    for name in _PROGRAMS:
+        for place in ("bin", ".venv/bin", ".venv-c/bin"):
+            path = folder / place / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(_STAND_IN)
+            path.chmod(0o755)
+    log = folder / f"calls.{shell}"
+    log.unlink(missing_ok=True)
+    text = "\n".join(block.text for block in code_blocks(page) if block.language == "sh")
+    path = f"{folder / 'bin'}{os.pathsep}{os.environ['PATH']}"
+    options = ["-f", "-e"] if shell == "zsh" else ["-e"]
+    subprocess.run(
+        [shell, *options, "-c", text],
+        env={"PATH": path, "CALLS": str(log), "HOME": str(folder), "PYTHONPATH": ""},
+        cwd=folder,
+        check=True,
+    )
+    lines = (line.split("\0")[:-1] for line in log.read_text().split("\036")[:-1])
+    return [Call(python_path, program, rest) for python_path, program, *rest in lines]
+
+
+def prepare_folder_like_a_clone(page: Path, folder: Path) -> None:
+    """Give `folder` the parts of a clone that commands name, and the files that the page shows."""
+    (folder / "tests").symlink_to(ROOT / "tests")
+    (folder / "docs").symlink_to(ROOT / "docs")
+    (folder / "experiments").mkdir()
+    for sweep in (ROOT / "experiments").glob("*.toml"):
+        shutil.copy(sweep, folder / "experiments")
+    files = SHARED_FILES | {block.file: block.text for block in code_blocks(page) if block.file}
+    if page.name == "researchers.md":  # This page calls the reader's own sweep file `mine.toml`.
+        files["mine.toml"] = files["sweep.toml"]
+    for name, text in files.items():
+        if "/" not in name:  # The others are excerpts from tests/sample_database.
+            (folder / name).write_text(text)
