@@ -242,7 +242,10 @@ def _choose_lines(
 
 
 def _build_default_columns(rows: Sequence[Row], axes: Sequence[CurveAxis]) -> list[list[Panel]]:
-    """Return the panels of availability by side, stale reads and lost writes, for each axis."""
+    """Return the main figure's columns for availability, stale reads and lost writes.
+
+    Each metric gets one panel for each x axis, such as the partition duration and the cluster size.
+    """
     lost = default_metrics(rows)[-1]
     if axes[0].name != NODES and any(row.get(ALL_LOST_WRITES.column) is not None for row in rows):
         lost = ALL_LOST_WRITES  # The number of clients is fixed, so counts are comparable.

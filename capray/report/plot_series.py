@@ -316,7 +316,11 @@ def describe_missing(rows: Sequence[Row], column: str) -> str:
 
 
 def history_only_column(column: str) -> str:
-    """Return the name of the metric's variant that does not need the database's order of writes."""
+    """Return the column that measures the same as `column` from the clients' history alone.
+
+    A column with `_ordered` in its name also uses the order in which the database applied the
+    writes, which an imported history lacks.
+    """
     return column.replace("_ordered", "")
 
 

@@ -179,7 +179,9 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 def answer(trials: polars.DataFrame) -> str:
-    """Say how many writes each database accepted during the partition, and how stale it became."""
+    """Say what fraction of writes each database accepted during the partition, and what fraction of
+    its reads was stale.
+    """
     cut = trials.filter(trials["duration_us"] > 0)
     phrases = []
     for choice, policy, _, _ in CHOICES:

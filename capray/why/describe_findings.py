@@ -106,7 +106,9 @@ def _describe_evidence(why: Why) -> str:
 
 
 def _format_fraction(point: ForkResult, did: str = "") -> str:
-    """Format the failing forks of a point, as in "3 of 10 did (95% CI: 11% to 60%)"."""
+    """Say how many of the forks from one instant reproduced the failure, as in "3 of 10 did (95%
+    CI: 11% to 60%)".
+    """
     if not point.runs:
         return f"all{did}"
     low, high = point.range

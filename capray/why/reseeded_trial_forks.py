@@ -101,7 +101,7 @@ class ForkRunner:
             return error_text(error)
 
     def _wait_for_oldest(self) -> int:
-        """Wait for the oldest running fork, and return its count."""
+        """Wait for the oldest running fork, and return the result of `self.count` for its record."""
         process, pipe = self.under_way[0]
         with open(pipe, "rb", closefd=False) as answer:
             payload = answer.read()

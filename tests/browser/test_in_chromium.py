@@ -106,7 +106,7 @@ class Visitor:
         self.click_within(f"{buttons}.find((one) => one.textContent === 'Cut off')")
 
     def steps(self):
-        """Of the story on stage, once there are any."""
+        """Return those of the story in the player, once there are any."""
         lines = f"{PLAYER}?.page?.shown.scenes.map((scene) => scene.words).join(';')"
         return self.wait(lines).split(";")
 
@@ -136,7 +136,7 @@ def visitor(monkeypatch):
 
 def test_share_link_restores_a_partition_made_on_the_page(visitor, place):
     visitor.open(f"{place}/play.html#policy=etcd&policy=abd&nodes=5")
-    assert "starting" in visitor.text("stage")
+    assert "starting" in visitor.text("viewer")
     visitor.cut_off_a()
     assert visitor.steps() == ["partition A|B,C,D,E"]
     films = visitor.browser.js(f"return {PLAYER}.page.shown.stores.map((one) => one.film.faults)")
@@ -156,7 +156,7 @@ def test_shared_counterexample_link_runs_its_code_only_after_a_click(visitor, pl
     visitor.wait(f"{PLAYER}.page.step === {len(steps) - 1}")  # it plays by itself
     visitor.open(visitor.link("told"))
     assert visitor.browser.js("return globalThis.own.carrier.start()") == ""
-    assert "Run the code" in visitor.text("stage") and visitor.text("printed") == ""
+    assert "Run the code" in visitor.text("viewer") and visitor.text("printed") == ""
     visitor.press("run")
     assert visitor.steps() == steps and "it runs" in visitor.text("printed")
     visitor.press("run", FIXED_SAMPLE)

@@ -114,7 +114,7 @@ def test_gallery_opened_from_disk_can_be_clicked_through_in_a_browser(site: Path
         browser.size(1300, 1000)
         browser.js("document.querySelector('.watch').click()")
         frames = browser.js(
-            "return moments.map(() => { const said = moments[at].innerText;"
+            "return frames.map(() => { const said = frames[at].innerText;"
             "document.querySelector('[data-by=\"1\"]').click(); return said; })"
         )
         assert "West takes over." in "".join(frames) and "No: 1 write was lost" in frames[-1]

@@ -1,4 +1,4 @@
-"""`capray play`: films are the stories' own trials, and the server answers its own page alone."""
+"""`capray play`: animations are the stories' own trials, and the server answers its own page alone."""
 
 from __future__ import annotations
 
@@ -43,17 +43,17 @@ STEPS = ["1s write x = 1 at A", "2s cut A|B,C", "3s write x = 2 at A", "4s write
 
 
 def test_saved_interactive_session_replays_with_the_same_digest(tmp_path: Path) -> None:
-    stage = build_session_from_file(None, [], [], {})
+    session = build_session_from_file(None, [], [], {})
     steps = [*STEPS, "15.5s heal", "16s read x at A"]
-    saved, shown = stage.save(steps, 40 * S), stage.show(steps, 40 * S)
+    saved, shown = session.save(steps, 40 * S), session.show(steps, 40 * S)
     (tmp_path / "by-hand.toml").write_text(saved.toml)
     for title, variant in ((STRICT, ""), (EAGER, "one")):
         story = read_story(tmp_path / "by-hand.toml", variant)
         record = simulate(story.scenario(), story.seed)
         command = "capray run story.toml" + (f" --variant {variant}" if variant else "")
         assert record.digest() == saved.digests[command] and record.end >= 40 * S
-        film = next(store["film"] for store in shown.stores if store["title"] == title)
-        seen = [(op.node, op.f, op.value, op.at, op.type, op.result) for op in film.asked]
+        animation = next(store["film"] for store in shown.stores if store["title"] == title)
+        seen = [(op.node, op.f, op.value, op.at, op.type, op.result) for op in animation.asked]
         assert seen == [
             (op.node, op.f, op.value, op.invoke, op.type, op.result) for op in record.history
         ]
@@ -62,7 +62,7 @@ def test_saved_interactive_session_replays_with_the_same_digest(tmp_path: Path) 
 @pytest.mark.slow
 def test_editing_the_steps_gives_the_same_animation_as_a_fresh_session() -> None:
     """What a camera takes over from the one before is what it would have seen itself."""
-    stage = build_session_from_file(None, ["etcd"], [], {})
+    session = build_session_from_file(None, ["etcd"], [], {})
     for steps, until in (
         (STEPS, 0),
         (STEPS, 30 * S),
@@ -72,20 +72,20 @@ def test_editing_the_steps_gives_the_same_animation_as_a_fresh_session() -> None
         (STEPS[:1], 60 * S),
     ):
         fresh = build_session_from_file(None, ["etcd"], [], {}).show(steps, until)
-        assert msgspec.json.encode(stage.show(steps, until)) == msgspec.json.encode(fresh)
+        assert msgspec.json.encode(session.show(steps, until)) == msgspec.json.encode(fresh)
 
 
 def test_session_sends_no_requests_beyond_its_steps() -> None:
     """Nor does the past change when somebody does ask."""
-    stage = build_session_from_file(None, ["etcd"], [], {})
+    session = build_session_from_file(None, ["etcd"], [], {})
     for steps, asked in (["1s cut A|B,C"], 0), (["1s cut A|B,C", "2s read x at A"], 1):
-        assert len(stage.show(steps).stores[0]["film"].asked) == asked
+        assert len(session.show(steps).stores[0]["film"].asked) == asked
 
 
 def test_kafka_session_starts_with_an_empty_cluster_instead_of_the_lesson() -> None:
-    stage = build_session_from_file(None, ["kafka"], [], {})
-    assert not stage.show().scenes
-    [sent] = stage.show(["9s write x = ann at A"]).stores[0]["film"].asked
+    session = build_session_from_file(None, ["kafka"], [], {})
+    assert not session.show().scenes
+    [sent] = session.show(["9s write x = ann at A"]).stores[0]["film"].asked
     assert (sent.f, sent.type) == ("append", "ok")
 
 
@@ -93,15 +93,15 @@ def test_kafka_session_starts_with_an_empty_cluster_instead_of_the_lesson() -> N
 @pytest.mark.parametrize("policy", [one for one in POLICIES if not load(one).keeps_logs(None)])
 def test_lesson_can_be_animated_with_every_policy(policy: str) -> None:
     shown = build_session_from_file(None, [policy], [], {}).show()
-    film = shown.stores[0]["film"]
-    assert len(film.asked) == 5 and all(op.ended is not None for op in film.asked)
-    assert all(look.doing for looks in film.looks for look in looks if look.up)
-    assert film.judged.linearizable in ("valid", "invalid")
+    animation = shown.stores[0]["film"]
+    assert len(animation.asked) == 5 and all(op.ended is not None for op in animation.asked)
+    assert all(look.doing for looks in animation.looks for look in looks if look.up)
+    assert animation.judged.linearizable in ("valid", "invalid")
 
 
 def test_animation_explains_a_write_rejected_for_lack_of_a_leader() -> None:
-    film = build_session_from_file(None, ["zookeeper"], [], {}).show().stores[0]["film"]
-    refused = next(op for op in film.asked if op.value == "ann")
+    animation = build_session_from_file(None, ["zookeeper"], [], {}).show().stores[0]["film"]
+    refused = next(op for op in animation.asked if op.value == "ann")
     assert (refused.type, refused.side) == ("fail", "0")
     assert refused.why == LEADERLESS.format(", so it refuses writes and reads")
     assert refused.then.startswith("had no leader, so it refused writes and reads: to choose one")
@@ -124,8 +124,8 @@ def test_each_policy_explains_why_the_isolated_clients_write_fails() -> None:
         ),
     }
     for policy, reasons in told.items():
-        film = build_session_from_file(None, [policy], [], {}).show().stores[0]["film"]
-        assert tuple(op.why for op in film.asked if op.value in ("ann", "bob")) == reasons
+        animation = build_session_from_file(None, [policy], [], {}).show().stores[0]["film"]
+        assert tuple(op.why for op in animation.asked if op.value in ("ann", "bob")) == reasons
 
 
 @pytest.mark.parametrize(
@@ -185,15 +185,16 @@ def test_lesson_demonstrates_the_cap_theorem() -> None:
         store["film"] for store in build_session_from_file(None, [], [], {}).show().stores
     )
     told = [
-        [(op.value, op.type) for op in film.asked if op.side] for film in (zookeeper, cassandra)
+        [(op.value, op.type) for op in animation.asked if op.side]
+        for animation in (zookeeper, cassandra)
     ]
     assert told == [
         [("ann", "fail"), ("bob", "ok"), (None, "fail")],
         [("ann", "ok"), ("bob", "ok"), (None, "ok")],
     ]
-    assert {looks[-1].holds["seat"] for film in (zookeeper, cassandra) for looks in film.looks} == {
-        "bob"
-    }
+    assert {
+        looks[-1].holds["seat"] for animation in (zookeeper, cassandra) for looks in animation.looks
+    } == {"bob"}
     assert zookeeper.judged.linearizable == "valid"
     assert cassandra.judged.linearizable == "invalid"
     assert [cassandra.asked[i].value for i in cassandra.judged.broken.operations] == [
@@ -216,16 +217,16 @@ def test_read_concurrent_with_a_write_has_two_linearizable_results() -> None:
 
 
 def test_compared_databases_use_the_policies_and_settings_of_the_command_line() -> None:
-    stage = build_session_from_file(
+    session = build_session_from_file(
         None,
         ["cassandra", "cassandra", "zookeeper"],
         ["read_consistency=ONE", "2.read_consistency=QUORUM"],
         {"nodes": 5},
     )
-    assert [store.title for store in stage.stores] == ["Cassandra", "cassandra-2", "ZooKeeper"]
-    levels = [store.story.setup["settings"].get("read_consistency") for store in stage.stores]
+    assert [store.title for store in session.stores] == ["Cassandra", "cassandra-2", "ZooKeeper"]
+    levels = [store.story.setup["settings"].get("read_consistency") for store in session.stores]
     assert levels == ["ONE", "QUORUM", None]
-    assert not stage.lines and len(stage.show().stores[0]["film"].names) == 5
+    assert not session.lines and len(session.show().stores[0]["film"].names) == 5
 
 
 def test_story_variants_are_shown_side_by_side(tmp_path: Path) -> None:
@@ -290,9 +291,9 @@ def test_player_page_is_self_contained_and_makes_no_network_requests() -> None:
 
 
 def test_story_text_cannot_inject_a_script_into_the_page() -> None:
-    stage = build_session_from_file(None, ["abd"], [], {})
+    session = build_session_from_file(None, ["abd"], [], {})
     text = render_player_page(
-        stage.show(['1s write x = "</script><script>alert(1)</script>" at A'])
+        session.show(['1s write x = "</script><script>alert(1)</script>" at A'])
     )
     data = text.split('id="shown">')[1].split("</script>")[0]
     assert "alert(1)" in data and json.loads(data)["scenes"][0]["do"] == "write"
@@ -300,9 +301,9 @@ def test_story_text_cannot_inject_a_script_into_the_page() -> None:
 
 # ---- the server ----------------------------------------------------------------------------------
 @contextmanager
-def served(stage: PlayerSession) -> Iterator[Server]:
+def served(session: PlayerSession) -> Iterator[Server]:
     """A server of one's own, on a free port of the loopback interface."""
-    with Server(stage) as server:
+    with Server(session) as server:
         thread = Thread(target=server.serve_forever, kwargs={"poll_interval": 0.02})
         thread.start()
         try:
@@ -377,10 +378,10 @@ def test_animation_shows_a_partition_that_the_node_has_not_yet_detected() -> Non
 def test_zookeeper_follower_serves_reads_until_detecting_the_loss_of_its_leader() -> None:
     """Reads too: so no request's need to agree is the reason."""
     steps = ["1s write x = 1 at A", "3s cut A|B,C", "4s read x at A", "16s read x at A"]
-    film = build_session_from_file(None, ["zookeeper"], [], {}).show(steps).stores[0]["film"]
-    assert [(op.type, op.result) for op in film.asked[1:]] == [("ok", 1), ("fail", None)]
+    animation = build_session_from_file(None, ["zookeeper"], [], {}).show(steps).stores[0]["film"]
+    assert [(op.type, op.result) for op in animation.asked[1:]] == [("ok", 1), ("fail", None)]
     said = [
-        next(look.doing for look in reversed(film.looks[0]) if look.at <= at)
+        next(look.doing for look in reversed(animation.looks[0]) if look.at <= at)
         for at in (2 * S, 4 * S, 16 * S)
     ]
     assert said == [
@@ -405,20 +406,20 @@ def test_explanations_are_converted_to_the_past_tense(says: str, told: str) -> N
 
 
 def test_step_comments_are_saved_with_the_story(tmp_path: Path) -> None:
-    stage = build_session_from_file(None, [], [], {})
-    (tmp_path / "lesson.toml").write_text(stage.save(stage.lines).toml)
+    session = build_session_from_file(None, [], [], {})
+    (tmp_path / "lesson.toml").write_text(session.save(session.lines).toml)
     again, first = (
         build_session_from_file(tmp_path / "lesson.toml", [], [], {}).show(),
-        stage.show(),
+        session.show(),
     )
     assert again.opening == first.opening and again.scenes == first.scenes
     assert first.scenes[-1].remark.endswith("that is the CAP theorem.")
-    assert stage.save(stage.lines).toml == lesson_again(stage, tmp_path / "lesson.toml")
+    assert session.save(session.lines).toml == lesson_again(session, tmp_path / "lesson.toml")
 
 
-def lesson_again(stage: PlayerSession, file: Path) -> str:
-    """The file that a saved story's own stage saves."""
-    return build_session_from_file(file, [], [], {}).save(stage.lines).toml
+def lesson_again(session: PlayerSession, file: Path) -> str:
+    """The file that a saved story's own session saves."""
+    return build_session_from_file(file, [], [], {}).save(session.lines).toml
 
 
 def test_variant_with_its_own_steps_is_not_shown_side_by_side(tmp_path: Path) -> None:
@@ -442,10 +443,10 @@ def test_changing_the_steps_drops_the_expectations_from_the_saved_story(tmp_path
         'policy = "abd"\nnodes = 3\nsteps = "1s write x = 1 at A, expect ok"\nexpect = "linearizable"\n'
         '[variants.cassandra]\npolicy = "cassandra"\nexpect = "sequential"\n'
     )
-    stage = build_session_from_file(file, [], [], {})
-    as_a_page_writes = [scene.line for scene in stage.show().scenes]
-    assert stage.save(as_a_page_writes).toml.count("expect") == 3
-    saved = stage.save([*stage.lines, "2s read x at B"]).toml
+    session = build_session_from_file(file, [], [], {})
+    as_a_page_writes = [scene.line for scene in session.show().scenes]
+    assert session.save(as_a_page_writes).toml.count("expect") == 3
+    saved = session.save([*session.lines, "2s read x at B"]).toml
     assert "expect" not in saved and "write x = 1 at A\n" in saved
 
 
@@ -461,8 +462,8 @@ def test_page_bundles_every_javascript_module() -> None:
 
 def test_exception_in_a_custom_policy_gives_status_500_and_a_one_line_error(capsys: Any) -> None:
     steps = [f"{second}s read x at A" for second in (1, 2, 3)]
-    stage = build_session_from_file(None, ["support.failing_policy:Failing"], [], {"nodes": 4})
-    with served(stage) as server:
+    session = build_session_from_file(None, ["support.failing_policy:Failing"], [], {"nodes": 4})
+    with served(session) as server:
         assert ask(server, "POST", "/films", {"steps": steps[:2]})[0] == 200
         status, text = ask(server, "POST", "/films", {"steps": steps})
         assert status == 500 and "RuntimeError: the third request is too much" in text
@@ -471,11 +472,11 @@ def test_exception_in_a_custom_policy_gives_status_500_and_a_one_line_error(caps
 
 
 def test_occupied_or_invalid_port_is_rejected() -> None:
-    stage = build_session_from_file(None, ["abd"], [], {})
-    with Server(stage) as server, pytest.raises(InputError, match=f"port: {server.server_port}"):
-        Server(stage, server.server_port)
+    session = build_session_from_file(None, ["abd"], [], {})
+    with Server(session) as server, pytest.raises(InputError, match=f"port: {server.server_port}"):
+        Server(session, server.server_port)
     with pytest.raises(InputError, match="port: 99999 is not accepted"):
-        Server(stage, 99_999)
+        Server(session, 99_999)
 
 
 def test_animation_updates_at_every_change_of_a_flapping_partition() -> None:
@@ -488,7 +489,7 @@ def test_animation_updates_at_every_change_of_a_flapping_partition() -> None:
 
 
 def test_saved_story_lasts_as_long_as_the_animation() -> None:
-    stage = build_session_from_file(None, [], [], {})
+    session = build_session_from_file(None, [], [], {})
     question = json.dumps({"steps": STEPS[:1], "until": 50 * S}).encode()
-    saved = json.loads(handle_page_request(stage, "/story", question).body)
-    assert saved["toml"] == stage.save(STEPS[:1], 50 * S).toml != stage.save(STEPS[:1]).toml
+    saved = json.loads(handle_page_request(session, "/story", question).body)
+    assert saved["toml"] == session.save(STEPS[:1], 50 * S).toml != session.save(STEPS[:1]).toml

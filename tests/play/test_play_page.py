@@ -187,7 +187,7 @@ def test_displayed_counters_match_the_drawn_cluster_at_every_moment(
         """
         const wrong = [], rings = [...document.querySelectorAll('.ring')];
         const answered = rings.map(() => new Map());
-        for (const at of page.moments) {
+        for (const at of page.eventTimes) {
           page.go(at);
           rings.forEach((ring, i) => {
             const {film} = page.shown.stores[i], keeps = film.judged.keepers.seat;
@@ -430,8 +430,8 @@ def test_page_explains_that_a_timed_out_write_took_effect(browser: Browser, tmp_
 
 
 def test_hints_on_an_empty_cluster_guide_the_user_to_a_lost_write(browser: Browser) -> None:
-    stage = build_session_from_file(None, ["redis"], ["down_after=2s"], {"nodes": 4})
-    with Server(stage) as server:
+    session = build_session_from_file(None, ["redis"], ["down_after=2s"], {"nodes": 4})
+    with Server(session) as server:
         thread = Thread(target=server.serve_forever, kwargs={"poll_interval": 0.02})
         thread.start()
         try:
@@ -475,8 +475,8 @@ def test_partition_sides_are_drawn_apart_and_nodes_have_aria_labels(
     browser: Browser, tmp_path: Path, nodes: int, cut: str
 ) -> None:
     steps = f"1s cut {cut}\n2s read x at A"
-    stage = build_session_from_dict({"policy": "abd", "nodes": nodes, "steps": steps})
-    (tmp_path / "page.html").write_text(render_player_page(stage.show()), encoding="utf-8")
+    session = build_session_from_dict({"policy": "abd", "nodes": nodes, "steps": steps})
+    (tmp_path / "page.html").write_text(render_player_page(session.show()), encoding="utf-8")
     browser.open((tmp_path / "page.html").as_uri())
     browser.until("return Boolean(globalThis.page?.shown)")
     assert browser.js("""

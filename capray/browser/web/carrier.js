@@ -22,7 +22,7 @@ export class Carrier {
   }
 
   /** Queue a request for the worker, and resolve to its {status, kind, body}. `cast` specifies the
-   * story and the databases (StageSpec in worker.py). */
+   * story and the databases (SessionSpec in worker.py). */
   ask(path, cast, question) {
     this.turn = this.turn.then(() => this._ask(path, cast, question));
     return this.turn;

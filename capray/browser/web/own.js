@@ -54,7 +54,7 @@ class Own {
     this.player.steps = steps?.split("\n") ?? null;
     $("nodes").value = words.get("nodes") ?? 3;
     this.isTheirs = code !== null || Boolean(draft.unread);
-    if (this.isTheirs) $("stage").textContent = THEIRS;
+    if (this.isTheirs) $("viewer").textContent = THEIRS;
     else await this.do(() => this.run());
     if (!texts) this.tell(NOT_WHOLE, "wrong");
     else if (words.has("do") && words.get("do") !== task.name) this.tell(`There is no exercise “${words.get("do")}” here`, "wrong");
@@ -137,7 +137,7 @@ class Own {
       if (slip) {
         this.tell(slip.says ? "" : "Stopped.");
         this.editor.wrong(slip.says ? slip : null);
-        if (!this.player.page) $("stage").textContent = "No machines run this code yet.";
+        if (!this.player.page) $("viewer").textContent = "No machines run this code yet.";
       }
       this._followAnimation();
       document.body.classList.remove("working");
@@ -157,7 +157,7 @@ class Own {
    * counterexample. */
   async run() {
     const {steps} = this.player;
-    if (steps || !this.told) return this.player.stage(this.cast, steps);
+    if (steps || !this.told) return this.player.load(this.cast, steps);
     const {slip, claims, says} = await this._look("/check", {checks: [this.told]});
     if (slip) return slip;
     if (says) return this.tell(`The same steps break it. ${says}.`, "broken");
@@ -168,7 +168,7 @@ class Own {
   /** Reset the cluster, so that it runs the editor's code without any steps. */
   clear() {
     this.told = "";
-    return this.player.stage(this.cast);
+    return this.player.load(this.cast);
   }
 
   async break() {
@@ -197,7 +197,7 @@ class Own {
     if (answer.status !== 200) return {slip: slipOf(answer)};
     const outcome = JSON.parse(answer.body);
     this.told = outcome.told || this.told;
-    const slip = await this.player.stage(this.cast, outcome.told ? null : this.player.steps);
+    const slip = await this.player.load(this.cast, outcome.told ? null : this.player.steps);
     if (!slip && outcome.told) {
       // On narrow screens, the cluster is below the editor.
       $("news").scrollIntoView({behavior: "smooth"});

@@ -29,7 +29,7 @@ export class Player {
 
   /** Request and show the animations of the databases in `cast`. If `steps` is null, the story's own
    * steps are used. Resolves to an error, or to null on success. */
-  async stage(cast, steps = null) {
+  async load(cast, steps = null) {
     const answer = await this.ask("/stage", cast, {steps});
     if (answer.status !== 200) return slipOf(answer);
     await this.show(cast, answer.body, steps);
@@ -44,7 +44,7 @@ export class Player {
       this.steps = steps;
       this.moved();
     });
-    $("stage").replaceChildren(frame);
+    $("viewer").replaceChildren(frame);
     while (frame.isConnected && !frame.contentWindow.page?.shown) await pause(20);
   }
 
@@ -65,10 +65,10 @@ export class Player {
   }
 
   async ask(path, cast, question) {
-    const slow = setTimeout(() => $("stage").setAttribute("aria-busy", "true"), SLOW_MS);
+    const slow = setTimeout(() => $("viewer").setAttribute("aria-busy", "true"), SLOW_MS);
     const answer = await this.carrier.ask(path, cast, typeof question === "string" ? question : JSON.stringify(question));
     clearTimeout(slow);
-    $("stage").removeAttribute("aria-busy");
+    $("viewer").removeAttribute("aria-busy");
     this.answered(answer);
     return answer;
   }

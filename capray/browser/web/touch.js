@@ -43,16 +43,16 @@ class Touch {
   async open() {
     this.carrier.start();
     const steps = await unpacked(address().get("steps")).catch(() => undefined);
-    await this.stage(steps?.split("\n") ?? null);
+    await this.load(steps?.split("\n") ?? null);
     if (steps === undefined) this.tell(`${NOT_WHOLE}. Its clicks are left out`, true);
   }
 
-  async stage(steps) {
+  async load(steps) {
     const {cast} = this;
     this._form(cast);
     if (!steps && ["", `story=${LESSON}`].includes(String(this.words))) return this.player.show(cast, $("first-films").textContent);
-    const slip = await this.player.stage(cast, steps);
-    if (slip && !this.player.page) $("stage").textContent = "Choose something else above.";
+    const slip = await this.player.load(cast, steps);
+    if (slip && !this.player.page) $("viewer").textContent = "Choose something else above.";
     return this.tell(slip?.says ?? "", Boolean(slip));
   }
 
@@ -71,7 +71,7 @@ class Touch {
     const [first, second] = [$("first").value, $("second").value];
     const policies = story && (id === "story" || (id === "first" && !first)) ? [] : [first, second].filter(Boolean);
     this.words = new URLSearchParams([...policies.map((name) => ["policy", name]), story ? ["story", story] : ["nodes", $("nodes").value || 3]]);
-    return this.stage(null);
+    return this.load(null);
   }
 
   keep() {

@@ -245,9 +245,9 @@ def _describe_failed_requests(record: Record) -> str:
     """Describe how many requests of a story failed. If none failed, say whether a request had to
     wait for a network partition to heal, or else return "".
 
-    Final reads do not count. In a history of more than `FEW` other requests, only the requests
-    since both the first success and the start of the first fault count, because the cluster may
-    still be starting before then.
+    Final reads do not count. A long story (more than `FEW` requests) is counted from its first
+    success or its first fault, whichever is later, because the cluster may still be starting before
+    then.
     """
     asked = [op for op in record.history if not op.final]
     if len(asked) > FEW:

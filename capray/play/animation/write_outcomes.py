@@ -20,8 +20,10 @@ WRITES_OVER = ("write", "delete", "cas")
 
 
 def lost_writes(record: Record, measured: Collection[int]) -> frozenset[int]:
-    """Return the history indexes of a story's lost writes. `measured` has the indexes of the writes
-    that the metric `lost_writes` counts.
+    """Return the history indexes of the writes that the animation shows as lost.
+
+    `measured` holds those that the metric `lost_writes` counts. A short story also shows writes
+    that lost a conflict, and omits a write that another lost write had overwritten.
     """
     if len(record.history) > FEW:
         return frozenset(measured)

@@ -84,7 +84,7 @@ The machines are simulated, and the databases' protocols written anew.</footer>"
 TOUCH = '<p><a class="go" href="own.html#do=notes">Run it here, and break it</a></p>'
 CARD = """
 <a class="card" href="{name}.html" data-still="{still}" data-is="{harm}|{database}">
-<div class="film">{frames}<span class="bar"></span></div>
+<div class="preview">{frames}<span class="bar"></span></div>
 <div class="about"><h3>{title}</h3><p>{line}</p><small>{database}</small></div></a>"""
 _IS = re.compile(r'data-is="(.*?)\|(.*?)"')  # Extracts a card's kind of failure and its database.
 FRAME = """<div class="frame {kind}{on}"><span class="says">{says}</span>{machines}

@@ -53,7 +53,7 @@ TOUCH = """
 <span class="faint">or on your machine:</span></p>"""
 STILL = '<div class="{kind}"><p><time>{at}</time>{says}</p>{machines}<b>{told}</b></div>'
 FRAME = """
-<div class="moment" hidden><p><time>{at}</time>{says}</p><div class="sides">{sides}</div></div>"""
+<div class="frame" hidden><p><time>{at}</time>{says}</p><div class="sides">{sides}</div></div>"""
 PANEL = '<div class="{kind}"><h2>{name}</h2>{machines}<b>{told}</b><small>{small}</small></div>'
 HELPS = """
 <h2>What helps</h2><div class="cure"><p>{says}</p>{lines}</div>

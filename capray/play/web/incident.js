@@ -1,14 +1,14 @@
 // The script of an incident's page. "Watch it happen" replaces the three pictures with an animation
 // that advances automatically.
 const EACH_MS = 2600;
-const movie = document.querySelector(".movie"), moments = [...movie.querySelectorAll(".moment")], last = moments.length - 1;
-const pause = movie.querySelector('[data-by="0"]'), dots = moments.map(() => document.createElement("i"));
+const movie = document.querySelector(".movie"), frames = [...movie.querySelectorAll(".frame")], last = frames.length - 1;
+const pause = movie.querySelector('[data-by="0"]'), dots = frames.map(() => document.createElement("i"));
 let at = 0, timer = 0;
 
-/** Show the moment with the index `number`, and keep advancing if `runs` is true. */
+/** Show the frame with the index `number`, and keep advancing if `runs` is true. */
 function show(number, runs) {
   at = Math.max(0, Math.min(last, number));
-  moments.forEach((moment, i) => { moment.hidden = i !== at; });
+  frames.forEach((frame, i) => { frame.hidden = i !== at; });
   dots.forEach((dot, i) => dot.classList.toggle("on", i <= at));
   clearTimeout(timer);
   timer = runs && at < last ? setTimeout(() => show(at + 1, true), EACH_MS) : 0;

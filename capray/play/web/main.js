@@ -47,7 +47,7 @@ class Page {
   load(shown) {
     this.shown = shown;
     this.stretches = stretches(shown);
-    this.moments = momentsOf(shown);
+    this.eventTimes = eventTimesOf(shown);
     $("title").textContent = shown.title;
     $("files").hidden = !shown.live;
     if (!shown.keys.includes(this.key)) this.key = shown.keys[0];
@@ -101,9 +101,9 @@ class Page {
   }
 
   /** Jump to the next event if `way` is 1, or to the previous event if it is -1. */
-  moment(way) {
-    const at = newest(this.moments, this.at, (moment) => moment);
-    const there = way > 0 ? this.moments[at + 1] : this.moments[this.moments[at] === this.at ? at - 1 : at];
+  jumpToEvent(way) {
+    const at = newest(this.eventTimes, this.at, (time) => time);
+    const there = way > 0 ? this.eventTimes[at + 1] : this.eventTimes[this.eventTimes[at] === this.at ? at - 1 : at];
     this.go(there ?? this.at + way * SECOND);
   }
 
@@ -236,7 +236,7 @@ class Page {
 
   /** Run the keyboard shortcut for `key`, and return whether there is such a shortcut. */
   press(key) {
-    const does = {" ": () => this.toggle(), ArrowRight: () => this.moment(1), ArrowLeft: () => this.moment(-1),
+    const does = {" ": () => this.toggle(), ArrowRight: () => this.jumpToEvent(1), ArrowLeft: () => this.jumpToEvent(-1),
       f: () => this.hurry(), h: () => this.heal(), n: () => this.next()}[key];
     does?.();
     return Boolean(does);
@@ -249,7 +249,7 @@ class Page {
 
   _buttons() {
     const clicks = {next: () => this.next(), previous: () => this.previous(), run: () => this.toggle(),
-      back: () => this.moment(-1), on: () => this.moment(1), fast: () => this.hurry(), heal: () => this.heal(), more: () => this._more(),
+      back: () => this.jumpToEvent(-1), on: () => this.jumpToEvent(1), fast: () => this.hurry(), heal: () => this.heal(), more: () => this._more(),
       "save-story": () => this.server.saveStory(this.shown, this.at),
       keep: () => this.server.savePage(this.shown, this.at), "save-page": () => this.server.savePage(this.shown, this.at)};
     for (const [id, does] of Object.entries(clicks)) $(id).addEventListener("click", does);
@@ -459,7 +459,7 @@ function places([one, other]) {
 
 /** Return the sorted times of all steps, node changes, requests and responses.
  * @param {import("./types.js").Shown} shown */
-function momentsOf(shown) {
+function eventTimesOf(shown) {
   const all = [...shown.scenes.map((scene) => scene.at), ...turnsOf(shown)];
   for (const {film: animation} of shown.stores) {
     for (const looks of animation.looks) all.push(...looks.map(([at]) => at));

@@ -84,16 +84,16 @@ export function mended(store, key, healed, at, runs) {
  * @param {Store} store @param {Asked} op @param {string[] | null} last */
 function fate(store, op, last) {
   const {film: animation} = store, why = `${decider(animation, op)} ${op.then}`;
-  const stands = last === null || last.includes(plain(wrote(op))), by = winner(animation, op.key, last);
+  const isFinal = last === null || last.includes(plain(wrote(op))), by = winner(animation, op.key, last);
   if (op.type === "ok") {
-    if (!op.lost) return [stands ? "was answered ok, and stands" : `was answered ok; ${last.join(" + ") || "a delete"} came after it`, "ok"];
-    if (stands) return [`was answered ok: ${why}. But it is lost in the end`, "stale"];
+    if (!op.lost) return [isFinal ? "was answered ok, and stands" : `was answered ok; ${last.join(" + ") || "a delete"} came after it`, "ok"];
+    if (isFinal) return [`was answered ok: ${why}. But it is lost in the end`, "stale"];
     const lost = by ? replaced(store, op, by) : last.length && op.f !== "append" ? `${last.join(" + ")} replaces it` : "no copy has it";
     return [`was answered ok: ${why}. But ${lost}`, "stale"];
   }
   if (op.no) return [`was answered no: ${why}`, "ok"];
   if (op.type === "fail") return [`was refused: ${why}`, "refused"];
-  return [last && stands ? `got no answer: ${why}. It took effect all the same` : `got no answer: ${why}`, "silent"];
+  return [last && isFinal ? `got no answer: ${why}. It took effect all the same` : `got no answer: ${why}`, "silent"];
 }
 
 /** Return the closing lines of a story as [subject, text, CSS class]. There is a line for each

@@ -134,7 +134,9 @@ def _describe_repetition(rows: Sequence[Row], manifest: Mapping[str, Any]) -> st
 
 
 def _name_metric(stored: str) -> str:
-    """Return a metric's names as HTML, with the prefix of its columns if that is different."""
+    """Return HTML with the names that users type for a metric, followed by the name under which
+    results store it if that differs.
+    """
     names = metric_names(stored)
     column = "" if names == (stored,) else f" (stored as <code>{stored}</code>)"
     return ", ".join(f"<code>{name}</code>" for name in names) + column

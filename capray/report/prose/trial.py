@@ -79,7 +79,9 @@ class OutcomePhase(NamedTuple):
         return self.until - self.since
 
     def said(self, what: str) -> str:
-        """Return for example `unavailable for 23 s` or `47% stale`."""
+        """Describe how much of this phase had the outcome `what`, as in "unavailable for 23 s" or
+        "47% stale".
+        """
         if self.share < 1:
             return f"{percent(self.share)} {what}"
         return f"{what} for {self.lasted:.{int(self.lasted < 1.5)}f} s"

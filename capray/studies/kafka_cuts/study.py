@@ -197,7 +197,11 @@ def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
 
 
 def _answer(measure: str, real: RealMeasurement, rows: list[Row]) -> Answer:
-    """Compare one real median with the trials. As in a trial, a very short real gap counts as 0."""
+    """Compare one real median with the simulated trials.
+
+    A real gap between acknowledged writes counts as no outage if it is below `NO_GAP_S`, as a
+    simulated gap does.
+    """
     measurement = MEASUREMENTS.named(real.name)
     value = measurement.values[measure]
     if measure.startswith("gap") and value.median < NO_GAP_S:

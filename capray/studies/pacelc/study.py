@@ -231,7 +231,9 @@ def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
 
 
 def _delays(rows: Sequence[Row], line: Slope, legend: bool) -> tuple[go.Scatter, go.Scatter]:
-    """Return the traces of the median latencies and of the fitted line for one slope."""
+    """Plot the median latency against the network delay, and return the points and their fitted
+    line.
+    """
     by_delay = group_by(rows, lambda row: row["delay_us"])
     delays, column = sorted(by_delay), f"latency_{line.kind}_{line.role}_us"
     medians = [summarize([row[column] for row in by_delay[delay]]).mean for delay in delays]

@@ -386,8 +386,8 @@ def build_pacelc_points(rows: Sequence[Row]) -> list[PacelcPoint]:
 
 
 def answers(rows: Sequence[Row]) -> list[Answer]:
-    """Return the results of the PACELC study: each slope, and each configuration's class and
-    metrics.
+    """Return how steeply each configuration's request latency grows with the network delay,
+    together with its PACELC class and metrics.
 
     The published values are the slopes that the protocols imply, and Abadi's classes.
     """

@@ -77,9 +77,11 @@ class Setup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 
     @property
     def times_us(self) -> tuple[int, ...]:
-        """The delays from a key's commit to its second read, in microseconds, used in rotation.
+        """The delays in microseconds after which keys are read again, following the read at their
+        commit.
 
-        If both `t_us` and `curve_us` are set, their entries alternate.
+        Successive keys use successive delays. If both `t_us` and `curve_us` are set, their entries
+        alternate.
         """
         if not (self.t_us and self.curve_us):
             return self.t_us or self.curve_us

@@ -19,9 +19,9 @@ def of_incident(name):
     from capray.play.site.incidents import file_of
     from capray.simulation.trial import simulate
 
-    stage = build_session_from_file(None if name == "lesson" else file_of(name), [], [], {})
-    films = hashlib.sha256(msgspec.json.encode(stage.show())).hexdigest()
-    stories = [store.story for store in stage.stores]
+    session = build_session_from_file(None if name == "lesson" else file_of(name), [], [], {})
+    films = hashlib.sha256(msgspec.json.encode(session.show())).hexdigest()
+    stories = [store.story for store in session.stores]
     return films, [measure(simulate(story.scenario(), story.seed)) for story in stories]
 
 

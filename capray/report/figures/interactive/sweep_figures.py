@@ -61,11 +61,11 @@ def plot_detail_figures(
     shown: tuple[int, str] | None = None,
     plotted: Mapping[str, Collection[str]] = {},
 ) -> dict[str, Plain]:
-    """Plot the metrics of the report's summary table by partition duration (`lengths`) and by
-    cluster size (`sizes`).
+    """Return figures of the summary table's metrics against the partition duration and the cluster
+    size, under the keys `lengths` and `sizes`.
 
-    `shown` is the cluster size and the partition duration to hold fixed. `plotted` holds the columns
-    that another figure already shows, by the name of their axis. They are left out.
+    `shown` is the cluster size and the partition duration to hold fixed. `plotted` maps the name of
+    an x axis to the metrics that another figure already plots against it, which are left out.
     """
     nodes, length = shown or pick_size_and_duration(
         (row["nodes"], row["duration"], row["duration_us"]) for row in tidied

@@ -290,7 +290,9 @@ class RowsDrawing:
                 self.figure.text(right, text, 11, "said", 700, "end", frame.area.top - 5)
 
     def draw_mark(self, frame: PlotFrame, line: CurveLine, has_text: bool) -> None:
-        """Draw a dotted line at the setting that explains a curve, and name the setting above it."""
+        """Draw a labelled, dotted line at the x value of the database's decisive setting, such as
+        its failover timeout on the axis of the partition duration.
+        """
         mark, axis = self.curves.marks.get((frame.axis.name, line.label)), frame.axis
         if mark is None:
             return
