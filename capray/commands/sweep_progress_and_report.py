@@ -18,7 +18,7 @@ from capray.commands.support.live_page import LivePage, show_page
 from capray.commands.terminal.wrap_and_progress import show_progress_line
 from capray.engines.engine import EngineConfig
 from capray.plain_data import Row
-from capray.sweep.extend_seeds import restore_fixed_seed_count, reuse_trials_of_fewer_seeds
+from capray.sweep.extend_seeds import keep_stored_fixed_seed_count, reuse_trials_of_fewer_seeds
 from capray.sweep.grid import Sweep, inline_sweep_sample_files
 from capray.sweep.ran_on import describe_where_trials_ran
 from capray.sweep.results import LazyRows, Results
@@ -145,7 +145,7 @@ def _run_with_page(
     a sweep that ends very quickly.
     """
     if not fresh:
-        sweep = restore_fixed_seed_count(sweep, page.directory)
+        sweep = keep_stored_fixed_seed_count(sweep, page.directory)
         _take_fewer_seeds(sweep, page.directory, where)
     progress = Progress(page if _has_usual_rows(sweep) else None)
     if where.engine == "real":  # Rendering the page meanwhile would take CPU time from the servers.

@@ -45,7 +45,7 @@ def spec_with_larger_seed_count(there: dict[str, Any], wanted: Spec) -> dict[str
     return there
 
 
-def restore_fixed_seed_count(sweep: Sweep, directory: Path) -> Sweep:
+def keep_stored_fixed_seed_count(sweep: Sweep, directory: Path) -> Sweep:
     """Switch an adaptive sweep to a fixed seed count if its directory was started that way.
 
     This applies if the directory already has the maximum number of seeds for every point. Earlier

@@ -10,7 +10,7 @@ from capray.errors import InputError
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.adaptive_seeds import SeedStoppingRule
-from capray.sweep.extend_seeds import restore_fixed_seed_count, reuse_trials_of_fewer_seeds
+from capray.sweep.extend_seeds import keep_stored_fixed_seed_count, reuse_trials_of_fewer_seeds
 from capray.sweep.grid import Grid, Sweep, Variant, points, variant_display_names
 from capray.sweep.results import Results
 from capray.sweep.run import build_sweep_manifest, run_sweep
@@ -75,10 +75,10 @@ def test_an_adaptive_sweep_resumes_a_directory_started_with_the_maximum_seed_cou
     """With as many seeds for every point as it could add: so did earlier versions."""
     counted(tmp_path / "a", 4)
     counted(tmp_path / "b", 3)
-    assert restore_fixed_seed_count(AS_NEEDED, tmp_path / "a") == of_seeds(4)
+    assert keep_stored_fixed_seed_count(AS_NEEDED, tmp_path / "a") == of_seeds(4)
     assert (
-        restore_fixed_seed_count(AS_NEEDED, tmp_path / "b")
-        == restore_fixed_seed_count(AS_NEEDED, tmp_path / "c")
+        keep_stored_fixed_seed_count(AS_NEEDED, tmp_path / "b")
+        == keep_stored_fixed_seed_count(AS_NEEDED, tmp_path / "c")
         == AS_NEEDED
     )
 

@@ -297,7 +297,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "schema_of": "infer_table_schema",
     },
     "capray.sweep.extend_seeds": {
-        "as_begun": "restore_fixed_seed_count",
+        "as_begun": "keep_stored_fixed_seed_count",
         "begin_with_fewer": "reuse_trials_of_fewer_seeds",
         "with_more_seeds": "spec_with_larger_seed_count",
     },

@@ -203,7 +203,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         "Sockets": {
             "hold": "hold_blocked_message",
             "abandon": "abandon_connect",
-            "admit": "check_connection_for_message",
+            "admit": "admit_drop_or_queue_message",
             "blocked": "is_blocked",
             "boots": "initial_uptimes",
             "changing": "get_connection_and_disable_fast_path",

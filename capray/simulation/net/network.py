@@ -229,7 +229,7 @@ class Network(Transport):
             )
 
     def _survives_client_disconnection(self, message: Delivery) -> bool:
-        return not self.drop_if_outside_client_disconnected(message)
+        return not self.drop_client_message_if_node_isolated(message)
 
     def _is_on_blocked_link(self, message: Delivery) -> bool:
         """Return whether a message in flight is on a blocked link. Outside clients are exempt."""

@@ -157,7 +157,7 @@ class Sockets(SocketTimeouts):
         return all(message.kind >= 0 and not message.kind & CLIENT for message in lane.held)
 
     # ---- Sending on a connection -----------------------------------------------------------------
-    def check_connection_for_message(
+    def admit_drop_or_queue_message(
         self, message: Delivery, lane: Lane, connection: Connection
     ) -> int:
         """Check a message against its connection's state, and connect first if that is closed.

@@ -350,14 +350,14 @@ class Transport(Wire):
                 survivor = self._apply_link_degradations(message, lane)
             if survivor is not None:
                 survivor = self._apply_partitions_and_connection_state(survivor, lane)
-        elif self.drop_if_outside_client_disconnected(
+        elif self.drop_client_message_if_node_isolated(
             message
         ):  # the only network fault that outside clients meet
             return
         if survivor is not None and (self.tcp or not self._is_datagram_lost(survivor, lane)):
             self.deliver(survivor, lane)
 
-    def drop_if_outside_client_disconnected(self, message: Delivery) -> bool:
+    def drop_client_message_if_node_isolated(self, message: Delivery) -> bool:
         """Drop an outside client's message if its sender or receiver is unplugged.
 
         Returns whether the message was dropped. The message is not retransmitted, because outside
@@ -450,7 +450,7 @@ class Transport(Wire):
             # Later messages must not arrive before this time, even if this message is lost.
             lane.last_arrival = message.due
         if connection is not None:
-            ready = sockets.check_connection_for_message(message, lane, connection)
+            ready = sockets.admit_drop_or_queue_message(message, lane, connection)
             if ready < 0:
                 return None
             if message.due < ready:
