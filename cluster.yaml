@@ -25,7 +25,8 @@ setup_commands:
   - cd ~/capray && python3 -m venv .venv && .venv/bin/pip install -q -c constraints.txt -e '.[cluster]'
 head_start_ray_commands:
   - ~/capray/.venv/bin/ray stop
-  - RAY_AUTH_MODE=token ~/capray/.venv/bin/ray start --head --port=6379 --dashboard-host=127.0.0.1 --autoscaling-config=~/ray_bootstrap_config.yaml
+  # With `type: local`, Ray's newer autoscaler counts the head as a worker and never starts the last one.
+  - RAY_enable_autoscaler_v2=0 RAY_AUTH_MODE=token ~/capray/.venv/bin/ray start --head --port=6379 --dashboard-host=127.0.0.1 --autoscaling-config=~/ray_bootstrap_config.yaml
 worker_start_ray_commands:
   - ~/capray/.venv/bin/ray stop
   - RAY_AUTH_MODE=token ~/capray/.venv/bin/ray start --address=$RAY_HEAD_IP:6379

@@ -34,7 +34,7 @@ pytestmark = [
 ]
 
 # `.ci/run` itself runs the commands that install capray and start the tests. The Ray commands need
-# other machines and an SSH login, so tests/engines/test_cluster_yaml.py only checks their file.
+# other machines and an SSH login, so test_docs_ray_cluster.py runs them.
 NOT_RUN_HERE = r"pip install (?!\./tests)|python3 -m venv|python -m pytest|ray (up|job|rsync-down)"
 SMALL_SWEEP = "capray sweep --policy etcd --durations 2s --nodes 3"
 SHORTENED = {
@@ -48,7 +48,7 @@ SHORTENED = {
     r"--trials 100,1000,3000": "--trials 10,30",
 }
 # These commands answer "no" with exit code 1, as their pages say.
-ANSWERS_NO = r"capray check |capray run --config .*--require|broken\.|--claim (linear|no-lost)"
+ANSWERS_NO = r"capray check |capray run --config .*--require|--claim (linear|no-lost)"
 # Real servers are not deterministic, and other tests may keep the machine too busy for a verdict.
 ANSWERS_EITHER = r"differential|redis-short-outage --engine real|compare results/my-simulated"
 
