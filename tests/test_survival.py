@@ -299,6 +299,46 @@ def can_be_interrupted() -> None:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+def run_sweep_with_kills(
+    machines: Machines, directory: Path, placement: str, kills: dict[str, int]
+) -> None:
+    """Resume the sweep in `directory` until it ends, and count each disturbance in `kills`."""
+    options = f"--address {machines.cluster.address} --fleets 2 --in-flight 8 --json"
+    arguments = [sys.executable, "-m", "capray", "sweep", "survival.toml", *options.split()]
+    killer, dice = Killer(machines, directory, 0, 0), random.Random(directory.name)
+    log_path = directory.parent / "log"
+    while True:
+        with log_path.open("a") as log:
+            driver = subprocess.Popen(
+                [*arguments, "--out", str(directory), "--placement", placement],
+                cwd=directory.parent,
+                stdout=subprocess.DEVNULL,
+                stderr=log,
+                preexec_fn=can_be_interrupted,  # noqa: PLW1509 (it takes no lock)
+            )
+        while driver.poll() is None:
+            before, until = killer.rows(), time.monotonic() + 60
+            while killer.rows() == before and time.monotonic() < until and driver.poll() is None:
+                time.sleep(0.05)
+            time.sleep(2 * dice.random())
+            what = dice.choice(list(kills))
+            if driver.poll() is not None or killer.rows() > 240:  # Let the sweep end.
+                continue
+            kills[what] += 1
+            print(f"{placement}: {killer.rows()} rows, {what}", flush=True)
+            if what == "driver killed":
+                driver.kill()
+            elif what == "interrupted":
+                driver.send_signal(signal.SIGINT)
+            elif what == "machine killed":
+                machines.replace(dice.randrange(2))
+            elif victims := machines.workers():
+                os.kill(dice.choice(victims), signal.SIGKILL)
+        if driver.wait() == 0:
+            return
+        assert driver.returncode in (-signal.SIGKILL, 130), log_path.read_text()
+
+
 @pytest.mark.timeout(5400)
 @pytest.mark.parametrize("placement", ["pack", "spread"])
 def test_killing_drivers_and_machines_does_not_change_the_digest(
@@ -310,64 +350,15 @@ def test_killing_drivers_and_machines_does_not_change_the_digest(
     expected = run_sweep(
         sweep_from_dict(tomllib.loads(TOML), "survival"), tmp_path / "local", "local"
     )[0]
-    directory, dice, done = (
-        tmp_path / "out",
-        random.Random(placement),
-        {"driver killed": 0, "interrupted": 0, "machine killed": 0, "process killed": 0},
-    )
-    arguments = [
-        sys.executable,
-        "-m",
-        "capray",
-        "sweep",
-        "survival.toml",
-        "--address",
-        machines.cluster.address,
-        "--out",
-        str(directory),
-        "--fleets",
-        "2",
-        "--in-flight",
-        "8",
-        "--placement",
-        placement,
-        "--json",
-    ]
-    killer = Killer(machines, directory, 0, 0)
-    began = time.monotonic()
-    while True:
-        with (tmp_path / "log").open("a") as log:
-            driver = subprocess.Popen(
-                arguments,
-                cwd=tmp_path,
-                stdout=subprocess.DEVNULL,
-                stderr=log,
-                preexec_fn=can_be_interrupted,  # noqa: PLW1509 (it takes no lock)
-            )
-        while driver.poll() is None:
-            before, until = killer.rows(), time.monotonic() + 60
-            while killer.rows() == before and time.monotonic() < until and driver.poll() is None:
-                time.sleep(0.05)
-            time.sleep(2 * dice.random())
-            what = dice.choice(list(done))
-            if driver.poll() is not None or killer.rows() > 240:  # let it end
-                continue
-            done[what] += 1
-            print(f"{placement}: {killer.rows()} rows, {what}", flush=True)
-            if what == "driver killed":
-                driver.kill()
-            elif what == "interrupted":
-                driver.send_signal(signal.SIGINT)
-            elif what == "machine killed":
-                machines.replace(dice.randrange(2))
-            elif victims := machines.workers():
-                os.kill(dice.choice(victims), signal.SIGKILL)
-        if driver.wait() == 0:
-            break
-        assert driver.returncode in (-signal.SIGKILL, 130), (tmp_path / "log").read_text()
-    print(f"{placement}: {done}, {time.monotonic() - began:.0f} s")
-    assert Results(directory).manifest()["digest"] == expected
-    assert sum(done.values()) >= KILLS and all(done.values())
+    kills = {"driver killed": 0, "interrupted": 0, "machine killed": 0, "process killed": 0}
+    turn = 0
+    # A faster machine fits fewer kills into one sweep. The two placements share `KILLS`.
+    while sum(kills.values()) < KILLS // 2 or not all(kills.values()):
+        turn += 1
+        assert turn <= KILLS, f"only {kills} in {turn} sweeps"
+        directory = tmp_path / f"{placement}-{turn}"
+        run_sweep_with_kills(machines, directory, placement, kills)
+        assert Results(directory).manifest()["digest"] == expected
 
 
 def test_dead_ray_head_is_reported_and_the_sweep_can_resume_locally(tmp_path: Path) -> None:
