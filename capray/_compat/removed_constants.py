@@ -300,6 +300,34 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.studies.pbs.page": {
         "TITLES": {"curves": "P(fresh)", "latencies": "Latencies", "versions": "Versions behind"}
     },
+    "capray.studies.redis_failover": {
+        "MEASURED_FAILOVER_S": 6.694,
+        "MEASURED_LOSSES": {
+            ("beside", 0, 10): (192, 194, 197, 199, 204),
+            ("beside", 0, 20): (368, 383, 398, 422, 432),
+            ("beside", 0, 30): (603, 623, 626, 662, 687),
+            ("beside", 0, 60): (1242, 1271),
+            ("beside", 0, 90): (1835,),
+            ("beside", 2, 10): (190,),
+            ("beside", 2, 30): (204, 218),
+            ("beside", 2, 60): (180, 301),
+            ("outside", 0, 20): (607,),
+            ("outside", 0, 30): (864,),
+        },
+    },
+    "capray.studies.zookeeper_minority": {
+        "PUBLISHED": {
+            ("follower_cut", True): {"serves": 9.972, "stale": 9.901, "returns": 0.504},
+            ("leader_cut", True): {
+                "serves": 9.976,
+                "stale": 0.0,
+                "leaderless": 10.698,
+                "returns": 0.716,
+            },
+            ("follower_cut", False): {"serves": 10.0},
+            ("leader_cut", False): {"serves": 10.5},
+        }
+    },
     "capray.studies.repair_ablation": {"WINDOW": "hint window "},
     "capray.sweep": {
         "MEASURED_BY": {"ladder": "capray.studies.ladder", "pacelc": "capray.studies.pacelc"}

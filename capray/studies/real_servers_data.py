@@ -33,6 +33,7 @@ from typing import NamedTuple
 from capray.studies.framework.real_measurements import Measurement, load_measurements
 
 MEASUREMENTS = load_measurements("capray.studies", "real_servers.toml")
+LONGER_PARTITIONS = load_measurements("capray.studies", "longer_partitions.toml")
 REPEATED = "-again"  # The ending of the sources that hold additional runs.
 
 

@@ -18,14 +18,12 @@ leaves out the 0 to 4 s from the heal until TCP retries and the minority's Senti
 new primary. `within` therefore allows 5% plus the writes of those 4 s. A limited loss may be 20%
 lower or 5% higher. It may include the writes of those 4 s only if the partition lasts at least
 repl-timeout, because a replica then reconnects to the old primary first and counts as healthy again
-(one of two such real runs lost 301 writes). T is simulated too. With the measured settings
-(down-after 5 s, quorum 3, no delay), T must be within 20% of the measured 6.69 s.
+(one of two such real runs lost 301 writes). T is simulated too.
 
-`measured` is the median of real runs, if there are any. They come from real_servers.toml (10
-s) and from runs of Redis 7.0.15 in network namespaces, in which each client sent 10 writes and 10
-reads per second as a Poisson process. The real losses include the seconds after the heal: 603 to
-687 writes were lost in a partition of 30 s with clients beside their nodes. The simulation uses
-only evenly spaced writes, so that the loss does not depend on random arrivals. To model Redis 2.6,
+`measured` is the median of real runs with the same settings, if there are any, and `measured_agrees`
+compares it with the trials under the rule of docs/validation.md. The real clients sent their
+requests as a Poisson process, whereas the simulation spaces its writes evenly, so that the loss
+does not depend on random arrivals. A real loss can therefore differ by chance. To model Redis 2.6,
 which Jepsen tested, pass --failover-delay 5s --failover-jitter 10s.
 
     python experiments/redis_failover.py --cut 30s --client-placement beside outside --min-replicas 0 2 --json
@@ -35,10 +33,10 @@ from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterator, Sequence
-from statistics import median
 from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
+from msgspec.structs import replace
 
 from capray.errors import duration_us, invalid_value
 from capray.plain_data import Row
@@ -48,7 +46,9 @@ from capray.scenario.partition_shapes import parse_groups
 from capray.studies.framework.drawing import describe_trial_count, plot_against_setting
 from capray.studies.framework.measured_vs_published import Answer, answer_from, group_by
 from capray.studies.framework.page import Page
+from capray.studies.framework.real_comparison import judge_measurement
 from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.real_servers_data import LONGER_PARTITIONS, MEASUREMENTS
 from capray.sweep.grid import Grid, Sweep, Variant
 
 CUTS = {
@@ -61,23 +61,6 @@ SECOND = 1_000_000
 # connections retries after 1 s, 2 s, 4 s and so on.
 HEARD_WITHIN_S = 4
 REPL_TIMEOUT_S = 60  # The default in redis.conf of version 7.0.
-# The median of the 3 runs of redis leader_cut in real_servers.toml.
-MEASURED_FAILOVER_S = 6.694
-# The acknowledged writes that each real run lost, by client placement, min-replicas and partition
-# duration in seconds. The runs partitioned 2 of 5 nodes, with down-after 5 s, quorum 3 and 10
-# writes per second per client.
-MEASURED_LOSSES: dict[tuple[str, int, float], tuple[int, ...]] = {
-    ("beside", 0, 10): (192, 194, 197, 199, 204),
-    ("beside", 0, 20): (368, 383, 398, 422, 432),
-    ("beside", 0, 30): (603, 623, 626, 662, 687),
-    ("beside", 0, 60): (1242, 1271),
-    ("beside", 0, 90): (1835,),
-    ("beside", 2, 10): (190,),
-    ("beside", 2, 30): (204, 218),
-    ("beside", 2, 60): (180, 301),
-    ("outside", 0, 20): (607,),
-    ("outside", 0, 30): (864,),
-}
 AS_MEASURED = {
     "down_after_us": 5 * SECOND,
     "quorum": 3,
@@ -250,6 +233,21 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     ]
 
 
+def compare_real_loss(
+    split: SplitBrainModel, cut_s: float, lost: Sequence[float | None]
+) -> tuple[float | None, bool | None]:
+    """Return the median real loss in this scenario, and whether it agrees with the trials' losses.
+
+    Both are None if the scenario was not measured.
+    """
+    wanted = {"placement": split.placement, "min_replicas": split.min_replicas, "duration_s": cut_s}
+    for real in LONGER_PARTITIONS.measurements:
+        if real.scenario == wanted and (split.rate, split.max_lag_s) == (10, 10):
+            agrees = judge_measurement(LONGER_PARTITIONS, real, "lost_acked", lost)
+            return real.medians["lost_acked"], agrees
+    return None, None
+
+
 def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterator[Answer]:
     """Yield the failover time and each variant's lost writes for one partition duration."""
     cut_s = duration_us(cut, "cut") / SECOND
@@ -262,22 +260,21 @@ def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterato
     times = [us / SECOND for us in every if us is not None]
     failover_s = sum(times) / len(times) if times else cut_s
     fails_over = failover_s < cut_s
-    real = MEASURED_FAILOVER_S if as_measured and fails_over else None
-    near = None if real is None else (real * 0.8, real * 1.2)
-    about: dict[str, Any] = {"cut": cut, "placement": None, "min_replicas": 0, "measured": real}
     seen = [us and us / SECOND for us in every] if fails_over else []
-    yield answer_from("failover_s", seen, f"cut {cut}", real, near, **about)
+    real, agrees = None, None
+    if as_measured and fails_over:
+        stored = MEASUREMENTS.named("redis leader_cut")
+        real = stored.medians["failover_w"]
+        agrees = judge_measurement(MEASUREMENTS, stored, "failover_w", seen)
+    about: dict[str, Any] = {"cut": cut, "placement": None, "min_replicas": 0}
+    about |= {"measured": real, "measured_agrees": agrees}
+    yield replace(answer_from("failover_s", seen, f"cut {cut}", real, **about), within=agrees)
     for candidate in others:
         split = build_split_brain_model(sweep, candidate)
-        comparable = as_measured and (split.rate, split.max_lag_s) == (10, 10)
-        runs = MEASURED_LOSSES.get((split.placement, split.min_replicas, cut_s))
-        about = {
-            "cut": cut,
-            "placement": split.placement,
-            "min_replicas": split.min_replicas,
-            "measured": median(runs) if runs and comparable else None,
-        }
         lost = [row["lost_writes"] for row in trials if row["label"] == candidate.label]
+        real, agrees = compare_real_loss(split, cut_s, lost) if as_measured else (None, None)
+        about = {"cut": cut, "placement": split.placement, "min_replicas": split.min_replicas}
+        about |= {"measured": real, "measured_agrees": agrees}
         expected = split.lost(cut_s, failover_s) if fails_over else None
         accepted = None if expected is None else split.accepted(expected, cut_s)
         yield answer_from(
@@ -351,6 +348,6 @@ STUDY = Study(
     seeds={"ci": 3, "default": 8, "full": 50},
     columns=(
         *("measure", "cut", "placement", "min_replicas", "published", "measured", "simulated"),
-        *("low", "high", "within", "trials"),
+        *("low", "high", "within", "trials", "measured_agrees"),
     ),
 )

@@ -24,9 +24,8 @@ All metrics are in seconds:
 - returns is the time from the heal until every node has served a read.
 
 In the JSON output, `published` is the median of 3 real runs with a partition of 10 s. For longer
-partitions it comes from real_servers.toml (10.0 s, or 10.5 s with a partitioned leader), and
-it is null for other settings. `within` allows a difference of 20% or 0.5 s. `limit` is syncLimit x
-tickTime.
+partitions it comes from longer_partitions.toml, and it is null for other settings. `within`
+follows the rule of docs/validation.md, which assumes `--seeds 16`. `limit` is syncLimit x tickTime.
 
     python experiments/zookeeper_minority.py --tick-time 1s 2s --sync-limit 5 --json
 """
@@ -39,6 +38,7 @@ from itertools import product
 from typing import Any
 
 import plotly.graph_objects as go
+from msgspec.structs import replace
 
 from capray.errors import duration_us, invalid_value, show_us
 from capray.measures.inputs.phases import is_ok, kind_of
@@ -49,7 +49,9 @@ from capray.scenario.scenario import Scenario
 from capray.studies.framework.drawing import describe_trial_count, plot_against_setting
 from capray.studies.framework.measured_vs_published import Answer, answer_from, group_by
 from capray.studies.framework.page import Page
+from capray.studies.framework.real_comparison import judge_measurement
 from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.real_servers_data import LONGER_PARTITIONS, MEASUREMENTS
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import build_default_row
 
@@ -78,13 +80,12 @@ BASE: dict[str, Any] = {
     "disk": "fsync-2ms",
     "quiet_us": SECOND,
 }
-# The real values in seconds, by variant, by whether the partition lasted 10 s, and by metric. They
-# are medians of 3 runs with tickTime 2 s and syncLimit 5 (real_servers.toml).
-PUBLISHED: dict[tuple[str, bool], dict[str, float]] = {
-    ("follower_cut", True): {"serves": 9.972, "stale": 9.901, "returns": 0.504},
-    ("leader_cut", True): {"serves": 9.976, "stale": 0.0, "leaderless": 10.698, "returns": 0.716},
-    ("follower_cut", False): {"serves": 10.0},
-    ("leader_cut", False): {"serves": 10.5},
+# The name of each metric in the files of real measurements.
+REAL_METRICS = {
+    "serves": "min_last_ok_r",
+    "stale": "stale_max_s",
+    "leaderless": "failover_w",
+    "returns": "rec_first_ok_r",
 }
 
 
@@ -225,24 +226,26 @@ def answers_for_point(sweep: Sweep, label: str, cut: str, rows: list[Row]) -> It
     short = cut_us == duration_us(MEASURED_CUT)
     outlasts = cut_us > tick_us * (limit + 2)
     as_measured = (tick_us, limit) == (duration_us(TICK), LIMIT)
-    real_values = PUBLISHED[where, short] if as_measured and (short or outlasts) else {}
-    for measure in MEASURES:
+    stored = MEASUREMENTS if short else LONGER_PARTITIONS
+    real = stored.named(f"zookeeper {where}")
+    medians = real.medians if as_measured and (short or outlasts) else {}
+    for measure, metric in REAL_METRICS.items():
         if measure == "leaderless" and where != "leader_cut":
             continue
-        published = real_values.get(measure)
-        off = max(0.5, 0.2 * (published or 0))
-        yield answer_from(
+        values = [value_of(row, measure) for row in rows]
+        answer = answer_from(
             measure,
-            [value_of(row, measure) for row in rows],
+            values,
             f"{where.replace('_', ' ')}, tickTime {tick}, syncLimit {limit}, cut {cut}",
-            published,
-            None if published is None else (published - off, published + off),
+            medians.get(metric),
             variant=where,
             tick_time=tick,
             sync_limit=limit,
             limit=tick_us * limit / SECOND,
             cut=cut,
         )
+        agrees = judge_measurement(stored, real, metric, values) if metric in medians else None
+        yield replace(answer, within=agrees)
 
 
 def value_of(row: Row, measure: str) -> float | None:

@@ -4,7 +4,6 @@ both, and the measured cuts come out."""
 from __future__ import annotations
 
 import json
-import os
 from functools import lru_cache
 from pathlib import Path
 
@@ -17,6 +16,8 @@ from capray.errors import InputError
 from capray.simulation.trial import simulate
 from capray.studies import zookeeper_minority as script
 from capray.studies.framework.measured_vs_published import Answer
+from capray.studies.framework.study import read_study_results
+from capray.studies.real_servers_data import MEASUREMENTS
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.import_runs import read_real_server_record
 
@@ -70,13 +71,13 @@ def test_sync_limit_times_tick_time_bounds_minority_reads_and_majority_failover(
     assert all(row["published"] is None and row["within"] is None for row in found.values())
 
 
-@pytest.mark.slow
-def test_simulated_partitions_match_the_real_zookeeper_measurements() -> None:
-    """A follower's 10.0 s and a cut leader's 10.5 s within 0.5 s or 20 % (the instant within a tick
-    moves the leader's by up to 2 s)."""
-    found = answers(
-        "--tick-time", "2s", "--sync-limit", "5", seeds=4 if os.environ.get("CAPRAY_FULL") else 1
-    )
+def test_the_stored_trials_agree_with_the_real_zookeeper_measurements() -> None:
+    stored = read_study_results(ROOT / "results/ci-zookeeper-minority").answers
+    found = {
+        (answer["variant"], answer["cut"], answer.measure): answer
+        for answer in stored
+        if (answer["tick_time"], answer["sync_limit"]) == (script.TICK, script.LIMIT)
+    }
     judged = {where: row for where, row in found.items() if row["published"] is not None}
     assert {where[:2] for where in judged} == {
         ("follower_cut", "26s"),
@@ -90,19 +91,13 @@ def test_simulated_partitions_match_the_real_zookeeper_measurements() -> None:
 
 def test_the_studys_reference_values_match_the_index_of_real_runs() -> None:
     index = json.loads((REAL_SERVERS / "index.json").read_text())
-    names = {
-        "serves": "min_last_ok_r",
-        "stale": "stale_max_s",
-        "leaderless": "failover_w",
-        "returns": "rec_first_ok_r",
-    }
     for variant in script.SHAPES:
         run = index[f"zookeeper_{variant}_D10"]
         assert (
             run["settings"]["tickTime_ms"] == 2000 and run["settings"]["syncLimit"] == script.LIMIT
         )
-        for name, value in script.PUBLISHED[variant, True].items():
-            assert value == run["median"][names[name]]
+        medians = MEASUREMENTS.named(f"zookeeper {variant}").medians
+        assert all(medians[name] == run["median"][name] for name in script.REAL_METRICS.values())
         assert script.minority_serving_time_s(
             read_real_server_record(f"zookeeper_{variant}_D10", REAL_SERVERS)
         ) == pytest.approx(run["measured"]["min_last_ok_r"], abs=0.0006)

@@ -13,6 +13,7 @@ from capray.commands.experiment import parse_request, run_study
 from capray.errors import InputError
 from capray.studies.framework.measured_vs_published import Answer
 from capray.studies.framework.study import StudyResults, read_study_results
+from capray.studies.redis_failover import SplitBrainModel, compare_real_loss
 from capray.sweep.run import run_sweep
 
 pytestmark = pytest.mark.extended
@@ -42,8 +43,8 @@ def answers(tmp_path_factory: pytest.TempPathFactory) -> list[Answer]:
 def test_lost_writes_match_jepsens_split_brain_formula(answers: list[Answer]) -> None:
     """The arithmetic of Jepsen's split brain (experiments/redis_failover.py): r x 2 D beside, r x
     (2 D + 3 T) outside; with min-replicas-to-write, max-lag + 1 s in place of D."""
-    long = [one for one in answers if one["cut"] == "14s"]
-    assert len(long) == 5 and all(one.within for one in long), long
+    long = [one for one in answers if one["cut"] == "14s" and one.measure == "lost"]
+    assert len(long) == 4 and all(one.within for one in long), long
     expected = {(one["placement"], one["min_replicas"]): one.published for one in long}
     assert expected["beside", 0] == 2 * 2 * 14 and expected["beside", 2] == 2 * 2 * 11
 
@@ -100,3 +101,16 @@ def test_simulated_lost_writes_match_real_redis_within_8_percent(tmp_path: Path)
     for placement, real in (("beside", 398), ("outside", 607)):
         assert lost[placement]["measured"] == real
         assert lost[placement].simulated == pytest.approx(real, rel=0.08)
+
+
+def test_a_real_loss_agrees_only_near_the_range_of_the_trials() -> None:
+    model = SplitBrainModel("beside", min_replicas=0, max_lag_s=10, rate=10, minority=2, nodes=5)
+    assert compare_real_loss(model, 20, [400, 410]) == (398, True)
+    assert compare_real_loss(model, 20, [404, 410]) == (398, False)
+    assert compare_real_loss(model, 21, [400, 410]) == (None, None)
+    assert compare_real_loss(model._replace(rate=2), 20, [80]) == (None, None)
+
+
+def test_the_stored_failover_times_agree_with_real_redis() -> None:
+    stored = read_study_results(ROOT / "results/ci-redis-failover").answers
+    assert [one.within for one in stored if one.measure == "failover_s"] == [True, True]
