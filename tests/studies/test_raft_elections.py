@@ -20,6 +20,8 @@ from capray.commands.experiment import parse_request
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
 from capray.measures.measure import measure
+from capray.real.agreement import judge_agreement
+from capray.real.comparison import SIMULATED_SEEDS
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import Trial, simulate
 from capray.studies import raft_elections as study
@@ -231,7 +233,6 @@ def test_the_script_prints_a_json_object_for_each_metric(
 
 
 # ---- real servers --------------------------------------------------------------------------------
-SEEDS = 15 if FULL else 3
 RUNS = {
     "etcd_leader_cut_D10": ("leader-minority", "linearizable"),
     "etcd_follower_cut_D10": ("majority", "linearizable"),
@@ -250,11 +251,7 @@ MEASURES = {
 
 @pytest.mark.parametrize("run", RUNS)
 def test_simulated_etcd_matches_real_etcd_under_a_partition(run: str) -> None:
-    """Median of 3 seeds (with CAPRAY_FULL, 15) beside 2 or 3 real runs: inside their spread, or
-    within 3 points, 20 % or 0.5 s of their median. Recovery is a second election with the
-    minority's high terms in play, won by whom the others' timers let: 1.0 to 8.4 s in 100 simulated
-    trials, median 2.9; two to four in the eight real runs of the index; 1.2 to 7.7 s, median 3.1,
-    in 20 more (capray/studies/real_server_validation.py): it is held to 1 s."""
+    """Recovery needs a second election, whose time varies widely, so the rule's 16 trials matter."""
     shape, consistency = RUNS[run]
     real = json.loads((REAL_SERVERS / "index.json").read_text())[run]
     link = {"floor_us": 60, "latency": {"shape": "exponential", "mean_us": 40}}
@@ -264,16 +261,13 @@ def test_simulated_etcd_matches_real_etcd_under_a_partition(run: str) -> None:
     faults = [{"shape": shape, "at": "5s", "for": "10s"}]
     settings = {"read_consistency": consistency}
     scenario = from_dict({**raw, "workload": load, "faults": faults, "settings": settings})
-    found = [measure(simulate(scenario, seed)) for seed in range(SEEDS)]
+    found = [measure(simulate(scenario, seed)) for seed in range(SIMULATED_SEEDS)]
     for name, column in MEASURES.items():
         if name not in real["median"] or (run, name) == ("etcd_follower_cut_D10", "failover_w"):
             continue
-        scale, near = (1e6, 0.5) if column.endswith("_us") else (1.0, 0.03)
-        simulated, centre = median(one[column] for one in found) / scale, real["median"][name]
-        low, high = real["spread"].get(name, (centre, centre))
-        allowed = near if scale == 1 else 1.0 if "recovery" in column else max(near, 0.2 * centre)
-        said = (name, simulated, centre, (low, high))
-        assert low <= simulated <= high or abs(simulated - centre) <= allowed, said
+        scale, precision = (1e6, 0.1) if column.endswith("_us") else (1.0, 0.01)
+        simulated = [one[column] / scale for one in found]
+        assert judge_agreement(real["median"][name], simulated, precision).agrees, name
     if consistency == "serializable":  # a minority's reads grow as old as the cut and its aftermath
         assert 9 <= median(one["staleness_max_us"] for one in found) / 1e6 <= 13
     else:
