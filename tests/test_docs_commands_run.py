@@ -65,6 +65,7 @@ class Reader:
             "PYTHONPATH": os.pathsep.join([str(ROOT), str(folder / "site")]),
             "BROWSER": "true",
             "RAY_USAGE_STATS_ENABLED": "0",
+            "RAY_worker_niceness": "0",  # Other tests would otherwise starve Ray's workers.
         }
 
     def run(self, line: str, python_path: str = "") -> subprocess.CompletedProcess:

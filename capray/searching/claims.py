@@ -540,9 +540,10 @@ def _required_parameters(function: Callable[..., object]) -> list[str]:
 
 
 def _fresh_copy(ended: FinishedTrial) -> Trial:
-    """Return a new, unstarted trial with the same scenario, seed and length as a finished trial."""
+    """Return a new, unstarted trial with the scenario, seed and quiet period of a finished trial."""
     scenario = ended.trial.scenario
-    rest_us = ended.record.end - scenario.load_us - scenario.workload.deadline_us
+    # A search may send the final reads early, and stop as soon as they have their responses.
+    rest_us = ended.last[0].invoke - scenario.load_us if ended.last else scenario.quiet_us
     return Trial(replace(scenario, quiet_us=max(0, rest_us)), ended.trial.seed)
 
 

@@ -170,7 +170,7 @@ BUGS = (
     Bug("dynamo:HintsInMemory", "dynamo_hints_restart", REPLICAS_AGREE),
     Bug("dynamo:CountersForgotten", "dynamo_counters", REPLICAS_AGREE, (1, 6, 7), quick=False),
     Bug("dynamo:HintsUnread", "dynamo_stand_ins", "read_your_writes_violations <= 10", quick=False),
-    Bug("redis:MinorityElects", "redis_minority_cut", NOTHING_LOST),
+    Bug("redis:MinorityElects", "redis_minority_cut", "lost_writes_during == 0"),
     Bug("redis:ReadsAtItsReplica", "redis_followers_cut", "stale_reads == 0"),
     Bug("redis:NeverConverts", "redis_primary_cut", REPLICAS_AGREE),
     Bug("redis:BranchKept", "redis_primary_cut", REPLICAS_AGREE),

@@ -16,9 +16,10 @@ from capray.replica.testing import withstands
 from capray.simulation.trial import Trial
 from capray.studies.ladder.configurations import RUNGS
 
-pytestmark = pytest.mark.slow
+FULL = bool(os.environ.get("CAPRAY_FULL"))
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800 if FULL else 300)]
 
-SCHEDULES = 400 if os.environ.get("CAPRAY_FULL") else 3
+SCHEDULES = 400 if FULL else 3
 RUNG = {rung.name: rung for rung in RUNGS}
 
 

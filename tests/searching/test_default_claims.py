@@ -35,6 +35,8 @@ cassandra write_consistency=TWO read_consistency=TWO replication_factor=5 | cut 
 cassandra write_consistency=QUORUM read_consistency=QUORUM | power | !linearizable
 cassandra write_consistency=ALL read_consistency=QUORUM | power | linearizable
 cassandra write_consistency=TWO read_consistency=TWO commitlog_sync=batch | power | linearizable
+cassandra write_consistency=SERIAL read_consistency=SERIAL | cut | converges
+cassandra write_consistency=SERIAL read_consistency=SERIAL | crash | !converges
 cassandra hinted_handoff=false | cut | no-lost-writes !eventual !converges
 dynamo anti_entropy_interval=0 | cut | no-lost-writes !converges
 mongodb | crash | keeps-acknowledged !linearizable
@@ -120,3 +122,17 @@ def test_a_lost_mysql_write_is_a_violation_if_the_primary_has_a_majority() -> No
         11s  crash A"""
     named, promised = mysql_says("broken.mysql:CommitsWithoutMajority", steps)
     assert "is lost: x = 1" in named and promised == named
+
+
+def test_postgres_may_lose_the_writes_that_a_promoted_standby_committed_alone() -> None:
+    failover = {"promotion": "automatic", "failover_timeout": "4s", "monitor_interval": "1s"}
+    settings = {"standby": 1, "synchronous": True, "after_promotion": "alone", **failover}
+    steps = """
+        1s   pause A for 8s
+        8s   cut A-B for 10s
+        8s   write x = 1 at B
+        48s  read x at A"""
+    raw = {"policy": "postgres", "nodes": 2, "settings": settings, "steps": steps}
+    asked = story_from_dict(raw).scenario(), 0, "keeps-acknowledged"
+    assert "is lost" in run_and_check_claim(*asked)
+    assert not run_and_check_claim(*asked, Promises(load("postgres"), settings))

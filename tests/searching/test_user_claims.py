@@ -9,6 +9,7 @@ import capray
 from capray.policies.abd.replica import Abd
 from capray.replica.testing import withstands
 from capray.searching.api import ClaimViolation
+from capray.searching.evaluate import FIRST_REST_US
 
 SMALL = {"schedules": 2, "nodes": 3, "duration": "2s"}
 
@@ -66,3 +67,9 @@ def test_ray_workers_can_check_properties_that_are_not_importable(shared_ray):
     given = [lambda record: "", partial(limit_nodes, limit=1)]
     (counterexample,) = capray.search("abd", given, where="tasks", **SMALL)
     assert counterexample.complaint == "more than 1 nodes"
+
+
+def test_a_claim_on_a_trial_gets_the_quiet_period_that_the_search_used() -> None:
+    quiet_us = []
+    capray.search("abd", lambda trial: quiet_us.append(trial.scenario.quiet_us), schedules=3)
+    assert quiet_us and min(quiet_us) >= FIRST_REST_US

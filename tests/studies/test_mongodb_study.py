@@ -37,6 +37,7 @@ def test_the_report_shows_writes_lost_by_the_weakest_setting_but_not_the_stricte
     assert f"<td>0 of 1 trials</td><td>{rows[0]['lost_writes']}</td>" in shown.drawn
 
 
+@pytest.mark.timeout(1800 if FULL else 300)
 def test_at_least_85_percent_of_real_values_agree_with_the_simulation():
     few = (["real-rock"], 16, ["real-rock: primary killed for 20 s"])
     sweep, rows = rows_of(list(SOURCES), 16) if FULL else rows_of(*few)

@@ -116,7 +116,10 @@ class Guarantees(DatabaseGuarantees):
             # A replica can miss a write permanently, although quorum reads still return the write.
             unclaimed = ("converges",)
         hosts = spare if settings.commitlog_sync == "periodic" else nodes + 1
-        return self.entry_of(name)._replace(unclaimed=unclaimed, hosts=hosts)
+        # A crash loses the buffered hints, and a serial read repairs only the replicas that answer first.
+        return self.entry_of(name)._replace(
+            unclaimed=unclaimed, unclaimed_after_restart=("converges",), hosts=hosts
+        )
 
     def revise_claims(
         self, claims: tuple[str, ...], entry: PromiseEntry, scenario: Scenario

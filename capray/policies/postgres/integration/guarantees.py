@@ -7,6 +7,7 @@ from typing import Any, ClassVar
 from capray.guarantees.database_guarantees import DatabaseGuarantees, PromiseEntry, may_lose_writes
 from capray.guarantees.documented import Claim, LadderConfig
 from capray.policies.rdbms.integration.guarantees import SOURCES as SINGLE_SERVER
+from capray.simulation.trial import Trial
 
 SOURCES = {
     "PG_ASYNC": (
@@ -83,3 +84,10 @@ class Guarantees(DatabaseGuarantees):
         if commit == "off" or not settings.fsync:
             claims |= {"crash": loses, "power": loses}
         return closest._replace(claims=claims)
+
+    def is_known_violation(self, claim: str, trial: Trial) -> bool:
+        """Excuse a loss after a second failover, if the first new primary committed on its own."""
+        promotions = sum(at > 0 and role == "leader" for at, _, role in trial.network.role_changes)
+        commits_alone = trial.scenario.policy_settings.after_promotion == "alone"
+        is_about_loss = claim in ("no-lost-writes", "keeps-acknowledged")
+        return is_about_loss and commits_alone and promotions > 1
