@@ -88,7 +88,8 @@ def assert_shared_like_separate(jobs: list[Job], monkeypatch: pytest.MonkeyPatch
     assert [result for result, _ in forked] == separate
     shortest, prediction = forked[0]  # A fork has recorded the end of this prediction.
     assert run_predicted(min(jobs), prediction) == (shortest.outcome, True)
-    assert run_in_batch(jobs, may_restart=False)[0] == {
+    # In a long trial, an extended window can turn out to be wrong, which restarts the trial.
+    assert run_in_batch(jobs, may_restart=max(jobs).key > 10_000)[0] == {
         key: outcome for key, outcome, _ in separate
     }
 

@@ -51,7 +51,13 @@ def possible_losses(history, views, has_leader):
     }
     serving = [views[node] for node in reach if reach[node] == max(reach.values())]
     # A node that forwards its writes may read from a replica that lags.
-    return [values - view for view in serving if not any(view < other for other in serving)]
+    newest = [view for view in serving if not any(view < other for other in serving)]
+    losses = [values - view for view in newest]
+    for view in newest:
+        # A write that timed out can arrive after its retry, and then replaces the retry's value.
+        late = {op.key for op in history if op.type == "info" and op.value in view}
+        losses += [values - view - {op.value for op in written if op.key in late}] if late else []
+    return losses
 
 
 def loss_bounds_us(history, lost_values):

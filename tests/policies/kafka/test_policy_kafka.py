@@ -385,7 +385,8 @@ def test_a_late_response_to_a_crashed_process_is_ignored_after_the_restart() -> 
 
 def keeps_what_it_acknowledged(record: Record) -> None:
     """Whether each log has, in the end, all that clients were told is in it."""
-    logs = {op.key: {value for _, value in op.result} for op in record.history if op.final}
+    polls = [op for op in record.history if op.final and op.type == "ok"]
+    logs = {op.key: {value for _, value in op.result} for op in polls}
     appends = [op for op in record.history if op.f == "append" and op.type == "ok"]
     gone = [f"{op.key} {op.value}" for op in appends if op.value not in logs.get(op.key, ())]
     assert not gone, f"lost: {', '.join(gone)}"
