@@ -146,7 +146,11 @@ def _step_bank(balances: Any, o: Operation, has_result: bool) -> list[Any]:
         if not has_result:
             return [balances]
         returned = {name: amount for name, amount in o.result.items() if amount}
-        return [returned] if min(returned.values()) >= 0 and balances in (None, returned) else []
+        return (
+            [returned]
+            if min(returned.values(), default=0) >= 0 and balances in (None, returned)
+            else []
+        )
     if balances is None:
         return [None]
     updated = dict(balances)
