@@ -88,6 +88,7 @@ class Guarantees(DatabaseGuarantees):
     def is_known_violation(self, claim: str, trial: Trial) -> bool:
         """Excuse a loss after a second failover, if the first new primary committed on its own."""
         promotions = sum(at > 0 and role == "leader" for at, _, role in trial.network.role_changes)
-        commits_alone = trial.scenario.policy_settings.after_promotion == "alone"
+        settings: Any = trial.scenario.policy_settings
+        commits_alone = settings.after_promotion == "alone"
         is_about_loss = claim in ("no-lost-writes", "keeps-acknowledged")
         return is_about_loss and commits_alone and promotions > 1
