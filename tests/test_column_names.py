@@ -33,7 +33,7 @@ OTHER_COLUMNS = {
     *(f"latency_{kind}_p{rank}_us" for kind in ("read", "write") for rank in (50, 99)),  # PACELC
 }
 # Names of results in studies that only look like the columns of a metric.
-NOT_COLUMNS = {"failover_s", "convergence_s"}
+NOT_COLUMNS = {"failover_s", "failover_w", "convergence_s"}
 
 
 @cache
