@@ -7,7 +7,7 @@ import pytest
 from capray.policies import load
 from capray.scenario.stories.story import story_from_dict
 from capray.searching.default_claims import Promises
-from capray.searching.evaluate import run_and_check_claim
+from capray.searching.evaluate import run, run_and_check_claim
 from capray.searching.generate import parse_scenario_quietly
 
 FAULTS = {
@@ -136,3 +136,13 @@ def test_postgres_may_lose_the_writes_that_a_promoted_standby_committed_alone() 
     asked = story_from_dict(raw).scenario(), 0, "keeps-acknowledged"
     assert "is lost" in run_and_check_claim(*asked)
     assert not run_and_check_claim(*asked, Promises(load("postgres"), settings))
+
+
+def test_restarts_of_a_postgres_primary_excuse_no_lost_write() -> None:
+    failover = {"promotion": "automatic", "failover_timeout": "20s"}
+    settings = {"standby": 1, "synchronous": True, "after_promotion": "alone", **failover}
+    faults = [{"kind": "crash-process", "nodes": [0], "at": at, "for": "1s"} for at in ("2s", "8s")]
+    raw = {"policy": "postgres", "nodes": 2, "settings": settings, "faults": faults}
+    ended = run(parse_scenario_quietly({**raw, "duration": "15s"}), 0)
+    assert [node for _, node, role in ended.record.roles if role == "leader"] == [0, 0, 0]
+    assert not Promises(load("postgres"), settings).excuses("keeps-acknowledged", ended)

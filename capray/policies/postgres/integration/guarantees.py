@@ -6,6 +6,7 @@ from typing import Any, ClassVar
 
 from capray.guarantees.database_guarantees import DatabaseGuarantees, PromiseEntry, may_lose_writes
 from capray.guarantees.documented import Claim, LadderConfig
+from capray.measures.inputs.leadership_spans import promotions
 from capray.policies.rdbms.integration.guarantees import SOURCES as SINGLE_SERVER
 from capray.simulation.trial import Trial
 
@@ -87,8 +88,10 @@ class Guarantees(DatabaseGuarantees):
 
     def is_known_violation(self, claim: str, trial: Trial) -> bool:
         """Excuse a loss after a second failover, if the first new primary committed on its own."""
-        promotions = sum(at > 0 and role == "leader" for at, _, role in trial.network.role_changes)
         settings: Any = trial.scenario.policy_settings
-        commits_alone = settings.after_promotion == "alone"
-        is_about_loss = claim in ("no-lost-writes", "keeps-acknowledged")
-        return is_about_loss and commits_alone and promotions > 1
+        if (
+            claim not in ("no-lost-writes", "keeps-acknowledged")
+            or settings.after_promotion != "alone"
+        ):
+            return False
+        return sum(at > 0 for at, _ in promotions(trial.build_record(trial.now))) > 1
