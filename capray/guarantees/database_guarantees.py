@@ -18,6 +18,8 @@ from capray.simulation.trial import Trial
 STRICTEST = Claim("linearizable", "what nobody says otherwise")
 # These claims hold only if some mechanism delivers the writes that a replica has missed.
 MENDED = ("eventual", "converges", "fresh-in-the-end")
+# These claims say that no acknowledged write is lost.
+LOSSLESS = {"no-lost-writes", "keeps-acknowledged"}
 
 
 class PromiseEntry(NamedTuple):

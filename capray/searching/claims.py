@@ -541,10 +541,7 @@ def _required_parameters(function: Callable[..., object]) -> list[str]:
 
 def _fresh_copy(ended: FinishedTrial) -> Trial:
     """Return a new, unstarted trial with the scenario, seed and quiet period of a finished trial."""
-    scenario = ended.trial.scenario
-    # A search may send the final reads early, and stop as soon as they have their responses.
-    rest_us = ended.last[0].invoke - scenario.load_us if ended.last else scenario.quiet_us
-    return Trial(replace(scenario, quiet_us=max(0, rest_us)), ended.trial.seed)
+    return Trial(replace(ended.trial.scenario, quiet_us=max(0, ended.quiet_us)), ended.trial.seed)
 
 
 def call_user_claim(function: Callable[[Any], object], about: Any) -> str:

@@ -116,7 +116,7 @@ class ClaimChecker:
         states |= _coverage_of_record(ended.record)
         if has_fault_after_load(ended):
             return Outcome(states=tuple(sorted(states)))
-        rest_us = ended.last[0].invoke - scenario.load_us if ended.last else scenario.quiet_us
+        rest_us = ended.quiet_us if ended.last else scenario.quiet_us
         moments, state = _moments(ended.record)
         outcome = Outcome(quiet_us=rest_us, states=tuple(sorted({*states, state})), moments=moments)
         for name, (claim, _) in claims.items():

@@ -63,6 +63,12 @@ class FinishedTrial:
         """The last final read of each key on each node."""
         return list({(op.node, op.key): op for op in self.record.history if op.final}.values())
 
+    @property
+    def quiet_us(self) -> int:
+        """The time from the end of the workload to the final reads, which a search may send early."""
+        scenario = self.trial.scenario
+        return self.last[0].invoke - scenario.load_us if self.last else scenario.quiet_us
+
 
 def confirm_observed_writes(history: Sequence[Operation]) -> list[Operation]:
     """Return the history with every write that a read returned marked as acknowledged."""

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
+from capray.guarantees.database_guarantees import LOSSLESS
 from capray.replica.random_streams import Stream
 from capray.scenario.scenario import Scenario
 from capray.searching.evaluate import Outcome
@@ -28,8 +29,8 @@ from capray.searching.generate import (
 
 BATCH = 16
 MOST_LEADS = 200
-# Some faults void these claims, so a schedule is sampled up to `DRAWS` times until one of them applies.
-LOSSLESS, DRAWS = {"no-lost-writes", "keeps-acknowledged"}, 3
+# Some faults void the `LOSSLESS` claims, so a schedule is sampled up to `DRAWS` times until one applies.
+DRAWS = 3
 
 
 class CorpusEntry(NamedTuple):

@@ -78,7 +78,9 @@ def run_forked(jobs: list[Job]) -> dict[int, Any]:
     return {result.key: result.outcome for result, _ in run_jobs_with_shared_prefix(jobs, digest)}
 
 
-def assert_shared_like_separate(jobs: list[Job], monkeypatch: pytest.MonkeyPatch) -> None:
+def assert_shared_like_separate(
+    jobs: list[Job], monkeypatch: pytest.MonkeyPatch, may_restart: bool = False
+) -> None:
     monkeypatch.delattr(
         shared_prefix, "run_trial_catching_failure"
     )  # No trial may run from its beginning.
@@ -88,10 +90,7 @@ def assert_shared_like_separate(jobs: list[Job], monkeypatch: pytest.MonkeyPatch
     assert [result for result, _ in forked] == separate
     shortest, prediction = forked[0]  # A fork has recorded the end of this prediction.
     assert run_predicted(min(jobs), prediction) == (shortest.outcome, True)
-    # In a long trial, an extended window can turn out to be wrong, which restarts the trial.
-    assert run_in_batch(jobs, may_restart=max(jobs).key > 10_000)[0] == {
-        key: outcome for key, outcome, _ in separate
-    }
+    assert run_in_batch(jobs, may_restart)[0] == {key: outcome for key, outcome, _ in separate}
 
 
 @pytest.mark.slow
@@ -100,7 +99,10 @@ def test_sharing_a_prefix_keeps_the_records_of_every_policy(
     policy: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lengths = (45_000, 1_000, 12_000, 31_000) if os.environ.get("CAPRAY_FULL") else (1500, 900)
-    assert_shared_like_separate(family(lengths, policy=policy, workload={"rate": 5}), monkeypatch)
+    # One of ZooKeeper's long trials restarts, because an extended window turns out to be wrong.
+    may_restart = policy == "zookeeper" and 12_000 in lengths
+    jobs = family(lengths, policy=policy, workload={"rate": 5})
+    assert_shared_like_separate(jobs, monkeypatch, may_restart)
 
 
 @pytest.mark.slow

@@ -26,6 +26,7 @@ from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import Trial, simulate
 from capray.studies import raft_elections as study
 from capray.studies.framework.study import draw, figures
+from capray.studies.real_servers_data import MEASUREMENTS
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
@@ -265,7 +266,8 @@ def test_simulated_etcd_matches_real_etcd_under_a_partition(run: str) -> None:
     for name, column in MEASURES.items():
         if name not in real["median"] or (run, name) == ("etcd_follower_cut_D10", "failover_w"):
             continue
-        scale, precision = (1e6, 0.1) if column.endswith("_us") else (1.0, 0.01)
+        scale = 1e6 if column.endswith("_us") else 1.0
+        precision = MEASUREMENTS.sources["etcd"].precision[name]
         simulated = [one[column] / scale for one in found]
         assert judge_agreement(real["median"][name], simulated, precision).agrees, name
     if consistency == "serializable":  # a minority's reads grow as old as the cut and its aftermath

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from capray.guarantees.database_guarantees import (
+    LOSSLESS,
     STRICTEST,
     DatabaseGuarantees,
     PromiseEntry,
@@ -104,8 +105,7 @@ class Guarantees(DatabaseGuarantees):
         return SHORT_TIMEOUTS.get(str(given.get("replication", "async")), {})
 
     def is_known_violation(self, claim: str, trial: Trial) -> bool:
-        is_about_loss = claim in ("no-lost-writes", "keeps-acknowledged")
-        return is_about_loss and _only_an_outdated_primary_is_left(trial)
+        return claim in LOSSLESS and _only_an_outdated_primary_is_left(trial)
 
 
 def _only_an_outdated_primary_is_left(trial: Trial) -> bool:

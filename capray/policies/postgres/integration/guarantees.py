@@ -4,7 +4,12 @@ from __future__ import annotations
 
 from typing import Any, ClassVar
 
-from capray.guarantees.database_guarantees import DatabaseGuarantees, PromiseEntry, may_lose_writes
+from capray.guarantees.database_guarantees import (
+    LOSSLESS,
+    DatabaseGuarantees,
+    PromiseEntry,
+    may_lose_writes,
+)
 from capray.guarantees.documented import Claim, LadderConfig
 from capray.measures.inputs.leadership_spans import promotions
 from capray.policies.rdbms.integration.guarantees import SOURCES as SINGLE_SERVER
@@ -89,9 +94,6 @@ class Guarantees(DatabaseGuarantees):
     def is_known_violation(self, claim: str, trial: Trial) -> bool:
         """Excuse a loss after a second failover, if the first new primary committed on its own."""
         settings: Any = trial.scenario.policy_settings
-        if (
-            claim not in ("no-lost-writes", "keeps-acknowledged")
-            or settings.after_promotion != "alone"
-        ):
+        if claim not in LOSSLESS or settings.after_promotion != "alone":
             return False
         return sum(at > 0 for at, _ in promotions(trial.build_record(trial.now))) > 1
