@@ -159,11 +159,19 @@ def _highest(holdings: KeyVersions, grid: Times, rank: Times, old: Times) -> Tim
     instants = grid.tolist()
     highest = np.full((len(holdings.replicas), len(grid)), -1, np.int64)
     for row, node in zip(highest, holdings.replicas):
-        for write, since, until in sorted(
-            holdings.held.get(node, ()), key=lambda interval: rank[interval[0]]
-        ):
-            first = bisect_left(instants, max(since, old[write]))
-            row[first : bisect_left(instants, until)] = rank[write]
+        if (replica := holdings.on.get(node)) is None:
+            continue
+        # A running maximum covers all writes that the replica holds until the end.
+        writes = np.fromiter(replica.since, np.int64)
+        when = np.maximum(np.fromiter(replica.since.values(), np.int64), old[writes])
+        order, arriving = np.argsort(rank[writes]), np.full(len(grid) + 1, -1, np.int64)
+        arriving[np.searchsorted(grid, when)[order]] = rank[writes][order]
+        row[:] = np.maximum.accumulate(arriving[:-1])
+        for write, since, until in replica.gone:
+            held = slice(
+                bisect_left(instants, max(since, old[write])), bisect_left(instants, until)
+            )
+            row[held] = np.maximum(row[held], rank[write])
     return highest
 
 

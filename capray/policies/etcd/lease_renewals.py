@@ -120,7 +120,8 @@ class Renewals:
         if self.lessor.counts and raft.state != LEADER and not self._is_unaware():
             self.lessor.demote()
             self.member.never(self.look_for_expired)
-        if self.waiting and raft.lead != NONE:
+        # A new leader keeps them waiting until it has applied all entries of earlier terms.
+        if self.waiting and raft.lead != NONE and (self.lessor.counts or raft.state != LEADER):
             waiting, self.waiting = self.waiting, []
             for asked in waiting:
                 self._renew_for(*asked)

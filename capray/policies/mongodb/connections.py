@@ -26,19 +26,21 @@ class Alarm:
     then set again for the remaining time.
     """
 
-    __slots__ = ("due", "owner", "ring", "wakes")
+    __slots__ = ("due", "owner", "ring", "timer_name", "wakes")
 
     def __init__(self, owner: Replica, ring: Callable[[], None]) -> None:
         self.owner = owner
         self.ring = ring
         self.due = self.wakes = NEVER_US
+        self.timer_name = (self.wake,)  # This is the name that `Replica.later` would build.
 
     def set(self, delay_us: int) -> None:
         """Call `ring` after `delay_us`, instead of at any time that was set before."""
-        self.due = due = self.owner.elapsed + delay_us
+        owner = self.owner
+        self.due = due = owner.now - owner.clock_set_us + delay_us  # `elapsed`, without a call
         if due < self.wakes:
             self.wakes = due
-            self.owner.later(delay_us, self.wake)
+            owner.set_timer(self.timer_name, delay_us)
 
     def stop(self) -> None:
         self.due = NEVER_US
@@ -47,12 +49,14 @@ class Alarm:
         return self.due != NEVER_US
 
     def wake(self) -> None:
-        self.wakes, left = NEVER_US, self.due - self.owner.elapsed
-        if left <= 0:
-            self.stop()
-            self.ring()
-        elif self.is_set():
+        self.wakes = NEVER_US
+        if self.due == NEVER_US:
+            return
+        if (left := self.due - self.owner.elapsed) > 0:
             self.set(left)
+        else:
+            self.due = NEVER_US
+            self.ring()
 
 
 class PeerConnection:

@@ -79,13 +79,18 @@ class Peer:
         the monotonic time `now`, because reading the clock would cost as much as the rest.
         """
         self.heard, known = self.me.elapsed if now is None else now, self.progress
-        if progress == known:
+        # A forwarded report can be older than what a heartbeat has already shown.
+        if (
+            progress.applied <= known.applied
+            and progress.written <= known.written
+            and progress.durable <= known.durable
+        ):
             return False
         if (
             progress.applied < known.applied
             or progress.written < known.written
             or progress.durable < known.durable
-        ):  # A forwarded report can be older than what a heartbeat has already shown.
+        ):
             progress = Progress(
                 self.node,
                 max(known.applied, progress.applied),
@@ -93,7 +98,7 @@ class Peer:
                 max(known.durable, progress.durable),
             )
         self.progress = progress
-        return progress != known
+        return True
 
     def beat(self) -> None:
         """Send a heartbeat now, and cancel the scheduled heartbeat."""

@@ -357,10 +357,14 @@ class MongoDB(Replica):
 
     def _on_report(self, src: int, report: Report) -> None:
         self.answer(src, report, Noted, self.term)
-        has_news, now = False, self.elapsed
+        has_news, now, peers, me = False, self.elapsed, self.peers, self.node
         for progress in report.members:
-            if progress.member != self.node:
-                has_news |= self.peers[progress.member].tell(progress, now)
+            if progress.member != me:
+                peer = peers[progress.member]
+                if progress is peer.progress:  # Most forwarded positions are unchanged.
+                    peer.heard = now
+                elif peer.tell(progress, now):
+                    has_news = True
         if self.is_writable or has_news:
             self.progressed()
 
@@ -378,7 +382,7 @@ class MongoDB(Replica):
         self.close_named(peer, name)
 
     def on_message(self, src: int, message: Any) -> None:
-        if not message.client:
+        if not message.client and message.term > self.term:
             self.hear_term(message.term)
         if isinstance(message, Answer):
             self.lines.answered(src, message)

@@ -3,6 +3,9 @@ small records worked out by hand."""
 
 from __future__ import annotations
 
+import random
+from itertools import combinations, product
+from operator import itemgetter
 from typing import Any
 
 import pytest
@@ -17,6 +20,7 @@ from support.record_builders import (
     write,
 )
 
+from capray.checkers.verdict import NEVER_US
 from capray.measures.consistency import divergence as divergence_module
 from capray.measures.consistency import lost_writes as acknowledged_module
 from capray.measures.consistency.divergence import GRACE_US, SAMPLE_US, sampling_times
@@ -585,6 +589,35 @@ def test_divergence_ends_when_the_diverged_write_is_rolled_back() -> None:
 
 # ---- convergence ---------------------------------------------------------------------------------
 HEAL = 10 * S
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_divergence_with_rollbacks_matches_a_replay_at_every_sample_time(seed: int) -> None:
+    rng = random.Random(seed)
+    born = {value: rng.randrange(8 * S) for value in range(1, 13)}
+    versions, holds = [], []  # Each item of `holds` is (node, value, since, until).
+    for value, node in product(born, range(3)):
+        since = born[value] + rng.randrange(1, 2 * S)
+        until = since + rng.randrange(1, 3 * S) if rng.random() < 0.4 else None
+        if rng.random() < 0.8:
+            holds.append((node, value, since, until or NEVER_US))
+            versions.append(applied(since, node, value, (value,), kind="late"))
+            versions += [applied(until, node, value, (value,), kind="discard")] if until else []
+    story = [write(value, 0, at, at + 1) for value, at in sorted(born.items(), key=itemgetter(1))]
+    trial = record(story, sorted(versions, key=lambda version: version.at))
+
+    def newest(node: int, at: int, age_us: int) -> int:
+        held = [value for n, value, since, until in holds if n == node and since <= at < until]
+        return max((value for value in held if born[value] + age_us <= at), default=0)
+
+    expected = [
+        sum(
+            all(newest(a, at, age_us) != newest(b, at, age_us) for age_us in (0, GRACE_US))
+            for a, b in combinations(range(3), 2)
+        )
+        for at in sampling_times(trial.end)[1]
+    ]
+    assert [sample.differing for sample in divergence_curve(trial)] == expected and any(expected)
 
 
 def after_heal(
