@@ -55,10 +55,10 @@ def start_head(object_store_bytes: int):
     """Return a Ray cluster on this machine that has only its head node."""
     from ray.cluster_utils import Cluster
 
-    from capray.engines.ray_cluster import omit_usage_reporter
+    from capray.engines.ray_cluster import omit_unused_ray_processes
 
     head = {"num_cpus": 2, "include_dashboard": False, "object_store_memory": object_store_bytes}
-    with omit_usage_reporter():
+    with omit_unused_ray_processes():
         return Cluster(initialize_head=True, head_node_args=head, connect=False)
 
 

@@ -70,7 +70,7 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
             os.environ.update({**FAST_START_VARIABLES, **os.environ})
             # The address "local" starts a new Ray even if another cluster runs on this machine.
             options |= {"address": "local", "include_dashboard": dashboard}
-            with nullcontext() if dashboard else omit_usage_reporter():
+            with nullcontext() if dashboard else omit_unused_ray_processes():
                 context = _start_with_retries(
                     lambda: ray.init(job_config=SameCaprayJobConfig(), **options)
                 )
@@ -92,21 +92,24 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
 
 
 @contextmanager
-def omit_usage_reporter() -> Iterator[None]:
-    """Keep a Ray head node that starts during the block from starting its API server.
+def omit_unused_ray_processes() -> Iterator[None]:
+    """Keep a Ray head node that starts during the block from starting two processes.
 
-    Without a dashboard, that process runs only Ray's usage reporter, which sends requests to the
+    Without a dashboard, the API server runs only Ray's usage reporter, which sends requests to the
     metadata services of three cloud providers even if reporting is disabled (`UsageStatsHead.run`
-    in Ray 2.60). Ray has no option for this, so the block replaces a private method, if it exists.
+    in Ray 2.60). The log monitor spends CPU time on forwarding the workers' output, which capray
+    does not show. `ray.init` has no option for either, so the block replaces private methods, if
+    they exist.
     """
-    original = getattr(Node, "start_api_server", None)
-    if original is not None:
-        Node.start_api_server = lambda *_, **__: None
+    names = ("start_api_server", "start_log_monitor")
+    originals = {name: getattr(Node, name) for name in names if hasattr(Node, name)}
+    for name in originals:
+        setattr(Node, name, lambda *_, **__: None)
     try:
         yield
     finally:
-        if original is not None:
-            Node.start_api_server = original
+        for name, original in originals.items():
+            setattr(Node, name, original)
 
 
 class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]

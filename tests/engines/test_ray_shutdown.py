@@ -149,4 +149,4 @@ def test_workers_get_a_setup_hook_only_if_the_working_directory_has_another_capr
 def test_a_local_ray_runs_no_process_that_contacts_cloud_metadata_services(shared_ray) -> None:
     ray_cluster.start_ray()  # An earlier test may have shut the shared cluster down.
     started = ray._private.worker.global_worker.node.all_processes
-    assert "gcs_server" in started and "dashboard" not in started
+    assert "gcs_server" in started and not {"dashboard", "log_monitor"} & started.keys()
