@@ -13,6 +13,7 @@ from capray.policies import POLICIES
 from capray.real.stored_records import load_record
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
+from capray.studies.partition_sweep import PATRONI, PLOTTED
 from capray.studies.partition_sweep import STANDBY_IN_MAJORITY as PATRONI_SYNC
 
 MANUAL = {page.name: page.read_text() for page in PAGES[1:]}
@@ -30,6 +31,21 @@ def test_partitions_shorter_than_the_timeout_cause_a_failover(trials):
     assert "lose writes in a partition of 27 s" in text and "after one of 8 s" in text
     assert trials["redis", 5, "27s"]["lost_writes"] > 0
     assert trials["zookeeper, leader in minority", 5, "8s"]["leader_changes"] > 0
+
+
+def test_each_curve_has_twelve_durations_and_resolves_its_first_lost_write(trials):
+    gaps_s = {}
+    for label in PLOTTED:
+        lost = {
+            row["duration_us"] // 1_000_000: row["lost_writes"]
+            for row in trials.values()
+            if (row["label"], row["nodes"]) == (label, 5)
+        }
+        assert len(lost) >= 12
+        if first := min((seconds for seconds in lost if lost[seconds]), default=0):
+            gaps_s[label] = first - max(seconds for seconds in lost if seconds < first)
+    # Patroni's threshold moves with the seed, because its loop runs only every 10 s.
+    assert gaps_s.pop(PATRONI) <= 6 and len(gaps_s) == 4 and max(gaps_s.values()) <= 2
 
 
 def test_the_explanation_of_patronis_difference_matches_the_stored_trials():

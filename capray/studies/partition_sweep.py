@@ -6,7 +6,7 @@ nodes, including the leader if there is one. Only the `full` scale also has conf
 leader in the majority. The report opens with the 60 s partition, because Redis and PostgreSQL have
 not failed over after 20 s and therefore lose no writes yet.
 
-At the `default` scale, ten configurations run at 14 durations and 4 cluster sizes with one seed.
+At the `default` scale, ten configurations run at 12 durations and 4 cluster sizes with one seed.
 The curves are smooth all the same, because every duration receives the same requests. All
 configurations meet the 60 s partition on 5 nodes with 10 seeds, because a failover can end in
 distinct outcomes that 3 seeds miss. The `ci` scale is a small grid with 3 seeds. The `wide` scale
@@ -240,9 +240,14 @@ CORE = (
 )
 # The rows of the main figure. The other configurations would double its height and its cost.
 PLOTTED = ("kafka, leader confirms", "mongodb, w=1", "mysql, semisync", PATRONI, *CORE)
-# The durations are dense up to 16 s, where most timeouts lie. TCP tries again after about 26 s, so a
-# partition of 27 s keeps connections silent until the timeouts of 30 s have expired.
-DENSE = tuple(f"{seconds}s" for seconds in (2, 4, 6, 8, 10, 12, 14, 16, 20, 26, 27, 32, 40))
+# These rows change nothing during the first 10 s of a partition, whereas the others react by then.
+SLOW_TO_REACT = ("redis", "mysql, semisync", PATRONI, "rdbms, server in minority")
+QUICK_TO_REACT = tuple(label for label in PLOTTED if label not in SLOW_TO_REACT)
+# Each row has 12 durations including 60 s, which are densest around its own timeouts. TCP tries
+# again after about 26 s, so a partition of 27 s keeps connections silent until the timeouts of 30 s
+# have expired.
+DENSE_EARLY = tuple(f"{seconds}s" for seconds in (2, 4, 6, 8, 10, 12, 16, 20, 26, 32, 40))
+DENSE_LATE = tuple(f"{seconds}s" for seconds in (2, 6, 10, 12, 14, 16, 20, 26, 27, 32, 40))
 CLUSTER_RATE = 25  # Requests per second. Counts are comparable if every size receives this many.
 # On 3 nodes, RF=3 is the same as RF=n, and the primary is alone in the minority.
 _FIVE_NODES_ONLY = ("cassandra QUORUM, RF 3", STANDBY_IN_MAJORITY)
@@ -263,7 +268,8 @@ GRIDS: dict[str, tuple[Grid, ...]] = {
         _grid((5,), "60s"),
     ),
     "default": (
-        _grid((5,), *DENSE, labels=PLOTTED, max_seeds=1),
+        _grid((5,), *DENSE_EARLY, labels=QUICK_TO_REACT, max_seeds=1),
+        _grid((5,), *DENSE_LATE, labels=SLOW_TO_REACT, max_seeds=1),
         # Every timeout has expired after 40 s, and 60 s would cost a quarter more on 25 nodes.
         *(
             _grid((nodes,), "40s", rate=CLUSTER_RATE / nodes, labels=PLOTTED, max_seeds=1)
