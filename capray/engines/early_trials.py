@@ -49,11 +49,11 @@ def run_while_ray_starts(
 ) -> Iterator[JobResult]:
     """Run `jobs` in child processes, and yield each result that is ready before Ray.
 
-    The jobs start in the order of their seeds, and those of the largest clusters first. `start`
-    starts Ray. It is called when the jobs of the first seed have finished or after
-    `LATEST_RAY_START_S`, unless no job is left. No job runs here if there are no more jobs than
-    CPUs, or without `then`, because whole records are too large to send to the parent.
-    `predictions` receives those that it wants.
+    The jobs start in the order that `sort_families_for_first_figure` gives them. `start` starts
+    Ray. It is called when the jobs of the first seed have finished or after `LATEST_RAY_START_S`,
+    unless no job is left. No job runs here if there are no more jobs than CPUs, or without `then`,
+    because whole records are too large to send to the parent. `predictions` receives those that it
+    wants.
     """
     cpus = len(os.sched_getaffinity(0)) if sys.platform == "linux" else 0
     if then is None or len(jobs) <= cpus:
@@ -64,8 +64,7 @@ def run_while_ray_starts(
     families = group_jobs_by_shared_prefix(
         jobs, max(1, len(first_seed_keys) // (FAMILIES_PER_CPU * cpus))
     )
-    # A large cluster that started last would keep one CPU busy for seconds while the others idle.
-    families.sort(key=lambda family: (family[0].seed, -family[0].scenario.hosts))
+    sort_families_for_first_figure(families)
     received: SimpleQueue[ChildMessage] = SimpleQueue()
     deadline = time.monotonic() + LATEST_RAY_START_S
     with _fork_trial_worker_processes(cpus, families, then, store.wanted, received) as any_is_alive:
@@ -84,6 +83,22 @@ def run_while_ray_starts(
         result, prediction = received.get()
         store.add(result.key, prediction)
         yield result
+
+
+def sort_families_for_first_figure(families: list[list[Job]]) -> None:
+    """Sort `families` by seed, and within a seed so that the curves of a sweep are complete early.
+
+    The largest clusters come first, because one that started last would keep a CPU busy for seconds
+    while the others idle. However, if a cluster size has families with several durations, its single
+    trials come last, because they usually lie on no curve.
+    """
+    sizes_with_curves = {family[0].scenario.hosts for family in families if len(family) > 1}
+
+    def position(family: list[Job]) -> tuple[int, bool, int]:
+        _, scenario, seed = family[0]
+        return seed, len(family) == 1 and scenario.hosts in sizes_with_curves, -scenario.hosts
+
+    families.sort(key=position)
 
 
 @contextmanager

@@ -413,9 +413,14 @@ def axis_range(axis: CurveAxis) -> tuple[float, float]:
     return (lowest - margin if axis.is_log or lowest <= 0 else 0.0), highest + margin
 
 
-def axis_fraction(axis: CurveAxis, position: float) -> float:
-    """Return where a position lies on the axis, from 0 at the left end to 1 at the right end."""
-    left, right = axis_range(axis)
+def axis_fraction(
+    axis: CurveAxis, position: float, ends: tuple[float, float] | None = None
+) -> float:
+    """Return where a position lies on the axis, from 0 at the left end to 1 at the right end.
+
+    A caller with many positions passes the result of `axis_range` as `ends`, which saves time.
+    """
+    left, right = ends or axis_range(axis)
     return ((math.log10(position) if axis.is_log else position) - left) / (right - left)
 
 

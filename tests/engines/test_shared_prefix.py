@@ -13,7 +13,7 @@ from support.engine_scenarios import overlapping_faults
 
 from capray.engines import cross_check, shared_prefix
 from capray.engines.cross_check import PredictionStore
-from capray.engines.early_trials import run_while_ray_starts
+from capray.engines.early_trials import run_while_ray_starts, sort_families_for_first_figure
 from capray.engines.shared_prefix import group_jobs_by_shared_prefix, run_jobs_with_shared_prefix
 from capray.engines.trial_jobs import Job, run_local, run_trial_catching_failure
 from capray.policies import POLICIES
@@ -24,6 +24,9 @@ from capray.simulation import arrival_recorder, host_turn_scheduler
 from capray.simulation.arrival_recorder import ArrivalRecorder, Prediction
 from capray.simulation.host_turn_scheduler import TrialBatch, run_turn_on_node_host
 from capray.simulation.windowed import NodeHost
+from capray.studies.partition_sweep import PLOTTED, build_partition_sweep
+from capray.sweep.grid import points
+from capray.sweep.run import Stage
 
 pytestmark = [
     pytest.mark.skipif(sys.platform != "linux", reason="trials are forked on Linux only"),
@@ -183,6 +186,18 @@ def test_trials_run_during_ray_startup_share_their_prefix(monkeypatch: pytest.Mo
     assert sorted(ended) == sorted(run_local(jobs, digest))
     predictions = store.pop_all()
     assert predictions.keys() == {100, 200} and predictions[100][0] is predictions[200][0]
+
+
+def test_the_trials_on_the_default_sweeps_curves_run_before_all_others() -> None:
+    sweep = build_partition_sweep("default")
+    stage = Stage(sweep, points(sweep), sweep.first_seed, 1)
+    families = group_jobs_by_shared_prefix(stage.jobs, len(stage.jobs))
+    sort_families_for_first_figure(families)
+    order = [stage.places[job.key][0] for jobs in families for job in jobs]
+    is_plotted = [point.variant.label in PLOTTED for point in order]
+    assert is_plotted == sorted(is_plotted, reverse=True) and not all(is_plotted)
+    sizes = [point.nodes for point in order if point.variant.label in PLOTTED]
+    assert sizes == sorted(sizes, reverse=True)
 
 
 def record_prediction(job: Job) -> tuple[str, Prediction]:

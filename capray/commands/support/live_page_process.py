@@ -4,8 +4,9 @@ The first version of the report does not wait for the engine to start. If the sw
 process itself simulates the featured trial of each configuration, which is the trial that the report
 shows as a timeline. That gives the same row as the sweep will. A larger sweep gets its timelines only
 when every point has a trial, so that the CPU time goes to its figure first. The report is
-rendered again as soon as every point has a trial. Later updates are spaced so that rendering takes
-about `SHARE` of one CPU core, within the limits `OFTEN_S` and `SELDOM_S`.
+rendered again as soon as its curves are complete, and as soon as every point has a trial. Other
+updates are spaced so that rendering takes about `SHARE` of one CPU core, within the limits `OFTEN_S`
+and `SELDOM_S`.
 
 The sweep (live_page.py) sends its progress as JSON lines on standard input. When all trials have
 finished, this process renders the final report, reusing the trials that it has already replayed. If
@@ -21,6 +22,7 @@ import os
 import signal
 import sys
 import time
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -28,6 +30,7 @@ from select import select
 from typing import Any
 
 from capray.commands.support.live_page import PAGE, show_page
+from capray.engines.trial_jobs import reduce_gc_frequency
 from capray.errors import duration_us
 from capray.measures.measure import upgrade_column_names
 from capray.rendering.results_directory import (
@@ -70,6 +73,12 @@ class LivePageRenderer:
         self.sweep = sweep_from_manifest(self.manifest)
         self.missing = {_place(point) for point in points(self.sweep)}  # points without a trial
         self.is_small = len(self.missing) <= MOST_POINTS
+        counts = Counter(label for label, _, _ in self.missing)
+        self.on_curves = {place for place in self.missing if counts[place[0]] > 1}
+
+    def milestones(self) -> tuple[bool, bool]:
+        """Return whether every point on a curve has a trial, and whether all points have one."""
+        return self.missing.isdisjoint(self.on_curves), not self.missing
 
     def run_ahead(self, meanwhile: Callable[[], None] = lambda: None) -> None:
         """Simulate each configuration's trial for the report's timeline, if it is not yet stored.
@@ -128,7 +137,9 @@ class LivePageRenderer:
         began = time.process_time()
         where = {**where, "done": len(rows), "missing": len(self.missing)}
         status_line = status_words(where, running, self.manifest)
-        status = Status(status_line, self.pause() if running else 0.0)
+        # An update can come at any moment while points are missing, so the browser must look often.
+        reload_s = OFTEN_S if self.missing else self.pause()
+        status = Status(status_line, reload_s if running else 0.0)
         write_early_report(rows, self.manifest, trials, self.page, status)
         self.cost_s = time.process_time() - began
 
@@ -176,9 +187,9 @@ def render_until_done(directory: Path, show: bool) -> None:
             return
         if lines.where["done"] == drawn or not lines.where["total"]:
             continue
-        missing = bool(drawer.missing)
+        milestones = drawer.milestones()
         drawer.look()
-        if drawer.rows and (time.monotonic() >= due or (missing and not drawer.missing)):
+        if drawer.rows and (time.monotonic() >= due or drawer.milestones() != milestones):
             drawn = lines.where["done"]
             drawer.draw(lines.where, running=True)
             if not drawer.missing:  # all points are shown, so give the sweep priority
@@ -236,4 +247,5 @@ def _too_long(*_: object) -> None:
 if __name__ == "__main__":
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGALRM, _too_long)
+    reduce_gc_frequency()
     render_until_done(Path(sys.argv[1]), "--show" in sys.argv)

@@ -99,6 +99,8 @@ def page_text(
     text = "\n".join(sections)
     lines = "\n".join(f"{name}\t{value}" for name, value in EMBEDDED.findall(text))
     renewed = status is not None and status.renew_s > 0
+    # A page that reloads every few seconds would spend most of its time on an unused plotly.js.
+    has_library = not renewed or "<div class='plot" in text
     return Template(FRAME).substitute(
         attributes=f"data-renew={status.renew_s:.0f} data-written={time.time():.0f}"
         if status is not None and renewed
@@ -113,7 +115,7 @@ def page_text(
         links="".join(f"<a href='#{anchor}'>{html.escape(name)}</a>" for anchor, name in nav),
         sections=EMBEDDED.sub("", text),
         data=embed_compressed("packed-data", lines),
-        library=_library(),
+        library=_library() if has_library else "",
         js=JS,
     )
 

@@ -52,7 +52,8 @@
   function next() {
     busy = line.length > 0;
     if (busy) Promise.resolve(now(line.shift())).then(() => setTimeout(next, 0));
-    else plotly().then(ready);  // Printing needs plotly.js to be loaded already.
+    else if ($('packed-plotly')) plotly().then(ready);  // Printing needs plotly.js to be loaded already.
+    else ready();
   }
   window.addEventListener('beforeprint', () => {
     for (const fold of document.querySelectorAll('details')) fold.open = true;

@@ -58,7 +58,8 @@ class DisplayedTrial:
     """A trial in the report. It is hashable without its record, so that figures can be cached.
 
     `asked` holds fault details from the scenario. `alone` means that the page's heading already
-    describes the trial. `among` is the number of trials at the same grid point.
+    describes the trial. `among` is the number of trials at the same grid point. That number grows
+    while a sweep runs, so it is no part of the hash either.
     """
 
     title: str
@@ -66,7 +67,7 @@ class DisplayedTrial:
     record: Record = field(compare=False)
     asked: FaultDetails = UNASKED
     alone: bool = False
-    among: int = 1
+    among: int = field(default=1, compare=False)
 
 
 def trial_section(
@@ -174,13 +175,17 @@ class SerializedFigure(NamedTuple):
     height: int
 
 
-@lru_cache(maxsize=KEPT)
 def draw_request_strips(trial: DisplayedTrial) -> dict[str, str]:
     """Return the wide and the narrow request strips of a trial as SVG, keyed by element id."""
+    return _cached_strips(trial, trial.among)
+
+
+@lru_cache(maxsize=KEPT)
+def _cached_strips(trial: DisplayedTrial, among: int) -> dict[str, str]:
     summary, name = _cached_summary(trial), "" if trial.alone else trial.title
     return {
-        "strips": draw_trial(summary, name, True, PAGE, trial.among),
-        "strips-narrow": draw_trial(summary, name, False, PAGE, trial.among),
+        "strips": draw_trial(summary, name, True, PAGE, among),
+        "strips-narrow": draw_trial(summary, name, False, PAGE, among),
     }
 
 

@@ -11,6 +11,8 @@ import sys
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
+from support.chromium import CHROMIUM, open_browser
 
 from capray.commands.compare import compare_directories
 from capray.commands.support.live_page import LivePage
@@ -227,3 +229,42 @@ def test_the_live_report_survives_a_sweep_whose_first_trial_is_slow(
     renderer.look()
     renderer.draw({"total": 8, "failed": 0}, running=True)
     assert status_of(renderer.page).startswith("4 of 8 trials")
+
+
+def test_the_curves_are_complete_before_a_configuration_with_one_point_has_run(
+    tmp_path: Path,
+) -> None:
+    grids = (
+        Grid(nodes=(3,), durations=("1s", "2s"), labels=("one",)),
+        Grid(nodes=(3,), durations=("2s",), labels=("two",)),
+    )
+    seen = []
+
+    def look(*_: object) -> None:
+        renderer = LivePageRenderer(tmp_path)
+        renderer.look()
+        seen.append(renderer.milestones())
+
+    run_sweep(replace(TINY, seeds=1, grids=grids), tmp_path, "local", progress=look)
+    assert seen == [(False, False), (False, False), (True, False), (True, True)]
+
+
+@pytest.mark.extended
+@pytest.mark.skipif(CHROMIUM is None, reason="no Chromium or Chrome on this machine")
+def test_an_open_report_soon_shows_new_points_even_if_rendering_is_slow(
+    half: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("capray.commands.support.live_page_process.OFTEN_S", 1.0)
+    renderer = LivePageRenderer(shutil.copytree(half, tmp_path / "open"))
+    renderer.run_ahead()
+    renderer.cost_s = 10.0
+    renderer.draw({"total": 8, "failed": 0}, running=True)
+    text = renderer.page.read_text()
+    assert "data-renew=1 " in text and "id='packed-plotly'" not in text
+    with open_browser() as browser:
+        browser.open(renderer.page.as_uri())
+        browser.until("return document.documentElement.dataset.ready")
+        renderer.look()
+        renderer.draw({"total": 8, "failed": 0}, running=True)
+        browser.until("return document.getElementById('status')?.textContent.startsWith('4 of 8')")
+        assert not browser.errors()

@@ -16,7 +16,14 @@ from typing import NamedTuple
 
 from capray.plain_data import Row
 from capray.report.curve_axes import CurveAxis, Tick
-from capray.report.curves import CurvePoint, Panel, axis_fraction, is_log_scale, readable_ticks
+from capray.report.curves import (
+    CurvePoint,
+    Panel,
+    axis_fraction,
+    axis_range,
+    is_log_scale,
+    readable_ticks,
+)
 from capray.report.figures.interactive.style import LineStyle, format_estimate_briefly
 from capray.report.figures.static.canvas import Drawing
 from capray.report.plot_series import describe_missing
@@ -119,6 +126,7 @@ class PlotFrame:
         lanes: Sequence[str] = (),
     ) -> None:
         self.figure, self.area, self.axis = figure, area, axis
+        self.axis_ends = axis_range(axis)
         self.value_ticks, self.lanes = value_ticks, lanes
         self.top = figure.y + area.top
         self.bottom = self.top + area.height
@@ -128,7 +136,8 @@ class PlotFrame:
 
     def x(self, position: float) -> float:
         """Return the horizontal pixel of a position on the axis."""
-        return round(self.area.left + self.area.width * axis_fraction(self.axis, position), 1)
+        fraction = axis_fraction(self.axis, position, self.axis_ends)
+        return round(self.area.left + self.area.width * fraction, 1)
 
     def y(self, value: float) -> float:
         """Return the vertical pixel of a value in the unit of the axis."""
