@@ -240,7 +240,7 @@ CORE = (
 )
 # The rows of the main figure. The other configurations would double its height and its cost.
 PLOTTED = ("kafka, leader confirms", "mongodb, w=1", "mysql, semisync", PATRONI, *CORE)
-# These rows change nothing during the first 10 s of a partition, whereas the others react by then.
+# The curves of these configurations are flat for partitions of up to 10 s, so they need few short ones.
 SLOW_TO_REACT = ("redis", "mysql, semisync", PATRONI, "rdbms, server in minority")
 QUICK_TO_REACT = tuple(label for label in PLOTTED if label not in SLOW_TO_REACT)
 # Each row has 12 durations including 60 s, which are densest around its own timeouts. TCP tries

@@ -147,27 +147,16 @@ def _highest(holdings: KeyVersions, grid: Times, rank: Times, old: Times) -> Tim
 
     A write counts only from its time in `old` onwards. The value is -1 if no write counts.
     """
-    if holdings.since is not None:  # no replica ever discarded a write
-        order, end = np.argsort(rank, kind="stable"), int(grid[-1])  # higher ranks are set last
-        when = np.maximum(holdings.since, old[:, None])[order]
-        place = np.where(when > end, len(grid), -(-when // _step(end)))
-        new = np.full(
-            (len(grid) + 1, len(holdings.replicas)), -1, np.int64
-        )  # the extra row collects writes that arrive after the end
-        new[place, np.arange(len(holdings.replicas))] = rank[order, None]
-        return np.maximum.accumulate(new[:-1]).T
-    instants = grid.tolist()
-    highest = np.full((len(holdings.replicas), len(grid)), -1, np.int64)
+    # A running maximum covers all writes that a replica holds until the end.
+    order, end = np.argsort(rank, kind="stable"), int(grid[-1])  # higher ranks are set last
+    when = np.maximum(holdings.kept_since, old[:, None])[order]
+    place = np.where(when > end, len(grid), -(-when // _step(end)))
+    # The extra row collects the writes that arrive after the end.
+    new = np.full((len(grid) + 1, len(holdings.replicas)), -1, np.int64)
+    new[place, np.arange(len(holdings.replicas))] = rank[order, None]
+    highest, instants = np.maximum.accumulate(new[:-1]).T, grid.tolist()
     for row, node in zip(highest, holdings.replicas):
-        if (replica := holdings.on.get(node)) is None:
-            continue
-        # A running maximum covers all writes that the replica holds until the end.
-        writes = np.fromiter(replica.since, np.int64)
-        when = np.maximum(np.fromiter(replica.since.values(), np.int64), old[writes])
-        order, arriving = np.argsort(rank[writes]), np.full(len(grid) + 1, -1, np.int64)
-        arriving[np.searchsorted(grid, when)[order]] = rank[writes][order]
-        row[:] = np.maximum.accumulate(arriving[:-1])
-        for write, since, until in replica.gone:
+        for write, since, until in holdings.on[node].gone if node in holdings.on else ():
             held = slice(
                 bisect_left(instants, max(since, old[write])), bisect_left(instants, until)
             )

@@ -288,9 +288,16 @@ class KeyVersions:
 
         This is None if any replica dropped a write in a rollback, a removal, a purge or a restart.
         """
-        replicas = [self.on.get(node) for node in self.replicas]
-        if any(replica is not None and replica.gone for replica in replicas):
+        if any(node in self.on and self.on[node].gone for node in self.replicas):
             return None
+        return self.kept_since
+
+    @cached_property
+    def kept_since(self) -> Times:
+        """The time from which each replica (column) holds each write (row) until the end of the
+        trial, or `NEVER_US` if the replica lacks the write at the end.
+        """
+        replicas = [self.on.get(node) for node in self.replicas]
         return self._table([{} if replica is None else replica.since for replica in replicas])
 
     def _table(self, columns: list[dict[int, int]]) -> Times:

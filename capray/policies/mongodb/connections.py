@@ -26,13 +26,12 @@ class Alarm:
     then set again for the remaining time.
     """
 
-    __slots__ = ("due", "owner", "ring", "timer_name", "wakes")
+    __slots__ = ("due", "owner", "ring", "wakes")
 
     def __init__(self, owner: Replica, ring: Callable[[], None]) -> None:
         self.owner = owner
         self.ring = ring
         self.due = self.wakes = NEVER_US
-        self.timer_name = (self.wake,)  # This is the name that `Replica.later` would build.
 
     def set(self, delay_us: int) -> None:
         """Call `ring` after `delay_us`, instead of at any time that was set before."""
@@ -40,7 +39,7 @@ class Alarm:
         self.due = due = owner.now - owner.clock_set_us + delay_us  # `elapsed`, without a call
         if due < self.wakes:
             self.wakes = due
-            owner.set_timer(self.timer_name, delay_us)
+            owner.later(delay_us, self.wake)
 
     def stop(self) -> None:
         self.due = NEVER_US

@@ -579,18 +579,6 @@ def test_a_long_trial_is_sampled_more_coarsely_and_always_to_its_end(
     assert sampling_times(500 * MS) == (300 * MS, [0, 300 * MS, 500 * MS])
 
 
-def test_divergence_ends_when_the_diverged_write_is_rolled_back() -> None:
-    story = [write(1, 0, 0, 10), write(2, 0, S, None)]
-    branch = [applied(S + 5, 0, 2, 2, 1), applied(5 * S, 0, 2, 2, kind="discard")]
-    points = divergence_curve(record(story, applied_everywhere(5, 1, 1) + branch))
-    # 1.2 s, the grace, to 5 s
-    assert {point.at // 100_000 for point in points if point.differing} == set(range(12, 50))
-
-
-# ---- convergence ---------------------------------------------------------------------------------
-HEAL = 10 * S
-
-
 @pytest.mark.parametrize("seed", range(20))
 def test_divergence_with_rollbacks_matches_a_replay_at_every_sample_time(seed: int) -> None:
     rng = random.Random(seed)
@@ -618,6 +606,18 @@ def test_divergence_with_rollbacks_matches_a_replay_at_every_sample_time(seed: i
         for at in sampling_times(trial.end)[1]
     ]
     assert [sample.differing for sample in divergence_curve(trial)] == expected and any(expected)
+
+
+def test_divergence_ends_when_the_diverged_write_is_rolled_back() -> None:
+    story = [write(1, 0, 0, 10), write(2, 0, S, None)]
+    branch = [applied(S + 5, 0, 2, 2, 1), applied(5 * S, 0, 2, 2, kind="discard")]
+    points = divergence_curve(record(story, applied_everywhere(5, 1, 1) + branch))
+    # 1.2 s, the grace, to 5 s
+    assert {point.at // 100_000 for point in points if point.differing} == set(range(12, 50))
+
+
+# ---- convergence ---------------------------------------------------------------------------------
+HEAL = 10 * S
 
 
 def after_heal(
