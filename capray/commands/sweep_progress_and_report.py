@@ -192,6 +192,10 @@ def _take_fewer_seeds(sweep: Sweep, directory: Path, where: EngineConfig) -> Non
 def leave_cluster() -> None:
     """Start to disconnect from the Ray cluster, if the sweep used one."""
     if "capray.engines.ray_cluster" in sys.modules:  # avoid importing Ray needlessly
+        # Importing polars, which the tables need, sets an environment variable. That can crash the
+        # process if Ray's shutdown reads the environment in another thread, so the import is first.
+        import polars  # noqa: F401
+
         from capray.engines.ray_cluster import disconnect_from_ray
 
         disconnect_from_ray()

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import signal
 import subprocess
+import sys
 import threading
 from pathlib import Path
 from types import SimpleNamespace
@@ -150,3 +151,30 @@ def test_a_local_ray_runs_no_process_that_contacts_cloud_metadata_services(share
     ray_cluster.start_ray()  # An earlier test may have shut the shared cluster down.
     started = ray._private.worker.global_worker.node.all_processes
     assert "gcs_server" in started and not {"dashboard", "log_monitor"} & started.keys()
+
+
+SWEEP_THAT_REPORTS_LATE_SETENV = """
+import sys
+from capray.commands.cli import main
+from capray.engines import ray_cluster
+
+def report(event, arguments):
+    if event in ("os.putenv", "os.unsetenv"):
+        print("changed", arguments[0])
+
+def disconnect_from_ray():
+    print("shutdown begins")
+    sys.addaudithook(report)
+
+ray_cluster.disconnect_from_ray = disconnect_from_ray
+main()
+"""
+
+
+@pytest.mark.slow
+def test_a_sweep_leaves_the_environment_alone_while_ray_shuts_down(tmp_path: Path) -> None:
+    """The C library's `getenv` can crash in one thread while another thread calls `setenv`."""
+    options = "sweep --policy abd --durations 1s --nodes 3 --seeds 1 --engine local --json --out"
+    command = [sys.executable, "-c", SWEEP_THAT_REPORTS_LATE_SETENV, *options.split(), tmp_path]
+    printed = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    assert "shutdown begins" in printed and "changed b'" not in printed
