@@ -6,14 +6,11 @@ The terminal, the report and the README put these sentences below their tables.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from itertools import pairwise
 
+from capray.report.outcomes import split_outcomes
 from capray.report.summary_by_database import DatabaseSummary
 from capray.theme import format_count, percent
 
-# Two groups of trials are distinct if the gap between them is wider than either group, and at least
-# `LEAST_GAP`. Fewer than `ENOUGH_TRIALS` trials often have such a gap by chance, so they need more.
-LEAST_GAP, LEAST_GAP_OF_FEW, ENOUGH_TRIALS = 0.05, 0.25, 6
 SIDE_NAMES = ("the minority", "the majority")
 
 
@@ -41,22 +38,6 @@ def format_share_range(shares: Sequence[float], dash: str = "-") -> str:
         return f"{min(99.9, max(0.1, 100 * share)):.1f}%" if text[0] in "<>" else text
 
     return format_range(shares, show, dash) if format_range(shares, percent) else ""
-
-
-def split_outcomes(shares: Sequence[float]) -> tuple[list[float], list[float]] | None:
-    """Return the lower and the upper group of fractions, or None if they form a single group.
-
-    >>> split_outcomes([0.81, 0.66, 0.82, 0.8, 0.65, 0.79])
-    ([0.65, 0.66], [0.79, 0.8, 0.81, 0.82])
-    """
-    if len(shares) < 3:
-        return None
-    ordered = sorted(shares)
-    gap, index = max((b - a, i) for i, (a, b) in enumerate(pairwise(ordered), 1))
-    lower, upper = ordered[:index], ordered[index:]
-    least = LEAST_GAP if len(shares) >= ENOUGH_TRIALS else LEAST_GAP_OF_FEW
-    is_distinct = gap >= least and all(gap > group[-1] - group[0] for group in (lower, upper))
-    return (lower, upper) if is_distinct else None
 
 
 def describe_hidden_results(stores: Sequence[DatabaseSummary]) -> Iterator[str]:

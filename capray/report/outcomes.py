@@ -1,0 +1,48 @@
+"""Choose the single number with which a summary stands for the trials of one configuration.
+
+That number is normally the mean. If nine trials fail over and one does not, however, the mean
+describes none of them, so trials that fall into distinct outcomes are summarized by their median.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import pairwise
+from statistics import fmean, median
+
+# Two groups of trials are distinct if the gap between them is wider than either group, and at least
+# `LEAST_GAP`. Fewer than `ENOUGH_TRIALS` trials often have such a gap by chance, so they need more.
+LEAST_GAP, LEAST_GAP_OF_FEW, ENOUGH_TRIALS = 0.05, 0.25, 6
+
+
+def split_outcomes(shares: Sequence[float]) -> tuple[list[float], list[float]] | None:
+    """Return the lower and the upper group of fractions, or None if they form a single group.
+
+    >>> split_outcomes([0.81, 0.66, 0.82, 0.8, 0.65, 0.79])
+    ([0.65, 0.66], [0.79, 0.8, 0.81, 0.82])
+    """
+    if len(shares) < 3:
+        return None
+    ordered = sorted(shares)
+    gap, index = max((b - a, i) for i, (a, b) in enumerate(pairwise(ordered), 1))
+    lower, upper = ordered[:index], ordered[index:]
+    least = LEAST_GAP if len(shares) >= ENOUGH_TRIALS else LEAST_GAP_OF_FEW
+    is_distinct = gap >= least and all(gap > group[-1] - group[0] for group in (lower, upper))
+    return (lower, upper) if is_distinct else None
+
+
+def has_distinct_outcomes(values: Sequence[float], is_fraction: bool) -> bool:
+    """Return whether trials form two groups. For counts and times, zero is a group of its own."""
+    if is_fraction or not any(values):
+        return split_outcomes(values) is not None
+    largest = max(values)
+    return not all(values) or split_outcomes([value / largest for value in values]) is not None
+
+
+def typical_value(values: Sequence[float], is_fraction: bool) -> float:
+    """Return the median of trials with distinct outcomes, and otherwise their mean.
+
+    >>> typical_value([0, 300, 310, 320], False), typical_value([0.5, 0.5, 0.53], True)
+    (305.0, 0.51)
+    """
+    return float(median(values)) if has_distinct_outcomes(values, is_fraction) else fmean(values)
