@@ -28,7 +28,7 @@ from capray.checkers.specs.interpret_update_results import (
 from capray.checkers.transactions import ALL_LEVELS, LEVELS, isolation
 from capray.checkers.transactions.level_names import translate_level_name
 from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import Verdict
+from capray.checkers.verdict import Verdict, end_of
 from capray.checkers.weak.sequential import check_sequential, ties_in_a_process
 from capray.errors import invalid_value, unknown_name
 from capray.record.importers.operation_aliases import normalize_operation_names, rename_for_model
@@ -45,6 +45,11 @@ BLIND_UPDATES = frozenset(
 ONLY_UPDATES = (
     "Only updates succeeded, and without a successful read no result can contradict them."
 )
+_NO_READ_AFTER_UPDATE = (
+    "Every read after an update failed, so no result can contradict the updates."
+)
+# In these models a later update does not replace an earlier one, so each update can be lost.
+_ACCUMULATING = ("set", "counter", "list-append")
 _TIES_UNCHECKED = (
     "Some operations begin at the instant at which the same process's previous operation ends. "
     "They were taken as concurrent, because the check of their order reached the search's limit."
@@ -269,11 +274,12 @@ def check(
     assert isinstance(verdict, Verdict)
     explain(ops, spec, start, verdict)
     notes = describe_update_results(history, spec, verdict.status)
-    return _with_notes(verdict, [describe_vacuity(history, verdict, spec), *notes])
+    gap = describe_vacuity(history, verdict, spec) or describe_unread_keys(history, verdict, spec)
+    return _with_notes(verdict, [gap, *notes])
 
 
 def describe_vacuity(ops: Sequence[Operation], verdict: Verdict, model: Model | None = None) -> str:
-    """Return a sentence if a history is valid only because its operations failed, or else "".
+    """Return a sentence if a history is valid only because no result was checked, or else "".
 
     `model` is None for transactions.
     """
@@ -282,13 +288,54 @@ def describe_vacuity(ops: Sequence[Operation], verdict: Verdict, model: Model | 
     if not any(op.type == "ok" for op in ops):
         what = "transactions committed" if model is None else "operations succeeded"
         return f"None of the {len(ops)} {what}, so there was nothing to check."
-    # Other models check the results of updates too, such as a counter's totals.
-    if model is None or MODELS.get(model.name) is not model or model.name == "versioned-register":
+    if model is None or not _checks_only_reads(model):
         return ""
     reads = [op for op in ops if op.f not in BLIND_UPDATES]
-    if reads and not any(op.type == "ok" for op in reads):
+    if not any(op.type == "ok" for op in reads):
         return ONLY_UPDATES
+    first_update: dict[str | None, int] = {}
+    for op in ops:
+        if op.f in BLIND_UPDATES and op.type != "fail":
+            first_update[op.key] = min(op.invoke, first_update.get(op.key, op.invoke))
+    later = [op for op in reads if op.key in first_update and end_of(op) >= first_update[op.key]]
+    has_cas = any(op.type == "ok" and op.f == "cas" for op in reads)  # A cas is an update too.
+    if later and not has_cas and not any(op.type == "ok" for op in later):
+        return _NO_READ_AFTER_UPDATE
     return ""
+
+
+def describe_unread_keys(ops: Sequence[Operation], verdict: Verdict, model: Model) -> str:
+    """Return a sentence if a valid history would not show the loss of a key's last update.
+
+    Most histories of a register end with a write, so such a key is named only if a later read of
+    the key failed.
+    """
+    if verdict.status != "valid" or not _checks_only_reads(model):
+        return ""
+    last_update: dict[str | None, int] = {}
+    for op in ops:
+        if op.f in BLIND_UPDATES and op.type == "ok":
+            last_update[op.key] = max(end_of(op), last_update.get(op.key, end_of(op)))
+    later = [
+        op
+        for op in ops
+        if op.f not in BLIND_UPDATES and op.key in last_update and op.invoke >= last_update[op.key]
+    ]
+    unread = set(last_update) if model.name in _ACCUMULATING else {op.key for op in later}
+    unread -= {op.key for op in later if op.type == "ok"}
+    if not unread:
+        return ""
+    first = min(key or "" for key in unread)
+    keys = f" of {len(unread):,} keys, such as {first}" if len(unread) > 1 else f" of {first}"
+    return (
+        f"No successful read began after the last acknowledged update{keys if first else ''}, so "
+        "this history cannot show whether that update was lost."
+    )
+
+
+def _checks_only_reads(model: Model) -> bool:
+    """Return whether a model ignores the results of updates, unlike a counter with totals."""
+    return MODELS.get(model.name) is model and model.name != "versioned-register"
 
 
 def _with_notes(verdict: Verdict, notes: Sequence[str]) -> Verdict:

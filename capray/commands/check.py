@@ -6,9 +6,8 @@ verdict is invalid or unknown, and 2 if an option or a file is invalid.
 
 A file without operations is rejected. An empty history is formally linearizable, as Porcupine and
 Knossos also report, but it almost always means that the recording was lost, and it must not pass a
-CI check. For the same reason, the result is unknown and the exit code is 1 if a history is valid only
-because its operations or all of its reads failed. With `--json`, such a history has the verdict
-`valid`, as in those checkers, and the field `vacuous`.
+CI check. For the same reason, the verdict is unknown and the exit code is 1 if a history is valid
+only because no read succeeded. With `--json`, such a history also has the field `vacuous`.
 """
 
 from __future__ import annotations
@@ -35,6 +34,7 @@ from capray.checkers.check import (
     _ask,
     _summary,
     are_transactions,
+    describe_unread_keys,
     describe_vacuity,
     initial_for,
     level_for,
@@ -108,7 +108,7 @@ class CheckReport(msgspec.Struct, kw_only=True):
     evidence: Evidence | None = None
     valid_if: list[str] = []
     anomalies: dict[str, int] | None = None
-    vacuous: bool | None = None  # True if the history is valid only because operations failed.
+    vacuous: bool | None = None  # True if the verdict is unknown because no result was checked.
     final_reads: int | None = None  # `ops` includes these, which `capray run` does not count.
 
 
@@ -345,7 +345,8 @@ def check_loaded_history(
         raise InputError(f"{file}: there is nothing to check, because the file has no operations")
     if are_transactions(ops, request.model, consistency):
         ops = interpret_transaction_results(ops)
-        return _judge_transactions(file, history._replace(operations=ops), request), ops
+        checked = _judge_transactions(file, history._replace(operations=ops), request)
+        return _unknown_if_vacuous(checked), ops
     chosen, start, sources = _choose(file, ops, request)
     history = history._replace(operations=rename_for_model(ops, chosen.functions))
     ops = history.operations
@@ -360,7 +361,8 @@ def check_loaded_history(
         explain(ops, model, start, verdict)
     vacuity = describe_vacuity(recorded, verdict, model)
     remark = vacuity or _remark(ops, verdict, model, start, sources)
-    notes = describe_update_results(recorded, model, verdict.status)
+    notes = ["" if vacuity else describe_unread_keys(recorded, verdict, model)]
+    notes += describe_update_results(recorded, model, verdict.status)
     checked = CheckReport(
         file=file,
         verdict=verdict.status,
@@ -384,7 +386,16 @@ def check_loaded_history(
     if verdict.status == "invalid":
         checked.valid_if = _excuses(ops, model, start, consistency, verdict)
         checked.valid_if += _cut_off(history, ops, verdict, model, start)
-    return checked, ops
+    return _unknown_if_vacuous(checked), ops
+
+
+def _unknown_if_vacuous(checked: CheckReport) -> CheckReport:
+    """Return the report without any claim that a level holds, if no result was checked."""
+    if not checked.vacuous:
+        return checked
+    levels = checked.levels and dict.fromkeys(checked.levels, "unknown")
+    strongest = checked.strongest and "unknown"
+    return msgspec.structs.replace(checked, verdict="unknown", levels=levels, strongest=strongest)
 
 
 def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) -> CheckReport:

@@ -357,3 +357,45 @@ def test_checker_benchmark_time_grows_linearly_with_history_size(
 def test_check_file_raises_input_error_for_a_missing_file(tmp_path: Path) -> None:
     with pytest.raises(InputError):
         check_file(tmp_path / "none.jsonl")
+
+
+def set_history(*steps: tuple[str, Any, str]) -> list[Operation]:
+    """Return sequential operations on one set, each given as (function, value, outcome)."""
+    return [
+        Operation(
+            process=0,
+            f=f,
+            key="s",
+            value=None if f == "read" else value,
+            result=value if f == "read" else None,
+            invoke=10 * number,
+            complete=10 * number + 5,
+            type=outcome,
+        )
+        for number, (f, value, outcome) in enumerate(steps)
+    ]
+
+
+ADD, FAILED_READ = ("add", 1, "ok"), ("read", None, "fail")
+
+
+@pytest.mark.parametrize(
+    "steps", [[ADD], [ADD, FAILED_READ], [("read", [], "ok"), ADD, FAILED_READ]]
+)
+def test_updates_that_no_read_could_contradict_are_unknown(tmp_path: Path, steps: Any) -> None:
+    file = save(tmp_path / "h.jsonl", set_history(*steps))
+    status, out, _ = run(file, model="set")
+    assert status == 1 and out.startswith(f"{file}: unknown ")
+    status, out, _ = run(file, model="set", json=True, consistency="ladder")
+    row = json.loads(out)
+    assert (status, row["verdict"], row["vacuous"]) == (1, "unknown", True)
+    assert {row["strongest"], *row["levels"].values()} == {"unknown"}
+
+
+def test_a_valid_history_names_the_update_that_no_read_covers(tmp_path: Path) -> None:
+    steps = [ADD, ("read", [1], "ok"), ("add", 2, "ok")]
+    remark = "No successful read began after the last acknowledged update of s"
+    status, out, _ = run(save(tmp_path / "h.jsonl", set_history(*steps)))
+    assert status == 0 and remark in out
+    status, out, _ = run(save(tmp_path / "h.jsonl", set_history(*steps, ("read", [1, 2], "ok"))))
+    assert status == 0 and remark not in out

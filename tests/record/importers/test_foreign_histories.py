@@ -52,6 +52,7 @@ def rows(*operations: dict[str, Any]) -> str:
 # ---- order, processes, requests and answers ------------------------------------------------------
 
 STALE = ("0 invoke write 1", "0 ok write 1", "1 invoke read nil", "1 ok read 0")
+FRESH = (*STALE[:3], "1 ok read 1")
 NAMED = events(
     '"client-0" invoke write 1',
     '"client-0" ok write 1',
@@ -95,7 +96,7 @@ def test_named_processes_are_clients_except_for_the_nemesis(tmp_path: Path) -> N
     status, said = told(tmp_path, NAMED)
     assert status == 1 and "process client-0 write 1" in said and "process :b" in said
     crash = '{:process :nemesis :type :info :f :kill :value #object[a.b 0x3f1a2b "x"] :time 5}\n'
-    assert told(tmp_path, crash + events(*STALE[:2]))[0] == 0
+    assert told(tmp_path, crash + events(*FRESH))[0] == 0
 
 
 def test_a_read_invocation_may_carry_its_result_as_in_knossos(tmp_path: Path) -> None:
@@ -173,7 +174,7 @@ def test_equal_edn_values_match_despite_different_notation(
 def test_clojure_specific_syntax_is_accepted_in_an_ignored_field(
     tmp_path: Path, value: str
 ) -> None:
-    text = events(*STALE[:2]).replace("}", f" :exception {value}}}")
+    text = events(*FRESH).replace("}", f" :exception {value}}}")
     assert told(tmp_path, text)[0] == 0
 
 
@@ -338,6 +339,7 @@ def test_keys_and_values_that_differ_only_in_unicode_normalization_are_flagged(
     """Stores compare bytes: an accent may be a sign of its own, or one with its letter."""
     one, two = "caf\u00e9", "cafe\u0301"
     table = f"client,op,key,value,result,start,end\n1,write,{one},1,,1,2\n2,write,{two},2,,3,4\n"
+    table += f"3,read,{one},,1,5,6\n"
     status, said = told(tmp_path, table, "h.csv")
     assert (status, "count as two keys" in said, "2 keys" in said) == (0, True, True)
     assert "count as two keys" not in told(tmp_path, table.replace(two, one), "h.csv")[1]
@@ -346,7 +348,7 @@ def test_keys_and_values_that_differ_only_in_unicode_normalization_are_flagged(
 
 
 def test_the_nil_unknown_option_treats_a_nil_read_as_unknown(tmp_path: Path) -> None:
-    text = events(*STALE).replace(":read :value 0", ":read :value nil")
+    text = events(*FRESH, *STALE[2:]).replace(":read :value 0", ":read :value nil")
     assert told(tmp_path, text)[0] == 1
     assert told(tmp_path, text, nil_unknown=True)[0] == 0
 

@@ -133,7 +133,8 @@ def test_a_truncated_last_line_is_reported_instead_of_causing_a_false_violation(
 ) -> None:
     whole = CSV.replace("\n", ",ok\n").replace("result,ok", "result,status")
     status, said = told(tmp_path, whole[: whole.index("{}")] + "4")
-    assert status == 0 and "h.txt:4: the last line is cut off" in said
+    assert "h.txt:4: the last line is cut off" in said
+    assert status == 1 and ": unknown (" in said, "the cut line was the only read"
     assert told(tmp_path, whole.format(30).rstrip())[0] == 1, "a whole line needs no end"
     assert "valid if the last line were ignored" in told(tmp_path, CSV.format(4).rstrip())[1]
     lines = "".join(json.dumps(row) + "\n" for row in RECORDS)
