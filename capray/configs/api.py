@@ -29,8 +29,8 @@ def simulate_faults(
         require: Conditions that every trial must meet, such as `"lost_writes=0"`.
         seed: The first of the seeds with which each fault is simulated.
         accept_unmodelled: The keys of `config.unsafe` whose risk you accept. No condition passes
-            while another unsafe key remains. `"manual-promotion"` accepts the loss of a promotion
-            by hand in a cluster without failover.
+            while another unsafe key remains. `"manual-promotion"`, `"power-failure"` and
+            `"unexpired-timeout"` accept the ways to lose writes that no row of the table shows.
 
     Returns:
         A dict with the fields of the given `ClusterConfig` and further entries. The entry `faults`

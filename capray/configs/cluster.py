@@ -45,6 +45,7 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
             key might be part of a secret.
         accepts_manual_promotion: Whether the user has accepted that a promotion by hand loses
             writes, so that conditions on lost writes apply only to the table.
+        accepted_risks: The names of the risks outside the table that the user has accepted.
 
     >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
     >>> simulate(config.scenario(duration="1s"), seed=1).nodes
@@ -68,6 +69,7 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
     external_nodes: list[int] = []
     unlisted: int = 0
     accepts_manual_promotion: bool = False
+    accepted_risks: list[str] = []
 
     def scenario(self, **fields: Any) -> dict[str, Any]:
         """Return a scenario for this cluster, as plain data that `simulate` takes.

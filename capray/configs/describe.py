@@ -13,10 +13,9 @@ from capray.configs.advice.find_fix import IMPROVEMENT, Fix
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable
 from capray.configs.fault_trials import LEAST_OUTAGE_US, MEASURED_BY, FaultRow, worst_row
-from capray.configs.requirements import describe_unsafe_keys
-from capray.configs.usual_faults import LONGEST_DETECTION_US, leader_word
+from capray.configs.requirements import POWER_FAILURE, UNEXPIRED_TIMEOUT, describe_unsafe_keys
+from capray.configs.usual_faults import leader_word
 from capray.policies.common.render_config_files import format_value
-from capray.scenario.scenario import Scenario
 from capray.theme import format_duration, join_names, policy_name
 
 HEADINGS = (("Write outage", "(RTO)"), ("Writes lost", "(RPO)"), ("Stale", "reads"))
@@ -90,29 +89,15 @@ def caveats(table: FaultTable) -> list[str]:
             f"Both sides acknowledge writes{' (split brain)' if is_split else ''} if "
             f"{' or '.join(names) or both[0].fault.name}{levels and f' at {levels}'}."
         )
-    sentences += [_describe_manual_promotion(table), _describe_unexpired_timeout(table)]
+    sentences += [_describe_manual_promotion(table), _describe_risk(table, UNEXPIRED_TIMEOUT)]
     if not table.worst.outcome.lost_us:
-        sentences.append(_describe_power_failure(table.scenario))
+        sentences.append(_describe_risk(table, POWER_FAILURE))
     return list(filter(None, sentences))
 
 
-def _describe_unexpired_timeout(table: FaultTable) -> str:
-    timeout_us = advice_of(table.scenario.policy).longest_timeout_us(table.scenario.policy_settings)
-    if timeout_us <= LONGEST_DETECTION_US or table.scenario.nodes == 1:
-        return ""
-    return (
-        f"A timeout of {format_duration(timeout_us)} never expires in the table, so a longer fault "
-        "may lose writes that the table does not show."
-    )
-
-
-def _describe_power_failure(scenario: Scenario) -> str:
-    reason = advice_of(scenario.policy).describe_unsynced_default(scenario.policy_settings)
-    if not reason or scenario.nodes == 1:
-        return ""
-    return (
-        f"A power failure of all nodes is not in the table and can lose writes, because {reason}."
-    )
+def _describe_risk(table: FaultTable, name: str) -> str:
+    clause = table.risks.get(name, "")
+    return clause and f"{_capitalize(clause)}."
 
 
 def _describe_manual_promotion(table: FaultTable) -> str:
@@ -168,7 +153,8 @@ def fix_sentence(table: FaultTable) -> str:
     if table._replace(rows=table.fix.rows).manual_promotion_loss_us:
         cost += " A promotion by hand would still lose writes."
     if table.fix.scenario and table.worst.outcome.lost_us and not remaining.outcome.lost_us:
-        cost = f"{cost} {_describe_power_failure(table.fix.scenario)}".rstrip()
+        after = table._replace(scenario=table.fix.scenario)
+        cost = f"{cost} {_describe_risk(after, POWER_FAILURE)}".rstrip()
     return f"The change below {effect}, as a rerun of every fault confirmed.{cost}"
 
 

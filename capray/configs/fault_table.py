@@ -16,14 +16,17 @@ from capray.configs.advice.find_fix import Fix, find_fix
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_trials import FaultRow, FaultRunner, Progress, worst_row
 from capray.configs.requirements import (
-    ACCEPT_OPTION,
     MANUAL_PROMOTION,
+    POWER_FAILURE,
+    UNEXPIRED_TIMEOUT,
     why_requirements_cannot_pass,
+    with_accept_option,
 )
-from capray.configs.usual_faults import LEADER_ALONE, usual_faults
-from capray.engines.engine import Engine
+from capray.configs.usual_faults import LEADER_ALONE, LONGEST_DETECTION_US, usual_faults
+from capray.engines.engine import Engine, EngineConfig
 from capray.plain_data import Raw
 from capray.scenario.scenario import Scenario
+from capray.theme import format_duration
 
 REQUESTS_PER_SECOND = 15  # This is the total of all clients, so that large clusters stay fast.
 
@@ -62,6 +65,26 @@ class FaultTable(NamedTuple):
         periods = [trial["write_time_by_side_us"] for trial in row.trials.values()]
         return None if any(rest for _, rest in periods) else max(own for own, _ in periods)
 
+    @property
+    def risks(self) -> dict[str, str]:
+        """A clause on each way to lose writes that no row shows, by the name that accepts it."""
+        advice, settings = advice_of(self.scenario.policy), self.scenario.policy_settings
+        risks = {}
+        if self.manual_promotion_loss_us:
+            risks[MANUAL_PROMOTION] = "a promotion by hand would lose writes"
+        if self.scenario.nodes == 1:
+            return risks
+        if (timeout_us := advice.longest_timeout_us(settings)) > LONGEST_DETECTION_US:
+            risks[UNEXPIRED_TIMEOUT] = (
+                f"a timeout of {format_duration(timeout_us)} never expires in the table, so a "
+                "longer fault may lose writes"
+            )
+        if reason := advice.describe_unsynced_default(settings):
+            risks[POWER_FAILURE] = (
+                f"a power failure of all nodes is not in the table and can lose writes, as {reason}"
+            )
+        return risks
+
     def violations(self, constraints: Sequence[Constraint]) -> list[str]:
         """Describe each condition that a trial violates or that cannot be confirmed."""
         return list(filter(None, map(self._describe_violation, constraints)))
@@ -81,13 +104,12 @@ class FaultTable(NamedTuple):
             return f"{constraint.text} is violated when {', or '.join(violated)}"
         reasons = [f"{reason} when {', or '.join(names)}" for reason, names in unknown.items()]
         reasons += filter(None, [why_requirements_cannot_pass(self.config)])
-        is_accepted = self.config is not None and self.config.accepts_manual_promotion
-        is_on_loss = constraint.measure.startswith("lost_write")
-        if is_on_loss and self.manual_promotion_loss_us and not is_accepted:
-            reasons.append(
-                "a promotion by hand would lose writes (to accept that risk, add "
-                f"{ACCEPT_OPTION} {MANUAL_PROMOTION})"
-            )
+        if constraint.measure.startswith("lost_write"):
+            accepted = {*self.config.accepted_risks} if self.config else set()
+            if self.config and self.config.accepts_manual_promotion:
+                accepted.add(MANUAL_PROMOTION)
+            risks = self.risks.items()
+            reasons += [with_accept_option(text, [n]) for n, text in risks if n not in accepted]
         because = ", and because ".join(reasons)
         return because and f"{constraint.text} cannot be confirmed, because {because}"
 
@@ -129,3 +151,17 @@ def plan_fault_rows(
         runner = runner._replace(levels=levels)
     faults = usual_faults(scenario, config.external_nodes)
     return runner, [FaultRow(each, level, {}) for each in faults for level in runner.levels or [""]]
+
+
+def simulate_manual_promotion(raw: Raw, seed: int) -> FaultTable:
+    """Return a table with one trial of an isolated leader, for `manual_promotion_loss_us`.
+
+    The table has no row if nobody can promote a follower of the cluster `raw`.
+    """
+    config = ClusterConfig(policy=raw["policy"], nodes=raw["nodes"])
+    with Engine(EngineConfig(engine="local"), "config") as engine:
+        runner, rows = plan_fault_rows(raw, engine, lambda *_: None, config)
+        isolated = [row for row in rows if row.fault.fault.get("shape") == LEADER_ALONE]
+        wanted = isolated[:1] if advice_of(config.policy).has_manual_promotion else []
+        rows = runner.run("", [(row, {}, [seed]) for row in wanted]) if wanted else []
+    return FaultTable(runner.scenario({}), rows, None)

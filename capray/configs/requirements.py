@@ -2,7 +2,8 @@
 
 Such a key, for example etcd's `unsafe-no-fsync`, can make the real cluster lose writes that the
 simulated cluster keeps. No condition passes until the user has accepted each such key by name. The
-same holds for the writes that a promotion by hand would lose, which no row of the table shows.
+same holds for conditions on lost writes if writes can be lost in a way that no row of the table
+shows: by a promotion by hand, a power failure of all nodes, or a timeout that outlasts every fault.
 """
 
 from __future__ import annotations
@@ -19,6 +20,9 @@ from capray.theme import join_names
 
 ACCEPT_OPTION = "--accept-unmodelled"
 MANUAL_PROMOTION = "manual-promotion"
+POWER_FAILURE = "power-failure"
+UNEXPIRED_TIMEOUT = "unexpired-timeout"
+RISKS = (MANUAL_PROMOTION, POWER_FAILURE, UNEXPIRED_TIMEOUT)
 
 
 def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> ClusterConfig:
@@ -27,9 +31,13 @@ def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> Cluste
     A key that is not unsafe only causes a note, so that a CI job keeps working after the key has
     been removed from the files or has been modelled.
     """
-    if MANUAL_PROMOTION in keys:
-        config = msgspec.structs.replace(config, accepts_manual_promotion=True)
-        keys = [key for key in keys if key != MANUAL_PROMOTION]
+    risks = [risk for risk in RISKS if risk in (*config.accepted_risks, *keys)]
+    config = msgspec.structs.replace(
+        config,
+        accepted_risks=risks,
+        accepts_manual_promotion=config.accepts_manual_promotion or MANUAL_PROMOTION in risks,
+    )
+    keys = [key for key in keys if key not in RISKS]
     unsafe = {normalize(key): key for key in config.unsafe}
     for key in keys:
         if normalize(key) not in unsafe:
@@ -60,5 +68,10 @@ def why_requirements_cannot_pass(config: ClusterConfig | None) -> str:
     """Return why no condition can be confirmed for a cluster and what to do about it, or ""."""
     if config is None or not config.unsafe:
         return ""
-    options = shlex.join(word for key in config.unsafe for word in (ACCEPT_OPTION, key))
-    return f"{describe_unsafe_keys(config)} (to accept that risk, add {options})"
+    return with_accept_option(describe_unsafe_keys(config), config.unsafe)
+
+
+def with_accept_option(reason: str, names: Sequence[str]) -> str:
+    """Return a clause on a risk, followed by the options that accept the risk by its `names`."""
+    options = shlex.join(word for name in names for word in (ACCEPT_OPTION, name))
+    return f"{reason} (to accept that risk, add {options})"

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Collection, Mapping, Sequence
+from functools import lru_cache
 
 import msgspec
 
@@ -22,10 +23,12 @@ from capray.choose.recommended_settings import (
 from capray.configs.advice import advice_of
 from capray.configs.advice.placed_lines import write_settings
 from capray.configs.cluster import ClusterConfig
+from capray.configs.fault_table import FaultTable, simulate_manual_promotion
 from capray.configs.requirements import describe_unsafe_keys, why_requirements_cannot_pass
+from capray.configs.usual_faults import leader_word
 from capray.errors import InputError, InputWarning
 from capray.scenario.scenario import Scenario, from_dict
-from capray.theme import join_names
+from capray.theme import format_duration, join_names
 
 CURRENT = " (current)"
 
@@ -126,6 +129,7 @@ def with_pasteable_lines(
     sentences = [
         config.nearest and f"{config.nearest}.",
         answer.said,
+        _describe_manual_promotion(answer.advised[0].scenario),
         f"This assumes that {join_names(config.deciding, 'and that')}." if config.deciding else "",
         unsafe and f"Whether writes are lost is unknown, because {unsafe}.",
     ]
@@ -134,6 +138,25 @@ def with_pasteable_lines(
         remark=" ".join(filter(None, dict.fromkeys([answer.remark, *steps]))),
         to_copy=build_snippets(answer.advised, write, current),
     )
+
+
+def _describe_manual_promotion(scenario: Scenario) -> str:
+    """Return a sentence on the loss that a cluster avoids only because it never fails over."""
+    cluster = {"policy": scenario.policy, "nodes": scenario.nodes, "settings": scenario.settings}
+    table = _isolate_leader(msgspec.json.encode(cluster))
+    if not table.manual_promotion_loss_us:
+        return ""
+    return (
+        f"This configuration does not fail over. If its {leader_word(scenario)} is isolated for "
+        f"{format_duration(table.rows[0].fault.fault['for_us'])} and you promote a "
+        f"{advice_of(scenario.policy).follower} by hand, you lose "
+        f"{format_duration(table.manual_promotion_loss_us)} of acknowledged writes."
+    )
+
+
+@lru_cache(maxsize=1)  # The short and the whole answer recommend the same cluster.
+def _isolate_leader(cluster_json: bytes) -> FaultTable:
+    return simulate_manual_promotion(msgspec.json.decode(cluster_json), seed=0)
 
 
 def _current_scenario(question: TuningQuestion) -> Scenario:

@@ -101,6 +101,13 @@ def test_trial_with_a_null_metric_is_shown_as_unknown_and_fails_the_requirement(
     assert table.violations(NO_LOSS)[0].startswith("lost_writes=0 cannot be confirmed")
 
 
+@pytest.mark.parametrize("seed", range(3))
+def test_one_violating_seed_violates_the_requirement(seed):
+    trials = [{"lost_writes": int(number == seed)} for number in range(3)]
+    [violation] = table_of(row(*trials)).violations(NO_LOSS)
+    assert violation == "lost_writes=0 is violated when the leader crashes"
+
+
 def test_losing_all_writes_violates_any_limit_on_lost_write_time():
     lost = {"lost_writes": 9, "lost_write_time_us": 9 * SECOND_US}
     limit = [parse_constraint("lost_write_time<=20s")]
@@ -228,6 +235,21 @@ def test_table_without_data_loss_warns_about_faults_that_were_not_simulated(poli
     config = ClusterConfig(policy=policy, nodes=3, settings=settings)
     caveats = describe.caveats(FaultTable(from_dict(config.scenario()), [harm()], None, config))
     assert [risk in sentence for sentence in caveats] == ([True] if risk else [])
+
+
+def test_each_risk_outside_the_table_must_be_accepted_by_name():
+    def violations(*accepted: str, condition: str = "lost_writes=0") -> str:
+        config = ClusterConfig(
+            policy="kafka", nodes=3, settings={"broker_session_timeout": "10min"}
+        )
+        config = accept_unmodelled_keys(config, accepted)
+        table = FaultTable(from_dict(config.scenario()), [harm()], None, config)
+        return " ".join(table.violations([parse_constraint(condition)]))
+
+    assert violations("power-failure").endswith("--accept-unmodelled unexpired-timeout)")
+    assert violations("unexpired-timeout").endswith("--accept-unmodelled power-failure)")
+    assert violations("power-failure", "unexpired-timeout") == ""
+    assert violations(condition="stale_share_ordered=0") == ""
 
 
 def test_a_failover_beside_a_live_primary_is_a_split_brain_that_loses_writes(simulate):
