@@ -25,11 +25,18 @@ from typing import Any
 
 import msgspec
 
+from capray.engines.engine import MOST_NODE_ACTORS
 from capray.engines.trial_jobs import SITE_KINDS, Site
 
 RAN_ON_FILE = "ran_on.jsonl"
 PHRASES = {"actors": "on Ray node actors", "tasks": "in Ray tasks", "local": "locally without Ray"}
 PHRASES["real"] = "on real servers"
+DEFAULT_ENGINE = (
+    f"The default engine computes the first seed of each point of up to {MOST_NODE_ACTORS} nodes in "
+    "a worker, runs it again with one Ray actor for each node, and checks that the results are "
+    "identical. The other trials run without actors. The option --engine actors runs every trial on "
+    "actors alone."
+)
 
 
 class _LogLine(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -151,6 +158,13 @@ def describe_where_trials_ran(manifest: Mapping[str, Any]) -> str:
             "messages that the first run predicted, and the network actor verified every message"
         )
     return f"{sentence}.{_describe_actor_use_by_cluster_size(manifest.get('nodes_per_actor'))}"
+
+
+def describe_default_engine(manifest: Mapping[str, Any]) -> str:
+    """Say what the default engine does, or return "" if no trial of the sweep ran in that way."""
+    if manifest.get("engine") != "mixed" or not manifest.get("cross_checked"):
+        return ""
+    return DEFAULT_ENGINE
 
 
 def _describe_actor_use_by_cluster_size(nodes_per_actor: object) -> str:

@@ -24,7 +24,7 @@ from capray.engines.trial_jobs import (
 from capray.errors import InputError, TrialFailure, TrialsFailed
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.ran_on import RAN_ON_FILE, describe_where_trials_ran
+from capray.sweep.ran_on import RAN_ON_FILE, describe_default_engine, describe_where_trials_ran
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 
@@ -219,3 +219,9 @@ def test_the_summary_sentence_states_where_the_trials_ran(
     manifest: dict[str, Any], sentence: str
 ) -> None:
     assert describe_where_trials_ran(manifest) == sentence
+
+
+def test_the_default_engine_is_described_only_if_it_compared_trials() -> None:
+    assert "up to 9 nodes" in describe_default_engine({"engine": "mixed", "cross_checked": 2})
+    assert describe_default_engine({"engine": "mixed", "cross_checked": 0}) == ""
+    assert describe_default_engine({"engine": "tasks", "cross_checked": 2}) == ""
