@@ -171,6 +171,9 @@ def _run_with_page(
         )
         progress.close()
         page.is_whole = page.end(whole)
+    except KeyboardInterrupt:
+        page.detach()
+        raise
     finally:
         progress.close()
         page.end()

@@ -16,11 +16,13 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
 import ray
+from ray._private import ray_constants
+from ray._private import utils as ray_utils
 from ray._private.node import Node
 from ray.job_config import JobConfig
 from ray.util import get_current_placement_group
@@ -70,7 +72,7 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
             os.environ.update({**FAST_START_VARIABLES, **os.environ})
             # The address "local" starts a new Ray even if another cluster runs on this machine.
             options |= {"address": "local", "include_dashboard": dashboard}
-            with nullcontext() if dashboard else omit_unused_ray_processes():
+            with nullcontext() if dashboard else omit_unused_ray_processes(), _keep_own_sigterm():
                 context = _start_with_retries(
                     lambda: ray.init(job_config=SameCaprayJobConfig(), **options)
                 )
@@ -80,7 +82,8 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
             _check_reachable(address)
             if not address.startswith("ray://"):
                 options["job_config"] = SameCaprayJobConfig()
-            ray.init(address=address, **options)
+            with _keep_own_sigterm():
+                ray.init(address=address, **options)
     except Exception as error:  # noqa: BLE001 (Ray raises a bare Exception on a timeout.)
         raise _build_ray_unavailable_error(address, _summarize_error(error)[:160]) from None
     if not (address or "").startswith("ray://"):
@@ -110,6 +113,25 @@ def omit_unused_ray_processes() -> Iterator[None]:
     finally:
         for name, original in originals.items():
             setattr(Node, name, original)
+
+
+@contextmanager
+def _keep_own_sigterm() -> Iterator[None]:
+    """Keep `ray.init` from replacing this program's handler of SIGTERM, if the program has one.
+
+    Ray's handlers print a native stack trace, abort, and leave Ray's agents running. `ray.init` has
+    no option for this, so the block replaces two private names, if they exist.
+    """
+    replacements = (
+        (ray_utils, "set_sigterm_handler", lambda _: None),
+        (ray_constants, "RAY_DISABLE_FAILURE_SIGNAL_HANDLER", True),
+    )
+    with ExitStack() as originals:
+        for module, name, value in replacements:
+            if callable(signal.getsignal(signal.SIGTERM)) and hasattr(module, name):
+                originals.callback(setattr, module, name, getattr(module, name))
+                setattr(module, name, value)
+        yield
 
 
 class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]

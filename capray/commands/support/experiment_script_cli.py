@@ -35,7 +35,7 @@ CHOICES = {"engine": ENGINES, "scale": SCALES}
 # These options of `capray sweep` are not offered by the scripts.
 OF_A_FILE = (
     *("spec", "grid", "measure", "open_", "all_", "config", "database", "server_path"),
-    *("policy", "durations", "nodes"),
+    *("policy", "durations", "nodes", "set_"),
 )
 PLACE = EngineConfig.__struct_fields__
 # These options control the engine, scale and output. Any other option changes the experiment.

@@ -12,10 +12,13 @@ import subprocess
 import sys
 import threading
 import webbrowser
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 PAGE = "report.html"
+# The sweep passes its process id, because it may have exited before the other process can ask.
+PARENT_VARIABLE = "CAPRAY_SWEEP_PID"
 WAIT_S = 0.5  # a sweep that finishes this quickly needs no live report
 WHOLE_S, LAST_S = 600.0, 60.0  # timeouts for the final report and for the last live update
 
@@ -54,7 +57,7 @@ class LivePage:
                     stdin=subprocess.PIPE,
                     stdout=subprocess.DEVNULL,
                     stderr=subprocess.DEVNULL,
-                    env={**os.environ, "PYTHONPATH": path},
+                    env={**os.environ, "PYTHONPATH": path, PARENT_VARIABLE: str(os.getpid())},
                     start_new_session=True,  # survive Ctrl-C to render the partial results
                 )
                 self._say(self.where)
@@ -79,6 +82,15 @@ class LivePage:
         with self.lock:
             self.over = True
         self._say({"complete": True})
+
+    def detach(self) -> None:
+        """Stop waiting for the process, which then marks the report as stopped and exits."""
+        with self.lock:
+            self.over = True
+            drawer, self.drawer = self.drawer, None
+        if drawer is not None and drawer.stdin is not None:
+            with suppress(OSError):
+                drawer.stdin.close()
 
     def end(self, whole: bool | None = None) -> bool:
         """Stop the live updates, wait for the process, and return whether it wrote the final

@@ -10,7 +10,8 @@ and `SELDOM_S`.
 
 The sweep (live_page.py) sends its progress as JSON lines on standard input. When all trials have
 finished, this process renders the final report, reusing the trials that it has already replayed. If
-the input ends before that, the report says that the sweep was stopped.
+the input ends before that, the report says that the sweep was stopped. This process outlives the
+sweep's process by at most `ORPHANED_S`.
 """
 
 from __future__ import annotations
@@ -19,8 +20,10 @@ import html
 import json
 import math
 import os
+import re
 import signal
 import sys
+import threading
 import time
 from collections import Counter
 from collections.abc import Callable
@@ -29,7 +32,8 @@ from pathlib import Path
 from select import select
 from typing import Any
 
-from capray.commands.support.live_page import PAGE, show_page
+from capray.atomic_write import replace_file
+from capray.commands.support.live_page import PAGE, PARENT_VARIABLE, show_page
 from capray.engines.trial_jobs import reduce_gc_frequency
 from capray.errors import duration_us
 from capray.measures.measure import upgrade_column_names
@@ -57,6 +61,8 @@ FIRST_S = 1.5  # after this time, the first report shows the trials finished so 
 SHARE = 0.02
 MOST_ROWS = 20_000  # the live report of a larger sweep uses only its first trials
 OFTEN_S, SELDOM_S = 4.0, 60.0  # the shortest and longest time between updates
+ORPHANED_S = 2.0
+RUNNING_STATUS = re.compile("(id=status><b>[^<]*</b>[^<]*: )the sweep is running[^<]*")
 
 
 class LivePageRenderer:
@@ -167,8 +173,13 @@ def status_words(where: dict[str, Any], running: bool, manifest: dict[str, Any])
         return (
             f"{counts}: the sweep is running. Every point has a trial, and more seeds will follow."
         )
-    command = html.escape(str(manifest.get("command", "")))
-    return f"{counts}: the sweep was stopped. To resume it, run <code>{command}</code>"
+    return f"{counts}: {describe_how_to_resume(manifest)}"
+
+
+def describe_how_to_resume(manifest: dict[str, Any]) -> str:
+    """Say in HTML that the sweep was stopped, and give the command that resumes the sweep."""
+    command = re.sub(r" --fresh(?= |$)", "", str(manifest.get("command", "")))
+    return f"the sweep was stopped. To resume it, run <code>{html.escape(command)}</code>"
 
 
 def render_until_done(directory: Path, show: bool) -> None:
@@ -240,6 +251,24 @@ class SweepStatusReader:
                 raise EOFError
 
 
+def mark_page_as_stopped(page: Path, manifest: dict[str, Any]) -> None:
+    """Make a live report say that its sweep was stopped, without rendering the report again."""
+    stopped = describe_how_to_resume(manifest)
+    text = re.sub(r"data-renew=\d+ data-written=\d+", "", page.read_text("utf-8"), count=1)
+    replace_file(page, RUNNING_STATUS.sub(lambda found: found[1] + stopped, text, count=1))
+
+
+def _exit_soon_after_parent(directory: Path, parent: int) -> None:
+    """End this process `ORPHANED_S` after the sweep's process, even in the middle of an update."""
+    while os.getppid() == parent:
+        time.sleep(0.1)
+    time.sleep(ORPHANED_S)
+    try:
+        mark_page_as_stopped(directory / PAGE, Results(directory).manifest())
+    finally:
+        os._exit(1)
+
+
 def _too_long(*_: object) -> None:
     raise TimeoutError
 
@@ -248,4 +277,6 @@ if __name__ == "__main__":
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGALRM, _too_long)
     reduce_gc_frequency()
+    watched = Path(sys.argv[1]), int(os.environ.get(PARENT_VARIABLE) or os.getppid())
+    threading.Thread(target=_exit_soon_after_parent, args=watched, daemon=True).start()
     render_until_done(Path(sys.argv[1]), "--show" in sys.argv)

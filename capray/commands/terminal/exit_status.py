@@ -1,7 +1,7 @@
 """The translation of a command's result or exception into an exit code and an error line.
 
-The exit code is 0 for success, 1 if a check or trial failed, 2 for invalid input and 130 after an
-interrupt.
+The exit code is 0 for success, 1 if a check or trial failed, 2 for invalid input and 130 after
+Ctrl-C or SIGTERM.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import sys
 from collections.abc import Callable
 from typing import NoReturn
 
+from capray.commands.terminal.interrupts import INTERRUPTED, describe_interrupt, exit_on_interrupt
 from capray.commands.terminal.stdout import MainThreadStdout
 from capray.commands.terminal.wrap_and_progress import fit_output_to_terminal
 from capray.errors import (
@@ -23,7 +24,6 @@ from capray.errors import (
     install_warning_printer,
 )
 
-INTERRUPTED = 130
 EXTRAS = {"simpy": "bench", "kaleido": "png"}  # The extra that installs each optional module.
 
 
@@ -40,21 +40,17 @@ def run_to_end(name: str, work: Callable[[], int | None]) -> NoReturn:
         # Otherwise this command's notes would be stored with later results of the same process.
         at_exit.callback(NOTED.clear)
         try:
-            status = work() or 0
-            message = (
-                "interrupted. Any results that were already written are kept."
-                if status == INTERRUPTED
-                else ""
-            )
+            with exit_on_interrupt(name):
+                status = work() or 0
+                if status == INTERRUPTED:  # Typer turns a KeyboardInterrupt into this status.
+                    raise KeyboardInterrupt
+            message = ""
         except InputError as error:
             message, status = str(error), 2
         except TrialsFailed as error:
             message, status = str(error), 1
         except KeyboardInterrupt:
-            message, status = (
-                "interrupted. Any results that were already written are kept.",
-                INTERRUPTED,
-            )
+            message, status = describe_interrupt(name), INTERRUPTED
         except BrokenPipeError:  # The reader of standard error has exited.
             os._exit(0)
         except ModuleNotFoundError as error:

@@ -16,7 +16,11 @@ from support.chromium import CHROMIUM, open_browser
 
 from capray.commands.compare import compare_directories
 from capray.commands.support.live_page import LivePage
-from capray.commands.support.live_page_process import LivePageRenderer, status_words
+from capray.commands.support.live_page_process import (
+    LivePageRenderer,
+    mark_page_as_stopped,
+    status_words,
+)
 from capray.rendering.results_directory import write_report
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import run_sweep
@@ -268,3 +272,15 @@ def test_an_open_report_soon_shows_new_points_even_if_rendering_is_slow(
         renderer.draw({"total": 8, "failed": 0}, running=True)
         browser.until("return document.getElementById('status')?.textContent.startsWith('4 of 8')")
         assert not browser.errors()
+
+
+def test_a_running_page_can_be_marked_as_stopped_without_rendering_it(half: Path) -> None:
+    drawer = LivePageRenderer(half)
+    drawer.look()
+    drawer.draw({"total": 8, "failed": 1}, running=True)
+    assert "<html data-renew=" in drawer.page.read_text().replace("lang=en ", "")
+    mark_page_as_stopped(drawer.page, {"command": "capray sweep --fresh tiny.toml"})
+    assert status_of(drawer.page) == (
+        "4 of 8 trials, 1 failed: the sweep was stopped. To resume it, run capray sweep tiny.toml"
+    )
+    assert "data-renew=" not in drawer.page.read_text()

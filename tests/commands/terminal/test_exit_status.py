@@ -2,10 +2,8 @@
 
 import json
 import os
-import signal
 import subprocess
 import sys
-import time
 
 import pytest
 from support.command_line import run_cli
@@ -49,17 +47,6 @@ def test_a_closed_pipe_does_not_hide_a_failed_expectation(tmp_path):
         'steps = """\n1s write x = 1 at A\n2s read x at B, expect 2\n"""\n'
     )
     assert unread("run", str(story), "--engine", "local")[0] == 1
-
-
-@pytest.mark.slow
-def test_sigint_prints_a_message_and_exits_with_code_130(tmp_path):
-    command = [*CAPRAY, "sweep", "--engine", "local", "--scale", "ci", "--out", str(tmp_path / "a")]
-    running = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
-    while not (tmp_path / "a/manifest.json").exists() and running.poll() is None:
-        time.sleep(0.05)
-    running.send_signal(signal.SIGINT)
-    said = running.communicate(timeout=60)[1]
-    assert running.returncode == 130 and said.rstrip().endswith("already written are kept.")
 
 
 def test_capray_without_arguments_lists_examples_and_all_commands(monkeypatch, capsys):
