@@ -6,7 +6,7 @@ when its disk is wiped.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from capray.record.record import Version
@@ -35,6 +35,19 @@ def newest_value_held_by_replica(versions: Iterable[Version], key: str) -> Any:
         else:
             held[version.order] = version.value
     return merged or (held[max(held)] if held else None)
+
+
+def holds_only_versions_from(versions: Sequence[Version], at: int) -> bool:
+    """Return whether a replica holds versions, and reported all of them at the time `at`."""
+    holds_any = False
+    for version in reversed(versions):
+        if version.key:
+            if version.at != at:
+                return False
+            holds_any = True
+        elif version.kind != "late":  # The replica restarted without its earlier versions.
+            break
+    return holds_any
 
 
 def build_discard_records_for_held_writes(

@@ -48,7 +48,10 @@ from capray.simulation.net.wire_interface import EXITED, REMOVED, Wire
 from capray.simulation.nodes.client import Client
 from capray.simulation.nodes.fault_trigger_disk import wrap_disk_for_triggers
 from capray.simulation.nodes.machine import Machine, virtual_delay_for_drifting_clock
-from capray.simulation.nodes.newest_recorded_value import build_discard_records_for_held_writes
+from capray.simulation.nodes.newest_recorded_value import (
+    build_discard_records_for_held_writes,
+    holds_only_versions_from,
+)
 
 SYNCED: Final = -1  # Replaces the tag WHEN_SYNCED in effects that are waiting for the disk.
 
@@ -134,6 +137,10 @@ class Process(Machine):
             elif tag == PERSIST:
                 if self.disk.full_faults and not self.scenario.policy_class.survives_full_disk:
                     self.fault_counters[self.disk.full_faults[-1]]["processes"] += 1
+                    if holds_only_versions_from(self.versions, t):
+                        # The restart will report no version, which otherwise means that the replica
+                        # has kept its data, including the write that it could not store.
+                        self.disk.lost_records = True
                     self._exit(t, False)
                     return
                 self.disk.journal.append(effect[1])
