@@ -18,7 +18,7 @@ from capray.play.site.incidents import file_of
 from capray.play.site.story_page import story_page
 from capray.play.site.story_presentation import load_presentation
 from capray.report.figures.static.canvas import PAGE
-from capray.report.figures.static.headline_dots import draw_headline_dots
+from capray.report.figures.static.headline_bars import draw_headline_bars
 from capray.report.pages.sweep_page import summarize_default_partition, write_report
 from capray.report.prose.headline import headline
 from capray.sweep.results import Results
@@ -91,9 +91,7 @@ return [...new Set(faults)].slice(0, 8);
 def index() -> str:
     """The gallery's first page, with one card."""
     cut = summarize_default_partition(RESULTS.ordered(), RESULTS.manifest())
-    wide, narrow = (
-        draw_headline_dots(cut, one, PAGE, titled=False, clicks=False) for one in (True, False)
-    )
+    wide, narrow = (draw_headline_bars(cut, one, PAGE, clicks=False) for one in (True, False))
     return index_page(
         {INCIDENT: incident_card(load_presentation(file_of(INCIDENT)))},
         render_front_demo(load_demo_story()),

@@ -210,6 +210,8 @@ VALUES: dict[str, dict[str, object]] = {
     },
     "capray.report.prose.headline": {"PARTS": {2: " in two", 3: " in three"}},
     "capray.report.pages.first_screen": {
+        "DOTS_HEADING": "<h2>Outcomes of the requests in one partition</h2>",
+        "OTHERS": "<details class=fold><summary>The other configurations</summary>{others}</details>",
         "LONGER": (
             "\n"
             "<section id=longer><h2>When the cut is shorter, or longer</h2>\n"

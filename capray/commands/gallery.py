@@ -181,7 +181,7 @@ def write_sweep_report(out: Path, results: Path | None) -> HeadlineFigure:
     from capray.play.site.gallery import HeadlineFigure
     from capray.rendering.results_directory import write_report
     from capray.report.figures.static.canvas import PAGE
-    from capray.report.figures.static.headline_dots import draw_headline_dots
+    from capray.report.figures.static.headline_bars import draw_headline_bars
     from capray.report.pages.sweep_page import summarize_default_partition
     from capray.report.prose.headline import headline
     from capray.sweep.results import Results
@@ -191,10 +191,9 @@ def write_sweep_report(out: Path, results: Path | None) -> HeadlineFigure:
         replace_file(out / "report.html", page.read_bytes())
         stored = Results(directory)
         cut = summarize_default_partition(stored.ordered(), stored.manifest())
-    replace_file(out / "headline.svg", draw_headline_dots(cut))
+    replace_file(out / "headline.svg", draw_headline_bars(cut, titled=True))
     wide, narrow = (
-        draw_headline_dots(cut, is_wide, PAGE, titled=False, clicks=False)
-        for is_wide in (True, False)
+        draw_headline_bars(cut, is_wide, PAGE, clicks=False) for is_wide in (True, False)
     )
     return HeadlineFigure(headline(cut)[0], wide, narrow)
 

@@ -1,6 +1,6 @@
 """Summarize each configuration of a sweep at one cluster size and one partition duration.
 
-The dot figure, the headline and the terminal table all take their numbers from here. This module
+The bar figure, the headline and the terminal table all take their numbers from here. This module
 chooses the result columns, groups the configurations by what they gave up, and orders them.
 
 Stale reads are judged by the database's own order of writes. The history alone is used only if that
@@ -10,11 +10,17 @@ order is unknown, because it cannot prove the reads of a side stale while that s
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from capray.errors import duration_us
 from capray.plain_data import Row
+from capray.report.applicability import (
+    is_loss_measurable,
+    overwrites_conflicting_writes,
+    stale_reads_apply,
+)
+from capray.report.outcomes import typical_value
 from capray.report.plot_series import (
     BROKE,
     WORKLOAD,
@@ -30,7 +36,7 @@ from capray.sweep.partition_side_sizes import puts_leader_in_minority, side_size
 ALL = 0.95  # A side counts as available if at least this fraction of its requests succeeded.
 SEEN = 0.01  # A smaller fraction of stale reads, or difference between two, is negligible.
 MEMBERS = re.compile(r"availability_during_((?:n\d+)+)$")  # a side that is named by its nodes
-GROUPS = LOST, TWO, ONE, BOTH = (  # The headings in the dot figure and in the terminal.
+GROUPS = LOST, TWO, ONE, BOTH = (  # The headings in the figures and in the terminal.
     "Lost acknowledged writes",
     "Served stale or inconsistent reads",
     "Stayed consistent, but not fully available",
@@ -59,6 +65,9 @@ class SideSummary(NamedTuple):
     writes: OutcomeShares
     reads: OutcomeShares
     values: tuple[float, ...] = ()  # The availability in each trial.
+    # The fractions of the side's requests that were stale reads or lost writes, in each trial.
+    stale_parts: tuple[float, ...] = ()
+    lost_parts: tuple[float, ...] = ()
 
     @property
     def answered(self) -> float | None:
@@ -99,13 +108,15 @@ class DatabaseSummary(NamedTuple):
     consumer_lag_us: float = 0.0
     leader_in_minority: bool | None = None  # None if there is no leader or no partition.
     workload: str = ""
-    # The values of the single trials, as far as they were measured.
+    # The values of the single trials, as far as the metric applies and was measured.
     stale_shares: tuple[float, ...] = ()
     lost_counts: tuple[float, ...] = ()
     lost_times_us: tuple[float, ...] = ()
     # Each metric whose mean omits trials, with a clause that says how many.
     missing: tuple[tuple[str, str], ...] = ()
     first_loss_us: float | None = None  # The shortest partition at this size that lost a write.
+    overwrites: bool = False  # Whether last-write-wins discarded acknowledged writes.
+    discarded_counts: tuple[float, ...] = ()  # The number of such writes in each trial.
 
     @property
     def stale(self) -> float:
@@ -210,10 +221,12 @@ def summarize_partition(
     )
 
 
-def _display_order(store: DatabaseSummary) -> tuple[int, float, float, str]:
+def _display_order(store: DatabaseSummary) -> tuple[int, float, float, float, str]:
     """Order by group, then by lost writes or stale reads, and then by availability."""
     anomalies = store.lost_writes or store.stale
-    return GROUPS.index(store.group), -anomalies, -store.answered, store.label
+    values = store.lost_counts if store.lost_writes else store.stale_shares
+    shown = typical_value(values, is_fraction=not store.lost_writes) if values else 0.0
+    return GROUPS.index(store.group), -shown, -anomalies, -store.answered, store.label
 
 
 def summarize_each_size(
@@ -277,13 +290,11 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
     stale_shares = _values(rows, "stale_share_ordered_during", "stale_share_during")
     lost_counts = _values(rows, "lost_writes", "lost_writes_during")
     lost_times_us = _values(rows, "lost_write_time_us")
-    averaged = {
-        "availability": min((side.values for side in sides), key=len),
-        "stale reads": stale_shares,
-        "lost writes": lost_counts,
-        "time of lost writes": lost_times_us,
-    }
-    return DatabaseSummary(
+    if not stale_reads_apply(rows):
+        stale_shares = ()
+    if not any(map(is_loss_measurable, rows)):
+        lost_counts = lost_times_us = ()
+    store = DatabaseSummary(
         label=str(rows[0]["label"]),
         name=name,
         policy=str(rows[0].get("policy", "")),
@@ -306,11 +317,25 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
         stale_shares=stale_shares,
         lost_counts=lost_counts,
         lost_times_us=lost_times_us,
-        missing=tuple(
-            (metric, f"the mean omits {len(rows) - len(own)} of {len(rows)} trials without a value")
-            for metric, own in averaged.items()
-            if 0 < len(own) < len(rows)
-        ),
+        overwrites=any(map(overwrites_conflicting_writes, rows)),
+        discarded_counts=_values(rows, "discarded_writes"),
+    )
+    return store._replace(missing=_describe_omitted_trials(store))
+
+
+def _describe_omitted_trials(store: DatabaseSummary) -> tuple[tuple[str, str], ...]:
+    """Return each metric that only some trials have, with a clause that says how many lack it."""
+    averaged = {
+        "availability": min((side.values for side in store.sides), key=len),
+        "stale reads": store.stale_shares,
+        "lost writes": store.lost_counts,
+        "time of lost writes": store.lost_times_us,
+    }
+    trials = store.trials
+    return tuple(
+        (metric, f"the mean omits {trials - len(own)} of {trials} trials without a value")
+        for metric, own in averaged.items()
+        if 0 < len(own) < trials
     )
 
 
@@ -405,7 +430,27 @@ def _side(rows: Sequence[Row], side: str, machines: int, of_all: Estimate | None
         writes=OutcomeShares(write, min(write, _lost(rows, side)), shares[0] is not None),
         reads=OutcomeShares(read, read * (old or 0.0), shares[1] is not None),
         values=_values(rows, f"availability_{where}"),
+        stale_parts=_parts_of_requests(rows, where, _count_stale_reads),
+        lost_parts=_parts_of_requests(rows, where, _count_lost_writes),
     )
+
+
+def _parts_of_requests(
+    rows: Sequence[Row], where: str, count: Callable[[Row, str], float]
+) -> tuple[float, ...]:
+    """Return `count` as a fraction of one side's requests, for each trial that had requests."""
+    totals = (measure_value(row, f"operations_{where}") for row in rows)
+    return tuple(count(row, where) / total for row, total in zip(rows, totals) if total)
+
+
+def _count_stale_reads(row: Row, where: str) -> float:
+    stale = _values([row], f"stale_share_ordered_{where}", f"stale_share_{where}") or (0.0,)
+    reads = measure_value(row, f"operations_{where}_read") or 0.0
+    return stale[0] * reads * (measure_value(row, f"availability_{where}_read") or 0.0)
+
+
+def _count_lost_writes(row: Row, where: str) -> float:
+    return measure_value(row, f"lost_writes_{where}") or 0.0
 
 
 def _lost_of_acknowledged(rows: Sequence[Row]) -> float:

@@ -23,7 +23,7 @@ from capray.report.figures.static.by_duration import (
 )
 from capray.report.figures.static.canvas import render_svg_versions
 from capray.report.figures.static.curves_svg import LEAST_WIDTH, draw_curves_svg
-from capray.report.figures.static.headline_dots import draw_headline_dots
+from capray.report.figures.static.headline_bars import draw_headline_bars
 from capray.report.pages.labels_and_captions import CAPTIONS, SUMMARY
 from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.plot_series import (
@@ -59,7 +59,7 @@ HEAD = (
     "censored",
     "omitted",
 )
-DOTS = tuple(  # the result columns behind the dot figure
+DOTS = tuple(  # the result columns behind the bar figure
     f"{measure}_during{side}{kind}"
     for side in ("", "_minority", "_majority")
     for measure, kinds in (
@@ -83,7 +83,7 @@ def build_print_figures(
 ) -> tuple[dict[str, Any], dict[str, str]]:
     """Return a sweep's figures (plotly or SVG) by name, and their data as CSV by the same names.
 
-    `width` is the available width in pixels. Without a width, the dot figure is returned in four
+    `width` is the available width in pixels. Without a width, the bar figure is returned in four
     versions (light and dark, each wide and narrow), and the line plots in two (light and dark). The
     versions of a figure share one CSV table.
     """
@@ -94,11 +94,11 @@ def build_print_figures(
     svgs = {
         name.removesuffix(".svg"): svg
         for name, svg in render_svg_versions(
-            "headline", lambda *look: draw_headline_dots(cut, *look)
+            "headline", lambda *look: draw_headline_bars(cut, *look, titled=True)
         ).items()
     }
     if width:  # In a paper, the caption replaces the headline.
-        svgs = {"headline": draw_headline_dots(cut, width >= NARROW_PX, titled=False)}
+        svgs = {"headline": draw_headline_bars(cut, width >= NARROW_PX)}
     drawn: dict[str, Any] = plot_sweep_figures(normalized, deadline_us, names, width)
     lengths = durations_by_size(normalized)[nodes]
     cuts = [summarize_partition(normalized, nodes, duration, deadline_us) for duration in lengths]
@@ -112,7 +112,7 @@ def build_print_figures(
         drawn |= {name: tile_panels(panels, KEYS[name], across)} if panels else {}
     default_rows = [row for row in normalized if (row["nodes"], row["duration"]) == (nodes, length)]
     named = dict.fromkeys(name for row in default_rows for name in row if MEMBERS.match(name))
-    numbers = {"headline": as_csv(default_rows, [*DOTS, *named])}
+    numbers = {"headline": as_csv(default_rows, [*DOTS, *named, "lost_writes"])}
     for name in drawn:
         every = [column for _, column, _ in SUMMARY]
         columns = every if name in ("lengths", "sizes") else COLUMNS.get(name, DOTS)

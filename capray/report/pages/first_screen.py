@@ -1,6 +1,6 @@
-"""Build the top of a sweep's report: the headline, the curves and the dot figure.
+"""Build the top of a sweep's report: the headline, the bar figure and the curves.
 
-Two menus choose the partition duration and the cluster size that the headline, the dot figure and
+Two menus choose the partition duration and the cluster size that the headline, the bar figure and
 the summary table refer to. The page holds the HTML for every choice, and its script swaps it in.
 """
 
@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from capray.errors import duration_us
 from capray.plain_data import Row
 from capray.report.figures.static.canvas import PAGE
-from capray.report.figures.static.headline_dots import draw_headline_dots, draw_narrow
+from capray.report.figures.static.headline_bars import draw_headline_bars
 from capray.report.pages.html import collapsible_section, embed_json
 from capray.report.pages.summary_table import render_summary_table
 from capray.report.plot_series import deadline_of
@@ -28,13 +28,12 @@ from capray.report.summary_by_database import (
 
 MOST_CUTS = 60  # Beyond this many choices of size and duration, the menu omits some durations.
 FIRST = """
-<section id=answer>{heading}<p class=lead id=proof>{proof}</p>{curves}{dots_heading}{menus}
+<section id=answer>{heading}<p class=lead id=proof>{proof}</p>{menus}
 <div class="figure desk"><div id=dots>{dots}</div></div><div class=phone id=dots-narrow>{narrow}</div>
-<p class=hint id=dots-notes>{notes}</p>{links}{data}</section>"""
-DOTS_HEADING = "<h2>Outcomes of the requests in one partition</h2>"
+<p class=hint id=dots-notes>{notes}</p>{links}{curves_heading}{curves}{data}</section>"""
+CURVES_HEADING = "<h2>Results along each axis of the sweep</h2>"
 DOTS_HINT = "Click a configuration to see every request of one of its trials."
 NUMBERS = "<div id=numbers-at>{numbers}</div>"
-OTHERS = "<details class=fold><summary>The other configurations</summary>{others}</details>"
 MENUS = """<p class=menus><label{uncut}>Partition of <select id=length>{lengths}</select></label>
 <label{hidden}>on <select id=size>{sizes}</select></label>
 <span id=instead class=faint role=status></span></p>"""
@@ -61,7 +60,7 @@ class SweepOverview(NamedTuple):
         place = self.pieces[self.shown]
         return FIRST.format(
             heading="" if heads else f"<h2 id=heading>{escape(self.sentence)}</h2>",
-            dots_heading=DOTS_HEADING if curves else "",
+            curves_heading=CURVES_HEADING if curves else "",
             curves=curves,
             notes=place["dots-notes"],
             proof=place["proof"],
@@ -159,15 +158,12 @@ def build_sweep_overview(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Sw
 
 
 def _pieces_of(cut: PartitionSummary, sizes: Sequence[PartitionSummary]) -> dict[str, str]:
-    """Return the HTML of the headline, the dot figure and their notes, keyed by element id."""
+    """Return the HTML of the headline, the bar figure and their notes, keyed by element id."""
     bold, proof = headline(cut, sizes)
-    if cut.shows_theorem:  # The last line of the dot figure says so.
-        proof = ""
-    first, others = draw_narrow(cut, PAGE)
     return {
         "heading": escape(bold),
         "proof": "".join(f"<span>{escape(line)}</span>" for line in proof.splitlines()),
         "dots-notes": escape(" ".join([*describe_hidden_results(cut.stores), DOTS_HINT])),
-        "dots": draw_headline_dots(cut, True, PAGE, titled=False),
-        "dots-narrow": first + (OTHERS.format(others=others) if others else ""),
+        "dots": draw_headline_bars(cut, True, PAGE),
+        "dots-narrow": draw_headline_bars(cut, False, PAGE),
     }

@@ -72,7 +72,7 @@
     });
   }
 
-  // ---- The menus choose the partition duration and cluster size for the headline, dots and table.
+  // ---- The menus choose the partition duration and cluster size for the headline, bars and table.
   const length = $('length'), size = $('size');
   let cuts, wanted = length && length.value;  // the duration that the user chose last
   function put(pieces) { for (const id in pieces) if ($(id)) $(id).innerHTML = pieces[id]; makeScrollersFocusable(); }
@@ -111,7 +111,7 @@
     }
   }
 
-  // ---- A click on a configuration in the dot figure shows one of its trials.
+  // ---- A click on a configuration in the bar figure shows one of its trials.
   function showStore(name) {
     const bare = text => text.replace(/\d+/g, ''), options = pick ? [...pick.options] : [];
     const own = options.find(one => one.textContent === name) || options.find(one => bare(one.textContent) === bare(name));

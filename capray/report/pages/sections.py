@@ -19,6 +19,7 @@ from capray.report.pages.html import collapsible_section, embed_plot
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, definition_of
 from capray.report.plot_series import normalize_rows
 from capray.report.prose.curves_caption import describe_real_servers
+from capray.sweep.ran_on import describe_default_engine, describe_where_trials_ran
 from capray.vocabulary import metric_names
 
 CAPTION = """
@@ -27,7 +28,7 @@ CAPTION = """
 click on a point lists its trials. These metrics are plotted: {links}.</p>"""
 
 RUN = """
-<section id=run><h2>Reproducing these results</h2>{command}{replay}
+<section id=run><h2>Reproducing these results</h2>{command}{replay}{engines}
 <details><summary>Details of this run</summary><dl class=run>{items}</dl></details>
 <details><summary>The full specification</summary><pre>{spec}</pre></details></section>"""
 COMMAND = "<div class=copied><pre>{command}</pre><button data-copy>Copy</button></div>"
@@ -114,12 +115,25 @@ def run_section(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     items = "".join(f"<dt>{name}</dt><dd class='{name}'>{text}</dd>" for name, text in plain_text)
     spec = json.dumps(manifest.get("spec", {}), indent=1, ensure_ascii=False)
     command = html.escape(str(manifest.get("command") or ""))
+    engines = f"{describe_default_engine(manifest)} {describe_where_trials_ran(manifest)}".strip()
     return RUN.format(
         command=COMMAND.format(command=command) if command else "",
         replay=_describe_repetition(rows, manifest),
+        engines=f"<p id=engines>{html.escape(engines)}</p>" if engines else "",
         items=items,
         spec=html.escape(spec),
     )
+
+
+def summarize_engines(manifest: Mapping[str, Any]) -> str:
+    """Say in one sentence how many trials ran on Ray actors. `run_section` gives the details."""
+    ran_on = manifest.get("ran_on")
+    if not isinstance(ran_on, Mapping) or not (on_actors := ran_on.get("actors")):
+        return describe_where_trials_ran(manifest)
+    total = sum(ran_on.values())
+    trials = "Every trial" if on_actors == total else f"{on_actors:,} of the {total:,} trials"
+    is_checked = manifest.get("cross_checked") == on_actors
+    return f"{trials} ran on Ray actors{', with the same results as without actors' * is_checked}."
 
 
 def _describe_repetition(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:

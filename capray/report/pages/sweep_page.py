@@ -40,7 +40,13 @@ from capray.report.pages.html import (
     write_page,
 )
 from capray.report.pages.labels_and_captions import CAPTIONS
-from capray.report.pages.sections import caption, definitions_section, figure_section, run_section
+from capray.report.pages.sections import (
+    caption,
+    definitions_section,
+    figure_section,
+    run_section,
+    summarize_engines,
+)
 from capray.report.pages.theory_section import theorem_section
 from capray.report.pages.trial_section import trial_section
 from capray.report.pages.trial_table import (
@@ -68,7 +74,6 @@ from capray.report.summary_by_database import (
     summarize_each_size,
 )
 from capray.sweep.grid import variant_display_names
-from capray.sweep.ran_on import describe_where_trials_ran
 from capray.theme import database_name
 
 DRAWN_FROM = (  # the columns that the report needs, besides the per-side columns
@@ -247,7 +252,7 @@ def _write(
         ],
         heading or overview.sentence,
         status,
-        subtitle=describe_where_trials_ran(manifest),
+        subtitle=summarize_engines(manifest),
     )
 
 

@@ -156,7 +156,9 @@ def test_the_report_states_which_engine_ran_the_trials(
     finished = {**manifest, "ran_on": {"actors": 18, "tasks": 36, "local": 0}, "machines": 2}
     sweep_page.write_report(rows, manifest, [], tmp_path / "r.html", at_last=lambda: finished)
     page = (tmp_path / "r.html").read_text()
-    assert "</h1><p class=kicker id=subtitle>18 trials ran on Ray node actors" in page
+    assert "</h1><p class=kicker id=subtitle>18 of the 54 trials ran on Ray actors.</p>" in page
+    details = page.partition("<section id=run>")[2]
+    assert "18 trials ran on Ray node actors and 36 in Ray tasks, on 2 machines" in details
 
 
 def test_the_report_loads_no_external_resources(text: str) -> None:
@@ -527,7 +529,7 @@ def test_the_summary_is_static_and_other_figures_render_when_scrolled_into_view(
     opened: Browser,
 ) -> None:
     assert opened.js(DRAWN) == []
-    shown = "return document.querySelectorAll('#dots path').length > 5"
+    shown = "return document.querySelectorAll('#dots rect').length > 5"
     assert opened.js(shown)
     assert (
         opened.js("return document.querySelectorAll('#trials-table tr, #pickers select').length")
@@ -557,7 +559,7 @@ def test_the_duration_and_size_menus_update_the_headline_figure_and_table(opened
     assert "a 2 s network" in after[0] and "partition for 2 s" in after[2]
     assert "of 5 nodes partitioned for 2 s" in after[3]
     opened.js(choose.format("size", "3"))
-    assert "1 node2 nodes" in opened.js(said)[2]
+    assert "minority, 1 nodemajority, 2 nodes" in opened.js(said)[2]
     assert opened.js("return document.getElementById('length').value") == "2s"
     assert opened.errors() == []
 
@@ -643,12 +645,12 @@ def test_the_report_does_not_scroll_horizontally_on_a_phone(browser: Browser, pa
         browser.cdp("Emulation.clearDeviceMetricsOverride")
 
 
-def test_the_report_initially_shows_the_curves_dot_chart_and_timeline_in_order(
+def test_the_report_initially_shows_the_bars_curves_and_timeline_in_order(
     opened: Browser,
 ) -> None:
     visible = "[...document.querySelectorAll('main svg')].filter(svg => svg.checkVisibility())"
     assert opened.js(f"return {visible}.map(svg => svg.closest('[id]').id)") == [
-        *("curves", "dots", "strips")
+        *("dots", "curves", "strips")
     ]
 
 

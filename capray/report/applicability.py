@@ -1,0 +1,41 @@
+"""Tell a measured zero from a value that does not apply or cannot be measured.
+
+The result columns hold a zero in both cases, so summaries and figures ask here before they show it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capray.plain_data import Row
+from capray.policies.profiles import registered_profile
+
+
+def stale_reads_apply(rows: Sequence[Row]) -> bool:
+    """Return False for trials of a log in which no read was stale.
+
+    A consumer that receives no new records reads a prefix of the log, which is consumer lag and
+    never a stale read, however far behind the consumer is.
+    """
+    is_log = any(row.get("reader_lag_us") is not None for row in rows)
+    columns = ("stale_share_ordered_during", "stale_share_during")
+    return not is_log or any(row.get(column) for row in rows for column in columns)
+
+
+def is_loss_measurable(row: Row) -> bool:
+    """Return False if a trial on real servers may have lost writes although none was seen.
+
+    A last-write-wins database keeps no log, so a lost write looks like an overwritten write.
+    """
+    return bool(row.get("lost_writes") or not row.get("real_server") or not _last_write_wins(row))
+
+
+def overwrites_conflicting_writes(row: Row) -> bool:
+    """Return whether last-write-wins discarded acknowledged writes in a trial."""
+    if (discarded := row.get("discarded_writes")) is not None:
+        return bool(discarded)
+    return bool(row.get("conflicts")) and _last_write_wins(row)  # Older results lack the count.
+
+
+def _last_write_wins(row: Row) -> bool:
+    return registered_profile(str(row.get("policy", ""))).conflict_winner == "newer"

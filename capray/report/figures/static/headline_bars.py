@@ -1,0 +1,370 @@
+"""Draw the first figure of a sweep: what each configuration gave up during one partition.
+
+Each configuration has a row, and the rows are grouped by their worst result. The availability of
+the largest side is a bar to the right of the partition line, and that of each other side is a bar
+to the left. The parts of a bar that were stale reads or lost writes have their own fill. The wide
+layout has columns for the anomalies, and the narrow layout writes them below the bars. The numbers
+come from capray.report.summary_by_database.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from textwrap import wrap
+from typing import NamedTuple
+
+from capray.report.figures.static.canvas import Drawing
+from capray.report.outcomes import has_distinct_outcomes, typical_value
+from capray.report.prose.headline import (
+    describe_cluster_and_workload,
+    format_mean_count,
+    format_partition_duration,
+    headline,
+)
+from capray.report.summary_by_database import (
+    GROUPS,
+    SEEN,
+    DatabaseSummary,
+    PartitionSummary,
+    SideSummary,
+)
+from capray.theme import (
+    LIGHT,
+    LINES,
+    format_count,
+    format_duration,
+    make_units_nonbreaking,
+    percent,
+)
+
+TITLE = "Availability, stale reads and lost writes of each configuration"
+NOT_MEASURED, NOT_CHECKED = "not measured", "not checked"
+MARGIN, ROW, BAR_HEIGHT, GAP = 4, 21, 13, 5  # pixels; `GAP` lies beside the partition line
+MOST_EXPLAINED = 8  # With more configurations, the rows have no line that explains their behaviour.
+# The columns of the wide layout: the right end of the stale reads and of the lost writes, the bar
+# of the lost writes, and the centre of the verdict.
+STALE_END, LOST_END, LOST_LEFT, LOST_WIDTH, VERDICT_CENTRE = 612, 658, 666, 64, 784
+
+
+class BarLayout(NamedTuple):
+    """The figure's width, the position of the partition line and a full bar's length, in pixels."""
+
+    width: int
+    centre: int
+    length: int
+
+
+WIDE, NARROW = BarLayout(830, 404, 92), BarLayout(358, 179, 122)
+
+
+def draw_headline_bars(
+    cut: PartitionSummary,
+    wide: bool = True,
+    colours: Mapping[str, str] = LIGHT,
+    titled: bool = False,
+    clicks: bool = True,
+    real: PartitionSummary | None = None,
+) -> str:
+    """Return the figure as SVG.
+
+    `titled` adds the headline, for a picture that is used alone. With `clicks`, a click on a row in
+    the report shows one of its trials. `real` summarizes trials of the same configurations on real
+    servers, which become markers.
+    """
+    figure = BarsDrawing(cut, WIDE if wide else NARROW, colours, real)
+    if titled:
+        figure.title(headline(cut)[0], wide)
+    figure.draw_legend()
+    figure.draw_headings()
+    for group in GROUPS:
+        members = [store for store in cut.stores if store.group == group]
+        if members:
+            figure.y += 20
+            figure.text(MARGIN, group, 14 if wide else 13.5, weight=700)
+            figure.y += 5
+        for store in members:
+            first, top = len(figure.parts), figure.y
+            figure.draw_row(store)
+            if clicks and figure.in_page:
+                label = f" ({store.label})" if store.label != store.name else ""
+                tooltip = f"{store.name}{label}, second by second"
+                figure.make_button(first, top, tooltip, store=store.name)
+    figure.draw_caption()
+    figure.parts.insert(0, f'<rect width="100%" height="100%" fill="{colours["paper"]}"/>')
+    return figure.svg(TITLE)
+
+
+class BarsDrawing(Drawing):
+    """A drawing of the figure, with one method for each of its parts."""
+
+    def __init__(
+        self,
+        cut: PartitionSummary,
+        layout: BarLayout,
+        colours: Mapping[str, str],
+        real: PartitionSummary | None,
+    ) -> None:
+        super().__init__(layout.width, {**colours, "lost": LINES["red"]})
+        self.cut, self.layout, self.is_wide = cut, layout, layout is WIDE
+        self.real = {store.label: store for store in real.stores} if real else {}
+        stores = (*cut.stores, *self.real.values())
+        self.most_lost = max(_typical(store.lost_counts, False) for store in stores)
+
+    def draw_legend(self) -> None:
+        """Explain every fill and marker that the figure has."""
+        sides = [side for store in self.cut.stores for side in store.sides]
+        entries = (
+            ("answered", "Succeeded", True),
+            ("stale", "Stale read", any(any(side.stale_parts) for side in sides)),
+            ("lost", "Acknowledged, later lost", any(it.lost_writes for it in self.cut.stores)),
+            ("missing", "Rejected or timed out", True),
+            ("real", "Real servers", bool(self.real)),
+        )
+        x = float(self.width)
+        for kind, name in ((kind, name) for kind, name, is_used in entries if is_used):
+            width = 34 + 6.5 * len(name)
+            if x + width > self.width:
+                x, self.y = MARGIN, self.y + 18
+            if kind == "real":
+                self._draw_marker(x + 8, self.y - 4)
+            else:
+                self._draw_box(kind, x, x + 16, self.y - 11)
+            self.text(x + 21, name, 12)
+            x += width + 4
+        self.y += 6
+
+    def draw_headings(self) -> None:
+        """Write the headings of the bars and of the columns."""
+        centre, sizes = self.layout.centre, self.cut.sides
+        title, left, right = "Availability", "", "all clients"
+        if any(len(store.sides) > 1 for store in self.cut.stores):
+            title += f" in a partition for {format_partition_duration(self.cut.length)}"
+            left, right = "other sides", "largest side"
+        if len(sizes) == 2:
+            left, right = (format_count(nodes, "node") for nodes in sizes)
+            if sizes[0] < sizes[1]:
+                left, right = f"minority, {left}", f"majority, {right}"
+        self.y += 20
+        if left:
+            self.text(centre, title, 12, weight=700, anchor="middle")
+            self.text(centre - 8, left, 12, anchor="end", down=16)
+        else:
+            self.text(centre + 8, title, 12, weight=700)
+        self.text(centre + 8, right, 12, down=16)
+        if self.is_wide:
+            self.text(STALE_END, "Stale", 12, weight=700, anchor="end")
+            self.text(STALE_END, "reads", 12, weight=700, anchor="end", down=16)
+            self.text(LOST_END - 26, "Writes", 12, weight=700)
+            self.text(LOST_END - 26, "lost", 12, weight=700, down=16)
+            self.text(VERDICT_CENTRE, "Linearizable", 12, weight=700, anchor="middle", down=16)
+        self.y += 22
+        self.path(f"M{MARGIN} {self.y:g}H{self.width - MARGIN:g}", "rule", 1)
+
+    def draw_row(self, store: DatabaseSummary) -> None:
+        """Draw one configuration, and move `y` below it."""
+        names = wrap(store.name, 36 if self.is_wide else 44) or [""]
+        if self.is_wide:
+            top = self.y
+            for number, text in enumerate(names):
+                self.text(MARGIN + 8, text, 12.5, down=15 + 15 * number)
+            self._draw_columns(store)
+            self._draw_sides(store)
+            self.y = max(self.y, top + ROW + 15 * (len(names) - 1))
+        else:
+            self._write_lines(names, 13, "ink")
+            self.y += 3
+            self._draw_sides(store)
+            self.y -= 4
+            is_wrong = store.truth is False or store.overwrites
+            self._write_lines(wrap(_list_results(store), 52), 12, "said" if is_wrong else "faint")
+        notes = wrap(self._explain(store), 110 if self.is_wide else 52)
+        self._write_lines(notes, 11.5, "faint")
+        self.y += 6 if notes or not self.is_wide else 0
+
+    def draw_caption(self) -> None:
+        """State the conditions, and what the numbers and markers stand for."""
+        text = make_units_nonbreaking(" ".join(_describe_figure(self.cut, bool(self.real))))
+        self.y += 6
+        self._write_lines(wrap(text, int(self.width / 6.3)), 11.5, "faint", MARGIN)
+        self.y += 6
+
+    def _explain(self, store: DatabaseSummary) -> str:
+        """Return how a configuration's faults differ from the others', and why it behaved so."""
+        sizes = "|".join(str(side.machines) for side in store.sides)
+        parts = (
+            f"split {sizes}" if len(store.sides) > 1 and len(self.cut.sides) != 2 else "",
+            f"with {store.broke or 'no other fault'}" if store.broke != self.cut.broke else "",
+            store.why if len(self.cut.stores) <= MOST_EXPLAINED else "",
+        )
+        return "; ".join(filter(None, parts))
+
+    def _write_lines(
+        self, lines: Sequence[str], size: float, colour: str, x: float = MARGIN + 8
+    ) -> None:
+        for line in lines:
+            self.y += 15
+            self.text(x, line, size, colour)
+
+    def _draw_columns(self, store: DatabaseSummary) -> None:
+        """Write the stale reads, the lost writes and the verdict beside the bars."""
+
+        def write(x: float, text: str, is_wrong: bool, anchor: str) -> None:
+            colour, weight = ("said", 700) if is_wrong else ("faint", 400)
+            self.text(x, text, 12 if len(text) < 9 else 11, colour, weight, anchor, 15)
+
+        write(STALE_END, format_stale_reads(store), bool(store.stale), "end")
+        verdict = format_verdict(store)
+        write(VERDICT_CENTRE, verdict, verdict == "no", "middle")
+        lost = format_lost_writes(store)
+        if len(lost) > 5:  # Words take the place of the bar.
+            write(LOST_END - 26, lost, bool(store.lost_writes or store.overwrites), "start")
+            return
+        write(LOST_END, lost, bool(store.lost_writes), "end")
+        scale = LOST_WIDTH / (self.most_lost or 1)
+        count = _typical(store.lost_counts, False)
+        self._draw_box("lost", LOST_LEFT, LOST_LEFT + scale * count, self.y + 4)
+        if (real := self.real.get(store.label)) and real.lost_counts and self.most_lost:
+            x = LOST_LEFT + scale * _typical(real.lost_counts, False)
+            self._draw_marker(x, self.y + ROW / 2)
+
+    def _draw_sides(self, store: DatabaseSummary) -> None:
+        """Draw the largest side to the right, and the other sides below each other to the left."""
+        top, real = self.y, self.real.get(store.label)
+        for index in (-1, *range(len(store.sides) - 1)):
+            self.y = top + ROW * max(0, index)
+            real_side = real.sides[index] if real and len(real.sides) == len(store.sides) else None
+            self._draw_bar(store.sides[index], 1 if index < 0 else -1, real_side)
+        self.y += ROW
+        if len(store.sides) > 1:
+            line = f"M{self.layout.centre} {top + 2:g}V{self.y:g}"
+            self.path(line, "cut", 1.5, 'stroke-dasharray="4 3"')
+
+    def _draw_bar(self, side: SideSummary, direction: int, real: SideSummary | None) -> None:
+        def x(share: float) -> float:
+            return self.layout.centre + direction * (GAP + share * self.layout.length)
+
+        anchor = "start" if direction > 0 else "end"
+        if not side.values:
+            self.text(x(0), NOT_MEASURED, 11, "faint", anchor=anchor, down=15)
+            return
+        succeeded = _typical(side.values, True)
+        kept = max(0.0, succeeded - _typical(side.lost_parts, False))
+        correct = max(0.0, kept - _typical(side.stale_parts, True))
+        for kind, start, end in (
+            ("missing", succeeded, 1),
+            ("answered", 0, correct),
+            ("stale", correct, kept),
+            ("lost", kept, succeeded),
+        ):
+            self._draw_box(kind, x(start), x(end), self.y + 4)
+        if real and real.values:
+            self._draw_marker(x(_typical(real.values, True)), self.y + ROW / 2)
+        self.text(x(1) + 9 * direction, percent(succeeded), 12, anchor=anchor, down=15)
+
+    def _draw_box(self, kind: str, start: float, end: float, top: float) -> None:
+        """Draw one part of a bar. Lost writes are striped, and unsuccessful requests are hollow."""
+        left, width = round(min(start, end), 1), round(abs(end - start), 1)
+        if not width:
+            return
+        paint = f'fill="{self.colours[kind]}"'
+        if kind == "missing":
+            paint = f'fill="none" stroke="{self.colours[kind]}" stroke-width=".6"'
+        place = f'x="{left:g}" y="{top:g}" width="{width:g}" height="{BAR_HEIGHT}"'
+        self.parts.append(f'<rect class="{kind}" {place} {paint}/>')
+        if kind == "lost":
+            stripes = (f"M{left + at:g} {top:g}v{BAR_HEIGHT}" for at in range(3, int(width), 4))
+            self.path("".join(stripes), "paper", 1)
+
+    def _draw_marker(self, x: float, y: float) -> None:
+        paint = f'fill="{self.colours["ink"]}" stroke="{self.colours["paper"]}"'
+        self.parts.append(
+            f'<path class="real" d="M{x - 4.5:.1f} {y:g}l4.5 -4.5 4.5 4.5 -4.5 4.5z" {paint}/>'
+        )
+
+
+def _typical(values: Sequence[float], is_fraction: bool) -> float:
+    return typical_value(values, is_fraction) if values else 0.0
+
+
+def _format_anomaly(values: Sequence[float], show: Callable[[float], str]) -> str:
+    """Format the typical value, or the worst value if a median of zero would hide an anomaly."""
+    typical = typical_value(values, is_fraction=show is percent)
+    return f"up to {show(max(values))}" if any(values) and not typical else show(typical)
+
+
+def format_stale_reads(store: DatabaseSummary) -> str:
+    """Return the percentage of stale reads, or the consumer lag if the database is a log."""
+    if store.stale_shares:
+        return _format_anomaly(store.stale_shares, percent)
+    return f"{format_duration(store.consumer_lag_us)} lag" if store.consumer_lag_us else "n/a"
+
+
+def format_lost_writes(store: DatabaseSummary) -> str:
+    """Return the number of lost writes, or else of the writes that last-write-wins overwrote."""
+    if store.overwrites and not store.lost_writes:
+        counts = store.discarded_counts
+        return f"{_format_anomaly(counts, format_mean_count) if counts else 'some'} overwritten"
+    if not store.lost_counts:
+        return NOT_MEASURED
+    return _format_anomaly(store.lost_counts, format_mean_count)
+
+
+def format_verdict(store: DatabaseSummary) -> str:
+    """Return `yes` only if every trial was linearizable, and `no` if any trial was not."""
+    if store.linearizable < store.checked:
+        return "no"
+    if store.checked == store.trials:
+        return "yes"
+    return "unknown" if store.checked else NOT_CHECKED
+
+
+def _list_results(store: DatabaseSummary) -> str:
+    """Return the columns of the wide layout as one line."""
+    lost, stale, verdict = (
+        format_lost_writes(store),
+        format_stale_reads(store),
+        format_verdict(store),
+    )
+    parts = (
+        f"{lost} {'write' if lost == '1' else 'writes'} lost" if store.lost_writes else "",
+        lost.replace(" overwritten", " writes overwritten") if "overwritten" in lost else "",
+        f"loss {NOT_MEASURED}" if lost == NOT_MEASURED else "",
+        f"{stale} stale reads" if store.stale else stale if stale.endswith("lag") else "",
+        {"yes": "linearizable", "no": "not linearizable"}.get(
+            verdict, f"linearizability {verdict}"
+        ),
+    )
+    return ", ".join(filter(None, parts))
+
+
+def _describe_figure(cut: PartitionSummary, has_real: bool) -> Iterator[str]:
+    """Yield the sentences of the caption."""
+    stores = cut.stores
+    yield describe_cluster_and_workload(cut)
+    fewest, most = (pick(store.trials for store in stores) for pick in (min, max))
+    if most > 1:
+        trials = f"{most}" if fewest == most else f"{fewest} to {most}"
+        medians = ", or medians if their outcomes are distinct" * any(map(_has_median, stores))
+        yield f"Values are means of {trials} trials{medians}."
+    if has_real:
+        yield "Each diamond is one trial on real servers."
+    if any(store.consumer_lag_us and not store.stale_shares for store in stores):
+        yield "The consumers of a log lag instead of reading stale values."
+    if any(store.overwrites and not store.lost_writes for store in stores):
+        yield "Overwritten writes were acknowledged, but last-write-wins discarded them."
+    if any(store.lost_writes and format_verdict(store) == "yes" for store in stores):
+        yield "A trial that loses writes is still linearizable if no read exposes the loss."
+    least = min(store.before.answered for store in stores)
+    stalest = max(store.before.wrong for store in stores)
+    if cut.length and least < 0.99:
+        yield f"Before the partition, availability was as low as {percent(least)}."
+    if cut.length and stalest >= SEEN:
+        yield f"Before the partition, up to {percent(stalest)} of reads were stale."
+
+
+def _has_median(store: DatabaseSummary) -> bool:
+    fractions = (store.stale_shares, *(side.values for side in store.sides))
+    return any(has_distinct_outcomes(values, True) for values in fractions) or any(
+        has_distinct_outcomes(counts, False)
+        for counts in (store.lost_counts, store.discarded_counts)
+    )
