@@ -9,9 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from support.layers import FILES, MAY_IMPORT, PACKAGE, PART_LAYERS
-
-pytestmark = pytest.mark.extended
+from support.layers import FAULT_KINDS, FILES, MAY_IMPORT, PACKAGE, PART_LAYERS
 
 # These modules and folders re-export names from every layer, so they may import any layer.
 FACADES = {"__init__", "__main__", "_compat"}
@@ -141,6 +139,8 @@ def test_every_file_imports_only_from_its_allowed_layers():
             if kind == "name":
                 allowed |= MAY_LOAD_BY_NAME.get(place(path), set())
             if module.partition(".")[0] != "capray" or module in RESULT_READERS:
+                continue
+            if module == FAULT_KINDS and layer(path) in ("measures", "report"):
                 continue
             if module not in MODULES or layer(MODULES[module]) not in allowed:
                 violations.append(f"{place(path)} imports {module}")

@@ -15,12 +15,12 @@ from collections import Counter
 from collections.abc import Sequence
 
 from capray.choose.comparison_metrics import A_YEAR, WEIGHED
-from capray.choose.named_fault_templates import FaultProfile
 from capray.errors import invalid_value
 from capray.measures.consistency.list_anomalous_operations import LOST, wrong_answers
 from capray.measures.inputs.phases import span_of
 from capray.plain_data import Row
 from capray.record.record import Record
+from capray.scenario.named_faults import FaultProfile
 
 LOST_NEAR = "lost_writes_near_{}"  # The column of the writes lost around a fault, counted from 1.
 

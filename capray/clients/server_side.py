@@ -13,6 +13,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from capray.clients.messages import Answer, Call
+from capray.replica.actions import Action
 from capray.replica.membership import Change
 from capray.replica.messages import Request
 from capray.replica.replica import REPLY, SEND, Replica
@@ -36,9 +37,16 @@ class RemoteCallAdapter(Replica):
         self.replica.now, self.replica.clock_set_us = self.now, self.clock_set_us
         self.replica.kernel_phase = self.kernel_phase
         self.replica.is_disk_full = self.is_disk_full
-        self.replica.first_members = self.first_members
-        self.replica.trial_seed, self.replica.workload_keys = self.trial_seed, self.workload_keys
         return self.replica
+
+    def _boot(self) -> Replica:
+        """Pass on the attributes that stay the same until the node restarts, and wake the replica."""
+        self.replica.first_members, self.replica.disk_journal = (
+            self.first_members,
+            self.disk_journal,
+        )
+        self.replica.trial_seed, self.replica.workload_keys = self.trial_seed, self.workload_keys
+        return self._awake()
 
     def _send_answers(self) -> None:
         """Replace the replica's recorded replies to remote calls with messages to their clients."""
@@ -56,16 +64,24 @@ class RemoteCallAdapter(Replica):
         self._send_answers()
 
     def on_start(self) -> None:
-        self._awake().on_start()
+        self._boot().on_start()
 
     def on_restart(self, journal: list[Any]) -> None:
-        self._awake().on_restart(journal)
+        self._boot().on_restart(journal)
 
     def on_join(self, wiped: bool) -> None:
-        self._awake().on_join(wiped)
+        self._boot().on_join(wiped)
 
     def on_change(self, change: Change) -> None:
         self._awake().on_change(change)
+
+    def on_action(self, action: Action) -> None:
+        self._awake().on_action(action)
+        self._send_answers()
+
+    def on_action_end(self, action: Action) -> None:
+        self._awake().on_action_end(action)
+        self._send_answers()
 
     def on_request(self, request: Request) -> None:
         self._awake().on_request(request)

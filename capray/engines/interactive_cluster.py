@@ -15,10 +15,10 @@ import msgspec
 from capray.engines.interactive_trial import InteractiveTrial
 from capray.errors import InputError, duration_us, invalid_value, show_us
 from capray.record.record import Operation, Record
+from capray.scenario.fault_kinds import KindsWith
 from capray.scenario.faults import Fault
 from capray.scenario.latency.distributions import AnyDistribution
 from capray.scenario.links import Link
-from capray.scenario.membership_changes import unsupported_change_problems
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.workload import FOLLOWER, LEADER, Workload
 from capray.simulation.net.network import Network
@@ -26,7 +26,7 @@ from capray.simulation.trial import Trial
 
 # About 200 days of virtual time, because an interactive cluster must not end by itself.
 FOREVER_US = 1 << 44
-CRASHES = ("crash-process", "crash-host")
+CRASHES = tuple(KindsWith("restarts_from_disk"))
 STEP_US = 1_000  # Virtual time advances in steps of this size while a client waits.
 
 
@@ -267,12 +267,11 @@ class Cluster:
         Returns:
             A number that identifies the fault. Pass the number to `Cluster.end` to end the fault.
         """
-        scenario, changes = self.scenario, self.scenario.policy_class.member_changes
+        scenario = self.scenario
         fault = _fault_without_timing(fault).numbered(scenario.nodes, scenario.regions)
-        for problem in [
-            *fault.problems(scenario.nodes, scenario.regions),
-            *unsupported_change_problems([fault], scenario.policy, changes),
-        ]:
+        for problem in fault.problems(
+            scenario.nodes, scenario.regions
+        ) or fault.what.policy_problems(fault, scenario.policy_class, scenario.policy):
             raise InputError(problem)
         number = self.engine.begin_fault(self.now, fault)
         if {LEADER, FOLLOWER} & set(fault.numbers):  # Record which node has the role now.
@@ -471,13 +470,7 @@ def _fault_without_timing(fault: Fault) -> Fault:
 
 
 def _describe_fault(fault: Fault, since: int) -> str:
-    what = {
-        "partition": f"partition {fault.shape}",
-        "crash-process": "down",
-        "crash-host": "host down",
-        "pause": "paused",
-    }.get(fault.kind, fault.kind)
-    where = (
-        "" if fault.kind == "partition" else " " + (", ".join(map(str, fault.nodes)) or "leader")
-    )
-    return f"{what}{where} since {show_us(since)}"
+    nodes = ", ".join(map(str, fault.nodes)) or "leader"
+    words = fault.what.wording.of(fault.kind, fault.process or "server")
+    where = fault.shape if fault.kind == "partition" else nodes
+    return f"{words.begun.format(who=where)} since {show_us(since)}"

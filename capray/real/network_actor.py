@@ -68,7 +68,7 @@ def merge_versions(
     return add_overwritten_writes(sorted(versions, key=attrgetter("at")), history)
 
 
-class NetworkActor:
+class RealNetworkActor:
     """The links between the nodes of one cluster, and the schedule of one trial."""
 
     def __init__(self, plan: TrialPlan, node_actors: Sequence[Any]) -> None:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, cast
 from capray.real.relay import Impairment, Relay
 from capray.record.record import FaultWindow
 from capray.replica.random_streams import Stream
-from capray.scenario.fault_kinds import World
+from capray.scenario.fault_kinds import KINDS, World
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import (
     LAG_US,
@@ -28,7 +28,7 @@ from capray.scenario.partition_shapes import (
 )
 
 if TYPE_CHECKING:
-    from capray.real.network_actor import NetworkActor
+    from capray.real.network_actor import RealNetworkActor
 
 FAULT_ENDS, FAULT_BEGINS, REQUEST = range(3)  # The order of the events that are due at one instant.
 
@@ -36,13 +36,13 @@ FAULT_ENDS, FAULT_BEGINS, REQUEST = range(3)  # The order of the events that are
 class RealFault:
     """One fault from its start to its end, with the window that the record keeps of it."""
 
-    def __init__(self, network: NetworkActor, fault: Fault) -> None:
+    def __init__(self, network: RealNetworkActor, fault: Fault) -> None:
         """Add the fault's window to the trial, without applying the fault yet."""
         self.network, self.fault, self.index = network, fault, len(network.windows)
         leader = network.find_leader()
         self.nodes, self.leader, self.now = network.scenario.nodes, leader or 0, fault.at_us
         self.struck = fault.targets(self.leader, {})
-        earlier_custom_faults = sum(":" in window.kind for window in network.windows)
+        earlier_custom_faults = sum(window.kind not in KINDS for window in network.windows)
         self.stream = Stream(network.plan.seed, "fault", earlier_custom_faults)
         self.window = FaultWindow(
             kind=fault.kind,

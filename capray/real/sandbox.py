@@ -48,7 +48,7 @@ def run_clusters(plans: list[TrialPlan], caller: Connection) -> None:
     import ray
 
     from capray.engines.ray_cluster import start_ray
-    from capray.real.network_actor import NetworkActor
+    from capray.real.network_actor import RealNetworkActor
     from capray.real.node import NodeActor
     from capray.real.server_processes import read_node_log
 
@@ -67,7 +67,9 @@ def run_clusters(plans: list[TrialPlan], caller: Connection) -> None:
                 caller.send(("failed", index, describe_root_cause(error), logs))
 
     start_ray()
-    node_actor, network_actor = (ray.remote(num_cpus=0)(cls) for cls in (NodeActor, NetworkActor))
+    node_actor, network_actor = (
+        ray.remote(num_cpus=0)(cls) for cls in (NodeActor, RealNetworkActor)
+    )
     networks = []
     for index, plan in enumerate(plans):
         nodes = [node_actor.remote(plan, *place) for place in enumerate(directories_of(index))]

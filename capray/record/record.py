@@ -111,7 +111,7 @@ class FaultWindow(msgspec.Struct, kw_only=True):
     For a network partition, `groups` lists the nodes on each side and `blocked` lists the directed
     links that were blocked. `touched` counts the fault's effects: messages `dropped` or `delayed`,
     timers or requests `held`, and journal records lost as `unsynced`. A fault whose counts are all
-    0 had no effect.
+    0 had no effect. `process` is set if the fault hit only that process of each node.
     """
 
     kind: str
@@ -123,6 +123,7 @@ class FaultWindow(msgspec.Struct, kw_only=True):
     nodes: tuple[int, ...] = ()
     note: str = ""
     touched: dict[str, int] = {}
+    process: str | msgspec.UnsetType = msgspec.UNSET  # An unset field is not part of the digest.
 
     @property
     def touched_nothing(self) -> bool:
@@ -187,6 +188,8 @@ class NodeRecord(msgspec.Struct, kw_only=True):
     ignored: dict[str, int]
     late_answers: int
     members: list[MemberEvent] = []
+    # The node's part in each action, with the index of the fault or -1 (see `Replica.on_action`).
+    actions: list[tuple[int, FaultWindow]] = []
 
 
 class RealRun(msgspec.Struct, frozen=True, kw_only=True):
@@ -245,6 +248,8 @@ class Record(msgspec.Struct, kw_only=True):
         members: The nodes' reports of membership changes.
         regions: The names of the regions. Node `i` is in region `i % len(regions)`.
         real: The conditions of a trial on real servers, or None for a simulated trial.
+        shard_roles: The role changes in each shard, if roles belong to shards. In `roles`, a node
+            is then the leader while it leads any shard.
 
     >>> trial = {"policy": "abd", "nodes": 3, "duration": "2s"}
     >>> record = simulate(trial, seed=1)
@@ -269,6 +274,7 @@ class Record(msgspec.Struct, kw_only=True):
     members: list[MemberEvent] = []
     regions: tuple[str, ...] = ()
     real: RealRun | None = None  # This is None for a simulated trial. The digest leaves it out.
+    shard_roles: dict[int, list[tuple[int, int, str]]] = {}
 
     def __repr__(self) -> str:
         """Summarize the record in one line, because its fields can fill a million characters."""

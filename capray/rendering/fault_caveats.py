@@ -18,7 +18,7 @@ from capray.scenario.faults import Fault, describe, placed_by_leader
 from capray.scenario.latency.distributions import Constant, Mixture
 from capray.scenario.partition_shapes import NOBODY_LED, WHO_LEADS
 from capray.scenario.scenario import Scenario
-from capray.theme import format_duration, percent
+from capray.theme import format_duration
 
 RARE = 10  # A constant delay of at most one fsync in this many is a stall.
 
@@ -75,31 +75,21 @@ def _has_started(fault: Fault, lookahead_us: int, record: Record, timed: set[int
 
 
 def extract_fault_details(scenario: Scenario, record: Record) -> FaultDetails:
-    """Describe the magnitude of a trial's only fault if it is clock skew or a degraded link.
+    """Describe the magnitude of a trial's only fault, such as clock skew or a degraded link.
 
     A trial without faults gets the description of its disks' stalls, if it has any. The details
-    are empty for other kinds of faults and for trials with several faults.
+    are empty for kinds of faults without a magnitude and for
+    trials with several faults.
     """
     if not record.faults:
         return FaultDetails(stalls=describe_disk_stalls(scenario))
     kinds = [window.kind for window in record.faults]
     cause = next((fault for fault in scenario.faults if [fault.kind] == kinds), None)
-    if cause is None or cause.kind not in ("link", "skew"):
+    if cause is None:
         return FaultDetails()
-    if cause.kind == "skew":
-        return FaultDetails(
-            f"{format_duration(abs(cause.offset_us))} {'fast' if cause.offset_us > 0 else 'slow'}"
-        )
-    ways = []
-    if cause.delay_us:
-        ways.append(f"took {format_duration(cause.delay_us)} longer")
-    if cause.loss:
-        ways.append(f"lost {percent(cause.loss)} of their messages")
-    if cause.bandwidth:
-        ways.append("had limited bandwidth")
-    return FaultDetails(
-        " and ".join(ways), tuple(node for node in cause.nodes if isinstance(node, int))
-    )
+    # The window of a degraded link lists the nodes at both ends, so the scenario's nodes are used.
+    is_of_links = "loss" in cause.what.takes
+    return FaultDetails(cause.what.describe_strength(cause), cause.numbers if is_of_links else ())
 
 
 def describe_disk_stalls(scenario: Scenario | None) -> str:

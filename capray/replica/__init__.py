@@ -4,6 +4,7 @@ A policy is a subclass of `Replica`, with its own `Message` and `Settings` class
 `replica.py`. `capray.replica.testing` has tools for testing a policy.
 """
 
+from capray.replica.actions import Action as Action
 from capray.replica.invariant import Invariant as Invariant
 from capray.replica.membership import Change as Change
 from capray.replica.messages import ACK as ACK
@@ -18,7 +19,10 @@ from capray.replica.messages import Request as Request
 from capray.replica.messages import Settings as Settings
 from capray.replica.messages import messages_in as messages_in
 from capray.replica.monotonic_clock import LONG_AGO_US as LONG_AGO_US
+from capray.replica.monotonic_clock import MINUTE as MINUTE
+from capray.replica.monotonic_clock import MS as MS
 from capray.replica.monotonic_clock import NEVER_US as NEVER_US
+from capray.replica.monotonic_clock import SECOND as SECOND
 from capray.replica.random_streams import Stream as Stream
 from capray.replica.replica import CANCEL_TIMER as CANCEL_TIMER
 from capray.replica.replica import CLOSE as CLOSE

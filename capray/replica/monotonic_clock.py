@@ -1,4 +1,4 @@
-"""The monotonic clock of a replica, and constants for the distant past and future.
+"""The monotonic clock of a replica, the units of time, and the distant past and future.
 
 A host has two clocks. The wall clock (CLOCK_REALTIME, `Replica.now`) can be set by an administrator
 or by NTP. The monotonic clock (CLOCK_MONOTONIC, `Replica.elapsed`) is never set. Both use the same
@@ -9,6 +9,9 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+MS: Final = 1_000  # All times are in microseconds.
+SECOND: Final = 1_000_000
+MINUTE: Final = 60_000_000
 NEVER_US: Final = 1 << 62  # Later than any time in a trial.
 LONG_AGO_US: Final = -(1 << 62)  # Earlier than any clock reading, even with clock skew.
 

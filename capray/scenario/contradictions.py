@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Any
 
 from capray.errors import show_us
 from capray.scenario.fault_kinds import KINDS
-from capray.scenario.faults import Fault
+from capray.scenario.faults import Fault, placed_by_leader
 from capray.scenario.links import Link
 from capray.scenario.subclass_notes import describe_uninherited_client
 from capray.scenario.transaction_clients import unused_transaction_settings
 from capray.scenario.unused_settings import describe_unused_settings
-from capray.scenario.workload import Workload
+from capray.scenario.workload import FOLLOWER, Workload
 
 if TYPE_CHECKING:
     from capray.scenario.scenario import Scenario
@@ -101,6 +101,9 @@ def _written_twice(scenario: Scenario) -> Iterator[str]:
 def fields_used_by(fault: Fault) -> tuple[str, ...]:
     """Return the names of the fields that determine what `fault` does, apart from its timing."""
     fields = fault.what.takes
+    by_role = fault.seeks_leader or FOLLOWER in fault.nodes or placed_by_leader(fault.shape)
+    if fault.shard is not None and by_role:
+        fields = (*fields, "shard")
     if fault.kind == "partition":
         return (*fields, "nodes") if fault.shape in ("isolate", "unplug") else fields
     return fields if fault.kind in KINDS else (*fields, "settings")

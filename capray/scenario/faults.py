@@ -1,6 +1,6 @@
 """`Fault`, an entry of the fault schedule, and published distributions of partition durations.
 
-This module defines and validates a fault's fields. `fault_kinds.py` says what each kind of fault
+This module defines and validates a fault's fields. `fault_kinds/` says what each kind of fault
 does, `partition_shapes.py` parses partitions, and `fault_triggers.py` lists the events that can
 start a fault.
 """
@@ -13,10 +13,11 @@ from typing import Any, cast
 
 import msgspec
 
-from capray.errors import InputError, describe_failed_checks, invalid_value, show_us, unknown_name
-from capray.replica.random_streams import Stream
-from capray.replica.user_modules import import_user_module
-from capray.scenario.fault_kinds import KINDS, FaultKind
+from capray.errors import InputError, describe_failed_checks, invalid_value, show_us
+from capray.replica import MINUTE, Stream
+from capray.scenario.fault_kinds import KINDS, FaultKind, kind_named
+from capray.scenario.fault_kinds import RECEIVED as RECEIVED  # noqa: PLC0414
+from capray.scenario.fault_kinds import load_user_fault_kind as load_user_fault_kind  # noqa: PLC0414
 from capray.scenario.fault_triggers import ROLE, trigger_problems
 from capray.scenario.latency.distributions import (
     AnyDistribution,
@@ -26,7 +27,7 @@ from capray.scenario.latency.distributions import (
     MixtureComponent,
     inverse_cdf_table,
 )
-from capray.scenario.membership_changes import CHANGES, NOBODY
+from capray.scenario.membership_changes import NOBODY
 from capray.scenario.parse_settings import parse_settings_struct
 from capray.scenario.partition_shapes import NAMED, SHAPES, WHO_LEADS, resolve_nodes
 from capray.scenario.workload import FOLLOWER, LEADER
@@ -38,7 +39,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     """One entry of a scenario's fault schedule.
 
     Attributes:
-        kind: A key of KINDS in fault_kinds.py, or `module:Class` for a custom fault.
+        kind: A key of KINDS in `fault_kinds/`, an installed kind, or `module:Class`.
         at_us: The time at which the fault begins, or begins to wait for its trigger.
         for_us: The duration. With 0, the fault never ends, except that a membership change is over
             at once and a wiped node restarts one lookahead later.
@@ -55,6 +56,10 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         on_node: The node at which the event must occur, or None for any node.
         by: The replacement node of a `replace` fault.
         settings: The settings of a custom fault.
+        process: The process that a `crash-one-process` fault kills. The default is the first of
+            the policy's `process_names`, which is the database server.
+        shard: The shard whose leader or follower the fault targets, if roles belong to shards. The
+            default is the shard with the lowest number.
     """
 
     kind: str = "partition"
@@ -78,6 +83,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     duplication: float = 0.0
     bandwidth: int = 0  # Bytes per second in each direction. 0 means unlimited.
     settings: dict[str, Any] = {}
+    process: str = ""
+    shard: int | None = None
 
     @property
     def what(self) -> FaultKind:
@@ -140,11 +147,12 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         `count` is the number of nodes. `machines` also counts the remote clients, which can be
         unplugged or paused.
         """
-        of_clients = self.shape == "unplug" or self.kind == "pause"
+        kind = kind_named(self.kind)
+        of_clients = self.shape == "unplug" or kind.can_hit_clients
         most = machines or count if of_clients else count
         nodes, period = list(self.nodes), self.period_us
         # A follower cannot be named beside a number, because both could be the same node.
-        by_role = count > 1 and self.kind not in CHANGES and {LEADER, FOLLOWER}.issuperset(nodes)
+        by_role = count > 1 and not kind.changes_members and {LEADER, FOLLOWER}.issuperset(nodes)
         is_known = by_role or {LEADER, *range(most)}.issuperset(nodes)
         apart = is_known and len(set(nodes)) == len(nodes)
         if FOLLOWER in nodes and not by_role:
@@ -182,26 +190,6 @@ def _numbers(node: int | str, count: int, regions: tuple[str, ...]) -> tuple[int
     return numbers
 
 
-RECEIVED: dict[str, type] = {}  # Custom fault classes that were sent along with a scenario.
-
-
-def load_user_fault_kind(name: str) -> type[FaultKind]:
-    """Import the custom fault class named `module:Class`. Raises InputError."""
-    if name in RECEIVED:
-        return RECEIVED[name]
-    module, _, attribute = name.partition(":")
-    if not attribute:
-        raise unknown_name(
-            "fault.kind", name, KINDS, "a kind of fault", also="module:Class of your own"
-        )
-    kind_class = getattr(import_user_module("fault.kind", name, module), attribute, None)
-    if not (isinstance(kind_class, type) and issubclass(kind_class, FaultKind)):
-        raise invalid_value(
-            "fault.kind", name, "a subclass of capray.scenario.fault_kinds.FaultKind"
-        )
-    return kind_class
-
-
 def placed_by_leader(shape: str) -> bool:
     """Return whether a partition's description is defined in terms of the current leader.
 
@@ -215,7 +203,6 @@ def placed_by_leader(shape: str) -> bool:
 
 
 # ---- Durations from CENIC (Turner et al., SIGCOMM 2010) and public incident reports --------------
-MINUTE = 60_000_000
 FIELD_DURATIONS: dict[str, AnyDistribution] = {
     "cenic-software": Lognormal(2.7 * MINUTE, 1.21),  # median 2.7 min, p95 19.9 min
     "incidents": Mixture(

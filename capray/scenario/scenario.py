@@ -37,7 +37,7 @@ from capray.scenario.fault_triggers import unknown_message_problems
 from capray.scenario.faults import Fault
 from capray.scenario.latency.distributions import AnyDistribution
 from capray.scenario.links import Link, disk_preset, link_preset, load_files, region_names
-from capray.scenario.membership_changes import initial_non_members, unsupported_change_problems
+from capray.scenario.membership_changes import initial_non_members
 from capray.scenario.parse_settings import cap_durations, field_name, fields_of, settings_of
 from capray.scenario.remote_clients import (
     ClientGroup,
@@ -207,10 +207,8 @@ class Scenario(
         yield from self._too_long()
         for fault in self.faults:
             yield from fault.problems(nodes, self.regions, self.hosts)
+            yield from fault.what.policy_problems(fault, self.policy_class, self.policy)
             yield from self._outlasts(fault)
-        yield from unsupported_change_problems(
-            self.faults, self.policy, self.policy_class.member_changes
-        )
         yield from unknown_message_problems(self.faults, self.policy, self.messages)
         members = (
             "members",

@@ -36,6 +36,7 @@ from capray.searching.generate import (
     harmless_settings,
     parse_fault_kinds,
     parse_scenario_quietly,
+    require_modelled_faults,
 )
 from capray.searching.guided_search import BATCH, Search
 from capray.searching.invariant_monitor import invariants_of
@@ -195,10 +196,7 @@ def _prepare_search(
     if against:
         parse_scenario_quietly({**base, "policy": against})
     faults = parse_fault_kinds(faults)
-    if "members" in faults and not {"add", "remove"} <= {*load(name).member_changes}:
-        raise invalid_value(
-            "fault", "members", f"another kind, because {name} has no membership changes"
-        )
+    require_modelled_faults(faults, name)
     promises = Promises(load(name), base["settings"])
     named, also = claims
     invariants_of(load(name))  # Reject a wrong entry before any trial runs.

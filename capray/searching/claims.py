@@ -53,6 +53,7 @@ from capray.record.record import Operation, Record
 from capray.replica.replica import Replica
 from capray.replica.user_modules import import_user_module, name_functions
 from capray.report.prose.trial_violation import describe_level_violation, describe_trial_violation
+from capray.scenario.fault_kinds import kind_named
 from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import Scenario
@@ -359,7 +360,7 @@ def _clocks_end_nothing(ended: FinishedTrial) -> str:
     A failure counts only if the same trial without clock faults has no such failure.
     """
     scenario = ended.trial.scenario
-    others = tuple(fault for fault in scenario.faults if fault.kind != "skew")
+    others = tuple(fault for fault in scenario.faults if not fault.what.only_sets_clock)
     failed = [op for op in _undisturbed(scenario, ended.record) if is_unanswered(op)]
     if len(others) == len(scenario.faults):
         return Undecided("no clock jumped", is_vacuous=True)
@@ -417,7 +418,8 @@ def _undisturbed(scenario: Scenario, record: Record) -> Iterator[Operation]:
     ms. Clock jumps do not count as faults here. Compare-and-set and lock requests are skipped.
     """
     first = min(
-        (fault.at for fault in record.faults if fault.kind != "skew"), default=scenario.load_us
+        (fault.at for fault in record.faults if not kind_named(fault.kind).only_sets_clock),
+        default=scenario.load_us,
     )
     served: set[int | None] = set()
     for op in record.history:

@@ -27,19 +27,6 @@ from capray.searching.claims import CLAIMS
 from capray.searching.finished_trial import FinishedTrial
 from capray.searching.generate import FAULTS, WHERE_NAMED
 
-# The fault group that `capray.guarantees.documented` uses for each kind of fault.
-GROUPS = {
-    "partition": "network",
-    "link": "network",
-    "crash-process": "crash",
-    "crash-host": "crash",
-    "disk-full": "crash",
-    "pause": "pause",
-    "slow": "pause",
-    "skew": "clock",
-}
-# A holder learns in time that it has lost a lock, unless a response is delayed or a node is paused.
-IN_TIME = {"partition", "crash-process", "crash-host"}
 BY_TIME = ("linearizable", "regular")  # A violation of these levels is a single stale read.
 ALWAYS = ("answers", "clocks-end-nothing", "tells-the-record")
 
@@ -114,7 +101,8 @@ class Promises:
         if not self.has_locks or not any(ask.f == "acquire" for ask in scenario.requests):
             return ()
         usual = (scenario.link_used, scenario.storage) == (link_preset("lan"), disk_preset("ssd"))
-        in_time = usual and IN_TIME.issuperset(fault.kind for fault in scenario.faults)
+        # A holder learns in time that it has lost a lock, unless a response is delayed.
+        in_time = usual and not any(fault.what.can_delay_responses for fault in scenario.faults)
         return ("one-holder", "fenced") if in_time else ("fenced",)
 
     @property
@@ -154,9 +142,10 @@ def _groups(scenario: Scenario, enough: int) -> set[str]:
     nodes, dead = scenario.nodes, 0
     groups = {"healthy"}
     for fault in scenario.faults:
-        hosts = len(fault.nodes) or 1 if fault.kind == "crash-host" else 0
+        kind = fault.what
+        hosts = len(fault.nodes) or 1 if kind.loses_unsynced_writes else 0
         dead += hosts
-        groups.add("power" if hosts == nodes > 1 else GROUPS.get(fault.kind, ""))
+        groups.add("power" if hosts == nodes > 1 else kind.guarantee_group)
     return groups | ({"power"} if dead >= enough else set())
 
 

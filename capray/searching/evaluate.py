@@ -18,6 +18,7 @@ from capray.engines.pickle_by_value import wrap_user_function_for_pickling
 from capray.engines.watchdog import watch_for_stall
 from capray.errors import InputError, error_text, summarize_traceback
 from capray.record.record import Record
+from capray.replica import SECOND
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import resolve
 from capray.scenario.scenario import Scenario
@@ -30,7 +31,7 @@ from capray.searching.claims import (
 )
 from capray.searching.default_claims import Promises
 from capray.searching.finished_trial import FinishedTrial, Undecided
-from capray.searching.generate import SECOND, FaultOpportunity
+from capray.searching.generate import FaultOpportunity
 from capray.searching.invariant_monitor import Checkable, InvariantMonitor, promised_invariants
 from capray.simulation.events import DELIVERY, FINAL, REQUEST, push
 from capray.simulation.trial import Trial

@@ -14,9 +14,9 @@ heuristics make bugs more likely to show:
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -25,8 +25,16 @@ from capray.errors import InputError, InputWarning, unknown_name
 from capray.plain_data import Raw
 from capray.policies import load as load_policy
 from capray.policies.profiles import profile_of_settings
-from capray.replica.random_streams import Stream
-from capray.replica.replica import Replica, majority
+from capray.replica import MS, SECOND, Replica, Stream
+from capray.scenario.fault_kinds import (
+    KINDS,
+    FaultKind,
+    FaultSampler,
+    SearchChoice,
+    kind_named,
+    kinds_offering,
+)
+from capray.scenario.faults import Fault
 from capray.scenario.parse_settings import settings_of
 from capray.scenario.scenario import Scenario, from_dict
 from capray.searching.short_timeouts import CUT_US, LONGEST_US, short_timeout_settings, takeover_us
@@ -38,7 +46,6 @@ from capray.searching.workloads import (
 )
 from capray.vocabulary import SEARCH_FAULTS, stored_name
 
-MS, SECOND = 1_000, 1_000_000
 LENGTHS_S = (6, 12, 24, 48)  # The possible durations of the workload.
 OPERATIONS = 100  # The approximate number of requests in a trial.
 # Faults usually begin after this time, so that the cluster can elect a leader first.
@@ -47,7 +54,6 @@ BOOT_MS = 1_500
 SIZES = (3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 2, 1)
 MORE = range(6, 13)  # The sizes to try if the settings allow none of SIZES.
 MOST_FAULTS = 6
-CRASHES = ("crash-host", "crash-process")
 # If the user sets any of these fields, no special workload replaces it.
 OF_THE_LOAD = ("workload", "requests", "clients", "transactions")
 LOCKED_S = 24  # The least duration of a trial with locks, so that a session can expire.
@@ -90,6 +96,7 @@ class SearchSpace(msgspec.Struct, frozen=True, kw_only=True):
     takeover_ms: int = 0  # The failover time, or 0 if the policy does not fail over.
     variants: tuple[Raw, ...] = ()  # Other values of settings, which weaken no guarantee.
     short: SearchSpace | None = None  # The same space with short timeouts, if the policy has any.
+    processes: tuple[str, ...] = ()  # The processes that a fault can kill separately.
 
     def of(self, raw: Raw) -> SearchSpace:
         """Return the space that a scenario was sampled from: this one, or its `short` variant."""
@@ -141,10 +148,12 @@ def _plan_for(
         raise InputError(complaints[sizes[-1]][0])
     lasts = [getattr(settings, name) for name in settings.__struct_fields__ if name[-3:] == "_us"]
     known = {us // MS for us in lasts if us is not None and 50 * MS <= us <= 30 * SECOND}
+    weights = {name: max(1, *(it.weight for it in _choices(name).values())) for name in kinds}
+    changes_members = any(kind_named(it).changes_members for name in kinds for it in _choices(name))
     return SearchSpace(
         base=base,
         nodes=fitting,
-        kinds=tuple(kind for kind in kinds for _ in range(OFTEN.get(kind, 1))),
+        kinds=tuple(kind for kind in kinds for _ in range(weights[kind])),
         timeouts_ms=tuple(sorted(known)) or (1_000,),
         events=(
             *[f"message:{message.__name__}" for message in policy.MESSAGES],
@@ -155,20 +164,23 @@ def _plan_for(
         deletes=bool(policy.deletes(settings)) and "transactions" not in base,
         checks="cas" in policy.answers(settings),
         patience={name: us for name, us in DRIVERS.items() if hasattr(settings, name)},
-        for_good=for_good and bool(_crashes_among(kinds)) and "members" not in kinds,
+        for_good=for_good and bool(_crashes_among(kinds)) and not changes_members,
         logs=policy.keeps_logs(settings),
         takeover_ms=_takeover_ms(base, fitting) if policy.has_leader else 0,
+        processes=policy.process_names,
     )
 
 
 def _crashes_among(kinds: Sequence[str]) -> tuple[str, ...]:
-    return tuple(kind for kind in CRASHES if kind in kinds or "crash" in kinds)
+    """Return the kinds of crash that these values of `--fault` aim at single nodes."""
+    aimed = {kind for name in kinds for kind, choice in _choices(name).items() if choice.on_leader}
+    return tuple(sorted(kind for kind in aimed if kind_named(kind).restarts_from_disk))
 
 
 def parse_fault_kinds(names: Sequence[str], field: str = "fault") -> tuple[str, ...]:
     """Return the keys of FAULTS for the names that a user gave. Raises InputError."""
     kinds = tuple(stored_name(name, SEARCH_FAULTS) for name in names)
-    if unknown := [kind for kind in kinds if kind not in FAULTS]:
+    if unknown := [kind for kind in kinds if not _choices(kind)]:
         raise unknown_name(field, unknown[0], SHOWN_FAULTS)
     return kinds
 
@@ -226,7 +238,7 @@ def generate_schedule(dice: Stream, plan: SearchSpace, length_s: int) -> Schedul
         )
         gone = {
             "kind": kind,
-            "nodes": _pick_nodes(dice, plan, nodes)[:1],
+            "nodes": _sampler(dice, plan, nodes).targets()["nodes"][:1],
             "at_us": at_us,
             "for_us": 0,
         }
@@ -323,7 +335,12 @@ def _leader_faults(dice: Stream, plan: SearchSpace, nodes: int) -> list[Raw]:
 
     Later faults usually hit the next leader. The list is empty if the policy cannot fail over.
     """
-    ways = [way for kind in dict.fromkeys(plan.kinds) for way in BLOWS.get(kind, ())]
+    ways = [
+        _of_kind(kind, fields)
+        for name in dict.fromkeys(plan.kinds)
+        for kind, choice in _choices(name).items()
+        for fields in choice.on_leader
+    ]
     if not (ways and plan.takeover_ms and nodes > 1):
         return []
     at_ms = dice.between(BOOT_MS, 2 * BOOT_MS + min(plan.takeover_ms, 5_000))
@@ -347,7 +364,9 @@ def _leader_faults(dice: Stream, plan: SearchSpace, nodes: int) -> list[Raw]:
 
 def _fault_kind(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
     """Sample the kind of a fault and the nodes that it affects."""
-    return FAULTS[pick_random(dice, plan.kinds)](dice, plan, nodes)
+    choices = list(_choices(pick_random(dice, plan.kinds)).items())
+    kind, choice = pick_random(dice, choices) if choices[1:] else choices[0]
+    return _of_kind(kind, choice.draw(_sampler(dice, plan, nodes)))
 
 
 def _clamp_to_load(fault: Raw, raw: Raw) -> Raw:
@@ -384,103 +403,44 @@ def _pick_duration_ms(dice: Stream, plan: SearchSpace) -> int:
     )
 
 
-def _pick_nodes(dice: Stream, plan: SearchSpace, nodes: int) -> list[int | str]:
-    """Sample a fault's targets: the leader, one node, a minority, a majority, all but one, or
-    all.
-    """
-    way = dice.below(10)
-    if way < 4 and plan.has_leader:
-        return ["leader"]
-    count = (1, 1, 1, 1, 1, majority(nodes) - 1, majority(nodes), majority(nodes))[way % 8]
-    count = nodes - 1 if way == 8 else nodes if way == 9 else count
-    left = list(range(nodes))
-    return sorted(left.pop(dice.below(len(left))) for _ in range(max(1, count)))
+def _sampler(dice: Stream, plan: SearchSpace, nodes: int) -> FaultSampler:
+    return FaultSampler(dice, nodes, plan.has_leader, plan.processes)
 
 
-def _cut(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
-    """Sample a network partition that cuts off the leader, splits the nodes at random, breaks one
-    link, or has a named topology such as `ring`. A cluster of one node is paused instead.
-    """
-    if nodes < 2:
-        return {"kind": "pause", "nodes": [0]}
-    way = dice.below(8)
-    if way < 3 and plan.has_leader:
-        return {"shape": pick_random(dice, ("isolate-leader", "isolate-leader", "leader-minority"))}
-    if way < 6:
-        few = dice.between(1, max(1, nodes // 2))
-        left = list(range(nodes))
-        group = sorted(left.pop(dice.below(len(left))) for _ in range(few))
-        return {"shape": "|".join(",".join(map(str, side)) for side in (group, left))}
-    if way == 6 or nodes < 3:
-        source = dice.below(nodes)
-        target = (source + dice.between(1, nodes - 1)) % nodes
-        return {"shape": f"{source}{pick_random(dice, '->')}{target}"}
-    return {"shape": pick_random(dice, ("ring", "bridge", "one-way", "flapping"))}
+def _of_kind(kind: str, fields: Raw) -> Raw:
+    """Return the fields of a fault with its kind, which is left out if it is the default."""
+    return fields if kind == Fault().kind else {"kind": kind, **fields}
 
 
-def _struck(kind: str, **more: Any) -> Callable[[Stream, SearchSpace, int], Raw]:
-    return lambda dice, plan, nodes: {"kind": kind, "nodes": _pick_nodes(dice, plan, nodes), **more}
+def _choices_of(kinds: Mapping[str, type[FaultKind]]) -> dict[str, dict[str, SearchChoice]]:
+    """Map each value of `--fault` that these kinds offer to the kinds that it samples."""
+    choices: dict[str, dict[str, SearchChoice]] = {}
+    for name, kind in kinds.items():
+        for choice in kind.search_choices:
+            choices.setdefault(choice.name or name, {})[name] = choice
+    return choices
 
 
-def _crash(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
-    kind = pick_random(dice, ("crash-process", "crash-host"))
-    return {"kind": kind, "nodes": _pick_nodes(dice, plan, nodes)}
-
-
-def _crash_of_kind(kind: str) -> Callable[[Stream, SearchSpace, int], Raw]:
-    return lambda dice, plan, nodes: {"kind": kind, "nodes": _pick_nodes(dice, plan, nodes)}
-
-
-def _power(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
-    """Sample a power loss of all hosts, or of all but one."""
-    spared = dice.below(2 * nodes)
-    left = [node for node in range(nodes) if node != spared or nodes == 1]
-    return {"kind": "crash-host", "nodes": left}
-
-
-def _clock(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
-    offset = dice.between(1, 20_000) * pick_random(dice, (-1, 1)) * MS
-    return {"kind": "skew", "nodes": [dice.below(nodes)], "offset_us": offset}
-
-
-def _links(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
-    """Sample packet loss or extra delay on the links of one node."""
-    worse: Raw = pick_random(dice, ({"loss": 0.3}, {"delay_us": 50 * MS}, {"delay_us": 300 * MS}))
-    return {"kind": "link", "nodes": [dice.below(nodes)], **worse}
-
-
-def _members(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
-    """Sample a membership change that adds or removes one node."""
-    what = pick_random(dice, ("add", "remove"))
-    return {"kind": what, "nodes": [dice.below(nodes)], "for_us": 0}
-
-
-FAULTS: dict[str, Callable[[Stream, SearchSpace, int], Raw]] = {
-    "cut": _cut,
-    "crash": _crash,
-    "crash-process": _crash_of_kind("crash-process"),
-    "crash-host": _crash_of_kind("crash-host"),
-    "power": _power,
-    "pause": _struck("pause"),
-    "slow": _struck("slow", factor=20),
-    "clock": _clock,
-    "link": _links,
-    "disk-full": _struck("disk-full"),
-    "members": _members,
-}
-# These kinds are injected only if the user names them. By default, `crash` samples both crashes.
-WHERE_NAMED = ("members", *CRASHES)
+FAULTS = _choices_of(KINDS)
+# These faults are injected only if the user names them.
+WHERE_NAMED = tuple(
+    name for name, kinds in FAULTS.items() if not any(it.weight for it in kinds.values())
+)
 SHOWN_FAULTS = tuple(SEARCH_FAULTS.get(kind, kind) for kind in FAULTS if kind != "crash")
 
 
-# The faults that disable a leader, by the keys of FAULTS.
-BLOWS: dict[str, tuple[Raw, ...]] = {
-    "cut": ({"shape": "isolate-leader"},) * 2,
-    "crash": tuple({"kind": kind, "nodes": ["leader"]} for kind in ("crash-process", "crash-host")),
-    **{kind: ({"kind": kind, "nodes": ["leader"]},) for kind in CRASHES},
-    "pause": ({"kind": "pause", "nodes": ["leader"]},),
-}
-OFTEN = {"cut": 4, "crash": 3}  # The sampling weights of the fault kinds. The default weight is 1.
+def _choices(name: str) -> dict[str, SearchChoice]:
+    """Return the kinds that a value of `--fault` samples. An unknown value has none."""
+    return FAULTS.get(name) or _choices_of(kinds_offering(name)).get(name, {})
+
+
+def require_modelled_faults(names: Sequence[str], policy: str) -> None:
+    """Raise InputError if a value of `--fault` samples a kind that the policy does not model."""
+    for kind in (kind for name in names for kind in _choices(name)):
+        for problem in kind_named(kind).policy_problems(
+            Fault(kind=kind), load_policy(policy), policy
+        ):
+            raise InputError(problem)
 
 
 # ---- a schedule like another ---------------------------------------------------------------------

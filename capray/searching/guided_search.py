@@ -12,12 +12,12 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from capray.guarantees.database_guarantees import LOSSLESS
+from capray.replica import SECOND
 from capray.replica.random_streams import Stream
 from capray.scenario.scenario import Scenario
 from capray.searching.evaluate import Outcome
 from capray.searching.generate import (
     LENGTHS_S,
-    SECOND,
     FaultOpportunity,
     Schedule,
     SearchSpace,

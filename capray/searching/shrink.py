@@ -14,8 +14,10 @@ from typing import Any
 
 from capray.plain_data import Raw
 from capray.policies import load as load_policy
+from capray.replica import MS, SECOND
+from capray.scenario.fault_kinds import kind_named
 from capray.scenario.workload import Workload
-from capray.searching.generate import DRIVERS, EVENT, MS, SECOND, Schedule, harmless_settings
+from capray.searching.generate import DRIVERS, EVENT, Schedule, harmless_settings
 from capray.searching.short_timeouts import default_short_timeouts
 
 KEYS = "xyz"
@@ -152,8 +154,7 @@ def _simpler(fault: Raw) -> Iterator[Raw]:
     if len(nodes := fault.get("nodes", ())) > 1:
         for node in nodes:
             yield {**fault, "nodes": [other for other in nodes if other != node]}
-    if fault.get("kind") == "crash-host":
-        yield {**fault, "kind": "crash-process"}
+    yield from kind_named(fault.get("kind", "partition")).simplify(fault)
     for name in ("at_us", "for_us"):
         us = fault[name]
         for unit in (SECOND, 100 * MS, 10 * MS, MS):

@@ -18,8 +18,17 @@ from capray.measures.inputs.trial_data import LOCKS
 from capray.plain_data import Raw
 from capray.record.record import Operation
 from capray.report.prose.trial_violation import name_nodes
+from capray.scenario.fault_kinds import kind_named
 from capray.scenario.partition_shapes import SHAPES
-from capray.scenario.stories.steps import ANY, FAULTS, Step, read_step, show_time
+from capray.scenario.stories.steps import (
+    ANY,
+    FAULTS,
+    Step,
+    fault_step,
+    format_step_line,
+    read_step,
+    show_time,
+)
 from capray.scenario.stories.story import AFTER_US, ASKED, LETTERS, NOTHING, Story
 from capray.scenario.workload import LEADER, Workload
 from capray.searching.generate import Schedule
@@ -32,8 +41,8 @@ ASKED_AGAIN = ("read", "write", "delete", "remove", "cas", "append", "poll")
 # The search generates these fields even if a file sets them.
 DRAWN = ("faults", "requests", "quiet", "quiet_us")
 LOAD = ("rate", "keys")
-# The fields of a fault that a step can express.
-SAID = {"kind", "shape", "nodes", "at_us", "for_us", "factor", "offset_us"}
+# The fields of a fault that a step can express, besides its amount.
+SAID = {"kind", "shape", "nodes", "at_us", "for_us", "by", "process"}
 
 
 def humanize_durations(raw: Mapping[str, Any]) -> Raw:
@@ -62,16 +71,19 @@ def story_of(schedule: Schedule, said: str, expect: Sequence[str], claim: str = 
     """
     raw, seed = schedule
     lines: list[str] = []
-    others = []
+    others, as_steps = [], set()
     for fault in raw["faults"]:
         steps = list(_fault_lines(fault))
         lines += steps
-        others += [] if steps else [fault]
+        if steps:
+            as_steps.add(fault.get("kind", "partition"))
+        else:
+            others.append(fault)
     requests = raw.get("requests", ())
     setup = {name: value for name, value in raw.items() if name not in ("faults", "requests")}
     people = Story(setup=setup).people()
     if raw["workload"].get("rate", 1):
-        if any(" crash" in line for line in lines):
+        if any(kind_named(kind).restarts_from_disk for kind in as_steps):
             setup.setdefault("clients", [])  # As in the search, clients do not fail over.
     else:
         setup = _without_the_usual(setup, [*raw["faults"], *requests])
@@ -115,21 +127,21 @@ def name_nodes_by_letter(said: str) -> str:
 
 def _fault_lines(fault: Raw) -> Iterator[str]:
     """Yield the story steps for a fault, or nothing if steps cannot express it."""
-    do = DO.get(fault.get("kind", "partition"))
-    if do is None or not fault.keys() <= SAID:
+    kind: str = fault.get("kind", "partition")
+    do = DO.get(kind, kind)
+    _, syntax = fault_step(do) or ("", None)
+    if syntax is None or not fault.keys() <= {*SAID, syntax.amount}:
         return
-    if do in ("slow", "skew") and "leader" in fault["nodes"]:
-        return
-    at = show_time(fault["at_us"])
-    lasts = f" for {show_time(fault['for_us'])}" if fault["for_us"] else ""
-    if do == "cut":
-        yield f"{at} cut {_letters(fault['shape'])}{lasts}"
-        return
-    by = f" by {fault['factor']}" if do == "slow" else ""
-    if do == "skew":
-        by = f" by {_signed(fault['offset_us'])}"
-    for node in fault["nodes"]:
-        yield f"{at} {do} {_name(node)}{by}{lasts}"
+    step = Step(
+        at_us=fault["at_us"],
+        do=do,
+        for_us=fault["for_us"],
+        by=fault.get(syntax.amount, 0),
+        newcomer=_name(fault.get("by", "")),
+        process=fault.get("process", ""),
+    )
+    for on in [_letters(fault["shape"])] if do == "cut" else map(_name, fault["nodes"]):
+        yield format_step_line(msgspec.structs.replace(step, on=on))
 
 
 def _name(node: int | str) -> str:

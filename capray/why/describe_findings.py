@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from capray.scenario.fault_kinds import kind_named
 from capray.theme import format_count, percent
 from capray.why.bad_outcomes import ENDS
 from capray.why.narrate_events import FAULT
@@ -9,12 +10,6 @@ from capray.why.root_cause_search import SYSTEMATIC_FRACTION, ForkResult, Why
 
 MOST = 2  # At most this many events of the decisive interval are named.
 LONG_US = 100_000
-FAULTS = {
-    "partition": "network partition",
-    "crash-process": "crash",
-    "crash-host": "power loss",
-    "pause": "pause",
-}
 
 
 def explain_bad_outcome(why: Why) -> list[str]:
@@ -35,7 +30,9 @@ def _describe_failure(why: Why) -> str:
         return f"{failure} The cause was random timing: with the same faults, {again}."
     if why.turn is None:
         return f"{failure} The failure is systematic: {again} too."
-    cause = FAULTS.get(why.kinds[0], "fault") if len(why.kinds) == 1 else "faults"
+    cause = (
+        kind_named(why.kinds[0]).wording.of(why.kinds[0]).noun if len(why.kinds) == 1 else "faults"
+    )
     return f"{failure} The {cause} caused the failure: {again} too."
 
 

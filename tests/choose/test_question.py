@@ -14,7 +14,6 @@ from capray.choose.constraints import (
     is_cap_tradeoff,
     parse_constraint,
 )
-from capray.choose.named_fault_templates import KINDS, apply_fault_profiles, parse_fault_profile
 from capray.choose.question import (
     TuningQuestion,
     default_settings_to_vary,
@@ -28,6 +27,7 @@ from capray.choose.trials import measure_candidate_trial
 from capray.choose.yearly_cost import add_yearly_cost, validate_frequencies
 from capray.errors import InputError
 from capray.policies import POLICIES
+from capray.scenario.named_faults import KINDS, apply_fault_profiles, parse_fault_profile
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
@@ -48,12 +48,12 @@ def test_faults_are_scheduled_in_sequence_and_the_trial_outlasts_them():
     assert from_dict({**raw, "policy": "etcd"}).load_us == 57_000_000
 
 
-@pytest.mark.parametrize("name", KINDS)
+@pytest.mark.parametrize("name", [name for name, it in KINDS.items() if it.usual_us])
 def test_every_fault_profile_builds_a_valid_scenario(name):
     fear = parse_fault_profile(f"{name}=2s/month")
     assert fear.a_year == 12 and fear.typed == f"{name}=2s" and "2 s" in fear.said(True)
     scenario = from_dict(
-        apply_fault_profiles({"policy": "zookeeper", "nodes": 3, "link": "wan-3dc"}, [fear])
+        apply_fault_profiles({"policy": "redis", "nodes": 3, "link": "wan-3dc"}, [fear])
     )
     assert bool(scenario.faults) != (name == "slow-disk")
 

@@ -20,7 +20,7 @@ def replay_on_mock_nodes(scenario, monkeypatch):
     monkeypatch.setattr(network_actor, "Bridge", lambda _: None)
     monkeypatch.setattr(network_actor, "start_own_session", lambda: None)
     clock, changes = [0], []
-    network = network_actor.NetworkActor(
+    network = network_actor.RealNetworkActor(
         SimpleNamespace(scenario=scenario, seed=0, network="bridge"), [None] * 3
     )
 

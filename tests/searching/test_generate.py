@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 import pytest
 
+from capray.errors import InputError
 from capray.policies import load
 from capray.replica.random_streams import Stream
 from capray.scenario.scenario import Scenario
@@ -16,14 +19,19 @@ from capray.searching.generate import (
     build_search_space,
     generate_schedule,
     mutate_schedule,
+    require_modelled_faults,
 )
 from capray.searching.shrink import shrink
 from capray.searching.story_conversion import story_of
 
 
-@pytest.mark.parametrize("policy", ["etcd", "crdt", "rdbms"])
+@pytest.mark.parametrize("policy", ["etcd", "crdt", "rdbms", "patroni", "mongodb"])
 def test_generated_and_mutated_schedules_are_valid_as_scenarios_and_as_scripts(policy: str) -> None:
-    kinds = [kind for kind in FAULTS if policy == "etcd" or kind != "members"]
+    kinds = []
+    for kind in FAULTS:
+        with suppress(InputError):
+            require_modelled_faults([kind], policy)
+            kinds.append(kind)
     plan = build_search_space(load(policy), {"policy": policy, "settings": {}}, kinds)
     for number in range(60):
         dice = Stream(number, "test")

@@ -18,7 +18,7 @@ MAY_IMPORT = {
     "policies": "errors replica",
     "theme": "policies",
     "clients": "errors replica policies",
-    "scenario": "vocabulary errors text_files atomic_write replica policies clients",
+    "scenario": "vocabulary errors plain_data text_files atomic_write replica policies theme clients",
     "simulation": "errors record replica clients scenario",
     "engines": "errors record scenario simulation",
     "checkers": "errors record",
@@ -38,6 +38,8 @@ MAY_IMPORT = {
     "browser": "vocabulary errors text_files atomic_write theme record replica policies scenario engines measures searching play",
     "commands": "version vocabulary errors plain_data display_table text_files atomic_write theme record replica policies scenario engines checkers measures real sweep report studies benchmarks why searching play rendering choose configs browser",
 }
+# The only part of `scenario` that `measures` and `report` may import, for a fault's description.
+FAULT_KINDS = "capray.scenario.fault_kinds"
 # A module or folder in `policies/NAME/integration/` belongs to the layer that uses it, which the
 # beginning of its name selects. The rest of `policies/NAME/` is the model and its profile.
 PART_LAYERS = {

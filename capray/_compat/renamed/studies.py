@@ -37,7 +37,8 @@ RENAMED: dict[str, dict[str, str]] = {
     },
     "capray.choose.elimination_race": {"place": "ranking_key"},
     "capray.choose.jitter": {"what_changes": "describe_jitter_effect"},
-    "capray.choose.named_fault_templates": {
+    "capray.real.network_actor": {"NetworkActor": "RealNetworkActor"},
+    "capray.scenario.named_faults": {
         "Fear": "FaultProfile",
         "Kind": "FaultTemplate",
         "feared": "apply_fault_profiles",

@@ -46,35 +46,14 @@ from capray.report.prose.story_formatting import (
     format_partition,
     format_story_time,
 )
+from capray.report.prose.trial_faults import fault_wording
 from capray.report.prose.trial_violation import describe_trial_violation, name_nodes
-from capray.scenario.membership_changes import CHANGES
+from capray.scenario.fault_kinds import kind_named
 from capray.scenario.partition_shapes import SHAPES
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.steps import ASKS, Step, format_step_action
 from capray.scenario.stories.story import Story, step_request
 
-# The description of the start and of the end of each kind of fault. `{}` stands for its nodes.
-BEGUN = {
-    "link": "degraded links at {}",
-    "partition": "partition {}",
-    "crash-process": "process crash on {}",
-    "crash-host": "power loss on {}",
-    "pause": "process pause on {}",
-    "skew": "clock skew on {}",
-    "slow": "slowdown on {}",
-    "disk-full": "disk full on {}",
-    "wipe": "disk wiped on {}",
-}
-ENDED = {
-    "link": "links recover at {}",
-    "crash-process": "restart of {}",
-    "crash-host": "restart of {}",
-    "pause": "process resumes on {}",
-    "skew": "clock skew ends on {}",
-    "slow": "slowdown ends on {}",
-    "disk-full": "disk space freed on {}",
-    "wipe": "restart of {} with an empty disk",
-}
 # The order of lines that have the same time.
 ORDER = {"fault": 0, "leader": 1, "clients": 2, "request": 3, "instant": 3}
 MOST_LEADERS = 12  # Further leader changes are only counted.
@@ -210,16 +189,17 @@ def _fault(fault: FaultWindow, names: Sequence[str]) -> Iterator[StoryLine]:
         return
     if fault.shape in SHAPES:
         where = f"{fault.shape}: {where}"
-    if fault.kind in CHANGES and fault.until == fault.at:
+    if kind_named(fault.kind).changes_members and fault.until == fault.at:
         rejection = f", refused: {fault.note}" if fault.note else ""
         text = f"{fault.kind} {where.replace(',', ' by ')}{rejection}"
         yield StoryLine(at_us=fault.at, kind="fault", said=text)
         return
-    text = BEGUN.get(fault.kind, f"{fault.kind} {{}}").format(where)
+    words = fault_wording(fault)
+    is_refused = bool(fault.note) and fault.until == fault.at
+    text = words.begun.format(who=where) + (f", refused: {fault.note}" if is_refused else "")
     yield StoryLine(at_us=fault.at, kind="fault", said=text)
-    if fault.until is not None:
-        ending = ENDED.get(fault.kind, f"{fault.kind} ends on {{}}").format(where)
-        text = "the partition heals" if fault.groups else ending
+    if fault.until is not None and words.ended and not is_refused:
+        text = "the partition heals" if fault.groups else words.ended.format(who=where)
         yield StoryLine(at_us=fault.until, kind="fault", said=text)
 
 

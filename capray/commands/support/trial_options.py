@@ -13,11 +13,6 @@ from typing import Any
 
 import msgspec
 
-from capray.choose.named_fault_templates import (
-    apply_fault_profiles,
-    note_ambiguous_crash,
-    parse_fault_profile,
-)
 from capray.commands.support.options import AT, FOR
 from capray.commands.support.policy_file import is_policy_file, resolve_policy_file
 from capray.configs.cluster import ClusterConfig
@@ -33,6 +28,11 @@ from capray.errors import (
 from capray.play.site.incidents import incidents, story_file
 from capray.policies import POLICIES, entry_point_policies
 from capray.scenario.faults import FIELD_DURATIONS, draw_duration
+from capray.scenario.named_faults import (
+    apply_fault_profiles,
+    note_ambiguous_crash,
+    parse_fault_profile,
+)
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.stories.story import Story, apply_variant, is_story, story_from_dict
 from capray.scenario.toml_format import read_toml
@@ -40,11 +40,6 @@ from capray.scenario.transaction_clients import apply_setting_overrides
 from capray.scenario.unused_settings import describe_hidden_settings
 from capray.vocabulary import nearest_names
 
-# The faults whose value is not their duration, so that `--for` does not apply to them.
-OWN_TIMING = {
-    "slow-disk": "slow-disk lasts for the whole trial (slow-disk=3s sets the length of a stall)",
-    "skew": "skew lasts a minute (skew=5s sets the clock's offset)",
-}
 _CONFIG_NAME = re.compile(r"(?i)\.(?:ya?ml|conf|cfg|cnf|properties|service|env|cql)$")
 
 
@@ -275,13 +270,13 @@ def _with_named_faults(raw: dict[str, Any], cut: FaultOptions, seed: int) -> dic
         timed = [
             position
             for position, text in enumerate(cut.fears)
-            if "=" not in text and faults[position].name not in OWN_TIMING
+            if "=" not in text and not faults[position].own_timing
         ]
         if not timed:
-            reason = OWN_TIMING.get(faults[0].name, "every --fault has its own duration")
+            reason = faults[0].own_timing or "every --fault has its own duration"
             raise invalid_value("for", cut.lasts, f"no value here, because {reason}")
         for position in timed:
             faults[position] = faults[position]._replace(us=us)
     if cut.at is not None and all(fault.name == "slow-disk" for fault in faults):
-        raise invalid_value("at", cut.at, f"no value here, because {OWN_TIMING['slow-disk']}")
+        raise invalid_value("at", cut.at, f"no value here, because {faults[0].own_timing}")
     return apply_fault_profiles(raw, faults, duration_us(AT if cut.at is None else cut.at, "at"))

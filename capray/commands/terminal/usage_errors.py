@@ -45,7 +45,7 @@ def _nearest_options(typed: str, command: Any) -> list[str]:
         if option.startswith("--")
     }
     if command.name in TAKE_NAMED_FAULTS:
-        from capray.choose.named_fault_templates import KINDS
+        from capray.scenario.named_faults import KINDS
 
         spelled |= {name: f"--fault {name}" for name in KINDS}
     return [spelled[name] for name in nearest_names(typed.lstrip("-"), spelled)]

@@ -9,11 +9,25 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator
 
+import msgspec
+
 from capray.measures.inputs.phases import CRASHES, fault_spans_by_node
 from capray.record.record import Record
 
 LEADER = "leader"
 STOPPED = "down"  # the role that a policy announces while its server process is not running
+
+
+def records_by_shard(record: Record) -> list[Record]:
+    """Return a copy of the record for each shard, with only that shard's roles.
+
+    If roles do not belong to shards, the result holds only the record itself. Count leaders in
+    each of these records separately, because the leaders of two shards are not rivals.
+    """
+    shards = record.shard_roles.values()
+    return [msgspec.structs.replace(record, roles=roles, shard_roles={}) for roles in shards] or [
+        record
+    ]
 
 
 def leadership_spans(record: Record, node: int | None = None) -> Iterator[tuple[int, int, int]]:
@@ -42,7 +56,7 @@ def leadership_spans(record: Record, node: int | None = None) -> Iterator[tuple[
 
 def leaders_at(record: Record, at_us: int) -> list[int]:
     """Return the nodes that consider themselves the leader at `at_us`. A split brain gives
-    several.
+    several, and so do several shards.
     """
     return [node for begins, ends, node in leadership_spans(record) if begins <= at_us < ends]
 

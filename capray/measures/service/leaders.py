@@ -3,7 +3,7 @@
 A node is a leader from the moment that it announces this role until it announces another role or
 crashes. For `no_leader`, a leader counts only while it and a majority of the nodes (including
 itself) can reach each other. An old leader on the minority side of a partition therefore does not
-count.
+count. If roles belong to shards, each shard has its own first election and its own majority.
 
 leader_changes: The number of times that a node became leader after the first election, including
     re-elections of the same node. It is null for policies without a leader.
@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator
 from itertools import accumulate, pairwise
 
 from capray.measures.definition import Definition, definitions_from_docstring
-from capray.measures.inputs.leadership_spans import leadership_spans
+from capray.measures.inputs.leadership_spans import leadership_spans, records_by_shard
 from capray.measures.inputs.phases import (
     FAILED_KINDS,
     PHASES,
@@ -57,12 +57,14 @@ def measure_leaders(record: Record, calendar: FaultTimeline) -> Row:
         return {
             metric_column_name(name, phase): None for name in (CHANGES, WITHOUT) for phase in PHASES
         }
-    reigns = sorted(leadership_spans(record))
+    reigns = [
+        it for shard in records_by_shard(record) for it in sorted(leadership_spans(shard))[1:]
+    ]
     alone = list(leaderless_spans(record))
     row: Row = {}
     for phase in PHASES:
         inside = [not phase or phase in cell.phases for cell in calendar.cells]
-        begun = sum(inside[bisect_right(calendar.edges, a)] for a, _, _ in reigns[1:])
+        begun = sum(inside[bisect_right(calendar.edges, a)] for a, _, _ in reigns)
         until = _time_inside(inside, calendar.edges, record.end)
         without = sum(until(b) - until(a) for a, b in alone)
         row[metric_column_name(CHANGES, phase)], row[metric_column_name(WITHOUT, phase)] = (
@@ -95,11 +97,28 @@ def _time_inside(inside: list[bool], edges: list[int], end: int) -> Callable[[in
 def leaderless_spans(record: Record) -> Iterator[Span]:
     """Yield the intervals after the first election in which no leader could reach a majority.
 
-    If no node was ever a leader, the whole trial is one such interval.
+    If no node was ever a leader, the whole trial is one such interval. If roles belong to shards,
+    these are the intervals in which at least one shard lacks a leader.
     """
+    if not record.shard_roles:
+        return _leaderless_spans(record, set(range(record.nodes)))
+    merged: list[Span] = []
+    for a, b in sorted(
+        span
+        for shard in records_by_shard(record)
+        for span in _leaderless_spans(shard, {node for _, node, _ in shard.roles or ()})
+    ):
+        if merged and a <= merged[-1][1]:
+            merged[-1] = merged[-1][0], max(merged[-1][1], b)
+        else:
+            merged.append((a, b))
+    return iter(merged)
+
+
+def _leaderless_spans(record: Record, members: set[int]) -> Iterator[Span]:
     reigns = list(leadership_spans(record))
     since = min((a for a, _, _ in reigns), default=0)
-    reach = _Reach(record)
+    reach = _Reach(record, members)
     led = sorted(span for a, b, node in reigns for span in reach.spans(node, a, b))
     for a, b in [*led, (record.end, record.end)]:
         if a > since:
@@ -110,8 +129,8 @@ def leaderless_spans(record: Record) -> Iterator[Span]:
 class _Reach:
     """Tracks which nodes can reach each other in each interval between fault boundaries."""
 
-    def __init__(self, record: Record) -> None:
-        self.nodes, self.faults = record.nodes, record.faults
+    def __init__(self, record: Record, members: set[int]) -> None:
+        self.nodes, self.faults, self.members = record.nodes, record.faults, members
         spans = [span_of(fault) for fault in record.faults]
         passes = [(a, b) for _, a, b in record.whole]
         self.edges = sorted({edge for span in (*spans, *passes) for edge in span})
@@ -125,7 +144,7 @@ class _Reach:
         """Yield the parts of an interval in which `node` and a majority could reach each other."""
         first, last = bisect_right(self.edges, start), bisect_left(self.edges, end)
         for a, b in pairwise([start, *self.edges[first:last], end]):
-            if 2 * (self.nodes - len(self._missed(node, a))) > self.nodes:
+            if 2 * len(self.members - self._missed(node, a)) > len(self.members):
                 yield a, b
 
     def _missed(self, node: int, at: int) -> set[int]:

@@ -33,6 +33,7 @@ from capray.measures.inputs.replica_version_intervals import written_value
 from capray.measures.inputs.trial_data import TrialData
 from capray.plain_data import Row
 from capray.record.record import Record
+from capray.scenario.fault_kinds import kind_named
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
@@ -88,7 +89,10 @@ def forgotten_writes(seen: TrialData) -> int | None:
     """
     record = seen.record
     wiped = {
-        node: fault.at for fault in record.faults if fault.kind == "wipe" for node in fault.nodes
+        node: fault.at
+        for fault in record.faults
+        if kind_named(fault.kind).erases_disk
+        for node in fault.nodes
     }
     if not wiped or record.versions is None:
         return None
@@ -157,7 +161,7 @@ def _added(record: Record) -> Iterator[tuple[int, int]]:
     A fault with a `note` is skipped, because the note says why the request had no effect.
     """
     for fault in record.faults:
-        if fault.kind in ("add", "replace") and not fault.note:
+        if kind_named(fault.kind).adds_member and not fault.note:
             yield fault.at, fault.nodes[-1]
 
 

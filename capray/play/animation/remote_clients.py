@@ -15,6 +15,7 @@ import msgspec
 
 from capray.measures.applications.locks import find_lock_holds
 from capray.record.record import Operation, Record
+from capray.scenario.fault_kinds import kind_named
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.story import Story
 
@@ -77,7 +78,7 @@ def build_animated_clients(
                 (fault.at, fault.until, UNPLUGGED if fault.shape == "unplug" else PAUSED)
                 for fault in record.faults
                 if record.nodes + number in fault.nodes
-                and (fault.shape == "unplug" or fault.kind == "pause")
+                and (fault.shape == "unplug" or kind_named(fault.kind).is_node_down)
             ],
             beside=beside if (beside := record.visitors[number].beside) >= 0 else None,
         )

@@ -10,25 +10,15 @@ import re
 
 from capray.errors import show_us
 from capray.scenario.partition_shapes import REST, SHAPES
-from capray.scenario.stories.steps import ANY, TRANSACTIONS, Step, show_value
+from capray.scenario.stories.steps import ANY, TRANSACTIONS, Step, fault_step, show_value
 from capray.scenario.stories.story import NOTHING
 from capray.theme import join_names
 
-DOES = {
+DOES = {  # The steps that start a fault have their sentences in `FaultKind.story_step`.
     "heal": "The network works again.",
-    "crash": "{on} crashes, and forgets all that is not on its disk.",
-    "crash-host": "The power fails at {on}.",
     "restart": "{on} starts again.",
-    "pause": "{on} stands still.",
     "resume": "{on} goes on where it stood still.",
-    "unplug": "{on} is unplugged, and reaches nobody.",
     "plug": "{on} has its network again.",
-    "slow": "{on} becomes {by} times as slow.",
-    "add": "{on} joins the cluster.",
-    "remove-member": "{on} leaves the cluster.",
-    "replace": "{newcomer} takes the place of {on}.",
-    "wipe": "{on} loses its disk, and comes back empty.",
-    "force-new-cluster": "{on} is made a cluster of its own.",
     "expect": "What must be so now: {expect}.",
 }
 CUTS = {  # Keyed by the name of the partition topology.
@@ -64,13 +54,16 @@ def describe_step(step: Step) -> str:
     """Return a sentence that describes a story's step, such as "Ann reads seat at A." """
     if step.do == "cut":
         return _describe_partition(step.on)
-    if step.do == "skew":
-        way = "back" if step.by < 0 else "ahead"
-        return f"The clock of {step.on} jumps {way} by {show_us(abs(step.by))}."
     place = {"leader": "the leader"}.get(step.on, step.on)
-    if step.do in DOES:
-        sentence = DOES[step.do].format(
-            on=place, by=step.by, newcomer=step.newcomer, expect=step.expect
+    _, syntax = fault_step(step.do) or ("", None)
+    if syntax or step.do in DOES:
+        sentence = (syntax.sentence if syntax else DOES[step.do]).format(
+            on=place,
+            by=show_us(abs(step.by)) if syntax and syntax.amount.endswith("_us") else step.by,
+            direction="back" if step.by < 0 else "ahead",
+            newcomer=step.newcomer,
+            process=step.process,
+            expect=step.expect,
         )
         return sentence[0].upper() + sentence[1:]
     value = show_value(step.value)

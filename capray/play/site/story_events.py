@@ -21,7 +21,8 @@ from capray.play.animation.snapshot import LEADS, Instant, has_locks
 from capray.play.animation.verdict import NO, OPEN
 from capray.play.animation.write_outcomes import FEW
 from capray.record.record import FaultWindow
-from capray.scenario.membership_changes import CHANGES
+from capray.scenario.fault_kinds import kind_named
+from capray.scenario.stories.steps import fault_step
 from capray.theme import join_names, percent
 
 MENDED_US = 20_000_000  # The time that replicas get to converge after a network partition heals.
@@ -29,7 +30,6 @@ SLOW_US = 1_500_000  # A lock that is granted later than this gets its own event
 APART_US = 300_000  # A leader change this close to a step counts as part of that step.
 MOST_BETWEEN = 3  # The largest number of events that are not steps of the story.
 LETTERS = 90  # An author's remark is used as the caption only if it is shorter than this.
-BREAKS = ("crash", "crash-host", "pause", "unplug", "slow", "skew", "wipe")
 OK, WRONG, NONE = "ok", "stale", "none"  # The kinds of an `EventOutcome`.
 
 
@@ -155,7 +155,10 @@ def _step_caption(scene: Scene) -> tuple[str, str]:
     if scene.do == "cut":
         broke, _, who = scene.says.partition(":")
         return f"{broke.rstrip('.')}.", who.strip()
-    return (scene.says, "") if scene.do in BREAKS else ("", scene.says)
+    started = fault_step(scene.do)
+    kind = kind_named(started[0]) if started else None
+    breaks = kind is not None and (kind.erases_disk or not kind.changes_members)
+    return (scene.says, "") if breaks else ("", scene.says)
 
 
 # ---- Outcomes of steps ---------------------------------------------------------------------------
@@ -186,7 +189,7 @@ def _is_refused(fault: FaultWindow, scene: Scene) -> bool:
     """Return whether `fault` is a membership change that this step requested and that was
     rejected.
     """
-    return fault.kind in CHANGES and fault.at == fault.until == scene.at and bool(fault.note)
+    return fault.at == fault.until == scene.at and bool(fault.note)
 
 
 def _operation_outcome(

@@ -321,6 +321,7 @@ class Election:
         if self.is_handing_over:
             self.is_handing_over = False
             self.me.commands.changed()
+            self.me.end_switchover("no electable secondary has caught up")
 
     def look_for_heir(self) -> None:
         """Complete rs.stepDown() if a majority has applied the whole oplog and one of those

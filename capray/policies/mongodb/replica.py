@@ -88,7 +88,7 @@ from capray.policies.mongodb.messages import (
 from capray.policies.mongodb.oplog import Oplog
 from capray.policies.mongodb.settings import MongoSettings
 from capray.policies.mongodb.status_text import describe_status
-from capray.replica import Doing, Replica, Request, Stream
+from capray.replica import Action, Doing, Replica, Request, Stream
 
 NOOP_US = 10_000_000  # periodicNoopIntervalSecs
 
@@ -103,6 +103,7 @@ class MongoDB(Replica):
         "and those writes are later rolled back (MongoDB manual 8.0, Write Concern, Read Concern)."
     )
     has_leader = True
+    operator_actions = ("switchover",)
     datagrams = False
     Settings = MongoSettings
     MESSAGES = MESSAGES
@@ -116,6 +117,7 @@ class MongoDB(Replica):
         self.is_writable = False  # whether it is a primary that has finished its catch-up
         self.term = 1
         self.primary = NOBODY  # the primary of the current term, as far as this member knows
+        self.switchover: Action | None = None
         self.committed: Position = NOWHERE
         self.cluster_time = 0
         self.default_w = settings.default_w(nodes)
@@ -183,7 +185,7 @@ class MongoDB(Replica):
             self.election.lead()
             self.later(self.stream.below(NOOP_US), self._write_periodic_noop, FIRST)
             if self.settings.step_down_at_us:
-                self.later(self.settings.step_down_at_us, self.election.hand_over)
+                self.act_later(self.settings.step_down_at_us, Action("switchover"))
         else:
             self.role("follower")
             self.election.follow()
@@ -220,6 +222,7 @@ class MongoDB(Replica):
     def become_primary(self) -> None:
         """Become the primary after winning an election, without accepting writes yet."""
         self.state, self.primary = PRIMARY, self.node
+        self.end_switchover()
         self.role("elected")
         self.election.lead()
 
@@ -343,6 +346,8 @@ class MongoDB(Replica):
         """
         if peer.state == PRIMARY and peer.term == self.term:
             self.primary = peer.node
+            if self.switchover is not None:
+                self.end_switchover()
             self.election.heard_of_primary()
             self.election.consider_takeover(peer)
         elif self.primary == peer.node:
@@ -398,6 +403,20 @@ class MongoDB(Replica):
         self.readers.hung_up(peer, name)
         self.commands.hung_up(peer, name)
         self.lines.disconnected(peer, name)
+
+    def on_action(self, action: Action) -> None:
+        """Run rs.stepDown(). The switchover lasts until this member knows the next primary."""
+        if not self.is_writable or self.switchover is not None:
+            self.finish_action(action, "the member is not a writable primary")
+            return
+        self.switchover = action
+        self.election.hand_over()
+
+    def end_switchover(self, why: str = "") -> None:
+        """Report the end of the current switchover, with the reason `why` if it has failed."""
+        if self.switchover is not None:
+            self.finish_action(self.switchover, why)
+            self.switchover = None
 
     def on_request(self, request: Request) -> None:
         self.driver.ask(request)

@@ -170,7 +170,7 @@ class EtcdMember(Etcd):
     def close(self, peer: int) -> None:
         self.close_named(peer, PIPELINE)
 
-    def role(self, name: str) -> None:
+    def role(self, name: str, shard: int | None = None) -> None:
         """Announce nothing, because the leader in the trial's record is the PostgreSQL primary."""
 
     def reply(

@@ -103,10 +103,10 @@ class Instance(Server):
         self.threads.tell("server")
 
     def crash(self) -> None:
-        """Kill the postmaster of a primary, which ends all its sessions."""
+        """Kill the postmaster of a running server, which ends all its sessions."""
         if self.state == PRIMARY:
             self.crashed = self.killed = True
-            self.stop(fast=False)
+        self.stop(fast=False)
 
     # ---- starting --------------------------------------------------------------------------------
     def restart(self, journal: list[Any]) -> None:

@@ -54,7 +54,7 @@ from capray.policies.postgres.repmgr import (
 )
 from capray.policies.postgres.server import MESSAGES, PRIMARY, STANDBY, Server
 from capray.policies.postgres.settings import PostgresSettings
-from capray.replica import Change, Doing, Message, Replica, Request, Stream
+from capray.replica import Action, Change, Doing, Message, Replica, Request, Stream
 from capray.replica.status_text import node_placeholder
 
 CLIENT = "client"
@@ -75,6 +75,7 @@ class Postgres(Replica):
     transport = "tcp"
     datagrams = False  # libpq and streaming replication are byte streams
     Settings = PostgresSettings
+    operator_actions = ("promote",)
     member_changes = ("add", "remove", "replace", "wipe")
     MESSAGES = (*MESSAGES, *repmgr.MESSAGES, *backup.MESSAGES)
     SERVER: ClassVar[type[Server]] = Server
@@ -149,7 +150,7 @@ class Postgres(Replica):
             self.role(CLIENT)
             return
         if self.node == settings.first_standby and settings.promote_at_us > self.elapsed:
-            self.later(settings.promote_at_us - self.elapsed, self.server.promote)
+            self.act_later(settings.promote_at_us - self.elapsed, Action("promote"))
         self.server.begin()
 
     def on_restart(self, journal: list[Any]) -> None:
@@ -208,6 +209,12 @@ class Postgres(Replica):
         return ""
 
     # ---- events ----------------------------------------------------------------------------------
+    def on_action(self, action: Action) -> None:
+        """Run pg_promote, which is complete once the new timeline is on disk."""
+        why = "" if self.server.state == STANDBY else "the server is not a standby"
+        self.server.promote()
+        self.finish_action(action, why)
+
     def on_request(self, request: Request) -> None:
         reads = request.f == "read" and self.settings.standby_reads
         if reads and self.server.state == STANDBY:

@@ -80,7 +80,7 @@ from capray.policies.redis.sentinel import Sentinel
 from capray.policies.redis.sentinel_watched_process import PUBLISH_PERIOD_US
 from capray.policies.redis.server_process import ServerProcess
 from capray.policies.redis.settings import RedisSettings
-from capray.replica import Change, Doing, Message, Replica, Request, Stream, majority
+from capray.replica import Action, Change, Doing, Message, Replica, Request, Stream, majority
 from capray.replica.status_text import node_placeholder
 
 
@@ -95,6 +95,8 @@ class Redis(Replica):
         "documentation)."
     )
     has_leader = True
+    operator_actions = ("crash-one-process",)
+    process_names = ("redis",)
     member_changes = ("add", "remove", "replace", "wipe")
     transport = "tcp"
     # Redis needs the ordering of TCP. A request for datagrams is accepted with a note, because
@@ -211,11 +213,11 @@ class Redis(Replica):
         self.on_restart([])
         self.members.begin_anew()
 
-    def persist(self, record: Any, sync: bool = True) -> None:
-        """Append a record to the journal, and keep a copy if this node's Redis will be killed."""
-        if self.process.is_target:
-            self.process.journal.append(record)
-        super().persist(record, sync)
+    def on_action(self, action: Action) -> None:
+        self.process.kill(action)
+
+    def on_action_end(self, action: Action) -> None:
+        self.process.restart(action)
 
     def on_change(self, change: Change) -> None:
         self.members.on_change(change)

@@ -1,10 +1,9 @@
 """A node's Redis process, which can be absent or dead while the node's Sentinel runs.
 
-The faults of a scenario strike a whole node, so a crash kills both Redis and Sentinel. This module
-implements the settings that separate the two processes: `kill_at`, `kill_for` and `kill_node` kill
-and restart Redis alone, and `sentinel_only` lists the nodes that never run Redis. The Sentinel
-documentation uses both cases in its examples ("Testing the failover", "Example 3: Sentinel in the
-client boxes").
+The fault `crash-one-process` kills and restarts Redis alone, and so do the settings `kill_at`,
+`kill_for` and `kill_node`. The setting `sentinel_only` lists the nodes that never run Redis. The
+Sentinel documentation uses both cases in its examples ("Testing the failover", "Example 3: Sentinel
+in the client boxes").
 
 While Redis is not running, its port refuses connections. The simulated network accepts connections
 for a whole node, so a refusal is modelled as a connection that is closed as soon as it is opened,
@@ -16,6 +15,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from capray.policies.redis.node_connections import COMMANDS, HELLOS, REPLICATION, connection_name
+from capray.replica import Action
 
 if TYPE_CHECKING:
     from capray.policies.redis.replica import Redis
@@ -26,12 +26,7 @@ class ServerProcess:
 
     def __init__(self, owner: Redis) -> None:
         self.owner = owner
-        settings = owner.settings
-        self.is_installed = owner.node not in settings.sentinel_only
-        self.is_target = bool(settings.kill_at_us) and owner.node == settings.killed_node
-        # A replica receives its journal only when the whole node restarts. So the node on which
-        # Redis alone will restart keeps a copy of the records that it persists.
-        self.journal: list[Any] = []
+        self.is_installed = owner.node not in owner.settings.sentinel_only
 
     def boot(self, journal: list[Any] | None) -> None:
         """Start Redis with its node, unless the node runs only a Sentinel.
@@ -44,19 +39,24 @@ class ServerProcess:
             owner.route_server_messages()
             owner.role("sentinel")
             return
-        if self.is_target:
-            self.journal = list(journal or ())
-            delay_us = owner.settings.kill_at_us - (0 if journal is None else owner.elapsed)
+        settings = owner.settings
+        if settings.kill_at_us and owner.node == settings.killed_node:
+            delay_us = settings.kill_at_us - (0 if journal is None else owner.elapsed)
             if delay_us > 0:
-                owner.later(delay_us, self.kill)
+                owner.act_later(
+                    delay_us, Action("crash-one-process", "redis"), settings.kill_for_us
+                )
         if journal is None:
             owner.server.boot()
         else:
             owner.server.reboot(journal)
 
-    def kill(self) -> None:
+    def kill(self, action: Action) -> None:
         """Kill Redis as SIGKILL does: its connections are reset, and its files stay."""
         owner = self.owner
+        if not owner.server.is_running:
+            owner.finish_action(action, "Redis is not running")
+            return
         owner.server.stop()
         owner.route_server_messages()
         owner.subscribers.clear()
@@ -66,17 +66,18 @@ class ServerProcess:
                     owner.close_named(peer, connection_name(purpose, peer))
         self._reset_local_links()
         owner.role("down")
-        if owner.settings.kill_for_us:
-            owner.later(owner.settings.kill_for_us, self.restart)
 
-    def restart(self) -> None:
+    def restart(self, action: Action) -> None:
         """Start a new Redis process from the files that the killed process left."""
         owner = self.owner
+        owner.finish_action(action)
+        if owner.server.is_running:
+            return
         owner.server = owner.SERVER(owner, owner.settings)
         owner.runid = owner.stream.bits() >> 1
         owner.published = (0, 0)
         owner.route_server_messages()
-        owner.server.reboot(list(self.journal))
+        owner.server.reboot(list(owner.disk_journal))
         self._reset_local_links()
 
     def refuses(self, peer: int, name: str) -> bool:

@@ -52,9 +52,7 @@ def describe_faults(faults: Sequence[FaultWindow], nodes: int) -> str:
     lasting = f" for {format_duration(length)}" if length else ""
     if cuts:
         return describe_partition(side_sizes(first.shape, nodes), nodes) + lasting
-    state = fault_wording(first).state.format(
-        who=_who(faults, nodes), kind=first.kind.split(":")[-1]
-    )
+    state = fault_wording(first).state.format(who=_who(faults, nodes))
     in_turn = len({fault.at for fault in faults}) > 1
     return state + lasting + (", one after another" if in_turn else "")
 

@@ -1,7 +1,7 @@
 """Describe the faults of one trial in a clause.
 
 The clause says how many nodes were affected, whether the leader was among them, and how long the
-fault lasted. `WORDS` holds the wording for each kind of fault.
+fault lasted. Each kind of fault supplies its own wording.
 """
 
 from __future__ import annotations
@@ -12,63 +12,10 @@ from typing import NamedTuple
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.record.record import FaultWindow, Record
 from capray.report.prose.story_formatting import is_partial
+from capray.scenario.fault_kinds import FaultWording, kind_named
 from capray.theme import format_duration
 
-
-class FaultWording(NamedTuple):
-    """The phrases that describe one kind of fault.
-
-    Attributes:
-        said: The template of the clause. `{who}` names the nodes, `{was}` and `{its}` agree with
-            their number, and `{manner}` says how a link or a clock was degraded.
-        during: The label for the time in which the fault is active.
-        struck: The adjective for an affected node.
-        manner: The default for `{manner}`.
-        state: The template of the phrase that follows "with" in a sweep's headline.
-    """
-
-    said: str
-    during: str = "during the fault"
-    struck: str = "affected"
-    manner: str = ""
-    state: str = "{who} hit by {kind}"
-
-
-# The wording of each built-in kind of fault. Custom kinds use OTHER.
-WORDS = {
-    "partition": FaultWording("{who} {was} isolated", "during partition"),
-    "crash-process": FaultWording("{who} crashed", "while down", "crashed", state="{who} crashed"),
-    "crash-host": FaultWording(
-        "{who} lost power", "while down", "crashed", state="{who} without power"
-    ),
-    "pause": FaultWording("{who} {was} paused", "while paused", "paused", state="{who} paused"),
-    "slow": FaultWording("{who} {was} slow", "while slow", "slow", state="{who} slow"),
-    "skew": FaultWording(
-        "The clock of {who} was {manner}", "while skewed", "skewed", "skewed", "clock skew on {who}"
-    ),
-    "link": FaultWording(
-        "The links of {who} {manner}",
-        "while degraded",
-        "degraded",
-        "were degraded",
-        "degraded links at {who}",
-    ),
-    "disk-full": FaultWording(
-        "{who} had a full disk", "while full", "affected", state="a full disk on {who}"
-    ),
-    "add": FaultWording("{who} {was} added", state="{who} added"),
-    "remove": FaultWording("{who} {was} removed", state="{who} removed"),
-    "replace": FaultWording("{who} {was} replaced", state="{who} replaced"),
-    "wipe": FaultWording(
-        "{who} lost {its} disk and {was} down", "while down", "wiped", state="{who} wiped"
-    ),
-    "force-new-cluster": FaultWording(
-        "{who} formed a new cluster", state="{who} forming a new cluster"
-    ),
-}
-OTHER = FaultWording("The fault {kind} hit {who}")
 MOST_PARTS = 4  # the most sides of a partition that are reported separately
-S = 1_000_000
 
 
 class FaultDetails(NamedTuple):
@@ -87,14 +34,14 @@ UNASKED = FaultDetails()
 
 
 def fault_wording(fault: FaultWindow) -> FaultWording:
-    """Return the phrases for the kind of `fault`, or generic phrases for a custom kind."""
-    return WORDS.get(fault.kind, OTHER)
+    """Return the phrases for the kind of `fault`, with its name and its process filled in."""
+    return kind_named(fault.kind).wording.of(fault.kind, fault.process or "")
 
 
 def describe_server_stop(record: Record) -> str:
     """Describe the first stop of a running database server, or return "" if none stopped.
 
-    A setting such as `kill_at` stops a server without adding a fault to the record.
+    A policy can stop a server without a fault, as Patroni does when it demotes a primary.
     """
     for at, node, role in record.roles or ():
         if role == "down" and at > 0:
@@ -176,7 +123,6 @@ def _fill_wording(fault: FaultWindow, who: str, many: bool, manner: str = "") ->
         who=who,
         was="were" if many else "was",
         its="their" if many else "its",
-        kind=fault.kind.rpartition(":")[2],
         manner=manner or words.manner,
     )
 

@@ -24,7 +24,8 @@ from typing import Any
 import msgspec
 
 from capray.errors import UNITS_US, InputError, duration_us, invalid_value, show_us, unknown_name
-from capray.vocabulary import STEPS, stored_name
+from capray.scenario.fault_kinds import KINDS, StoryStep, kind_named, kinds_offering
+from capray.vocabulary import STEPS
 
 TRANSACTIONS = ("pay", "leave", "check")  # Their `key` lists rows, separated by commas.
 NAMED = ("lock", "unlock", "increment", *TRANSACTIONS)  # These need a named client.
@@ -32,25 +33,41 @@ ASKS = ("write", "read", "delete", "remove", "send", "poll", *NAMED)
 # The verb forms that follow a client's name.
 VERBS = {"adds": "increment", **{f"{do}s": do for do in ASKS if do != "increment"}}
 ANY = "any"  # The client library chooses the server.
-FAULTS = {  # The kind of fault that each step starts.
-    "cut": "partition",
+FAULTS = {  # The kind of fault that each built-in step starts.
+    **{kind.story_step.do or name: name for name, kind in KINDS.items()},
     "unplug": "partition",
-    "crash": "crash-process",
-    "crash-host": "crash-host",
-    "pause": "pause",
-    "slow": "slow",
-    "skew": "skew",
-    "add": "add",
-    "remove-member": "remove",
-    "replace": "replace",
-    "wipe": "wipe",
-    "force-new-cluster": "force-new-cluster",
 }
-ENDS = {  # The faults that each recovery step ends.
-    "heal": ("cut",),
-    "plug": ("unplug",),
-    "restart": ("crash", "crash-host"),
-    "resume": ("pause",),
+UNPLUG = StoryStep(
+    "unplug {on}",
+    "{on} is unplugged, and reaches nobody.",
+    "unplug NODE or unplug NAME, which disconnects a node or a named client",
+    ended_by="plug",
+    do="unplug",
+)
+_PLACEHOLDER = re.compile(r"\{(\w+)\}")
+
+
+def fault_step(do: str) -> tuple[str, StoryStep] | None:
+    """Return the kind of fault that the action `do` starts, and its syntax, or else None.
+
+    The action of a custom kind is the kind's name.
+    """
+    name = FAULTS.get(do, do)
+    if do not in FAULTS and (do in ASKS or do in FORMS or do not in kinds_offering(do)):
+        return None
+    syntax = UNPLUG if do == UNPLUG.do else kind_named(name).story_step
+    form, sentence = (text.replace("{kind}", name) for text in (syntax.form, syntax.sentence))
+    amount = "5s" if syntax.amount.endswith("_us") else "50"
+    example = form.format(on="NODE", newcomer="NODE", process="PROCESS", by=amount)
+    return name, syntax._replace(form=form, sentence=sentence, example=syntax.example or example)
+
+
+_SYNTAX = {do: step[1] for do in FAULTS if (step := fault_step(do))}
+# The action that each verb stands for.
+_ACTIONS = {syntax.form.split()[0]: do for do, syntax in _SYNTAX.items() if do != "remove-member"}
+ENDS = {  # The built-in faults that each recovery step ends.
+    end: tuple(do for do, syntax in _SYNTAX.items() if syntax.ended_by == end)
+    for end in ("heal", "plug", "restart", "resume")
 }
 FORMS = {  # The syntax of each step, for error messages.
     "write": "write KEY = VALUE at NODE, KEY = VALUE if OLD, or KEY = VALUE for 10s",
@@ -65,22 +82,11 @@ FORMS = {  # The syntax of each step, for error messages.
     "check": "NAME checks ROW and ROW, with any number of rows",
     "send": "send KEY VALUE at NODE, which appends to a log",
     "poll": "poll KEY at NODE, or poll KEY from 0 at NODE to read a log from an offset",
-    "cut": "partition A|B,C, or partition and the name of a topology",
+    **{do: syntax.example for do, syntax in _SYNTAX.items()},
     "heal": "heal, or heal A|B,C to end only that partition",
-    "unplug": "unplug NODE or unplug NAME, which disconnects a node or a named client",
     "plug": "plug NODE, which was unplugged",
-    "crash": "crash-process NODE",
-    "crash-host": "crash-host NODE",
     "restart": "restart NODE",
-    "pause": "pause NODE",
     "resume": "resume NODE",
-    "slow": "slow NODE by 50",
-    "skew": "skew NODE by 5s",
-    "add": "add NODE, which is not a member yet",
-    "remove-member": "remove NODE",
-    "replace": "replace NODE by NODE",
-    "wipe": "wipe NODE, which erases the node's disk",
-    "force-new-cluster": "force-new-cluster at NODE",
     "expect": "expect SENTENCE",
 }
 _NODE = r"(?P<on>\S+)"
@@ -102,10 +108,6 @@ _PATTERNS = {
     "remove": rf"(?P<value>.+) from (?P<key>\S+) at {_NODE}",
     "cut": r"(?P<on>.+)",
     "heal": r"(?P<on>.*)",
-    "slow": rf"{_NODE} by (?P<by>\S+)",
-    "skew": rf"{_NODE} by (?P<by>\S+)",
-    "replace": rf"{_NODE} by (?P<newcomer>\S+)",
-    "force-new-cluster": rf"at {_NODE}",
     "expect": r"(?P<expect>.+)",
 }
 # Matches `x = 2 at A if 1`, which is accepted as another way to write `x = 2 if 1 at A`.
@@ -124,18 +126,20 @@ class Step(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     Attributes:
         at_us: The time of the step.
-        do: The action, which is a key of FORMS. Lines spell some as `vocabulary.STEPS` does.
+        do: The action, which is a key of FORMS or a custom kind of fault. A few differ from the
+            verb of the line.
         on: A node's name or number, `leader`, or a partition in the syntax of `--partition`.
         key: The key of a request, or a transaction's rows separated by commas.
         value: The value of a request.
         for_us: The duration of a fault or the TTL of a write. With 0, a fault lasts until a later
             step ends it.
-        by: The factor of a slowdown, or the clock skew in microseconds.
+        by: The amount of a fault, such as the factor of a slowdown or a clock skew in microseconds.
         newcomer: The node that replaces the node `on`.
         expect: The expected result of a request, or an assertion about this instant.
         who: The name of the remote client that sends the request, if any.
         old: The value that a conditional write expects, where `nothing` means no value.
         level: The consistency level of the request.
+        process: The process that a fault hits, if it does not hit the whole node.
     """
 
     at_us: int
@@ -150,6 +154,7 @@ class Step(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     who: str = ""
     old: int | str | None = None
     level: str = ""
+    process: str = ""
 
 
 def read_steps(text: str | Iterable[str]) -> tuple[Step, ...]:
@@ -194,26 +199,27 @@ def read_step(line: str, now_us: int = 0) -> Step:
     who, more = "", rest.removeprefix(verb)
     if do not in FORMS and verb in VERBS:
         who, do, rest = do, VERBS[verb], _somewhere(more.strip())
-    do = stored_name(do, STEPS)
-    if do not in FORMS:
-        usual = ("write", "read", "cut", "heal", "crash")  # The error gives these as examples.
-        actions = dict.fromkeys(STEPS.get(action, action) for action in (*usual, *FORMS))
+    do = _ACTIONS.get(do, do)
+    if do == "remove" and not who and re.fullmatch(_NODE, rest):
+        do = "remove-member"
+    _, syntax = fault_step(do) or ("", None)
+    if syntax is None and do not in FORMS:
+        usual = ("write", "read", "partition", "heal")  # The error gives these as examples.
+        actions = dict.fromkeys((*usual, *_ACTIONS, *(it for it in FORMS if it not in FAULTS)))
         raise unknown_name("step", line, actions, "an action of a story", typed=do)
     if do in NAMED and not who:
         raise invalid_value("step", line, f"a named client, as in {FORMS[do]}")
-    if do == "remove" and re.fullmatch(_NODE, rest):
-        do = "remove-member"
     at_us = duration_us(match["at"], "step") + (now_us if match["later"] else 0)
     expect = ""
     if do in ASKS:
         rest, _, expect = (part.strip() for part in rest.partition(", expect "))
-    lasts = _LASTS.fullmatch(rest) if do in FAULTS else None
-    parts = re.fullmatch(_PATTERNS.get(do, _NODE), lasts["rest"] if lasts else rest)
+    lasts = _LASTS.fullmatch(rest) if syntax else None
+    parts = re.fullmatch(_pattern(do, syntax), lasts["rest"] if lasts else rest)
     if parts is None:
-        more = ", optionally followed by a duration such as `for 20s`" if do in FAULTS else ""
+        more = ", optionally followed by a duration such as `for 20s`" if syntax else ""
         if do in ASKS:
             more = ", optionally followed by an expected result such as `, expect ok`"
-        raise invalid_value("step", line, FORMS[do] + more)
+        raise invalid_value("step", line, (syntax.example if syntax else FORMS[do]) + more)
     named = {name: text for name, text in parts.groupdict().items() if text is not None}
     lasting = named.pop("lasts", lasts["for"] if lasts else "")
     if "old" in named and not who:
@@ -231,8 +237,8 @@ def read_step(line: str, now_us: int = 0) -> Step:
     if do in TRANSACTIONS:
         rows = re.split(", | and | to ", fields["key"])
         fields["key"] = ",".join([who, *rows] if do == "leave" else rows)
-    if "by" in fields:
-        fields["by"] = _amount(do, fields["by"])
+    if syntax and "by" in fields:
+        fields["by"] = _amount(syntax.amount, fields["by"])
     return Step(at_us=at_us, do=do, for_us=duration_us(lasting, "for") if lasting else 0, **fields)
 
 
@@ -243,11 +249,18 @@ def _somewhere(words: str) -> str:
     return f"{what}{place or f' at {ANY}'}{level}{comma}{expected}"
 
 
-def _amount(do: str, text: str) -> int:
-    """Parse the `by` of a step, which is a slowdown factor or a clock skew in microseconds."""
-    if do == "slow":
+def _pattern(do: str, syntax: StoryStep | None) -> str:
+    """Return the regular expression for the words that follow an action's verb."""
+    if syntax is None or do in _PATTERNS:
+        return _PATTERNS.get(do, _NODE)
+    return _PLACEHOLDER.sub(r"(?P<\1>\\S+)", syntax.form.partition(" ")[2])
+
+
+def _amount(field: str, text: str) -> int:
+    """Parse the `by` of a step, which sets a fault's `field` to a number or a duration."""
+    if not field.endswith("_us"):
         if not text.isdecimal():
-            raise invalid_value("by", text, "a whole number, which is the node's slowdown factor")
+            raise invalid_value("by", text, f"a whole number, which is the fault's {field}")
         return int(text)
     return -duration_us(text[1:], "by") if text.startswith("-") else duration_us(text, "by")
 
@@ -303,22 +316,22 @@ def format_step_action(step: Step) -> str:
         "send": f"send {step.key} {show_value(step.value)} at {step.on}",
         "poll": f"poll {step.key}{_from(step)} at {step.on}".replace("  ", " "),
         "remove": f"remove {show_value(step.value)} from {step.key} at {step.on}",
-        "slow": f"slow {step.on} by {step.by}",
-        "skew": f"skew {step.on} by {'-' if step.by < 0 else ''}{show_time(abs(step.by))}",
-        "remove-member": f"remove {step.on}",
-        "replace": f"replace {step.on} by {step.newcomer}",
-        "force-new-cluster": f"force-new-cluster at {step.on}",
         "expect": f"expect {step.expect}",
     }.get(step.do)
+    _, syntax = fault_step(step.do) or ("", None)
+    if syntax is not None:
+        signed = f"{'-' if step.by < 0 else ''}{show_time(abs(step.by))}"
+        by = signed if syntax.amount.endswith("_us") else step.by
+        action = syntax.form.format(on=step.on, by=by, newcomer=step.newcomer, process=step.process)
     if action is None:
         target = f"{step.key} at {step.on}" if step.do in ASKS else step.on
-        action = f"{STEPS.get(step.do, step.do)} {target}"
+        action = f"{step.do} {target}"
     if step.who:
         action = action.removesuffix(f" at {ANY}")
         verb, _, rest = action.partition(" ")
         action = f"{step.who} {verb}s {rest}"
     level = f" with {step.level}" if step.level else ""
-    return action.strip() + level + (lasts if step.do in FAULTS else "")
+    return action.strip() + level + (lasts if syntax else "")
 
 
 def format_step_line(step: Step) -> str:
@@ -327,12 +340,18 @@ def format_step_line(step: Step) -> str:
     return f"{show_time(step.at_us):<6}  {format_step_action(step)}{expected}"
 
 
+def _ends(step: Step, earlier: Step) -> bool:
+    """Return whether `step` is the recovery step for the kind of fault that `earlier` starts."""
+    started = fault_step(earlier.do) if step.do in ENDS else None
+    return started is not None and started[1].ended_by == step.do
+
+
 def fault_end_time(steps: Sequence[Step], index: int) -> int | None:
     """Return the time of the step that ends the fault `steps[index]`, or None if no step does."""
     fault = steps[index]
     for later in steps[index + 1 :]:
         same = later.on == fault.on or (later.do == "heal" and not later.on)
-        if same and fault.do in ENDS.get(later.do, ()):
+        if same and _ends(later, fault):
             return later.at_us
     return None
 
@@ -340,7 +359,7 @@ def fault_end_time(steps: Sequence[Step], index: int) -> int | None:
 def validate_recovery_steps(steps: Sequence[Step]) -> None:
     """Raise InputError if a step such as `heal` has no earlier fault to end."""
     for index, step in enumerate(steps):
-        begun = [earlier for earlier in steps[:index] if earlier.do in ENDS.get(step.do, ())]
+        begun = [earlier for earlier in steps[:index] if _ends(step, earlier)]
         if step.do in ENDS and not any(step.on in ("", earlier.on) for earlier in begun):
             known = ", ".join(dict.fromkeys(format_step_action(earlier) for earlier in begun))
             missing = " or ".join(STEPS.get(action, action) for action in ENDS[step.do])

@@ -16,15 +16,16 @@ import msgspec
 
 from capray.atomic_write import write_file
 from capray.errors import InputError, describe_names, invalid_value
+from capray.scenario.fault_kinds import StoryStep, kind_named
 from capray.scenario.partition_shapes import REST, SHAPES, WHO_LEADS, shape_problems
 from capray.scenario.remote_clients import MOST
 from capray.scenario.scenario import MAX_NODES, Scenario, from_dict
 from capray.scenario.stories.steps import (
     ANY,
     ASKS,
-    FAULTS,
     Step,
     fault_end_time,
+    fault_step,
     format_step_line,
     read_steps,
     validate_recovery_steps,
@@ -92,7 +93,8 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         remote clients as there are nodes.
         """
         groups = self.setup.get("clients")
-        crashes = any(step.do in ("crash", "crash-host") for step in self.steps)
+        started = filter(None, map(fault_step, {step.do for step in self.steps}))
+        crashes = any(kind_named(kind).restarts_from_disk for kind, _ in started)
         if groups is None and crashes and self.asks_load():
             # Remote clients fail over after a crash. `clients = []` keeps one client on each node
             # instead.
@@ -146,28 +148,34 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
     def _faults(self) -> list[dict[str, Any]]:
         validate_recovery_steps(self.steps)
         return [
-            self._fault(step, fault_end_time(self.steps, index))
+            self._fault(step, *started, fault_end_time(self.steps, index))
             for index, step in enumerate(self.steps)
-            if step.do in FAULTS
+            if (started := fault_step(step.do))
         ]
 
-    def _fault(self, step: Step, end: int | None) -> dict[str, Any]:
-        fault: dict[str, Any] = {"kind": FAULTS[step.do], "at_us": step.at_us}
+    def _fault(self, step: Step, kind: str, syntax: StoryStep, end: int | None) -> dict[str, Any]:
+        fault: dict[str, Any] = {"kind": kind, "at_us": step.at_us}
         lasts = [step.for_us, 0 if end is None else end - step.at_us]
         # 0 means that the fault never ends.
         fault["for_us"] = min((us for us in lasts if us), default=0)
         if step.do == "cut":
             fault["shape"] = self.cut(step.on)
-        elif step.on != "leader":  # A fault without nodes affects the current leader.
-            people = self.people() if step.do in ("unplug", "pause") else ()
+        elif step.on == "leader":  # Most kinds affect the current leader if they name no node.
+            if step.do != "unplug" and not kind_named(kind).at_leader:
+                fault["nodes"] = [step.on]
+        else:
+            of_clients = step.do == "unplug" or kind_named(kind).can_hit_clients
+            people = self.people() if of_clients else ()
             machine = self.nodes + people.index(step.on) if step.on in people else None
             fault["nodes"] = [self.node(step.on) if machine is None else machine]
         if step.do == "unplug":
             fault["shape"] = "unplug"
         if step.newcomer:
             fault["by"] = self.node(step.newcomer)
-        if step.do in ("slow", "skew"):
-            fault["factor" if step.do == "slow" else "offset_us"] = step.by
+        if step.process:
+            fault["process"] = step.process
+        if syntax.amount:
+            fault[syntax.amount] = step.by
         return fault
 
     def node(self, name: str) -> int:

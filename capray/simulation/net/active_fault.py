@@ -1,6 +1,6 @@
 """Apply a fault to a running trial, and undo its effects when the fault ends.
 
-A `Fault` is an entry of the schedule, and its `FaultKind` (scenario/fault_kinds.py) says what to
+A `Fault` is an entry of the schedule, and its `FaultKind` (scenario/fault_kinds/) says what to
 do. If the fault has a trigger, an `ArmedFault` first waits for that event. An `ActiveFault` then
 provides the actions, such as `cut` and `crash`, and remembers them so that it can undo them. A
 `FaultWindow` describes the fault in the trial's record.
@@ -11,10 +11,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from capray.replica import NEVER_US
+from capray.replica.actions import FIRST_PROCESS
 from capray.replica.random_streams import Stream
+from capray.scenario.fault_kinds import KINDS
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import (
     LAG_US,
+    NOBODY_LED,
     Pairs,
     ResolvedPartition,
     partition_from_links,
@@ -26,6 +29,7 @@ from capray.simulation.net.lane import LinkDegradation
 if TYPE_CHECKING:
     from capray.simulation.net.network import Network
 
+# The effects on a node that end its process. They are keys of NODE_FAULT_HANDLERS in node.py.
 CRASHES = ("crash-process", "crash-host", "wipe")
 
 
@@ -70,10 +74,13 @@ class ActiveFault:
         self.nodes = network.scenario.nodes
         # The leader is fixed here, so that a periodic fault keeps hitting the same node instead of
         # following each newly elected leader.
-        self.leader = network.leader
-        self.struck = fault.targets(self.leader, network.roles)
+        leader, roles = network.leader_and_roles(fault.shard)
+        self.leader = max(leader, 0)
+        self.struck = fault.targets(self.leader, roles)
+        if leader < 0 and fault.seeks_leader:
+            self.window.note = NOBODY_LED
         # A custom fault's random stream is named after the number of earlier custom faults.
-        earlier = sum(":" in window.kind for window in network.fault_windows[:index])
+        earlier = sum(window.kind not in KINDS for window in network.fault_windows[:index])
         self.stream = Stream(network.seed, "fault", earlier)
         self.now = 0
         self.has_blocked_links = False  # Whether the fault has blocked links.
@@ -222,13 +229,22 @@ class ActiveFault:
         for node in nodes:
             self._apply_undoable_node_effect(node, "disk-full")
 
+    def act(self, *nodes: int, what: str, process: str = "") -> None:
+        """Ask the replicas on `nodes` to carry out one of the policy's `operator_actions`."""
+        if process == FIRST_PROCESS:
+            process = self.network.scenario.policy_class.process_names[0]
+        if process:
+            self.window.process = process
+        for node in nodes:
+            self._apply_undoable_node_effect(node, "act", what, process)
+
     def change_members(self) -> None:
         """Carry out the membership change that the fault describes."""
         self.network.change_members(self.now, self)
-        if self.fault.kind == "wipe" and self.window.until is None:
+        if self.fault_kind.erases_disk and self.window.until is None:
             self.node_effects.append((self.struck[0], "wipe"))
 
-    def _apply_undoable_node_effect(self, node: int, effect: str, *arguments: int) -> None:
+    def _apply_undoable_node_effect(self, node: int, effect: str, *arguments: int | str) -> None:
         """Send `node` a key of NODE_FAULT_HANDLERS (node.py), and note that effect for `undo`."""
         self.network.queue_fault_event_for_node(self.now, node, effect, self.index, *arguments)
         self.node_effects.append((node, effect))

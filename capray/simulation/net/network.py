@@ -16,9 +16,10 @@ from heapq import heapify
 from typing import Any, Final
 
 from capray.record.record import FaultWindow
+from capray.replica.replica import IN_SHARD
 from capray.scenario.fault_triggers import MESSAGE, PERSISTED, ROLE
 from capray.scenario.faults import Fault
-from capray.scenario.partition_shapes import NOBODY_LED, ResolvedPartition
+from capray.scenario.partition_shapes import ResolvedPartition
 from capray.scenario.remote_clients import blocked_links_with_clients
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import LEADER, ScheduledRequest
@@ -46,7 +47,7 @@ class Network(Transport):
 
     __slots__ = (
         *("armed_faults", "has_had_leader", "leader", "lookahead", "non_members", "partition_gaps"),
-        *("regions", "role_changes", "roles"),
+        *("regions", "role_changes", "roles", "shard_roles"),
     )
 
     def __init__(self, scenario: Scenario, seed: int, queue: list[Entry]) -> None:
@@ -63,6 +64,7 @@ class Network(Transport):
         self.armed_faults: list[ArmedFault] = []
         self.roles: dict[int, str] = {}
         self.role_changes: list[tuple[int, int, str]] = []  # Each entry is (time, node, role).
+        self.shard_roles: dict[int, list[tuple[int, int, str]]] = {}  # The same, for each shard.
         # (fault, start, end) of each interval in which an active partition was not fully in place.
         self.partition_gaps: list[tuple[int, int, int]] = []
         self.regions = scenario.regions
@@ -86,20 +88,57 @@ class Network(Transport):
     def report_role_exit_or_sync(self, t: int, node: int, name: str) -> None:
         """Handle a node's new role, exit or disk sync, and fire any fault that waits for it.
 
-        The node that most recently announced the role `leader` counts as the leader.
+        The node that most recently announced the role `leader` counts as the leader. If roles
+        belong to shards, that is the leader of the shard with the lowest number.
         """
         if name == PERSISTED:
             self.schedule_triggered_faults(t, node, name)
             return
-        self.roles[node] = name
-        self.role_changes.append((t, node, name))
+        name, _, shard = name.partition(IN_SHARD)
+        role = self._change_shard_role(t, node, name, shard) if shard or self.shard_roles else name
+        self.roles[node] = role
+        self.role_changes.append((t, node, role))
         if name == "leader":
             self.leader, self.has_had_leader = node, True
+        if self.shard_roles:
+            self.leader = max(self.leader_and_roles(None)[0], 0)
         self.schedule_triggered_faults(t, node, ROLE + name)
         if name in (EXITED, REMOVED):
             # The peers' connections are reset one lookahead later, for the reason given in
             # `schedule_triggered_faults`.
             self.timers.add(t + self.lookahead, "exit", node, name == REMOVED)
+
+    def _change_shard_role(self, t: int, node: int, name: str, shard: str) -> str:
+        """Record a role in one shard or in all of a node's shards. Return the node's own role."""
+        if shard:
+            self.shard_roles.setdefault(int(shard), []).append((t, node, name))
+        role = name
+        for number, changes in self.shard_roles.items():
+            held = self.leader_and_roles(number)[1].get(node)
+            if held is not None and not shard:
+                changes.append((t, node, name))
+            elif held == "leader":
+                role = held
+        return role
+
+    def leader_and_roles(self, shard: int | None) -> tuple[int, dict[int, str]]:
+        """Return a shard's newest leader, or -1 if it has had none, and its nodes' roles.
+
+        None selects the first shard, or the whole cluster if roles do not belong to shards.
+        """
+        if shard is None and not self.shard_roles:
+            return self.leader if self.has_had_leader else -1, self.roles
+        changes = self.shard_roles.get(min(self.shard_roles) if shard is None else shard, [])
+        leaders = [node for _, node, role in changes if role == "leader"]
+        return leaders[-1] if leaders else -1, {node: role for _, node, role in changes}
+
+    def _leader_of_key(self, key: str) -> int:
+        """Return the leader of the first shard that is led by one of the nodes that store `key`."""
+        if not self.shard_roles:
+            return self.leader
+        holders = self.scenario.placement(key)
+        leaders = [self.leader_and_roles(shard)[0] for shard in sorted(self.shard_roles)]
+        return next(iter([node for node in leaders if node in holders]), self.leader)
 
     # ---- faults ----------------------------------------------------------------------------------
     def arm_fault(self, fault: ArmedFault) -> None:
@@ -147,7 +186,6 @@ class Network(Transport):
                 at=t,
                 until=None,
                 shape=fault.shape if fault.kind == "partition" else "",
-                note=NOBODY_LED if fault.seeks_leader and not self.has_had_leader else "",
             )
         )
         active = self.active_faults[index] = ActiveFault(self, index, fault)
@@ -189,8 +227,9 @@ class Network(Transport):
 
     def _issue_scheduled_request(self, t: int, request: ScheduledRequest) -> None:
         """Pass a scheduled request to its client, resolving `leader` to the current leader."""
-        node = self.leader if request.node == LEADER else request.node
-        to = -1 if request.to is None else self.leader if request.to == LEADER else request.to
+        leader = self._leader_of_key(request.key)
+        node = leader if request.node == LEADER else request.node
+        to = -1 if request.to is None else leader if request.to == LEADER else request.to
         self.queue_fault_event_for_node(
             t, node, "ask", request.f, request.key, request.value, request.level, to
         )
@@ -324,7 +363,7 @@ class Network(Transport):
         """
         fault, window, node = change.fault, change.window, change.struck[0]
         window.nodes = (node,) if fault.by < 0 else (node, fault.by)
-        if fault.kind == "wipe":
+        if change.fault_kind.erases_disk:
             self._wipe_disk_and_restart(t, change, node)
             return
         window.until = t

@@ -182,7 +182,7 @@ class Machine:
             return False
         self.up = True
         self.replica = self._create_replica()
-        self.replica.now = self.clock(t)
+        self.replica.now, self.replica.disk_journal = self.clock(t), self.disk.journal
         if self.disk.lost_records:
             self.disk.lost_records = False
             self.replica.effects.append(_build_restart_marker_effect(forgot=True))

@@ -14,6 +14,7 @@ from typing import Any, Final, cast
 from msgspec.structs import replace
 
 from capray.clients.base import Library
+from capray.replica.actions import Action
 from capray.replica.membership import Change
 from capray.replica.messages import Notice, Request
 from capray.replica.replica import Replica
@@ -368,6 +369,25 @@ class Node(Process):
             self.replica.on_change(Change(fault, *details))
             self.apply_effects(t, self.replica.effects)
 
+    def _on_action(self, t: int, fault: int, what: str, process: str) -> None:
+        """Pass an action to the replica, or refuse the action if the node is down."""
+        action = Action(what, process, fault)
+        self._open_action(t, action)
+        if self.up:
+            self.replica.now = self.clock(t)
+            self.replica.on_action(action)
+            self.apply_effects(t, self.replica.effects)
+        else:
+            self._finish_action(t, action, "the node is down")
+
+    def _on_action_end(self, t: int, fault: int) -> None:
+        """Let the replica undo the unfinished actions of a fault whose duration is over."""
+        for action in [action for action in self.open_actions if action.fault == fault]:
+            self._finish_action(t, action)
+            self.replica.now = self.clock(t)
+            self.replica.on_action_end(action)
+            self.apply_effects(t, self.replica.effects)
+
     def _queue_scheduled_request(
         self, t: int, f: str, key: str, value: Any, level: str, to: int
     ) -> None:
@@ -378,6 +398,7 @@ class Node(Process):
         if self.up and not (self.unplugged or (host and self.clients_outside)):
             self.client.abort_pending(t, "connection reset" if not host else "host down")
         up, unsynced = self.up, self._crash(host)
+        self._abandon_actions(t)
         counts = self.fault_counters.setdefault(index, {})
         counts["processes"] = counts.get("processes", 0) + int(up)
         counts["unsynced"] = counts.get("unsynced", 0) + unsynced
@@ -443,6 +464,8 @@ NODE_FAULT_HANDLERS: Final[dict[str, Callable[..., None]]] = {
     "join": Node._start_as_new_member,
     "wipe": Node._crash_and_erase_disk,
     "change": Node._on_membership_change,
+    "act": Node._on_action,
+    "end-act": Node._on_action_end,
     "ask": Node._queue_scheduled_request,
     "crash-process": lambda node, t, index: node._on_crash(t, False, index),
     "crash-host": lambda node, t, index: node._on_crash(t, True, index),
@@ -461,4 +484,4 @@ NODE_FAULT_HANDLERS: Final[dict[str, Callable[..., None]]] = {
     "skew": lambda node, _, index, offset_us: node._set_clock_skew(index, offset_us),
     "end-skew": lambda node, _, index: node._set_clock_skew(index, 0),
 }
-HELD_BY_A_PAUSE: Final = ("start", "change")
+HELD_BY_A_PAUSE: Final = ("start", "change", "act", "end-act")

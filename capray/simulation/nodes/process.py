@@ -11,9 +11,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from capray.record.record import MemberEvent, Version
+from capray.record.record import FaultWindow, MemberEvent, Version
+from capray.replica.actions import Action
 from capray.replica.messages import Message
 from capray.replica.replica import (
+    ACTION,
     CANCEL_TIMER,
     CLOSE,
     CONNECT,
@@ -61,7 +63,7 @@ class Process(Machine):
 
     __slots__ = (
         *("client", "clients_outside", "counter", "kinds_and_sizes", "members", "name_codes"),
-        *("overrides_call_synced", "queue", "versions", "wire"),
+        *("actions", "open_actions", "overrides_call_synced", "queue", "versions", "wire"),
     )
 
     def __init__(
@@ -88,6 +90,9 @@ class Process(Machine):
         self.counter = 0
         self.versions: list[Version] = []
         self.members: list[MemberEvent] = []
+        self.actions: list[tuple[int, FaultWindow]] = []  # See `NodeRecord.actions`.
+        self.open_actions: dict[Action, FaultWindow] = {}
+        self.replica.disk_journal = self.disk.journal
 
     def _schedule_event(self, at: int, cls: int, *details: Any) -> None:
         self.counter += 2
@@ -136,12 +141,7 @@ class Process(Machine):
                 self.versions.append(Version(t, me, key, value, order, how, superseded))
             elif tag == PERSIST:
                 if self.disk.full_faults and not self.scenario.policy_class.survives_full_disk:
-                    self.fault_counters[self.disk.full_faults[-1]]["processes"] += 1
-                    if holds_only_versions_from(self.versions, t):
-                        # The restart will report no version, which otherwise means that the replica
-                        # has kept its data, including the write that it could not store.
-                        self.disk.lost_records = True
-                    self._exit(t, False)
+                    self._exit_on_full_disk(t)
                     return
                 self.disk.journal.append(effect[1])
                 # The later effects wait for the sync. Otherwise a replica could acknowledge a
@@ -223,14 +223,52 @@ class Process(Machine):
                 touched[what] = touched.get(what, 0) + 1
         elif tag == EXIT:
             self._exit(t, effect[1])
+        elif tag == ACTION and effect[2] is None:
+            self._open_action(t, effect[1])
+        elif tag == ACTION:
+            self._finish_action(t, effect[1], effect[2])
+
+    # ---- Actions ---------------------------------------------------------------------------------
+    def _open_action(self, t: int, action: Action) -> None:
+        """Record that this node has begun to carry out `action`."""
+        window = FaultWindow(
+            kind=action.what, at=t, until=None, nodes=(self.id,), touched={"processes": 1}
+        )
+        if action.process:
+            window.process = action.process
+        self.open_actions[action] = window
+        self.actions.append((action.fault, window))
+
+    def _finish_action(self, t: int, action: Action, why: str = "") -> None:
+        """Record that `action` is over, with the reason `why` if it was refused or has failed."""
+        if action in self.open_actions:
+            window = self.open_actions.pop(action)
+            window.until, window.note = t, why
+            if why and window.at == t:
+                window.touched = {}
+
+    def _abandon_actions(self, t: int) -> None:
+        """End the actions of a node that goes down, because all of its processes will restart."""
+        for action in list(self.open_actions):
+            self._finish_action(t, action)
 
     # ---- Process exit and disks ------------------------------------------------------------------
     def _exit(self, t: int, removed: bool) -> None:
         """Terminate the process, and tell the network, which then resets its connections."""
         self.client.abort_pending(t, "connection reset")
         self._crash(False)
+        self._abandon_actions(t)
         self.is_non_member, self.crashed_by_fault = removed, False
         self.wire.report_role_exit_or_sync(t, self.id, REMOVED if removed else EXITED)
+
+    def _exit_on_full_disk(self, t: int) -> None:
+        """Terminate a process that cannot write its journal."""
+        self.fault_counters[self.disk.full_faults[-1]]["processes"] += 1
+        if holds_only_versions_from(self.versions, t):
+            # The restart will report no version, which otherwise means that the replica has kept
+            # its data, including the write that it could not store.
+            self.disk.lost_records = True
+        self._exit(t, False)
 
     def _erase_disk(self, t: int, why: str) -> None:
         """Erase the disk, and record every write that this node held as discarded."""

@@ -9,7 +9,7 @@ from capray.play.animation.select_compared_policies import (
     build_session_from_file,
 )
 from capray.play.prose.step_text import ASKS, DOES, describe_step
-from capray.scenario.stories.steps import FORMS, read_step
+from capray.scenario.stories.steps import FAULTS, FORMS, read_step
 from capray.scenario.toml_format import read_toml
 
 INCIDENTS = Path(__file__).parents[3] / "experiments" / "incidents"
@@ -36,7 +36,7 @@ def test_step_is_described_as_a_sentence(line, said):
 
 
 def test_every_kind_of_step_has_a_description():
-    assert set(FORMS) == {*DOES, *ASKS, "cut", "skew"}
+    assert set(FORMS) == {*DOES, *ASKS, *FAULTS}
 
 
 def test_variant_titles_name_the_only_setting_that_differs():

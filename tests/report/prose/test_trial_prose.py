@@ -18,9 +18,8 @@ from capray.report.pages.trial_section import outcome_entropy
 from capray.report.prose.requests import describe_response
 from capray.report.prose.story_formatting import print_story
 from capray.report.prose.trial import describe_trial, find_outcome_phases, summarize_trial
-from capray.report.prose.trial_faults import WORDS
 from capray.report.request_tallies import RequestOutcome
-from capray.scenario.fault_kinds import KINDS
+from capray.scenario.fault_kinds import KINDS, FaultKind
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
 from capray.scenario.toml_format import read_toml
@@ -124,7 +123,7 @@ def test_a_trial_summary_describes_the_faults_and_their_effect_on_clients(
 
 
 def test_built_in_faults_have_descriptions_and_a_custom_fault_uses_its_class_name() -> None:
-    assert set(WORDS) == set(KINDS)
+    assert all(kind.wording != FaultKind.wording for kind in KINDS.values())
     mine = down("storms:Storm", 0, until=9)
     said = describe_trial(summarize_trial(record([mine], read=ALL, write=ALL)))
     assert said.startswith("The fault Storm hit 1 of 5 nodes for 4 s: ")

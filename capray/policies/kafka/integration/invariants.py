@@ -61,7 +61,7 @@ def keeps_committed_records(scenario: Any) -> bool:
 
     Kafka does not sync records, so a power loss can lose them, and so can an unclean election.
     """
-    has_power_loss = any(fault.kind == "crash-host" for fault in scenario.faults)
+    has_power_loss = any(fault.what.loses_unsynced_writes for fault in scenario.faults)
     return not (has_power_loss or scenario.policy_settings.unclean_leader_election_enable)
 
 

@@ -33,7 +33,7 @@ class CommittedOplog(Oplog):
     """An oplog whose commit point survives the scenario's faults."""
 
     def applies(self) -> bool:
-        has_power_loss = any(fault.kind == "crash-host" for fault in self.scenario.faults)
+        has_power_loss = any(fault.what.loses_unsynced_writes for fault in self.scenario.faults)
         return self.settings.write_concern_majority_journal_default or not has_power_loss
 
 

@@ -126,7 +126,10 @@ class PriorityZeroNeverLeads(WalInvariant):
 
     def applies(self) -> bool:
         settings = self.settings
-        is_elected = settings.promotion == "automatic" and not settings.promote_at_us
+        is_ordered = any(fault.kind == "promote" for fault in self.scenario.faults)
+        is_elected = settings.promotion == "automatic" and not (
+            settings.promote_at_us or is_ordered
+        )
         return is_elected and 0 in settings.priorities
 
     def check_state(self, replica: Any, before: Any, now: Any) -> str:

@@ -1,8 +1,8 @@
 """The named faults of the option `--fault`, and their translation into a scenario's faults.
 
-`capray choose`, `capray run` and `capray why` accept these names. One trial injects all named
-faults in sequence, with 20 s of recovery after each. The exception is `slow-disk`, which lasts for
-the whole trial. These are examples of named faults:
+`capray choose`, `capray run` and `capray why` accept these names, which the kinds of faults define.
+One trial injects all named faults in sequence, with 20 s of recovery after each. The exception is
+`slow-disk`, which lasts for the whole trial. These are examples of named faults:
 
     isolate-region             The leader's region is partitioned from the others for a minute.
     pause=3s                   The leader's process is paused for 3 s.
@@ -12,80 +12,56 @@ the whole trial. These are examples of named faults:
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple
 
 import msgspec
 
-from capray.errors import UNITS_US, duration_us, invalid_value, show_us, unknown_name, warn_input
+from capray.errors import duration_us, invalid_value, show_us, unknown_name, warn_input
 from capray.plain_data import Raw
+from capray.replica import MINUTE, SECOND
+from capray.scenario import fault_kinds
+from capray.scenario.fault_kinds import FaultKind, FaultTemplate
 from capray.scenario.links import disk_preset
 from capray.theme import format_duration
 from capray.vocabulary import NAMED_FAULTS
 
 FIRST_US, REST_US = 10_000_000, 20_000_000  # The time before the first fault, and after each fault.
-MINUTE, SECOND = UNITS_US["min"], UNITS_US["s"]
 STALLS = 0.002  # The fraction of fsyncs that stall, which is one in 20 s at 25 writes per second.
 PATIENCE_US = 5_000_000  # etcd's clients wait this long for a server whose disk stalls.
 # The number of each period in a year.
 OFTEN = {"hour": 8766, "day": 365.25, "week": 52.18, "month": 12, "year": 1}
 
 
-class FaultTemplate(NamedTuple):
-    """The definition of a named fault.
+def _templates_of(kinds: Mapping[str, type[FaultKind]]) -> dict[str, FaultTemplate]:
+    """Return the named faults of these kinds. A kind that has none is offered under its name."""
 
-    Attributes:
-        said: A description with the placeholders `{long}` for the duration, and `{who}` and
-            `{whose}` for the affected node.
-        usual_us: The default duration.
-        fault: Returns the fields of the scenario's fault, given the duration.
-    """
+    def bind(name: str, template: FaultTemplate) -> FaultTemplate:
+        return template._replace(fault=lambda us: {"kind": name, **template.fault(us)})
 
-    said: str
-    usual_us: int
-    fault: Callable[[int], Mapping[str, Any]]
+    templates = {}
+    for name, kind in kinds.items():
+        on_leader = FaultTemplate(
+            f"the fault {name} hits {{who}} for {{long}}", fault=lambda us: {"nodes": ["leader"]}
+        )
+        for typed, template in (kind.named_faults or {name: on_leader}).items():
+            templates[typed] = bind(name, template)
+    return templates
 
 
 KINDS: dict[str, FaultTemplate] = {
-    "isolate-region": FaultTemplate(
-        "{whose} region is partitioned from the others for {long}",
-        MINUTE,
-        lambda us: {"kind": "partition", "shape": "dc:leader|rest"},
-    ),
-    "isolate-leader": FaultTemplate(
-        "{who} is isolated for {long}",
-        MINUTE,
-        lambda us: {"kind": "partition", "shape": "isolate-leader"},
-    ),
-    "crash-process": FaultTemplate(
-        "{whose} process crashes and restarts after {long}",
-        MINUTE,
-        lambda us: {"kind": "crash-process"},
-    ),
-    "crash-host": FaultTemplate(
-        "{who} loses power for {long}", MINUTE, lambda us: {"kind": "crash-host"}
-    ),
-    "crash-two-hosts": FaultTemplate(
-        "two nodes lose power for {long}",
-        MINUTE,
-        lambda us: {"kind": "crash-host", "nodes": [0, 1]},
-    ),
-    # Nodes are assigned to regions round-robin, so region 0 is the largest.
-    "crash-region": FaultTemplate(
-        "the largest region loses power for {long}",
-        MINUTE,
-        lambda us: {"kind": "crash-host", "nodes": ["dc:0"]},
-    ),
-    "pause": FaultTemplate("{who} is paused for {long}", 3 * SECOND, lambda us: {"kind": "pause"}),
+    **_templates_of(fault_kinds.KINDS),
     "slow-disk": FaultTemplate(
-        "every disk occasionally stalls for {long}", 3 * SECOND, lambda us: {}
-    ),
-    "skew": FaultTemplate(
-        "{whose} clock is {long} ahead for a minute",
-        5 * SECOND,
-        lambda us: {"kind": "skew", "nodes": ["leader"], "offset_us": us, "for_us": MINUTE},
+        "every disk occasionally stalls for {long}",
+        3 * SECOND,
+        own_timing="slow-disk lasts for the whole trial (slow-disk=3s sets the length of a stall)",
     ),
 }
+
+
+def _templates_with(name: str) -> dict[str, FaultTemplate]:
+    """Return the named faults, including those of custom kinds if `name` is not built in."""
+    return KINDS if name in KINDS else KINDS | _templates_of(fault_kinds.kinds_offering(name))
 
 
 class FaultProfile(NamedTuple):
@@ -98,7 +74,14 @@ class FaultProfile(NamedTuple):
     @property
     def template(self) -> FaultTemplate:
         """The definition of the fault."""
-        return KINDS[NAMED_FAULTS.get(self.name, self.name)]
+        name = NAMED_FAULTS.get(self.name, self.name)
+        return _templates_with(name)[name]
+
+    @property
+    def own_timing(self) -> str:
+        """The reason why `--for` does not apply to the fault, or "" if it does apply."""
+        template = self.template
+        return template.own_timing if template.usual_us else f"{self.name} takes no duration"
 
     @property
     def typed(self) -> str:
@@ -122,10 +105,13 @@ def parse_fault_profile(text: str) -> FaultProfile:
     fault, _, period = text.partition("/")
     name, equals, length = fault.partition("=")
     name = NAMED_FAULTS.get(name, name)
-    if name not in KINDS:
-        raise unknown_name("fault", text, KINDS, also="NAME=DURATION, as in pause=3s", typed=name)
-    us = duration_us(length, f"fault {name}") if equals else KINDS[name].usual_us
-    if us <= 0:
+    known = _templates_with(name)
+    if name not in known:
+        raise unknown_name("fault", text, known, also="NAME=DURATION, as in pause=3s", typed=name)
+    if name != text and not known[name].usual_us:
+        raise invalid_value("fault", text, f"only {name}, which takes no duration or frequency")
+    us = duration_us(length, f"fault {name}") if equals else known[name].usual_us
+    if equals and us <= 0:
         raise invalid_value(f"fault {name}", length, "a duration above 0")
     if "/" in text and period not in OFTEN:
         raise invalid_value(

@@ -1,0 +1,26 @@
+"""A fault that the policy carries out, such as an operator's command or the crash of one process."""
+
+from __future__ import annotations
+
+import msgspec
+
+FIRST_PROCESS = "*"  # Stands for the first of a policy's `process_names` in `World.act`.
+BY_SETTING = -1  # The value of `Action.fault` if one of the policy's settings scheduled the action.
+
+
+class Action(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A request to one node to carry out a fault, which `Replica.on_action` receives.
+
+    Attributes:
+        what: One of the policy's `operator_actions`, such as `switchover`.
+        process: One of the policy's `process_names`, or "" if the action concerns no single process.
+        fault: The index of this fault among the trial's faults, in the order in which they began.
+
+    Example:
+        >>> Action("crash-one-process", "patroni").process
+        'patroni'
+    """
+
+    what: str
+    process: str = ""
+    fault: int = BY_SETTING
