@@ -316,10 +316,15 @@ def _fault(dice: Stream, plan: SearchSpace, raw: Raw, others: Sequence[Raw]) -> 
     fault = {"at_us": at_ms * MS, "for_us": _pick_duration_ms(dice, plan) * MS, **what}
     if plan.events and not dice.below(4):
         fault |= {"on": pick_random(dice, plan.events), "nth": pick_random(dice, (1, 1, 2, 5))}
-        if len(fault.get("nodes", ())) == 1 and dice.below(2):  # Hit the node that triggers it.
+        if _can_move(fault) and dice.below(2):  # Hit the node that triggers it.
             fault["on_node"] = dice.below(raw["nodes"])
             fault["nodes"] = [fault["on_node"]]
     return _clamp_to_load(fault, raw)
+
+
+def _can_move(fault: Raw) -> bool:
+    """Return whether a fault concerns a single node, so that any other node could take its place."""
+    return len(fault.get("nodes", ())) == 1 and "by" not in fault
 
 
 def _leader_fault_period(plan: SearchSpace) -> int:
@@ -483,6 +488,6 @@ def _aimed(dice: Stream, plan: SearchSpace, raw: Raw, moment: FaultOpportunity) 
     """
     fault = _fault(dice, plan, raw, ())
     fault = {name: value for name, value in fault.items() if name not in EVENT}
-    if len(fault.get("nodes", ())) == 1 and dice.below(2) and moment.node < raw["nodes"]:
+    if _can_move(fault) and dice.below(2) and moment.node < raw["nodes"]:
         fault["nodes"] = [moment.node]
     return _clamp_to_load({**fault, "at_us": moment.at_us + 1}, raw)
