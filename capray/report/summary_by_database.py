@@ -117,6 +117,7 @@ class DatabaseSummary(NamedTuple):
     first_loss_us: float | None = None  # The shortest partition at this size that lost a write.
     overwrites: bool = False  # Whether last-write-wins discarded acknowledged writes.
     discarded_counts: tuple[float, ...] = ()  # The number of such writes in each trial.
+    availabilities: tuple[float, ...] = ()  # The availability of all clients in each trial.
 
     @property
     def stale(self) -> float:
@@ -319,6 +320,7 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
         lost_times_us=lost_times_us,
         overwrites=any(map(overwrites_conflicting_writes, rows)),
         discarded_counts=_values(rows, "discarded_writes"),
+        availabilities=_values(rows, "availability_during"),
     )
     return store._replace(missing=_describe_omitted_trials(store))
 

@@ -20,7 +20,6 @@ from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, defin
 from capray.report.plot_series import normalize_rows
 from capray.report.prose.curves_caption import describe_real_servers
 from capray.sweep.ran_on import describe_default_engine, describe_where_trials_ran
-from capray.vocabulary import metric_names
 
 CAPTION = """
 <p class=caption>{text}</p>
@@ -145,15 +144,6 @@ def _describe_repetition(rows: Sequence[Row], manifest: Mapping[str, Any]) -> st
         table = SIMULATED_REPLAY if len(rows) > 1 else ""
         return REAL.format(servers=html.escape(describe_real_servers(rows)), table=table)
     return REPLAY if len(rows) > 1 else ""
-
-
-def _name_metric(stored: str) -> str:
-    """Return HTML with the names that users type for a metric, followed by the name under which
-    results store it if that differs.
-    """
-    names = metric_names(stored)
-    column = "" if names == (stored,) else f" (stored as <code>{stored}</code>)"
-    return ", ".join(f"<code>{name}</code>" for name in names) + column
 
 
 def definitions_section() -> str:
