@@ -20,8 +20,8 @@ from capray.choose.recommended_settings import ConfigSnippet, Recommendation, Se
 from capray.choose.trials import CandidateTrials
 from capray.display_table import DisplayTable, TableCell
 from capray.errors import show_us
+from capray.html_page import html_page
 from capray.plain_data import Row
-from capray.play.site.story_page import static_page
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.settings_side_by_side import (
     MeasureBars,
@@ -84,7 +84,7 @@ def choice_page(answer: Recommendation, whole: Recommendation, trials: Candidate
             for line in whole.lines
         ),
     )
-    return static_page("Recommended configuration", body, STYLE)
+    return html_page("Recommended configuration", body, STYLE)
 
 
 def _describe_trials(line: SettingRow) -> str:

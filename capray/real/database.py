@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any, ClassVar, Generic, NamedTuple, TypeVar
 
 from capray.errors import invalid_value
+from capray.replica import Action
 
 Connection = TypeVar("Connection")
 SUBNET = "10.0.0.0/24"  # This network exists only inside a trial's private namespaces.
@@ -88,6 +89,9 @@ class Database(ABC):
         libraries: The Python modules that the client imports.
         supported_settings: The policy's settings that this class applies. capray refuses a scenario
             that changes any other setting.
+        operator_actions: The policy's actions that `on_action` carries out.
+        process_commands: For each process that the fault `crash-one-process` can kill, the position
+            of its command in `commands`. The process must not leave children that hold its port.
         last_write_wins: Whether the write with the highest timestamp wins. If so, `write` returns
             its timestamp, timestamps serve as the epochs of `read_log`, and the log may omit
             overwritten writes.
@@ -108,6 +112,8 @@ class Database(ABC):
     install_hint: ClassVar[str] = ""
     libraries: ClassVar[tuple[str, ...]] = ()
     supported_settings: ClassVar[tuple[str, ...]] = ()
+    operator_actions: ClassVar[tuple[str, ...]] = ()
+    process_commands: ClassVar[Mapping[str, int]] = {}
     last_write_wins: ClassVar[bool] = False
     directory: Path
     is_prepared = False
@@ -218,6 +224,13 @@ class Database(ABC):
         capray cancels the task when the node crashes or pauses, and starts it again afterwards.
         """
         return
+
+    async def on_action(self, action: Action) -> None:
+        """Carry out one of `operator_actions` on this node, and return when it is complete.
+
+        Any error counts as a refusal, and its text becomes the fault's note.
+        """
+        raise NotImplementedError
 
     @abstractmethod
     async def read(self, key: str) -> str | None:

@@ -32,7 +32,7 @@ from capray.real.real_fault import FAULT_BEGINS, REQUEST, RealFault
 from capray.real.relay import Relay
 from capray.real.replica_log import add_overwritten_writes
 from capray.record.record import FaultWindow, Operation, RealRun, Record, Version
-from capray.replica.random_streams import Stream
+from capray.replica import Action, Stream
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import Pairs
 from capray.scenario.workload import LEADER, ScheduledRequest
@@ -195,6 +195,10 @@ class RealNetworkActor:
             self.links.remove(self.isolating_rules.pop(node))
         self._call("restart", nodes=[node for node in free if not self._is_down(node)])
 
+    def act(self, nodes: Sequence[int], action: Action, is_end: bool = False) -> None:
+        """Begin an action on `nodes`, or undo the action if its duration is over."""
+        self._call("end_action" if is_end else "act", action, nodes=nodes)
+
     # ---- internals -------------------------------------------------------------------------------
     def _is_down(self, node: int) -> bool:
         return bool(self.holds[node, "crashed"] or self.holds[node, "host lost"])
@@ -229,6 +233,8 @@ class RealNetworkActor:
         keys = [f"k{number}" for number in range(scenario.workload.keys)]
         keys += [request.key for request in scenario.requests]
         errors = {node: each.log_error for node, each in enumerate(results) if each.log_error}
+        for started in self.faults:
+            started.note_finished_actions([it for result in results for it in result.actions])
         return Record(
             policy=scenario.policy,
             nodes=scenario.nodes,

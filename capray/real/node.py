@@ -28,6 +28,7 @@ from capray.real.plan import TrialPlan
 from capray.real.replica_log import ReplicaLog
 from capray.real.server_processes import ServerProcesses
 from capray.record.record import Operation, Version
+from capray.replica import Action
 from capray.simulation.nodes.client import Client, request_schedule
 
 POLL_INTERVAL_S = 0.1
@@ -48,6 +49,8 @@ class NodeResult(NamedTuple):
     max_lag_us: int
     server_log: str
     log_error: str = ""  # Why the log of a replica that no fault has crashed could not be read.
+    # The time at which each action finished, and the reason if it was refused, by fault.
+    actions: tuple[tuple[int, int, str], ...] = ()
 
 
 class NodeActor:
@@ -89,6 +92,8 @@ class Node:
         self.operator: asyncio.Task[None] | None = None  # The task of `Database.operate`.
         self.origin_s = 0.0  # The reading of the monotonic clock at the trial's time 0.
         self.max_lag_us = 0
+        self.open_actions: set[int] = set()  # The faults whose actions have not finished.
+        self.actions: list[tuple[int, int, str]] = []
 
     def now_us(self) -> int:
         """Return the microseconds since the start of the trial."""
@@ -200,6 +205,8 @@ class Node:
         self.role = None
         self._stop_operator()
         self.servers.kill()
+        for fault in list(self.open_actions):
+            self._finish_action(fault)
         self.unpaused.set()  # A crash ends a pause.
         for attempt in self.attempts:  # A pending poll must not consume records that nobody sees.
             attempt.cancel()
@@ -231,6 +238,34 @@ class Node:
         self.servers.send_signal(signal.SIGCONT)
         self.unpaused.set()
         self._start_operator()
+
+    async def act(self, action: Action) -> None:
+        """Kill one process, or let the database begin an operator's action."""
+        self.open_actions.add(action.fault)
+        if self.outage:
+            self._finish_action(action.fault, "the node is down")
+        elif not action.process:
+            self._spawn(self._carry_out(action))
+        elif not self.servers.kill_one(self.database.process_commands[action.process]):
+            self._finish_action(action.fault, f"{action.process} is not running")
+
+    async def end_action(self, action: Action) -> None:
+        """Restart the process that `act` has killed, unless the whole node has crashed since."""
+        if action.process and action.fault in self.open_actions:
+            position = self.database.process_commands[action.process]
+            self.servers.restart_one(position, self.database.commands()[position])
+
+    async def _carry_out(self, action: Action) -> None:
+        try:
+            await self.database.on_action(action)
+        except Exception as error:  # noqa: BLE001 (Each client library has its own errors.)
+            self._finish_action(action.fault, describe_error(error))
+        self._finish_action(action.fault)
+
+    def _finish_action(self, fault: int, why: str = "") -> None:
+        if fault in self.open_actions:
+            self.open_actions.remove(fault)
+            self.actions.append((fault, self.now_us(), why))
 
     def _start_operator(self) -> None:
         self._stop_operator()
@@ -357,7 +392,9 @@ class Node:
             self.servers.note(f"this node's role or log could not be read at the end: {error}")
         has_log = self.has_replica and type(self.database).read_log is not Database.read_log
         observed = (history, self.log.versions, is_log_current, roles, self.max_lag_us)
-        return NodeResult(*observed, self.servers.read_log(), error if has_log else "")
+        return NodeResult(
+            *observed, self.servers.read_log(), error if has_log else "", tuple(self.actions)
+        )
 
     async def shut_down(self) -> None:
         """Kill the servers, so that they do not disturb the other clusters in the sandbox."""

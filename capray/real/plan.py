@@ -16,6 +16,7 @@ from capray.errors import InputError
 from capray.real import requirements
 from capray.real.database import Database, LogDatabase
 from capray.real.database_lookup import find_database
+from capray.replica.actions import FIRST_PROCESS
 from capray.replica.random_streams import Stream
 from capray.replica.user_modules import MAIN
 from capray.scenario.fault_kinds import World
@@ -93,9 +94,13 @@ def find_unsupported(scenario: Scenario, database: type[Database]) -> Iterator[s
     for name in scenario.given_settings:
         if name not in database.supported_settings:
             yield f"the setting {name.removesuffix('_us')}"
+    own = (*database.operator_actions, *database.process_commands)
+    supported = SUPPORTED_ACTIONS | {f"act {name}" for name in own}
     for fault in scenario.faults:
-        if fault.kind.startswith(f"{MAIN}:") or actions_of(fault, scenario) - SUPPORTED_ACTIONS:
+        if fault.kind.startswith(f"{MAIN}:") or actions_of(fault, scenario) - supported:
             yield f"the fault {fault.kind}"
+        if fault.shard is not None:
+            yield "a fault that names a shard"
         if fault.event:
             yield f"a fault that waits for the event {fault.event}"
     has_logs = issubclass(database, LogDatabase)
@@ -146,8 +151,11 @@ def needs_relay(scenario: Scenario) -> bool:
 
 
 def actions_of(fault: Fault, scenario: Scenario) -> set[str]:
-    """Return the methods of `World` that a fault calls, found by a rehearsal without effects."""
-    rehearsal = _Rehearsal(fault, scenario.nodes)
+    """Return the methods of `World` that a fault calls, found by a rehearsal without effects.
+
+    A call of `act` also gives the name of its process or its action, as in `act switchover`.
+    """
+    rehearsal = _Rehearsal(fault, scenario.nodes, scenario.policy_class.process_names)
     fault.what.begin(cast(World, rehearsal))
     fault.what.end(cast(World, rehearsal))
     return rehearsal.actions
@@ -156,11 +164,17 @@ def actions_of(fault: Fault, scenario: Scenario) -> set[str]:
 class _Rehearsal:
     """A `World` that only records the names of the methods that a fault calls."""
 
-    def __init__(self, fault: Fault, nodes: int) -> None:
+    def __init__(self, fault: Fault, nodes: int, processes: tuple[str, ...]) -> None:
+        self.processes = processes
         self.fault, self.nodes, self.leader, self.now = fault, nodes, 0, fault.at_us
         self.struck = tuple(max(node, 0) for node in fault.numbers) or (0,)
         self.stream = Stream(0, "fault", 0)
         self.actions: set[str] = set()
+
+    def act(self, *nodes: int, what: str, process: str = "") -> None:
+        self.actions.add(
+            f"act {self.processes[0] if process == FIRST_PROCESS else process or what}"
+        )
 
     def __getattr__(self, name: str) -> Callable[..., Any]:
         return lambda *_, **__: self.actions.add(name)

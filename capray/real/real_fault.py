@@ -1,7 +1,7 @@
 """Apply one fault of the schedule to real servers, and undo it when the fault ends.
 
-`RealFault` implements the methods `cut`, `crash`, `pause` and `worsen` of the `World` interface,
-which the simulation's `ActiveFault` implements in full. A built-in or custom kind of fault runs
+`RealFault` implements the methods `cut`, `crash`, `pause`, `act` and `worsen` of `World`, which
+the simulation's `ActiveFault` implements in full. A built-in or custom kind of fault runs
 unchanged if it calls only these methods. `plan.py` refuses other kinds, such as clock skew.
 """
 
@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Any, cast
 
 from capray.real.relay import Impairment, Relay
 from capray.record.record import FaultWindow
-from capray.replica.random_streams import Stream
+from capray.replica import Action, Stream
+from capray.replica.actions import FIRST_PROCESS
 from capray.scenario.fault_kinds import KINDS, World
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import (
@@ -79,6 +80,17 @@ class RealFault:
         """Remove this fault's rules from the network, and count the packets that they affected."""
         while self.rules:
             self._count(self.network.links.remove(self.rules.pop()))
+
+    def note_finished_actions(self, finished: list[tuple[int, int, str]]) -> None:
+        """End the window early if all nodes have finished their actions, and note any refusal.
+
+        Each entry of `finished` has a fault's index, a time and the reason for a refusal.
+        """
+        window, own = self.window, [(at, why) for index, at, why in finished if index == self.index]
+        if own and len(own) == len(window.nodes):
+            end = max(window.at, *(at for at, _ in own))
+            window.until = end if window.until is None else min(window.until, end)
+        window.note = next((why for _, why in own if why), window.note)
 
     def _apply(self, due_us: int) -> None:
         self.now, self.is_applied = due_us, True
@@ -149,6 +161,17 @@ class RealFault:
         """Stop the servers of `nodes` with SIGSTOP."""
         self.network.pause(nodes, self.index)
         self.undo_steps.append(partial(self.network.resume, nodes, self.index))
+        self._note_affected_nodes(nodes)
+
+    def act(self, *nodes: int, what: str, process: str = "") -> None:
+        """Let the database's driver carry out an action on `nodes`, or kill one process there."""
+        if process == FIRST_PROCESS:
+            process = self.network.scenario.policy_class.process_names[0]
+        if process:
+            self.window.process = process
+        action = Action(what, process, self.index)
+        self.network.act(nodes, action)
+        self.undo_steps.append(partial(self.network.act, nodes, action, True))
         self._note_affected_nodes(nodes)
 
     def worsen(self, where: str, **effects: Any) -> None:

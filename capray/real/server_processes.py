@@ -71,6 +71,21 @@ class ServerProcesses:
                 for command in commands
             ]
 
+    def kill_one(self, position: int) -> bool:
+        """Kill the server at `position` with SIGKILL, and return whether it was running."""
+        if position >= len(self.processes) or self.processes[position].poll() is not None:
+            return False
+        os.killpg(self.processes[position].pid, signal.SIGKILL)
+        self.processes[position].wait()
+        return True
+
+    def restart_one(self, position: int, command: Sequence[str]) -> None:
+        """Start the server at `position` again, unless it is running."""
+        servers = self.processes
+        if servers and servers[position].poll() is not None:
+            self.start([command])
+            servers[position], self.processes = self.processes[0], servers
+
     def run_once(self, command: Sequence[str]) -> int:
         """Run a command in the way of a server, wait until it ends, and return its exit code."""
         self.start([command])

@@ -1,8 +1,7 @@
 """Render a story as a static HTML table.
 
 Each row is an event of the story and each column is a database. A cell shows the client's result
-beside a picture of the nodes. The module also has the HTML skeleton that the gallery's static pages
-share.
+beside a picture of the nodes.
 """
 
 from __future__ import annotations
@@ -10,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from html import escape
 
-from capray import theme
+from capray.html_page import html_page
 from capray.play.animation.snapshot import has_locks
 from capray.play.player_page import read_web_asset
 from capray.play.site.machines_svg import machines_svg
@@ -25,19 +24,6 @@ from capray.play.site.story_events import (
 from capray.play.site.story_presentation import StoryPresentation, VariantGroup
 from capray.theme import ValueColours, format_duration
 
-PAGE = """<!doctype html>
-<html lang="en"><head><meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<meta http-equiv="Content-Security-Policy" content="{policy}">
-<title>{title}</title>{head}
-<style>{style}</style></head>
-<body>{body}{script}</body></html>
-"""
-# The Content-Security-Policy keeps a page from loading anything from other sites.
-POLICY = (
-    "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; "
-    "frame-src 'self'"
-)
 KEY = (
     "A circle is a machine (a node), with what it holds. ★ leads. "
     "The dashed line is the cut (a network partition)."
@@ -55,15 +41,8 @@ CELL = """
 
 
 def static_page(title: str, body: str, style: str = "", script: str = "", head: str = "") -> str:
-    """Wrap `body` in a self-contained HTML document with capray's colours and shared styles."""
-    return PAGE.format(
-        policy=POLICY,
-        title=escape(title),
-        head=head,
-        style=f"{theme.css()}\n{read_web_asset('static.css')}{read_web_asset('story.css')}{style}",
-        body=body,
-        script=f"<script>{script}</script>" if script else "",
-    )
+    """Wrap `body` in a self-contained HTML document that has the styles of the story tables."""
+    return html_page(title, body, read_web_asset("story.css") + style, script, head)
 
 
 def story_page(told: StoryPresentation) -> str:

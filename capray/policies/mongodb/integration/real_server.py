@@ -15,6 +15,7 @@ from functools import cached_property
 from typing import Any
 
 from capray.real import Database, LogEntry
+from capray.replica import Action
 
 PORT, REPLICA_SET = 27017, "capray"
 OPTIONS = (
@@ -33,6 +34,7 @@ class MongoDb(Database):
     programs = ("mongod",)
     install_hint = "`conda install conda-forge::mongodb`"
     libraries = ("pymongo",)
+    operator_actions = ("switchover",)
     supported_settings = (
         *("w", "read_concern", "read_preference", "retry_writes", "retry_reads"),
         *("election_timeout_us", "heartbeat_interval_us", "catch_up_timeout_us"),
@@ -82,6 +84,12 @@ class MongoDb(Database):
 
     async def write(self, key: str, value: str) -> None:
         await self._client.trial.kv.replace_one({"_id": key}, {"value": value})
+
+    async def on_action(self, action: Action) -> None:
+        """Run rs.stepDown() with its default of 60 s, and wait until this member knows a primary."""
+        await self._member.admin.command("replSetStepDown", 60)
+        while "primary" not in await self._member.admin.command("hello"):
+            await asyncio.sleep(0.05)
 
     async def role(self) -> str:
         hello = await self._member.admin.command("hello")

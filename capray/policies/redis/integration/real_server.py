@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import json
 from functools import cached_property
-from typing import Any
+from typing import Any, ClassVar
 
 from capray.real.database import ConnectionPool, Database, LogEntry, Rejected
 
@@ -45,6 +45,7 @@ class Redis(Database):
         "`sudo apt-get install redis-server` or `conda install conda-forge::redis-server`"
     )
     libraries = ("redis",)
+    process_commands: ClassVar = {"redis": 0}
     supported_settings = (
         *("primary", "down_after_us", "quorum", "failover_timeout_us", "parallel_syncs"),
         *("replica_priorities", "min_replicas_to_write", "min_replicas_max_lag_us", "appendonly"),
