@@ -14,6 +14,7 @@ from capray.commands.terminal.wrap_and_progress import columns, show_progress_li
 from capray.configs import describe
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable, build_fault_table
+from capray.configs.requirements import unmodelled_keys
 from capray.display_table import DisplayTable
 from capray.engines.engine import REAL, Engine
 from capray.errors import TrialsFailed, invalid_value
@@ -52,13 +53,10 @@ def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, A
         answer = describe.as_json(config, table, constraints) | {"violations": violations}
         print(json.dumps(answer | ({"real": real.as_json()} if real else {})))
     else:
-        lines = [
-            *_summary(config, table),
-            "",
-            *_table(table),
-            "",
-            *_wrap(" ".join(describe.footnotes(table))),
-        ]
+        lines = [*_wrap(describe.headline(table)), *_wrap(describe.warning(table))]
+        lines += ["", describe.title(config), "", *_table(table), ""]
+        lines += _wrap(" ".join([*describe.footnotes(table), *describe.caveats(table)]))
+        lines += _advice(table)
         lines += ["", *_real_table(real)] if real else []
         lines += ["", *_inputs(config, request.every_measure)]
         print("\n".join(lines if out is None else [*lines, "", f"Report: {out / PAGE}"]))
@@ -105,8 +103,8 @@ def _bullets(heading: str, sentences: Sequence[str]) -> list[str]:
     return lines
 
 
-def _summary(config: ClusterConfig, table: FaultTable) -> list[str]:
-    lines = _wrap(" ".join([describe.headline(table), *describe.caveats(table)]))
+def _advice(table: FaultTable) -> list[str]:
+    lines = []
     if sentence := describe.fix_sentence(table):
         lines += ["", *_wrap(sentence)]
     if table.fix:
@@ -114,7 +112,7 @@ def _summary(config: ClusterConfig, table: FaultTable) -> list[str]:
         details = _bullets("To apply the change:", describe.fix_steps(table))
         details += _bullets("Price of the change:", describe.fix_prices(table))
         lines += ["", *details] if details else []
-    return [*lines, "", describe.title(config)]
+    return lines
 
 
 def _table(table: FaultTable) -> list[str]:
@@ -132,17 +130,14 @@ def _table(table: FaultTable) -> list[str]:
 def _inputs(config: ClusterConfig, show_all: bool) -> list[str]:
     """Return the lines that say which keys were used, which were not, and what was assumed."""
     used = describe.used_settings(config)
-    lines = ["Settings used:" if used else "The files change no setting, so the defaults apply."]
+    lines = ["Settings used:" if used else "No setting was read, so the defaults apply."]
     aligned = DisplayTable([(pair, f"({source})") for pair, source in used], gaps=(2,)).text_lines()
     if any(len(line) > columns() for line in aligned):
         aligned = [line for pair, source in used for line in _wrap(f"  {pair} ({source})")]
     lines += aligned
-    if config.not_modelled:
-        lines += [
-            "Keys that matter but are not modelled:",
-            *_wrap("  " + ", ".join(config.not_modelled)),
-        ]
-    lines += _bullets("Assumptions:", config.notes)
+    if keys := unmodelled_keys(config):
+        lines += ["Keys that matter but are not modelled:", *_wrap("  " + ", ".join(keys))]
+    lines += _bullets("Assumptions:", describe.assumptions(config))
     if config.ignored and show_all:
         lines += ["Ignored keys:", *_wrap("  " + ", ".join(config.ignored))]
     elif config.ignored:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -13,7 +14,7 @@ from capray.configs.entries import Place as Place  # noqa: PLC0414
 ASSUMED_NODES = 3
 
 
-class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     """A cluster as its configuration files describe it, returned by the function `read_config`.
 
     A `ClusterConfig` holds no password, network address or verbatim line from the configuration
@@ -46,6 +47,11 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
         accepts_manual_promotion: Whether the user has accepted that a promotion by hand loses
             writes, so that conditions on lost writes apply only to the table.
         accepted_risks: The names of the risks outside the table that the user has accepted.
+        reasons: For a name in `unsafe` that is not simply a key without a model, a clause that says
+            why it leaves the answer unconfirmed.
+        peers: For a setting that several servers or topics have for themselves, all places that a
+            change must reach.
+        version: The version of the servers as far as the files give it, such as `[8, 0]`.
 
     >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
     >>> simulate(config.scenario(duration="1s"), seed=1).nodes
@@ -70,6 +76,9 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
     unlisted: int = 0
     accepts_manual_promotion: bool = False
     accepted_risks: list[str] = []
+    reasons: dict[str, str] = {}
+    peers: dict[str, list[Place]] = {}
+    version: list[int] = []
 
     def scenario(self, **fields: Any) -> dict[str, Any]:
         """Return a scenario for this cluster, as plain data that `simulate` takes.
@@ -98,6 +107,11 @@ class Draft:
         nodes: The number of nodes. It is 0 until the user or `set_nodes` has given it.
         overridden: The names of the settings that the user gives outside the files.
         unread: The names of files that configure the servers but were not read.
+        unread_settings: The settings whose keys the files mention at a place that was not read.
+        disputed_settings: The settings in which the servers differ.
+        applied: The entries that were converted to settings.
+        only_after_failover: The unsafe keys in which only the replicas differ from the primary.
+        placed_elsewhere: The settings whose `peers` the format has given, and not the servers.
 
     The other attributes become those of `ClusterConfig`.
     """
@@ -120,6 +134,14 @@ class Draft:
     nearest: str = ""
     fixed: list[str] = field(default_factory=list)
     external_nodes: list[int] = field(default_factory=list)
+    reasons: dict[str, str] = field(default_factory=dict)
+    peers: dict[str, list[Place]] = field(default_factory=dict)
+    version: tuple[int, ...] = ()
+    unread_settings: set[str] = field(default_factory=set)
+    disputed_settings: set[str] = field(default_factory=set)
+    applied: list[Entry] = field(default_factory=list)
+    only_after_failover: list[str] = field(default_factory=list)
+    placed_elsewhere: set[str] = field(default_factory=set)
 
     @property
     def entries(self) -> list[Entry]:
@@ -156,16 +178,32 @@ class Draft:
         for table in (self.settings, self.used, self.places):
             table.pop(setting, None)
 
-    def report(self, key: str, is_unsafe: bool = True) -> None:
-        """List a key as not modelled. It is unsafe if it can change whether writes are lost."""
+    def report(self, key: str, is_unsafe: bool = True, reason: str = "") -> None:
+        """List a key as not modelled. It is unsafe if it can change whether writes are lost.
+
+        `reason` is a clause as in `ClusterConfig.reasons`.
+        """
         self.not_modelled.append(key)
         if is_unsafe:
             self.unsafe.append(key)
+        if reason:
+            self.reasons.setdefault(key, reason)
 
-    def decide(self, clause: str, note: str = "") -> None:
-        """Record an assumption that decides the result, as a clause and in a longer note."""
+    def decide(self, clause: str, note: str = "", lacking: Sequence[str] = ()) -> None:
+        """Record an assumption that decides the result, as a clause and in a longer note.
+
+        `lacking` lists the settings of which the note says that the files lack them. The note is
+        left out if the files mention one of them.
+        """
         self.deciding.append(clause)
-        self.notes.append(note or f"It is assumed that {clause}.")
+        is_true = note and self.unread_settings.isdisjoint(lacking)
+        self.notes.append(note if is_true else f"It is assumed that {clause}.")
+
+    def ignore_replicas(self) -> None:
+        """Withdraw the keys in which only the replicas differ, because none is ever promoted."""
+        for key in self.only_after_failover:
+            self.unsafe = [other for other in self.unsafe if other != key]
+            self.not_modelled = [other for other in self.not_modelled if other != key]
 
     def add_external_node(self) -> int:
         """Add a node for a service outside the cluster, and return the node's number."""

@@ -20,6 +20,11 @@ from capray.theme import format_duration, join_names, policy_name
 
 HEADINGS = (("Write outage", "(RTO)"), ("Writes lost", "(RPO)"), ("Stale", "reads"))
 WHOLE_FAULT = "until it ends"
+CHECKS = {
+    "passed": "Pasted into a copy of your files, these lines gave the same settings.",
+    "untested": "Not all of these lines can be tested on your files, so check them before use.",
+    "failed": "capray found no lines that give your files these settings, so make the change yourself.",
+}
 
 
 def title(config: ClusterConfig) -> str:
@@ -30,7 +35,10 @@ def title(config: ClusterConfig) -> str:
 
 # ---- the summary ---------------------------------------------------------------------------------
 def headline(table: FaultTable) -> str:
-    """Return one sentence on the most harmful fault, with the assumptions that decide the result."""
+    """Return one sentence on the most harmful fault, with one assumption that decides it.
+
+    That is the last assumption, because a format ends with those on clients and on failover.
+    """
     worst, config, is_safe = table.worst, table.config, not _why_loss_is_unknown(table, table.rows)
     if any(worst.outcome):
         level = f" at consistency level {worst.level}" if worst.level else ""
@@ -42,11 +50,22 @@ def headline(table: FaultTable) -> str:
             harms.append("causes a stale read")
         result = f"none of these faults {join_names(harms, 'or')}"
     if config and config.deciding:
-        clauses = [f"that {clause}" for clause in config.deciding]
-        result = f"assuming {join_names(clauses)}: {result}"
-    if config and config.nearest:
-        return f"{config.nearest}; {result}."
+        result += f", assuming that {config.deciding[-1]}"
     return f"{_capitalize(result)}."
+
+
+def assumptions(config: ClusterConfig) -> list[str]:
+    """Return the nearest model and the assumptions as sentences, without the headline's own."""
+    stated = [f"It is assumed that {clause}." for clause in config.deciding[-1:]]
+    notes = [note for note in config.notes if note not in stated]
+    return [f"{config.nearest}.", *notes] if config.nearest else notes
+
+
+def warning(table: FaultTable) -> str:
+    """Return the sentence on why the headline is unconfirmed, or "" if nothing is in doubt."""
+    reason = _why_loss_is_unknown(table, table.rows)
+    more = "more " if table.worst.outcome.lost_us else ""
+    return reason and f"Whether {more}writes are lost is unknown, because {reason}."
 
 
 def _harm(row: FaultRow, is_safe: bool) -> str:
@@ -75,11 +94,8 @@ def _why_loss_is_unknown(table: FaultTable, rows: Sequence[FaultRow]) -> str:
 
 
 def caveats(table: FaultTable) -> list[str]:
-    """Return the sentences that belong after the headline, because it would mislead without them."""
+    """Return the sentences on what the cells of the table do not show."""
     sentences = []
-    if reason := _why_loss_is_unknown(table, table.rows):
-        more = "more " if table.worst.outcome.lost_us else ""
-        sentences.append(f"Whether {more}writes are lost is unknown, because {reason}.")
     both = [row for row in table.rows if row.has("both_sides_acknowledge")]
     if both:
         names = dict.fromkeys(row.fault.name for row in both if not row.fault.is_short)
@@ -104,7 +120,13 @@ def _describe_manual_promotion(table: FaultTable) -> str:
     lost_us = table.manual_promotion_loss_us
     if lost_us is None or (not lost_us and describe_unsafe_keys(table.config)):
         return ""
-    leader, follower = leader_word(table.scenario), advice_of(table.scenario.policy).follower
+    advice = advice_of(table.scenario.policy)
+    leader, follower = leader_word(table.scenario), advice.follower
+    if not lost_us and advice.fails_over_without_writes(table.scenario.policy_settings):
+        return (
+            f"A {follower} may be elected during the fault, but it acknowledges no write while too "
+            "few members with data are reachable."
+        )
     if not lost_us:
         return (
             f"No failover happens during the fault. An isolated {leader} acknowledges no write in "
@@ -126,7 +148,7 @@ def fix_sentence(table: FaultTable) -> str:
         if not any(table.worst.outcome):
             return ""
         return "None of the usual changes of settings improved this result without a worse harm."
-    mended = next(row for row in table.fix.rows if row.fault == table.worst.fault)
+    mended = next(row for row in table.fix.rows if row.fault.name == table.worst.fault.name)
     remaining = worst_row(table.fix.rows)
     loss = "simulated loss" if describe_unsafe_keys(table.config) else "loss"
     if remaining.outcome.lost_us:
@@ -135,7 +157,11 @@ def fix_sentence(table: FaultTable) -> str:
         effect = f"prevents the {loss}"
     elif not table.worst.outcome.outage_us:
         share = mended.outcome.stale_share
-        effect = f"reduces stale reads to {_format_share(share)}" if share else "prevents them"
+        effect = (
+            f"reduces stale reads to {_format_share(share)}"
+            if share
+            else "prevents the stale reads"
+        )
     elif mended.outcome.outage_us:
         effect = f"shortens that outage to {format_duration(mended.outcome.outage_us)}"
     else:
@@ -143,7 +169,7 @@ def fix_sentence(table: FaultTable) -> str:
     longest = max(table.fix.rows, key=lambda row: row.outcome.outage_us)
     cost = ""
     if longest.lasts_whole_fault or longest.outlasts_trial:
-        before = [row for row in table.rows if row.fault == longest.fault]
+        before = [row for row in table.rows if row.fault.name == longest.fault.name]
         word = "still" if all(row.lasts_whole_fault for row in before) else "then"
         cost = f" If {longest.fault.name}, writes {word} fail {_describe_outage(longest)}."
     elif longest.outcome.outage_us and not effect.endswith(
@@ -155,7 +181,7 @@ def fix_sentence(table: FaultTable) -> str:
     if table.fix.scenario and table.worst.outcome.lost_us and not remaining.outcome.lost_us:
         after = table._replace(scenario=table.fix.scenario)
         cost = f"{cost} {_describe_risk(after, POWER_FAILURE)}".rstrip()
-    return f"The change below {effect}, as a rerun of every fault confirmed.{cost}"
+    return f"The change below {effect} in a rerun of every fault.{cost} {CHECKS[table.fix.check]}"
 
 
 def fix_lines(fix: Fix) -> list[str]:
@@ -250,6 +276,10 @@ def footnotes(table: FaultTable) -> list[str]:
         f"Crashes (of the whole host) and partitions last {length} unless the row gives a time.",
         f"Each cell shows {basis}.",
     ]
+    if any(row.other_trials for row in table.rows):
+        notes.append(
+            f"Each kind of {advice_of(table.scenario.policy).follower} is tried that often."
+        )
     if any(row.lasts_whole_fault and not row.outlasts_trial for row in table.rows):
         notes.append(f'"{WHOLE_FAULT.capitalize()}" means that writes resume only after the fault.')
     if any(row.outlasts_trial for row in table.rows):
@@ -259,7 +289,9 @@ def footnotes(table: FaultTable) -> list[str]:
     rows = [*table.rows, *(table.fix.rows if table.fix else ())]
     if missing := [n for row in rows for n in map(row.count_unmeasured, MEASURED_BY) if n]:
         some = str(max(missing)) if min(missing) == max(missing) else f"up to {max(missing)}"
-        notes.append(f"A star marks a cell for which {some} of {count} trials gave no value.")
+        notes.append(
+            f"A star marks a cell for which {some} of {max(len(row.all_trials) for row in rows)} trials gave no value."
+        )
     advice = advice_of(table.scenario.policy)
     return [*notes, *filter(None, [advice.describe_disabled_syncs(table.scenario.policy_settings)])]
 
@@ -269,9 +301,16 @@ def used_settings(config: ClusterConfig) -> list[tuple[str, str]]:
     "derived".
     """
     return [
-        (f"{name} = {format_value(value)}", config.used.get(name, "derived"))
+        (f"{name} = {_format_setting(name, value)}", config.used.get(name, "derived"))
         for name, value in config.settings.items()
     ]
+
+
+def _format_setting(name: str, value: object) -> str:
+    """Format a value so that the numbers of nodes do not read as a count."""
+    if not (isinstance(value, list) and value) or name == "priorities":
+        return format_value(value)
+    return f"{'nodes' if len(value) > 1 else 'node'} {join_names(list(map(str, value)))}"
 
 
 def unlisted_keys(config: ClusterConfig) -> str:
@@ -288,6 +327,7 @@ def as_json(
     fix = table.fix and {
         "settings": table.fix.settings,
         "lines": table.fix.lines,
+        "lines_check": table.fix.check,
         "prices": fix_prices(table),
         "steps": fix_steps(table),
         "faults": list(map(_row_as_json, table.fix.rows)),
@@ -296,7 +336,7 @@ def as_json(
         **msgspec.json.decode(msgspec.json.encode(config)),
         "faults": list(map(_row_as_json, table.rows)),
         "manual_promotion_loss_us": table.manual_promotion_loss_us,
-        "summary": " ".join([headline(table), *caveats(table)]),
+        "summary": " ".join(filter(None, [headline(table), warning(table), *caveats(table)])),
         "fix": fix,
         "violations": table.violations(constraints),
     }
@@ -306,7 +346,7 @@ def _row_as_json(row: FaultRow) -> dict[str, Any]:
     def worst(value: float, metric: str) -> float | None:
         return None if row.count_unmeasured(metric) and not value else value
 
-    lost_writes = max(trial.get("lost_writes") or 0 for trial in row.trials.values())
+    lost_writes = max(trial.get("lost_writes") or 0 for trial in row.all_trials)
     return {
         "name": row.fault.name,
         "consistency": row.level or None,
@@ -321,6 +361,6 @@ def _row_as_json(row: FaultRow) -> dict[str, Any]:
         "both_sides_write": row.is_split_brain,
         "both_sides_acknowledge": row.has("both_sides_acknowledge"),
         "worst_seed": row.worst_seed,
-        "trials": len(row.trials),
+        "trials": len(row.all_trials),
         "trials_without_value": {name: row.count_unmeasured(name) for name in MEASURED_BY},
     }

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
+from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
@@ -34,6 +35,7 @@ class Place(msgspec.Struct, frozen=True):
         resource: The kind of the Kubernetes resource, if the document is one.
         values: The YAML to write for each of capray's values, if the key does not take the
             product's own spelling.
+        name: The name of the Kubernetes resource, if the document is one.
     """
 
     file: str
@@ -42,6 +44,7 @@ class Place(msgspec.Struct, frozen=True):
     key: str = ""
     resource: str = ""
     values: dict[str, str] = {}
+    name: str = ""
 
 
 class Entry(NamedTuple):
@@ -97,6 +100,9 @@ class Section:
         unsafe: Keys of an operator or a chart that are not modelled and can cause lost writes.
         deciding: Assumptions that decide the result, as in `ClusterConfig.deciding`.
         notes: Other assumptions, as sentences.
+        inactive: Texts from the files whose keys the parser has understood to have no effect.
+        path: The file that the user named and from which the section comes.
+        pod: A name that the containers of one Kubernetes pod share.
     """
 
     entries: list[Entry] = field(default_factory=list)
@@ -114,6 +120,9 @@ class Section:
     unsafe: list[str] = field(default_factory=list)
     deciding: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    inactive: list[str] = field(default_factory=list)
+    path: Path | None = None
+    pod: str = ""
 
 
 @lru_cache(maxsize=4096)

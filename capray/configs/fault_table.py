@@ -62,7 +62,7 @@ class FaultTable(NamedTuple):
         has_follower = len(self.scenario.placement("k0")) > 1
         if not (row and has_follower and advice_of(self.scenario.policy).has_manual_promotion):
             return None
-        periods = [trial["write_time_by_side_us"] for trial in row.trials.values()]
+        periods = [trial["write_time_by_side_us"] for trial in row.all_trials]
         return None if any(rest for _, rest in periods) else max(own for own, _ in periods)
 
     @property
@@ -94,9 +94,9 @@ class FaultTable(NamedTuple):
         unknown: dict[str, list[str]] = {}
         for row in self.rows:
             name = f"{row.fault.name} (at {row.level})" if row.level else row.fault.name
-            if any(map(constraint.is_violated_by, row.trials.values())):
+            if any(map(constraint.is_violated_by, row.all_trials)):
                 violated.append(name)
-            elif reason := max(map(constraint.why_unknown, row.trials.values())):
+            elif reason := max(map(constraint.why_unknown, row.all_trials)):
                 unknown.setdefault(reason, []).append(name)
             elif constraint.measure.startswith("lost_write") and row.has("loses_all_writes"):
                 unknown.setdefault("every earlier write is lost", []).append(name)

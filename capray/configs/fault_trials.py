@@ -8,16 +8,17 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 from capray.configs.advice import Settings
-from capray.configs.usual_faults import SECOND_US, UsualFault
+from capray.configs.usual_faults import UsualFault
 from capray.engines.engine import Engine
 from capray.errors import InputWarning, TrialFailure, TrialsFailed
 from capray.measures.measure import measure
 from capray.plain_data import Raw
 from capray.record.record import Operation, Record
+from capray.replica import SECOND
 from capray.scenario.scenario import Scenario, from_dict
 
 # A shorter time without a write is only the distance between two requests.
-LEAST_OUTAGE_US = 2 * SECOND_US
+LEAST_OUTAGE_US = 2 * SECOND
 Progress = Callable[[str, int, int], None]  # the stage, the finished trials and all its trials
 # The metric that a trial needs for each field of `Outcome`.
 MEASURED_BY = ("lost_writes", "gap_write_us", "stale_share_ordered")
@@ -39,16 +40,26 @@ class Outcome(NamedTuple):
 
 
 class FaultRow(NamedTuple):
-    """One fault under one variant of the client settings, with the metrics of each seed."""
+    """One fault under one variant of the client settings, with the metrics of each seed.
+
+    If the fault can strike nodes of several roles, `fault` and `trials` are those of the role with
+    the worst outcome, and `other_trials` has the metrics of the other roles.
+    """
 
     fault: UsualFault
     level: str
     trials: dict[int, dict[str, Any]]
+    other_trials: tuple[dict[str, Any], ...] = ()
+
+    @property
+    def all_trials(self) -> list[dict[str, Any]]:
+        """The metrics of every seed and every role."""
+        return [*self.trials.values(), *self.other_trials]
 
     @property
     def outcome(self) -> Outcome:
         """The worst value of each column over the seeds that have a value."""
-        return Outcome(*map(max, zip(*map(outcome_of, self.trials.values()))))
+        return Outcome(*map(max, zip(*map(outcome_of, self.all_trials))))
 
     @property
     def worst_seed(self) -> int:
@@ -60,7 +71,7 @@ class FaultRow(NamedTuple):
 
         A short fault ends before most clusters react, so its outage is better given as a duration.
         """
-        stalled = any(not trial["writes_resume"] for trial in self.trials.values())
+        stalled = any(not trial["writes_resume"] for trial in self.all_trials)
         return stalled and self.outcome.outage_us > 0 and not self.fault.is_short
 
     @property
@@ -68,7 +79,7 @@ class FaultRow(NamedTuple):
         """Whether a trial ended during its longest write outage, which is therefore a minimum."""
         return any(
             0 < outcome_of(trial).outage_us <= trial.get("time_since_last_write_us", 0)
-            for trial in self.trials.values()
+            for trial in self.all_trials
         )
 
     @property
@@ -77,11 +88,11 @@ class FaultRow(NamedTuple):
 
     def has(self, flag: str) -> bool:
         """Return whether any trial has one of the flags of `measure_fault_trial`."""
-        return any(trial.get(flag) for trial in self.trials.values())
+        return any(trial.get(flag) for trial in self.all_trials)
 
     def count_unmeasured(self, metric: str) -> int:
         """Return the number of trials that have no value for a metric."""
-        return sum(trial.get(metric) is None for trial in self.trials.values())
+        return sum(trial.get(metric) is None for trial in self.all_trials)
 
 
 def worst_row(rows: Sequence[FaultRow]) -> FaultRow:
@@ -182,13 +193,20 @@ class FaultRunner(NamedTuple):
 
         Raises TrialsFailed if a trial raises an error.
         """
-        rows = [row._replace(trials={seed: {} for seed in seeds}) for row, _, seeds in wanted]
+        by_role = [
+            [
+                FaultRow(one, row.level, {seed: {} for seed in seeds})
+                for one in row.fault.for_each_role()
+            ]
+            for row, _, seeds in wanted
+        ]
         places: list[tuple[FaultRow, int]] = []
         jobs: list[tuple[int, Scenario, int]] = []
-        for row, (_, settings, seeds) in zip(rows, wanted):
-            scenario = self.scenario({**self.levels.get(row.level, {}), **settings}, row.fault)
-            jobs += [(len(jobs) + n, scenario, seed) for n, seed in enumerate(seeds)]
-            places += [(row, seed) for seed in seeds]
+        for rows, (_, settings, seeds) in zip(by_role, wanted):
+            for row in rows:
+                scenario = self.scenario({**self.levels.get(row.level, {}), **settings}, row.fault)
+                jobs += [(len(jobs) + n, scenario, seed) for n, seed in enumerate(seeds)]
+                places += [(row, seed) for seed in seeds]
         self.progress(stage, 0, len(jobs))
         results = self.engine.run_on_all_cores(jobs, measure_fault_trial)
         for done, (number, metrics, _) in enumerate(results, 1):
@@ -197,4 +215,10 @@ class FaultRunner(NamedTuple):
                 raise TrialsFailed(f"the trial in which {row.fault.name} failed: {metrics.reason}")
             row.trials[seed] = metrics
             self.progress(stage, done, len(jobs))
-        return rows
+        return list(map(_merge_roles, by_role))
+
+
+def _merge_roles(rows: Sequence[FaultRow]) -> FaultRow:
+    worst = worst_row(rows)
+    others = (trial for row in rows if row is not worst for trial in row.trials.values())
+    return worst._replace(other_trials=tuple(others))

@@ -93,6 +93,12 @@ class ConfigFormat:
         spell: A function that rewrites a value from the database's spelling to the usual one. It
             can raise UnreadableValue or UnmodelledValue, or return None to select the default.
         complete: The function that finally sets the nodes, roles and defaults.
+        dump: The command that prints the settings of a running server, which a refusal suggests.
+        server_files: The files of `FILES` of which each server has its own, with the main one first.
+        identity: The keys whose values differ between the files of any two servers.
+        is_replica: A function that returns whether a server's entries make it start as a replica.
+        uses: A function that returns whether the server with these sections acts on a setting. By
+            default, every server acts on every setting of `server_files`.
     """
 
     names: str
@@ -123,6 +129,11 @@ class ConfigFormat:
     ignores: Callable[[Entry, Section, str], str] | None = None
     spell: Callable[[ConfigKey, str], str | None] | None = None
     complete: Callable[[Draft], None] = complete_plain
+    dump: str = ""
+    server_files: tuple[str, ...] = ()
+    identity: tuple[str, ...] = ()
+    is_replica: Callable[[Sequence[Entry]], bool] | None = None
+    uses: Callable[[Draft, Sequence[Section], str], bool] | None = None
 
     @cached_property
     def _prefix(self) -> re.Pattern[str]:

@@ -10,8 +10,9 @@ from capray.configs import describe
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable
 from capray.configs.fault_trials import FaultRow
+from capray.configs.requirements import unmodelled_keys
 from capray.display_table import DisplayTable, TableCell, TableRow
-from capray.play.site.story_page import static_page
+from capray.html_page import html_page
 from capray.theme import make_units_nonbreaking
 
 if TYPE_CHECKING:
@@ -38,10 +39,11 @@ def render_page(
     parts = [
         f'<p class="faint">{escape(describe.title(config))}</p>',
         f"<h1>{_text(describe.headline(table))}</h1>",
-        *(f"<p>{_text(sentence)}</p>" for sentence in describe.caveats(table)),
+        *(f"<p>{_text(sentence)}</p>" for sentence in [describe.warning(table)] if sentence),
         *(f"<p><b>The requirement {_text(violation)}.</b></p>" for violation in violations),
         _table(table.rows, table.worst, config),
         f'<p class="faint">{_text(" ".join(describe.footnotes(table)))}</p>',
+        *(f"<p>{_text(sentence)}</p>" for sentence in describe.caveats(table)),
     ]
     if real:
         parts.append(_real_section(real))
@@ -58,8 +60,8 @@ def render_page(
         ]
     lists = {
         "Settings used": [f"{pair} ({source})" for pair, source in describe.used_settings(config)],
-        "Keys that matter but are not modelled": config.not_modelled,
-        "Assumptions": config.notes,
+        "Keys that matter but are not modelled": unmodelled_keys(config),
+        "Assumptions": describe.assumptions(config),
     }
     parts += [_list(f"<h2>{heading}</h2>", items) for heading, items in lists.items()]
     if config.ignored:
@@ -67,7 +69,7 @@ def render_page(
         parts.append(f"<details>{summary}<p>{escape(', '.join(config.ignored))}</p></details>")
     if unlisted := describe.unlisted_keys(config):
         parts.append(f'<p class="faint">{escape(unlisted)}</p>')
-    return static_page(f"Faults in {describe.title(config)}", "\n".join(parts), STYLE)
+    return html_page(f"Faults in {describe.title(config)}", "\n".join(parts), STYLE)
 
 
 def _real_section(real: RealFaultTable) -> str:

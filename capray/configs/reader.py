@@ -2,7 +2,9 @@
 
 The reader parses the files into sections, and `reading/selection.py` selects one product or refuses the
 files. The product's `ConfigFormat` then prepares the sections, `reading/conversion.py` converts
-their keys, and the format adds the nodes, the roles and the defaults.
+their keys, and the format adds the nodes, the roles and the defaults. Two checks keep the answer
+from resting on a guess: `reading/servers.py` compares the servers, and `reading/mentions.py` searches
+the raw text for keys that no parser has read.
 """
 
 from __future__ import annotations
@@ -13,14 +15,18 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from capray.configs.cluster import ClusterConfig, Draft
-from capray.configs.entries import Place, Section
+from capray.configs.entries import Entry, Place, Section
+from capray.configs.parsing.containers import UNSEEN_SETTINGS
 from capray.configs.parsing.loader import Loader
 from capray.configs.parsing.parse_file import parse_files
 from capray.configs.products import formats
 from capray.configs.reading.conversion import convert_entries, list_other_keys
+from capray.configs.reading.mentions import count_explanations, report_unread_mentions
 from capray.configs.reading.selection import select_product
+from capray.configs.reading.servers import compare_servers, keep_one_server_per_pod
 from capray.configs.set_options import scenario_settings_as_pairs, translate_set_options
-from capray.configs.topology import keep_largest_cluster
+from capray.configs.source import Source, with_source
+from capray.configs.topology import image_version, keep_largest_cluster
 from capray.errors import InputError, invalid_value
 from capray.policies.common.render_config_files import format_value
 from capray.scenario.scenario import MAX_NODES
@@ -81,27 +87,33 @@ def read_cluster(
         raise invalid_value("nodes", nodes, f"a whole number from 1 to {MAX_NODES}")
     if policy is not None and not (isinstance(policy, str) and policy in formats()):
         raise invalid_value("policy", policy, f"one of {', '.join(formats())} with --config")
-    loaders = [Loader(path) for path in paths]
+    return _read(paths, policy, nodes, set_options, scenario_settings or {}, {})
+
+
+def _read(
+    paths: Sequence[Path],
+    policy: str | None,
+    nodes: int | None,
+    set_options: Sequence[str],
+    scenario_settings: Mapping[str, Any],
+    overlay: Mapping[Path, str],
+) -> ClusterConfig:
+    loaders = [Loader(path, overlay) for path in paths]
     found = parse_files(loaders, policy or "")
     sections = [section for own in found.values() for section in own]
     if sum(section.nodes for section in sections) > MAX_NODES:
         raise loaders[-1].refusal(f"it starts more than {MAX_NODES} servers")
     policy, notes = select_product(found, policy)
-    given = [*scenario_settings_as_pairs(policy, scenario_settings or {}), *set_options]
+    given = [*scenario_settings_as_pairs(policy, scenario_settings), *set_options]
     pairs = [pair.partition("=") for pair in translate_set_options(policy, given)]
     overrides = {name.replace("-", "_"): value for name, _, value in pairs if "." not in name}
     draft = _start_draft(policy, sections, nodes or 0, overrides)
-    if prepare := formats()[policy].prepare:
-        prepare(draft)
-    keep_largest_cluster(draft)
-    _adopt_remarks(draft, loaders)
-    others = convert_entries(policy, draft)
-    formats()[policy].complete(draft)
+    others = _complete_draft(policy, draft, loaders)
     draft.used |= {name.removesuffix("_us"): "override" for name in overrides}
     own = {name: value for name, value in draft.settings.items() if name not in draft.overridden}
     ignored, unlisted = list_other_keys(policy, draft, others)
     notes = [*draft.notes, *notes, *(note for loader in loaders for note in loader.notes)]
-    return ClusterConfig(
+    config = ClusterConfig(
         policy=policy,
         nodes=draft.nodes,
         settings=own | overrides,
@@ -113,21 +125,59 @@ def read_cluster(
         places=draft.places,
         homes=_homes(draft.sections),
         unsafe=sorted(set(draft.unsafe)),
-        deciding=list(dict.fromkeys(draft.deciding)),
+        # The routine assumption about images goes first, because the headline states the last.
+        deciding=sorted(dict.fromkeys(draft.deciding), key=lambda text: text != UNSEEN_SETTINGS),
         nearest=draft.nearest,
         fixed=draft.fixed,
         external_nodes=draft.external_nodes,
         unlisted=unlisted,
+        reasons={key: reason for key, reason in draft.reasons.items() if key in draft.unsafe},
+        peers=draft.peers,
+        version=list(draft.version),
     )
+    texts = {path: text for loader in loaders for path, (_, text) in loader.texts.items()}
+    unread, disputed = frozenset(draft.unread_settings), frozenset(draft.disputed_settings)
+    source = Source(list(paths), texts, nodes, overrides, unread, disputed)
+    return with_source(config, source)
+
+
+def read_edited(policy: str, source: Source) -> ClusterConfig:
+    """Read the texts of a `Source` in place of its files. Raises InputError as `read_config` does."""
+    options = [f"{name}={value}" for name, value in source.overrides.items()]
+    config = _read(source.paths, policy, source.nodes, options, {}, source.texts)
+    require_readable(config)
+    return config
+
+
+def _complete_draft(policy: str, draft: Draft, loaders: Sequence[Loader]) -> list[Entry]:
+    """Turn the draft's sections into nodes and settings, and return the entries of no concern."""
+    product = formats()[policy]
+    inactive = [text for section in draft.sections for text in section.inactive]
+    explained = count_explanations(policy, draft)
+    if product.prepare:
+        product.prepare(draft)
+    explained |= count_explanations(policy, draft)  # A format can find keys inside of values.
+    keep_largest_cluster(draft)
+    keep_one_server_per_pod(policy, draft)
+    _adopt_remarks(draft, loaders)
+    compare_servers(policy, draft)
+    others = convert_entries(policy, draft)
+    inactive += [text for loader in loaders for text in loader.inactive]
+    report_unread_mentions(policy, draft, loaders, explained, inactive)
+    draft.version = image_version(draft)
+    product.complete(draft)
+    return others
 
 
 def require_readable(config: ClusterConfig) -> None:
     """Raise InputError if a needed key has no usable value. The message names only the keys."""
     if config.unreadable:
         first = config.unreadable[0].replace("priority", "priorities")
+        dump = formats()[config.policy].dump
         raise InputError(
             f"config: the value of {', '.join(config.unreadable)} is an unresolved placeholder or "
-            f"is not valid. Give the value with --set {first}=VALUE"
+            f"is not valid. Give the value with --set {first}=VALUE, or pass the rendered file"
+            + (dump and f" or the output of {dump}")
         )
 
 
@@ -172,15 +222,14 @@ def _adopt_remarks(draft: Draft, loaders: Sequence[Loader]) -> None:
     if not draft.nodes and any(server.is_guessed for server in draft.servers):
         count = len(draft.servers)
         draft.decide(f"{count} of the containers {'run' if count > 1 else 'runs'} a server")
-    if unread := _unread_names(draft, loaders):
-        draft.decide(
-            "the configuration that was not read changes no setting",
-            f"The servers use configuration that was not read ({', '.join(sorted(unread))}). Pass "
-            "its files with --config.",
-        )
-    draft.unread = [*sorted(unread), *(name for loader in loaders for name in loader.unread)]
-    for name in draft.unread:
-        draft.report(name)
+    unread = sorted(_unread_names(draft, loaders))
+    for name in unread:
+        reason = f"the servers use {name}, which may hold settings and was not given with --config"
+        draft.report(name, reason=reason)
+    for loader in loaders:
+        for directive in loader.unread:
+            draft.report(directive, reason=f"the file of an {directive} was not read")
+    draft.unread = [*unread, *(name for loader in loaders for name in loader.unread)]
 
 
 def _unread_names(draft: Draft, loaders: Sequence[Loader]) -> set[str]:

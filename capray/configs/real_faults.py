@@ -40,6 +40,7 @@ from capray.real.database_lookup import find_database
 from capray.real.engine import RealEngine
 from capray.real.stored_records import real_columns
 from capray.record.record import Record
+from capray.scenario.fault_kinds import kind_named
 from capray.scenario.parse_settings import field_name
 from capray.scenario.scenario import Scenario
 
@@ -178,7 +179,9 @@ class RealFaultRun:
         own_nodes = msgspec.structs.replace(config, external_nodes=[])
         self.runner, rows = plan_fault_rows(raw, engine, progress, own_nodes)
         # With its files in memory, a real cluster would survive every power failure.
-        self.rows = [row for row in rows if not _is_power_failure(row, raw["nodes"])]
+        rows = [row for row in rows if not _is_power_failure(row, raw["nodes"])]
+        # A real trial strikes one node, so the simulations beside it strike only that role too.
+        self.rows = [row._replace(fault=row.fault._replace(variants=())) for row in rows]
         names = {row.fault.name for row in self.rows}
         self.skipped = [*dict.fromkeys(r.fault.name for r in all_rows if r.fault.name not in names)]
         self.jobs = [
@@ -224,7 +227,9 @@ def find_unapplied_settings(scenario: Scenario, where: EngineConfig) -> Iterator
 
 def _is_power_failure(row: FaultRow, nodes: int) -> bool:
     fault = row.fault.fault
-    return fault.get("kind") == "crash-host" and len(fault["nodes"]) == nodes > 1
+    return (
+        kind_named(fault.get("kind", "")).loses_unsynced_writes and len(fault["nodes"]) == nodes > 1
+    )
 
 
 def _measure_real_trial(scenario: Scenario, record: Record) -> dict[str, Any]:

@@ -11,10 +11,9 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 
-import msgspec
-
 from capray.configs.cluster import ClusterConfig
 from capray.configs.entries import normalize
+from capray.configs.source import replace_fields
 from capray.errors import warn_input
 from capray.theme import join_names
 
@@ -32,7 +31,7 @@ def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> Cluste
     been removed from the files or has been modelled.
     """
     risks = [risk for risk in RISKS if risk in (*config.accepted_risks, *keys)]
-    config = msgspec.structs.replace(
+    config = replace_fields(
         config,
         accepted_risks=risks,
         accepts_manual_promotion=config.accepts_manual_promotion or MANUAL_PROMOTION in risks,
@@ -48,20 +47,31 @@ def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> Cluste
     accepted = [key for name, key in unsafe.items() if name in map(normalize, keys)]
     if not accepted:
         return config
-    verb = "has" if len(accepted) == 1 else "have"
-    return msgspec.structs.replace(
+    clause = f"{join_names(accepted)} {'has' if len(accepted) == 1 else 'have'} no effect"
+    return replace_fields(
         config,
         unsafe=[key for key in config.unsafe if key not in accepted],
-        deciding=[*config.deciding, f"{join_names(accepted)} {verb} no effect"],
+        deciding=[*config.deciding, clause],
+        notes=[*config.notes, f"It is assumed that {clause}."],
     )
 
 
 def describe_unsafe_keys(config: ClusterConfig | None) -> str:
-    """Return a clause that names the unmodelled keys that can lose writes, or "" if none can."""
-    if config is None or not config.unsafe:
+    """Return clauses on why the real cluster can lose writes that the model keeps, or ""."""
+    if config is None:
         return ""
-    verb = "is" if len(config.unsafe) == 1 else "are"
-    return f"{join_names(config.unsafe)} can cause a loss of writes and {verb} not modelled"
+    keys = [key for key in config.unsafe if key not in config.reasons]
+    verb = "is" if len(keys) == 1 else "are"
+    clauses = (
+        [f"{join_names(keys)} can cause a loss of writes and {verb} not modelled"] if keys else []
+    )
+    clauses += [config.reasons[key] for key in config.unsafe if key in config.reasons]
+    return ", and because ".join(clauses)
+
+
+def unmodelled_keys(config: ClusterConfig) -> list[str]:
+    """Return the keys of `not_modelled` without the names that have a reason of their own."""
+    return [key for key in config.not_modelled if key not in config.reasons]
 
 
 def why_requirements_cannot_pass(config: ClusterConfig | None) -> str:

@@ -21,10 +21,11 @@ from capray.choose.recommended_settings import (
     setting_values,
 )
 from capray.configs.advice import advice_of
-from capray.configs.advice.placed_lines import write_settings
+from capray.configs.advice.checked_lines import checked_lines
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable, simulate_manual_promotion
 from capray.configs.requirements import describe_unsafe_keys, why_requirements_cannot_pass
+from capray.configs.source import replace_fields
 from capray.configs.usual_faults import leader_word
 from capray.errors import InputError, InputWarning
 from capray.scenario.scenario import Scenario, from_dict
@@ -119,8 +120,8 @@ def with_pasteable_lines(
 
     def write(candidate: Candidate, settings: Mapping[str, str]) -> dict[str, list[str]]:
         cluster = config or ClusterConfig(policy=candidate.policy, nodes=candidate.scenario.nodes)
-        after = msgspec.structs.replace(cluster, settings=setting_values(candidate.scenario))
-        return write_settings(after, settings)
+        after = replace_fields(cluster, settings=setting_values(candidate.scenario))
+        return checked_lines(after, settings).lines
 
     if config is None:
         return answer._replace(to_copy=build_snippets(answer.advised, write, current))

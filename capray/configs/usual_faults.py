@@ -10,19 +10,20 @@ import msgspec
 from capray.configs.advice import advice_of
 from capray.policies import load
 from capray.policies.profiles import profile_of
+from capray.replica import SECOND
+from capray.scenario.fault_kinds import kind_named
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import simulate
 
-SECOND_US = 1_000_000
-START_US = 10 * SECOND_US
-PAUSE_US = 10 * SECOND_US
+START_US = 10 * SECOND
+PAUSE_US = 10 * SECOND
 # A glitch outlasts the timeouts of 5 s that fixes propose, but not the usual defaults of 10 s or
 # more. It ends just before TCP's fifth retransmission at 6.2 s, because the next is at 12.6 s.
-GLITCH_US = 6 * SECOND_US
+GLITCH_US = 6 * SECOND
 LEADER_ALONE = "leader|rest"
 LAST_WRITE_US = 20_000  # This leaves time for a commit on a LAN.
-USUAL_LENGTH_US, MAX_LENGTH_US = 90 * SECOND_US, 600 * SECOND_US
-AFTER_DETECTION_US = 30 * SECOND_US
+USUAL_LENGTH_US, MAX_LENGTH_US = 90 * SECOND, 600 * SECOND
+AFTER_DETECTION_US = 30 * SECOND
 LONGEST_DETECTION_US = MAX_LENGTH_US - AFTER_DETECTION_US
 
 
@@ -34,12 +35,19 @@ class UsualFault(NamedTuple):
         fault: The fault's fields in a scenario.
         is_short: Whether the fault has a short duration of its own, which its name gives.
         requests: The requests that the scenario schedules in addition to its workload.
+        variants: The fields that replace those of `fault` for each role that the fault can strike.
+            The tuple is empty if all such nodes are alike.
     """
 
     name: str
     fault: dict[str, Any]
     is_short: bool = False
     requests: tuple[dict[str, Any], ...] = ()
+    variants: tuple[dict[str, Any], ...] = ()
+
+    def for_each_role(self) -> list[UsualFault]:
+        """Return this fault once for each role that it can strike."""
+        return [self._replace(fault=self.fault | own) for own in self.variants or [{}]]
 
 
 def fault_length_us(scenario: Scenario) -> int:
@@ -65,11 +73,19 @@ def usual_faults(scenario: Scenario, external_nodes: Collection[int] = ()) -> li
     first = f"the {leader}" if leader else f"a {advice.follower}"
     target: int | str = "leader" if leader else holders[0]
     faults = {f"{first} crashes": _crash([target])}
-    if leader and len(holders) > 1:
-        faults[f"a {advice.follower} crashes"] = _crash(["follower"])
+    variants: dict[str, list[dict[str, Any]]] = {}
+    followers = _distinct_followers(scenario, holders) if leader and len(holders) > 1 else []
+    if followers:
+        crashes = [_crash([node]) for node in followers]
+        faults[f"a {advice.follower} crashes"] = (
+            crashes[0] if len(crashes) > 1 else _crash(["follower"])
+        )
+        variants[f"a {advice.follower} crashes"] = crashes
     if scenario.nodes > 1:
         faults[f"{first} is isolated"] = {"shape": f"{target}|rest"}
-        faults |= _minority_partitions(scenario, [holders, *filter(None, roles.values())])
+        groups = [holders, *filter(None, roles.values())]
+        variants |= (partitions := _minority_partitions(scenario, groups, followers))
+        faults |= {name: own[0] for name, own in partitions.items()}
     for name, nodes in roles.items():
         if own := [node for node in nodes if node not in external_nodes]:
             faults[f"{advice.roles[name]} crashes"] = _crash(own[-1:])
@@ -78,17 +94,23 @@ def usual_faults(scenario: Scenario, external_nodes: Collection[int] = ()) -> li
         largest = max(datacenters, key=len)
         faults["a data center is lost"] = _crash(largest)
     pause = {"kind": "pause", "nodes": [target], "for_us": PAUSE_US}
-    short = {f"{first} pauses for {PAUSE_US // SECOND_US} s": pause}
+    short = {f"{first} pauses for {PAUSE_US // SECOND} s": pause}
     if scenario.nodes > 1:
         glitch = {"shape": f"{target}|rest", "for_us": GLITCH_US}
-        short[f"{first} is isolated for {GLITCH_US // SECOND_US} s"] = glitch
+        short[f"{first} is isolated for {GLITCH_US // SECOND} s"] = glitch
     cluster = [node for node in range(scenario.nodes) if node not in external_nodes]
     if len(cluster) > 1 and advice.describe_disabled_syncs(settings):
         power_failure = _crash(cluster) | {"for_us": PAUSE_US}
-        short[f"all nodes lose power for {PAUSE_US // SECOND_US} s"] = power_failure
+        short[f"all nodes lose power for {PAUSE_US // SECOND} s"] = power_failure
     timing = {"at_us": START_US, "for_us": fault_length_us(scenario)}
     return [
-        UsualFault(name, timing | fault, name in short, _last_write(scenario, holders[0], fault))
+        UsualFault(
+            name,
+            timing | fault,
+            name in short,
+            _last_write(scenario, holders[0], fault),
+            tuple(variants[name]) if len(variants.get(name, ())) > 1 else (),
+        )
         for name, fault in (faults | short).items()
     ]
 
@@ -109,38 +131,59 @@ def _last_write(scenario: Scenario, node: int, fault: dict[str, Any]) -> tuple[d
     would then show no loss.
     """
     is_log = load(scenario.policy).keeps_logs(scenario.policy_settings)
-    if is_log or fault.get("kind") != "crash-host":
+    if is_log or not kind_named(fault.get("kind", "")).loses_unsynced_writes:
         return ()
     at_us = START_US - LAST_WRITE_US
     return ({"at_us": at_us, "node": node, "f": "write", "key": "k0", "value": -1},)
 
 
+def _distinct_followers(scenario: Scenario, holders: Sequence[int]) -> list[int]:
+    """Return the last follower of each role, such as a synchronous and an asynchronous standby."""
+    advice, settings = advice_of(scenario.policy), scenario.policy_settings
+    roles = {
+        node: (
+            *(node in (getattr(settings, name) or ()) for name in advice.roles),
+            advice.follower_role(settings, node),
+        )
+        for node in holders
+    }
+    if len(set(roles.values())) == 1:
+        return [holders[-1]]
+    leader = _first_leader(scenario)
+    return sorted({role: node for node, role in roles.items() if node != leader}.values())
+
+
 def _minority_partitions(
-    scenario: Scenario, groups: Sequence[Sequence[int]]
-) -> dict[str, dict[str, Any]]:
+    scenario: Scenario, groups: Sequence[Sequence[int]], distinct: Sequence[int]
+) -> dict[str, list[dict[str, Any]]]:
     """Return the partitions that isolate a minority. `groups` lists the nodes of each role.
 
     A minority of all nodes can be a majority of one role, such as two of three Kafka brokers in a
     cluster of six. A node therefore joins the first isolated node only if they remain a minority of
-    each role of the joining node. The result is empty for fewer than three nodes.
+    each role of the joining node. The result is empty for fewer than three nodes. A minority without
+    the leader is tried with each of the `distinct` followers.
     """
     word, follower, holders = leader_word(scenario), advice_of(scenario.policy).follower, groups[0]
-    if word and all(len(group) == scenario.nodes for group in groups):
-        size = (scenario.nodes - 1) // 2
-        shapes = ["leader-minority" if size > 1 else "", "majority"]
+    if word and len(distinct) < 2 and all(len(group) == scenario.nodes for group in groups):
+        with_leader = ["leader-minority"] * ((scenario.nodes - 1) // 2 > 1)
+        without = ["majority"]
     else:
         leader = _first_leader(scenario) if word else holders[0]
-        followers = [node for node in holders if node != leader]
-        with_leader = _grow_minority(leader, groups, scenario.nodes, avoid=leader)
-        shapes = [_isolate(with_leader) if len(with_leader) > 1 else "", ""]
-        if followers and word:
-            shapes[1] = _isolate(_grow_minority(followers[-1], groups, scenario.nodes, leader))
+        minority = _grow_minority(leader, groups, scenario.nodes, avoid=leader)
+        with_leader = [_isolate(minority)] * (len(minority) > 1)
+        firsts = distinct if len(distinct) > 1 else [n for n in holders if n != leader][-1:]
+        grown = (_isolate(_grow_minority(n, groups, scenario.nodes, leader)) for n in firsts)
+        without = list(dict.fromkeys(grown)) if word else []
     with_name = f"a minority with the {word}" if word else "a minority"
-    is_single = not shapes[0] and "," not in shapes[1]
+    is_single = not with_leader and "," not in "".join(without)
     without_name = f"a {follower}" if is_single else f"a minority without the {word}"
-    named = {f"{with_name} is isolated": shapes[0], f"{without_name} is isolated": shapes[1]}
+    named = {f"{with_name} is isolated": with_leader, f"{without_name} is isolated": without}
     # With two nodes, isolating the follower is the same partition as isolating the leader.
-    return {name: {"shape": shape} for name, shape in named.items() if shape and scenario.nodes > 2}
+    return {
+        name: [{"shape": shape} for shape in shapes]
+        for name, shapes in named.items()
+        if shapes and scenario.nodes > 2
+    }
 
 
 def _grow_minority(
@@ -170,6 +213,6 @@ def _first_leader(scenario: Scenario) -> int:
     The result is used for clusters whose nodes have distinct roles, in which the seed does not
     affect the first leader.
     """
-    brief = msgspec.structs.replace(scenario, duration_us=SECOND_US, quiet_us=0)
+    brief = msgspec.structs.replace(scenario, duration_us=SECOND, quiet_us=0)
     roles = simulate(brief, seed=0).roles or []
     return next((node for _, node, role in roles if role == "leader"), 0)

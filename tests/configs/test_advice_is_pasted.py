@@ -87,7 +87,7 @@ def test_pasted_fix_gives_the_configuration_that_was_simulated(tmp_path, name):
     [
         *((name, command, "'out.") for name, command in COMMANDS.items()),
         ("patroni bootstrap", "'patronictl edit-config': ['postgresql:',", "postgresql.conf"),
-        ("strimzi topic", "(KafkaTopic), under spec': ['replicas: 3']", "default.replication"),
+        ("strimzi topic", "(KafkaTopic a), under spec': ['replicas: 3']", "default.replication"),
         ("postgres", "'failover=automatic', \"promote_command=", "ALTER SYSTEM"),
         ("mysql 5.7 names", "rpl_semi_sync_master_timeout", "semi_sync_source"),
         ("cassandra", "basic.request.consistency = QUORUM", "CONSISTENCY"),

@@ -52,11 +52,18 @@ UNSAFE = [
     (pod("/etc/mysql/conf.d", "projected: {sources: [{configMap: {name: own}}]}"), ["own"]),
     ({"patroni.yml": "scope: a\npostgresql: {custom_conf: /etc/own.conf}"}, ["own.conf"]),
     ({"a/my.cnf": "sync_binlog=0", "b/my.cnf": "sync_binlog=1"}, ["sync_binlog"]),
-    (compose("redis", "redis, command: --replicaof s0 1 --appendonly yes"), ["appendonly"]),
+    (
+        compose(
+            "redis",
+            "redis, command: --replicaof s0 1 --appendonly yes",
+            "redis, scale: 2, command: redis-sentinel",
+        ),
+        ["appendonly"],
+    ),
     ({"my.cnf": "default_storage_engine=MyISAM"}, ["default_storage_engine"]),
     ({"my.cnf": "innodb_flush_method=nosync"}, ["innodb_flush_method"]),
     ({"out.txt": "Variable_name\tValue\nsync_binlog\t1\nsync_relay_log\t10000\n"}, []),
-    ({"a.js": MEMBERS, "b.js": "c.members[1].votes = 0; rs.reconfig(c)"}, ["rs.reconfig"]),
+    ({"a.js": MEMBERS, "b.js": "c.members[1].votes = 0; rs.reconfig(c)"}, ["rs.reconfig", "votes"]),
 ]
 SETTINGS = [
     (compose("postgres, command: postgres -F"), "fsync", False),

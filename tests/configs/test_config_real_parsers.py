@@ -11,9 +11,11 @@ from pathlib import Path
 import pytest
 
 import capray
+from capray.configs.advice.checked_lines import checked_lines
 from capray.configs.parsing.loader import Loader
 from capray.errors import InputError, duration_us
 from capray.policies.mysql.integration.config_syntax import parse_options
+from capray.policies.redis.integration.advice import FENCED
 
 
 def program(name: str) -> str:
@@ -72,32 +74,63 @@ def test_my_cnf_parser_agrees_with_my_print_defaults(tmp_path):
     assert [f"--{e.key}={e.value}".removesuffix("=ON") for e in entries] == real.splitlines()
 
 
-def test_redis_conf_and_config_get_give_the_same_settings(tmp_path):
+def ask_redis(path: Path, *forms: list[str]) -> list[str]:
+    """Start a server with a file, and return `CONFIG GET *` in each of the client's forms."""
     server, client = program("redis-server"), program("redis-cli")
+    with tempfile.TemporaryDirectory() as short:  # The path of a socket has at most 107 bytes.
+        socket = Path(short, "socket")
+        options = ["--port", "0", "--unixsocket", socket, "--dir", path.parent]
+        process = subprocess.Popen([server, path, *options], stdout=subprocess.DEVNULL)
+        try:
+            while process.poll() is None and "PONG" not in run(client, "-s", socket, "PING").stdout:
+                time.sleep(0.02)
+            return [run(client, "-s", socket, *form, "CONFIG", "GET", "*").stdout for form in forms]
+        finally:
+            process.kill()
+            process.wait()
+
+
+def test_redis_conf_and_config_get_give_the_same_settings(tmp_path):
     (tmp_path / "more.conf").write_text("repl-timeout 35\nmin-slaves-to-write 2\n")
     (tmp_path / "redis.conf").write_text(
         f'repl-timeout 20\ninclude {tmp_path}/more.conf\n# a path C:\\\nAppendOnly "yes"\n'
         "\tappendfsync  'always'\nrepl-backlog-size 3M\nmin-replicas-to-write 1\n"
     )
-    with tempfile.TemporaryDirectory() as short:  # The path of a socket has at most 107 bytes.
-        socket = Path(short, "socket")
-        options = ["--port", "0", "--unixsocket", socket, "--dir", tmp_path]
-        process = subprocess.Popen(
-            [server, tmp_path / "redis.conf", *options], stdout=subprocess.DEVNULL
-        )
-        try:
-            while process.poll() is None and "PONG" not in run(client, "-s", socket, "PING").stdout:
-                time.sleep(0.02)
-            forms = (["--raw"], ["--no-raw"], ["--no-raw", "-3"])
-            outputs = [
-                run(client, "-s", socket, *form, "CONFIG", "GET", "*").stdout for form in forms
-            ]
-        finally:
-            process.kill()
-            process.wait()
+    outputs = ask_redis(tmp_path / "redis.conf", ["--raw"], ["--no-raw"], ["--no-raw", "-3"])
     from_file = capray.read_config(tmp_path / "redis.conf").settings
     assert len(from_file) == 4
     for output in outputs:
         (tmp_path / "output").write_text(output)
         running = capray.read_config(tmp_path / "output")
         assert from_file.items() <= running.settings.items() and not running.unsafe
+
+
+def paste_fixes(path: Path, *fixes: dict[str, str]) -> None:
+    """Append the tested lines of each fix to the file."""
+    for fix in fixes:
+        advice = checked_lines(capray.read_config(path), fix)
+        assert advice.check == "passed"
+        path.write_text("\n".join([path.read_text(), *advice.lines[path.name], ""]))
+
+
+def test_postgres_reads_the_recommended_lines(tmp_path):
+    path = tmp_path / "postgresql.conf"
+    path.write_text("fsync = off\nsynchronous_commit = off\n")
+    paste_fixes(path, {"fsync": "true", "synchronous_commit": "on", "synchronous": "true"})
+    expected = {"fsync": "on", "synchronous_commit": "on", "synchronous_standby_names": "*"}
+    server = program("postgres")
+    assert {
+        key: run(server, "-C", key, "-D", tmp_path).stdout.strip() for key in expected
+    } == expected
+
+
+def test_redis_reads_the_recommended_lines(tmp_path):
+    path = tmp_path / "redis.conf"
+    path.write_text("appendonly no\nmin-slaves-max-lag 9\n")
+    paste_fixes(path, FENCED, {"appendonly": "always"})
+    [output] = ask_redis(path, ["--raw"])
+    words = output.split("\n")
+    expected = {"min-replicas-to-write": "1", "min-replicas-max-lag": "2", "appendonly": "yes"}
+    assert (expected | {"appendfsync": "always"}).items() <= dict(
+        zip(words[::2], words[1::2])
+    ).items()

@@ -82,8 +82,7 @@ def test_unmodelled_unsafe_key_makes_data_loss_unknown_until_accepted():
     assert violation.endswith("add --accept-unmodelled force-new-cluster)")
     accepted = table._replace(config=accept_unmodelled_keys(table.config, table.config.unsafe))
     assert accepted.violations(NO_LOSS) == []
-    assert describe.headline(accepted).startswith("Assuming that unsafe-no-fsync and force-new-")
-    assert describe.headline(accepted).endswith("but no acknowledged write is lost.")
+    assert "but no acknowledged write is lost, assuming that unsafe-no-" in summary(accepted)
 
 
 def test_accepting_a_key_that_is_not_in_the_config_only_warns():
@@ -128,13 +127,19 @@ def test_failed_trial_aborts_the_fault_table(simulate, monkeypatch):
         simulate("mysql", {}, "primary crashes", length_s=1)
 
 
-def test_headline_states_the_substitute_model_and_the_key_assumptions():
-    table = table_of(
-        harm(outage_s=3), nearest="X is simulated as Y", deciding=["a holds", "b holds"]
+def test_headline_states_the_result_and_one_assumption_that_is_not_repeated():
+    notes = ["It is assumed that a holds.", "It is assumed that b holds."]
+    table = table_of(harm(lost_s=3), nearest="X is Y", deciding=["a holds", "b holds"], notes=notes)
+    assert describe.headline(table) == (
+        "If the leader crashes, 3 s of acknowledged writes are lost, assuming that b holds."
     )
-    assert describe.headline(table).startswith(
-        "X is simulated as Y; assuming that a holds and that b holds: if the leader crashes, "
-    )
+    assert describe.assumptions(table.config) == ["X is Y.", notes[0]]
+
+
+def test_numbers_of_nodes_do_not_read_as_counts():
+    config = ClusterConfig(policy="patroni", nodes=4, settings={"etcd": [3], "standbys": [1, 2]})
+    shown = [pair for pair, _ in describe.used_settings(config)]
+    assert shown == ["etcd = node 3", "standbys = nodes 1 and 2"]
 
 
 # ---- the rows ------------------------------------------------------------------------------------
@@ -170,6 +175,24 @@ def test_data_center_fault_crashes_all_nodes_of_the_data_center():
     faults = usual_faults(from_dict({"policy": "cassandra", "nodes": 6, "settings": settings}))
     [lost] = [fault.fault for fault in faults if fault.name == "a data center is lost"]
     assert (lost["kind"], lost["nodes"]) == ("crash-host", [0, 2, 4])
+
+
+def test_row_shows_the_worst_standby_and_conditions_see_every_standby(simulate, monkeypatch):
+    monkeypatch.setattr("capray.configs.fault_table.find_fix", lambda *_: None)
+    settings = {"standbys": [1, 2], "synchronous_standby_names": "FIRST 1 (1, 2)"}
+    table = simulate("postgres", settings, "standby is isolated")
+    [isolated] = table.rows
+    assert isolated.fault.fault["shape"] == "1|rest" and isolated.outcome.outage_us > 7 * SECOND_US
+    assert len(isolated.all_trials) == 2
+    hidden = row({})._replace(other_trials=(HARMLESS | {"lost_writes": 1},))
+    assert table_of(hidden).violations(NO_LOSS)
+
+
+@pytest.mark.parametrize(("is_synchronous", "tried"), [(True, 2), (False, 1)])
+def test_each_standby_is_tried_only_if_patroni_has_a_synchronous_one(is_synchronous, tried):
+    settings = {"standbys": [1, 2], "etcd": [3], "synchronous_mode": is_synchronous}
+    faults = usual_faults(from_dict({"policy": "patroni", "nodes": 4, "settings": settings}), [3])
+    assert [len(f.for_each_role()) for f in faults if "standby" in f.name] == [tried, tried]
 
 
 def test_faults_never_crash_an_external_etcd_node():

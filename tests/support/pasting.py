@@ -1,6 +1,7 @@
 """Paste the lines that capray recommends into configuration files, as a user would.
 
-Each block of recommended lines has a heading that says in which file, and where, it belongs.
+Each block of recommended lines has a heading that says in which file, and where, it belongs. This
+module follows the printed headings, whereas capray's own check follows the places behind them.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from typing import Any
 import yaml
 
 HEADING = re.compile(
-    r"(?P<file>\S+?)(?: \((?P<kind>\w+)\))?(?:, under (?P<path>[^,]+))?(?P<each>, and likewise .*)?"
+    r"(?P<file>\S+?)(?: \((?P<kind>\w+) (?P<name>\S+)\))?(?:, under (?P<path>[^,]+))?(?P<each>, and likewise .*)?"
 )
 # Some headings name a command or a tool instead of a file. Their lines go into these files.
 OTHER_FILES = {
@@ -45,9 +46,9 @@ def paste(folder: Path, blocks: dict[str, list[str]]) -> list[Path]:
         path = folder / match["file"]
         if path.exists() and path.suffix in (".yml", ".yaml"):
             documents = list(yaml.safe_load_all(path.read_text()))
-            # If the file has several topics or node pools, a user edits each of them.
             for document in documents:
-                if match["kind"] in (None, document.get("kind")) or "items" in document:
+                named = document.get("kind"), document.get("metadata", {}).get("name")
+                if match.group("kind", "name") in ((None, None), named) or "items" in document:
                     _edit(document, match["path"].split(".") if match["path"] else [], text)
             path.write_text(yaml.safe_dump_all(documents, sort_keys=False))
         else:

@@ -8,7 +8,7 @@ from typing import Any
 
 from capray.configs.cluster import ClusterConfig
 from capray.configs.reader import read_cluster, require_readable
-from capray.configs.requirements import describe_unsafe_keys
+from capray.configs.requirements import describe_unsafe_keys, unmodelled_keys
 from capray.errors import invalid_value, warn_input
 from capray.policies.common.render_config_files import format_value
 
@@ -35,10 +35,10 @@ def note_config(config: ClusterConfig) -> None:
     warn_input(f"the configuration is read as {', '.join([cluster, *used])}")
     if config.nearest:
         warn_input(config.nearest)
-    if config.not_modelled:
-        warn_input(f"these keys matter but are not modelled: {', '.join(config.not_modelled)}")
+    if keys := unmodelled_keys(config):
+        warn_input(f"these keys matter but are not modelled: {', '.join(keys)}")
     if config.unsafe:
-        warn_input(describe_unsafe_keys(config))
+        warn_input(f"the result is unconfirmed, because {describe_unsafe_keys(config)}")
     for note in config.notes:
         warn_input(note)
 

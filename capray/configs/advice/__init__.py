@@ -59,6 +59,7 @@ class Advice:
         steps: For a setting, what the user must also do to change an existing cluster.
         also_varied: The settings that `capray choose --config` varies besides the policy's usual
             ones, each with its values. An empty tuple means all values.
+        example_names: The words in the lines that stand for a name of the user's own.
         flag: The form of a setting on the server's command line.
         group: The line that must precede the settings in the product's file, such as `[mysqld]`.
     """
@@ -73,6 +74,7 @@ class Advice:
     prices: ClassVar[Mapping[str, str]] = {}
     steps: ClassVar[Mapping[str, str]] = {}
     also_varied: ClassVar[Mapping[str, tuple[str, ...]]] = {}
+    example_names: ClassVar[tuple[str, ...]] = ()
     flag: ClassVar[str] = "--{key}={value}"
     group: ClassVar[str] = ""
 
@@ -110,6 +112,14 @@ class Advice:
     def datacenters(self, settings: Any, nodes: int) -> Sequence[Sequence[int]]:
         """Return the nodes of each data center."""
         return (range(nodes),)
+
+    def follower_role(self, settings: Any, node: int) -> object:
+        """Return a value that differs between followers whose failures have different effects."""
+        return None
+
+    def fails_over_without_writes(self, settings: Any) -> bool:
+        """Return whether a new leader can be elected although it cannot acknowledge a write."""
+        return False
 
     def is_in_model_terms(self, setting: str, value: str) -> bool:
         """Return whether `--set` must keep a text, because it already names nodes by number."""

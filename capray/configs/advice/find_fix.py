@@ -11,23 +11,28 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from capray.configs.advice import Settings, advice_of
-from capray.configs.advice.placed_lines import write_settings
+from capray.configs.advice.checked_lines import Check, checked_lines
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_trials import FaultRow, FaultRunner, Outcome, worst_row
-from capray.configs.usual_faults import SECOND_US
+from capray.configs.usual_faults import usual_faults
 from capray.errors import InputError, duration_us
+from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 
 IMPROVEMENT = 0.8  # A fix must reduce the problem to this fraction or less.
 
 
 class Fix(NamedTuple):
-    """A change of settings, its lines by file, and the rows and the cluster after the change."""
+    """A change of settings, its lines by file, and the rows and the cluster after the change.
+
+    `check` is the result of pasting the lines into a copy of the user's files.
+    """
 
     settings: dict[str, str]
     lines: dict[str, list[str]]
     rows: list[FaultRow]
     scenario: Scenario | None = None
+    check: Check = "untested"
 
 
 def candidate_fixes(runner: FaultRunner, config: ClusterConfig) -> list[dict[str, str]]:
@@ -80,13 +85,22 @@ def find_fix(runner: FaultRunner, config: ClusterConfig, rows: list[FaultRow]) -
     helping.sort(key=lambda pair: _rank(pair[1].outcome, column))
     same_level = [row for row in rows if row.level == worst.level]
     for settings, _ in helping[:2]:
-        wanted = [(row, settings, list(row.trials)) for row in same_level]
+        # The change may give the nodes new roles, such as that of a synchronous standby.
+        changed = usual_faults(runner.scenario(settings), config.external_nodes)
+        variants = {fault.name: fault.variants for fault in changed if fault.variants}
+        wanted = [
+            (_with_variants(row, variants.get(row.fault.name)), settings, list(row.trials))
+            for row in same_level
+        ]
         verified = runner.run("Verifying the fix", wanted)
         if mends(worst, verified[same_level.index(worst)], verified, column):
-            return Fix(
-                settings, write_settings(config, settings), verified, runner.scenario(settings)
-            )
+            lines, check = checked_lines(config, settings)
+            return Fix(settings, lines, verified, runner.scenario(settings), check)
     return None
+
+
+def _with_variants(row: FaultRow, variants: tuple[dict[str, Any], ...] | None) -> FaultRow:
+    return row._replace(fault=row.fault._replace(variants=variants)) if variants else row
 
 
 def mends(worst: FaultRow, mended: FaultRow, rows: Sequence[FaultRow], column: int) -> bool:
@@ -95,7 +109,7 @@ def mends(worst: FaultRow, mended: FaultRow, rows: Sequence[FaultRow], column: i
     `mended` and `rows` are the worst row and all rows after the change. `column` is the index of
     the worst kind of harm in `Outcome`, so no row had a harm of an earlier kind before the change.
     """
-    trials = [trial for row in rows for trial in row.trials.values()]
+    trials = [trial for row in rows for trial in row.all_trials]
     # A change that rejects every write loses no write, but is not a fix.
     if not all(trial["writes_before"] and trial["lost_writes"] is not None for trial in trials):
         return False
@@ -108,4 +122,4 @@ def mends(worst: FaultRow, mended: FaultRow, rows: Sequence[FaultRow], column: i
 
 def _rank(outcome: Outcome, column: int) -> float:
     """Return the sort key for a column: the fraction of stale reads, or a duration in 5 s steps."""
-    return outcome.stale_share if column == 2 else -(-outcome[column] // (5 * SECOND_US))
+    return outcome.stale_share if column == 2 else -(-outcome[column] // (5 * SECOND))

@@ -8,7 +8,7 @@ has reported. The result maps a heading, which names the file and the path in it
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 import msgspec
 
@@ -20,6 +20,8 @@ from capray.policies.common.render_config_files import config_keys, render_confi
 
 _LAST_VALUE = re.compile(r"""('[^']*'|[^\s=]+?);?$""")
 _FIRST_KEY = re.compile(r"\s*([A-Za-z][\w.-]*)")
+_WORD_BREAK = re.compile(r"[.-]|(?<=[a-z])(?=[A-Z])")
+MAX_HEADINGS = 4
 # YAML 1.1, which Kubernetes and Helm use, reads these words as booleans.
 _YAML_BOOLEAN = re.compile(r"(?i)on|off|yes|no")
 
@@ -32,16 +34,42 @@ def write_settings(config: ClusterConfig, settings: Settings) -> dict[str, list[
     >>> write_settings(config, {"min_insync_replicas": "2"})
     {'kafka.yaml, under spec.kafka.config': ['min.insync.replicas: 2']}
     """
+    changes = place_changes(config, settings)
+    return group_lines(changes, [format_change(config.policy, change) for change in changes])
+
+
+def group_lines(changes: Sequence[Change], lines: Sequence[list[str]]) -> dict[str, list[str]]:
+    """Return the lines of each change under a heading that says where they go.
+
+    Containers with the same lines share a heading, and so do more than a few other places.
+    """
+    alike: dict[tuple[str, ...], list[Change]] = {}
+    for change, own in zip(changes, lines):
+        alike.setdefault(
+            (change.setting, change.place.form if change.place else "", *own), []
+        ).append(change)
     blocks: dict[str, list[str]] = {}
-    for change in place_changes(config, settings):
-        heading = describe_place(change.place) if change.place else change.file
-        blocks.setdefault(heading, []).extend(format_change(config.policy, change))
+    for (_, form, *own), group in alike.items():
+        headings = [describe_place(one.place) if one.place else one.file for one in group]
+        first = group[0].place
+        is_chart = first and first.path[:1] not in ((), ("services",), ("spec",), ("items",))
+        if form in ("env", "flags") and not is_chart:
+            headings = [f"{headings[0]}, and likewise for every other instance"]
+        elif len(set(headings)) > MAX_HEADINGS:
+            headings = [f"{headings[0]}, and likewise for every other one that has a weaker value"]
+        for heading in headings:
+            blocks.setdefault(heading, []).extend(own)
     # Lines under the same YAML key or option group share that key or group.
-    return {heading: list(dict.fromkeys(lines)) for heading, lines in blocks.items()}
+    return {heading: _without_repeats(own) for heading, own in blocks.items()}
+
+
+def _without_repeats(lines: list[str]) -> list[str]:
+    """Remove repeated lines, except in a list, whose items can repeat, as `-c` does."""
+    return lines if lines and lines[0].startswith("- ") else list(dict.fromkeys(lines))
 
 
 def place_changes(config: ClusterConfig, settings: Settings) -> list[Change]:
-    """Return a change for each setting that has a line, in the order of the table of keys."""
+    """Return a change for each place of each setting that has a line, in the order of the table of keys."""
     order = [key.setting for key in config_keys(config.policy)]
     after = msgspec.structs.replace(config, settings={**config.settings, **settings})
     changes = []
@@ -49,14 +77,24 @@ def place_changes(config: ClusterConfig, settings: Settings) -> list[Change]:
         value = settings[setting]
         for file, lines in render_config_files(config.policy, {setting: value}).items():
             _note_rounding(config.policy, setting, value)
-            homes = config.homes
-            place = config.places.get(setting) or homes.get(setting)
-            change = Change(setting, value, file, tuple(lines), place)
-            if place is None or not _can_hold(place, config.policy, change):
-                change = change._replace(place=homes.get(file))
-            change = advice_of(config.policy).adapt(change, after)
-            changes.append(change._replace(place=None) if change.is_for_running_server else change)
+            usual = config.places.get(setting) or config.homes.get(setting)
+            places: Sequence[Place | None] = config.peers.get(setting, [])
+            for place in places or [usual]:
+                change = Change(setting, value, file, tuple(lines), place)
+                if place is None or not _can_hold(place, config.policy, change):
+                    change = change._replace(place=_home(config, file, place))
+                change = advice_of(config.policy).adapt(change, after)
+                change = change._replace(place=None) if change.is_for_running_server else change
+                changes += [change] * (change not in changes)
     return changes
+
+
+def _home(config: ClusterConfig, file: str, beside: Place | None) -> Place | None:
+    """Return where a missing key goes, in the same container as `beside` if that is a variable."""
+    home = config.homes.get(file)
+    if home and beside and home.path[:1] == beside.path[:1] == ("services",):
+        return msgspec.structs.replace(home, path=(*beside.path[:2], *home.path[2:]))
+    return home
 
 
 def _note_rounding(policy: str, setting: str, value: str) -> None:
@@ -83,13 +121,9 @@ def _is_named(place: Place, key: str) -> bool:
 
 def describe_place(place: Place) -> str:
     """Return a heading such as `kafka.yaml (Kafka), under spec.kafka.config`."""
-    file = f"{place.file} ({place.resource})" if place.resource else place.file
-    if place.form == "lines":
-        return file
-    where = f"{file}, under {'.'.join(place.path)}" if place.path else file
-    # Containers repeat their settings, and the reader reports only one of the places.
-    is_container = place.form in ("env", "flags")
-    return f"{where}, and likewise for every other instance" if is_container else where
+    resource = f"{place.resource} {place.name}".strip()
+    file = f"{place.file} ({resource})" if resource else place.file
+    return f"{file}, under {'.'.join(place.path)}" if place.path and place.form != "lines" else file
 
 
 def key_value_pairs(policy: str, change: Change) -> list[tuple[str, str]]:
@@ -137,7 +171,7 @@ def _spell_keys(place: Place, pairs: list[tuple[str, str]]) -> list[tuple[str, s
         return [(place.key, pairs[0][1])]
     if place.form != "env":
         return pairs
-    variables = [(re.sub(r"[.-]", "_", key).upper(), value) for key, value in pairs]
+    variables = [(_WORD_BREAK.sub("_", key).upper(), value) for key, value in pairs]
     prefix = place.key
     for name, _ in variables:
         prefix = prefix.removesuffix(name)

@@ -23,6 +23,7 @@ from capray.configs.parsing.yaml_files import (
     InvalidYaml,
     Tree,
     as_mapping,
+    as_text,
     load_documents,
     merge_trees,
     scalars,
@@ -78,16 +79,12 @@ def interpolate(text: str, variables: Mapping[str, str], loader: Loader) -> str:
         if not is_set:
             return other if operator == "-" else _DOLLAR + name
         loader.count_text(variables[name])
+        loader.inactive.append(f"{name}={variables[name]}")  # The use counts, not the definition.
         return variables[name].replace("$", _DOLLAR)
 
     for _ in range(3 if "$" in text else 0):  # A default may itself be a placeholder.
         text = _VARIABLE.sub(substitute, text)
     return text.replace(_DOLLAR, "$")
-
-
-def compose_sections(document: Mapped, loader: Loader) -> list[Section]:
-    """Return the sections of the services in a Compose file."""
-    return project_sections([(document, loader)], [])
 
 
 def project_sections(
@@ -106,7 +103,7 @@ def project_sections(
     for document, loader in [*files, *_override_file(files)]:
         document = as_mapping(_interpolated(document, variables, loader))
         for name, tree in _services(document, loader.path, loader, variables, 0).items():
-            services[name] = _merge_service(services.get(name), tree)
+            services[name] = _merge_service(services.get(name), tree, main)
             owners[name] = loader
         for config in Cursor(document, loader)["configs"].children():
             if content := config["content"]:
@@ -119,6 +116,9 @@ def project_sections(
         started[not service["profiles"]] += _service_sections(service, mounted)
     if not any(section.nodes for section in started[True]):
         return [*sections, *started[True], *started[False]]
+    main.inactive += [
+        as_text(tree) for tree in services.values() if as_mapping(tree).get("profiles")
+    ]
     if any(section.nodes for section in started[False]):
         main.notes.append("Servers that belong to a Compose profile are not simulated.")
     return [*sections, *started[True]]
@@ -195,7 +195,7 @@ def _services(
         base = "".join(scalars(fields.get("service")))
         if base not in within or level > MAX_DEPTH:
             raise loader.refusal("a service extends itself or a service that does not exist")
-        return _merge_service(resolve(base, within, level + 1), service)
+        return _merge_service(resolve(base, within, level + 1), service, loader)
 
     services: Mapped = {}
     for item in Cursor(document, loader)["include"].children():
@@ -218,11 +218,11 @@ def _normalized(service: Mapped, variables: Mapping[str, str]) -> Mapped:
     return {**service, "environment": filled} if filled else dict(service)
 
 
-def _merge_service(base: Tree | None, later: Tree) -> Tree:
+def _merge_service(base: Tree | None, later: Tree, loader: Loader) -> Tree:
     """Merge two definitions of a service. Mounts and environment files add up."""
     old, new = as_mapping(base), dict(as_mapping(later))
     for key in ("volumes", "env_file"):
         if key in old and key in new and REPLACES + key not in new:
             both = (old[key], new[key])
             new[key] = [x for tree in both for x in (tree if isinstance(tree, list) else [tree])]
-    return merge_trees(old, new)
+    return merge_trees(old, new, loader.inactive)

@@ -12,8 +12,10 @@ from pathlib import PurePosixPath
 
 from capray.configs.cluster import ASSUMED_NODES
 from capray.configs.entries import Entry, Place, Section, apply_placeholder_defaults, placed
+from capray.configs.parsing.comments import without_comments
 from capray.configs.parsing.line_files import parse_lines
 from capray.configs.parsing.texts import client_sections, code_sections
+from capray.configs.parsing.variables import apply_shell_constants
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.parsing.yaml_files import scalars
 from capray.configs.products import (
@@ -58,6 +60,7 @@ def container_sections(
     parts = [container[key] for key in ("entrypoint", "command", "args")]
     command = " ".join(word for part in parts for word in scalars(part.tree))
     command = apply_placeholder_defaults(command.replace("\\\n", " "))
+    command = apply_shell_constants(command, container.loader)
     variables = container["environment"] or container["env"]
     environment = [*inherited, *variables.variables()]
     probe = " ".join(scalars(container["healthcheck"].tree))
@@ -98,7 +101,7 @@ def container_sections(
 
 def _written_lines(command: str, container: Cursor) -> list[Entry]:
     """Return the entries of the lines that a command writes with `echo` or a here-document."""
-    lines = [line for _, line in _ECHO.findall(command)]
+    lines = [line for _, line in _ECHO.findall(without_comments(command))]
     if here := re.search(r"""<<-? ?["']?(\w+)""", command):
         lines.append(command[here.end() :].partition("\n")[2].partition(here[1])[0])
     entries = parse_lines("\n".join(lines), container.loader)

@@ -2,14 +2,18 @@
 
 A release of Flux, Argo CD or k3s names its chart. A bare file of values does not, so its product
 comes from an image, a name or a distinctive key, and its chart from the layout of its keys.
+
+Each known chart is tried against two tables. The chart is read if one rule of `IDENTIFYING` holds
+and no rule of `CONTRADICTING` does. A contradiction is the cause that the refusal names.
 """
 
 from __future__ import annotations
 
 import re
-from dataclasses import replace
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 
-from capray.configs.entries import Section, normalize
+from capray.configs.entries import Section, normalize, printable
 from capray.configs.format import Chart
 from capray.configs.parsing.containers import is_tool
 from capray.configs.parsing.yaml_cursor import Cursor
@@ -62,6 +66,7 @@ def values_sections(values: Cursor, chart_name: str = "", origin: str = "") -> l
     `chart_name` and `origin` are the chart's name and repository, if a release gives them. An
     unknown chart gives one section that is refused.
     """
+    _mark_disabled_blocks(values)
     own = _chart_sections(values, chart_name, origin)
     if own and (not own[0].refused or own[0].kind != "unknown" or chart_name):
         return own
@@ -71,9 +76,17 @@ def values_sections(values: Cursor, chart_name: str = "", origin: str = "") -> l
         if _is_subchart(block, values)
         for section in _chart_sections(block, block.key, "")
     ]
-    if own and all(section.product != own[0].product for section in subcharts):
+    if own and all(s.product != own[0].product or s.kind == "unknown" for s in subcharts):
         return own  # The subcharts only serve a database whose chart is unknown.
     return subcharts or [_unknown(chart_name, "")]
+
+
+def _mark_disabled_blocks(values: Cursor) -> None:
+    for block in values.children() if isinstance(values.tree, dict) else ():
+        if block["enabled"].text.lower() == "false":
+            block.mark_inactive()
+        else:
+            _mark_disabled_blocks(block)
 
 
 def _is_subchart(block: Cursor, values: Cursor) -> bool:
@@ -105,43 +118,132 @@ def _unknown(chart_name: str, hint: str) -> Section:
     return Section(product=_named_product(hint), kind="unknown", refused=name)
 
 
+@dataclass(frozen=True)
+class Evidence:
+    """What some values reveal about one known chart.
+
+    Attributes:
+        values: The values.
+        policy: The policy to which the chart belongs.
+        chart: The chart that is tried.
+        chart_name: The name that a release or a parent chart gives, or "".
+        origin: The repository that a release gives, or "".
+        hint: The chart's, the image's or the file's name, if that names a database.
+    """
+
+    values: Cursor
+    policy: str
+    chart: Chart
+    chart_name: str
+    origin: str
+    hint: str
+
+    @property
+    def signature_keys(self) -> int:
+        """The number of keys in the values that only this chart has."""
+        return _signature_score(self.chart, self.values)
+
+    @property
+    def inner_images(self) -> list[str]:
+        """The images in the blocks that are named after a database."""
+        blocks = [block for block in self.values.children() if _named_product(block.key)]
+        return [image for block in blocks if (image := block["image.repository"].text)]
+
+    @property
+    def names_publisher(self) -> bool:
+        """Whether a repository or an image belongs to the chart's publisher."""
+        places = [self.origin, _image(self.values), *self.inner_images]
+        places += scalars(self.values["global"].tree)
+        return self.chart.publisher.lower() in " ".join(places).lower()
+
+    @property
+    def hints_at_database(self) -> bool:
+        """Whether no name is given, and the hint names the chart's database."""
+        related = (self.policy, *formats()[self.policy].manages)
+        return not self.chart_name and product_by_name(self.hint) in related
+
+    @property
+    def is_anonymous(self) -> bool:
+        """Whether only the keys of the values can reveal the chart."""
+        return not (self.chart_name or self.hint or _image(self.values))
+
+
+IDENTIFYING: dict[str, Callable[[Evidence], object]] = {
+    "a release or a parent chart names the chart": (
+        lambda it: re.fullmatch(it.chart.names, it.chart_name)
+    ),
+    "a name hints at the database, and a key belongs only to this chart": (
+        lambda it: it.hints_at_database and it.signature_keys
+    ),
+    "a name contains the chart's name, and the values have a chart's usual keys": (
+        lambda it: (
+            it.hints_at_database
+            and re.search(it.chart.names, it.hint)
+            and _has_usual_layout(it.values)
+        )
+    ),
+    "two keys belong only to this chart": lambda it: it.is_anonymous and it.signature_keys > 1,
+    "a key belongs only to this chart, and a block has the publisher's image": (
+        lambda it: it.is_anonymous and it.signature_keys and it.inner_images and it.names_publisher
+    ),
+}
+# A rule's result fills the braces of its cause.
+CONTRADICTING: dict[str, Callable[[Evidence], object]] = {
+    "their image or repository has another publisher": (
+        lambda it: (
+            (it.origin or _image(it.values)) and not it.names_publisher and it.signature_keys < 2
+        )
+    ),
+    "its current version takes no number of servers under {}": (
+        lambda it: _other_count(it.chart, it.values)
+    ),
+    "only an older version or a similar chart has {}": (
+        lambda it: next((path for path in it.chart.foreign if it.values[path]), "")
+    ),
+}
+
+
+def _image(values: Cursor) -> str:
+    return values["image"].text or values["image.repository"].text or values["image.name"].text
+
+
+def _hint(values: Cursor, chart_name: str) -> str:
+    """Return the most reliable name that the values have, if it names a database, or else ""."""
+    names = [chart_name or _image(values).partition(":")[0].rpartition("/")[2]]
+    if not any(names):
+        names = [values[key].text for key in ("nameOverride", "fullnameOverride")]
+        if not is_tool(values.loader.name):
+            names += [values.loader.name, values.loader.path.resolve().parent.name]
+    return next(filter(_named_product, names), "")
+
+
+def _contradiction(evidence: Evidence) -> str:
+    results = ((cause, rule(evidence)) for cause, rule in CONTRADICTING.items())
+    return next((cause.format(result) for cause, result in results if result), "")
+
+
 def _chart_sections(values: Cursor, chart_name: str, origin: str) -> list[Section]:
     """Return the sections of one chart, or none if nothing suggests a database."""
-    image = values["image"].text or values["image.repository"].text or values["image.name"].text
-    inner = [one["image.repository"].text for one in values.children() if _named_product(one.key)]
-    hints = [chart_name or image.partition(":")[0].rpartition("/")[2]]
-    if not any(hints):
-        hints = [values[key].text for key in ("nameOverride", "fullnameOverride")]
-        if not is_tool(values.loader.name):
-            hints += [values.loader.name, values.loader.path.resolve().parent.name]
-    hint = next(filter(_named_product, hints), "")
-    nearest, refused = refused_by_name(f"{hint} {image}")
+    hint = _hint(values, chart_name)
+    nearest, refused = refused_by_name(f"{hint} {_image(values)}")
     if refused:
         return [Section(product=nearest, nodes=1, kind="chart", refused=refused)]
-    source = " ".join([origin, image, *inner, *scalars(values["global"].tree)]).lower()
-    fitting = []
-    for policy, chart in _charts():
-        score, is_published = _signature_score(chart, values), chart.publisher.lower() in source
-        # Another publisher's image or repository needs more than one distinctive key.
-        is_plausible = is_published or score > 1 or not (origin or image)
-        if chart_name:
-            fits = is_plausible and bool(re.fullmatch(chart.names, chart_name))
-        elif hint:
-            is_named = re.search(chart.names, hint) and _has_usual_layout(values)
-            is_related = product_by_name(hint) in (policy, *formats()[policy].manages)
-            fits = is_related and is_plausible and bool(score or is_named)
-        else:
-            fits = score + (is_published and any(inner)) > 1 and not image
-        if fits and not (_has_other_count(chart, values) or any(values[p] for p in chart.foreign)):
-            fitting.append((score, is_published, policy, chart))
-    if not fitting:
+    tried = (Evidence(values, *known, chart_name, origin, hint) for known in _charts())
+    identified = [it for it in tried if any(rule(it) for rule in IDENTIFYING.values())]
+    if not identified:
         return [_unknown(chart_name, hint)] if hint else []
-    _, is_published, policy, chart = max(fitting, key=lambda item: item[:2])
-    sections = [replace(section, product=policy) for section in chart.read(values)]
+    best = max(
+        identified, key=lambda it: (not _contradiction(it), it.signature_keys, it.names_publisher)
+    )
+    title = f"{best.chart.publisher}'s chart"
+    if cause := _contradiction(best):
+        refused = f"values that only resemble {title} ({cause})"
+        return [Section(product=best.policy, kind="unknown", refused=refused)] if hint else []
+    sections = [replace(section, product=best.policy) for section in best.chart.read(values)]
     for section in sections:
         section.cluster = f"chart {id(values.tree)}"
-    if not is_published:
-        sections[0].deciding.append(f"the values are for {chart.publisher}'s chart")
+    if not best.names_publisher:
+        sections[0].deciding.append(f"the values are for {title}")
     return sections
 
 
@@ -152,13 +254,13 @@ def _has_usual_layout(values: Cursor) -> bool:
     return bool({normalize(one.key) for one in values.children()} & {"auth", *_USUAL_KEYS})
 
 
-def _has_other_count(chart: Chart, values: Cursor) -> bool:
-    """Return whether the values give a number of servers under a key that the chart lacks."""
+def _other_count(chart: Chart, values: Cursor) -> str:
+    """Return the path of a number of servers that the chart does not take, or else ""."""
     blocks = [b for b in values.children() if not (_NO_SERVERS.search(b.key) or is_tool(b.key))]
-    return any(
-        _COUNT.fullmatch(value.key)
-        and re.fullmatch("[1-9]", value.text)
-        and ".".join(value.path[len(values.path) :]) not in chart.counts
+    paths = (
+        ".".join(value.path[len(values.path) :])
         for block in (values, *blocks)
         for value in block.children()
+        if _COUNT.fullmatch(value.key) and re.fullmatch("[1-9]", value.text)
     )
+    return printable(next((path for path in paths if path not in chart.counts), ""))

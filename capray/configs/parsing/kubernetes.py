@@ -23,7 +23,13 @@ from capray.configs.parsing.texts import (
     yaml_section,
 )
 from capray.configs.parsing.yaml_cursor import Cursor
-from capray.configs.parsing.yaml_files import looks_like_yaml
+from capray.configs.parsing.yaml_files import (
+    Tree,
+    as_mapping,
+    as_text,
+    looks_like_yaml,
+    merge_trees,
+)
 from capray.configs.products import (
     any_format,
     formats,
@@ -35,6 +41,7 @@ from capray.configs.products import (
 _BUILT_IN_GROUP = re.compile(r"|apps|batch|policy|autoscaling|extensions|.*\.k8s\.io")
 _RELEASES = ("HelmRelease", "HelmChart", "Application")
 _WORD = re.compile(r"[\w.-]{1,100}")
+_KUSTOMIZE = "Pass the output of `kustomize build` instead"
 
 
 def unwrap_lists(document: Cursor) -> list[Cursor]:
@@ -44,12 +51,55 @@ def unwrap_lists(document: Cursor) -> list[Cursor]:
     return [document]
 
 
+def merge_resources(resources: list[Cursor]) -> list[Cursor]:
+    """Merge the resources of the same kind and name, as Kustomize merges a patch into its base.
+
+    Raises InputError if that needs Kustomize's own rules, as for the lists of a server's pod.
+    """
+    merged: list[Cursor] = []
+    by_name: dict[tuple[str, ...], list[int]] = {}
+    for later in resources:
+        if later["kind"].text == "Kustomization":
+            raise later.loader.refusal("capray does not apply a Kustomization", _KUSTOMIZE)
+        group = later["apiVersion"].text.rpartition("/")[0]
+        name, namespace = later["metadata.name"].text, later["metadata.namespace"].text
+        alike = by_name.setdefault((group, later["kind"].text, name), []) if name else []
+        for number in alike:
+            base = merged[number]
+            if not namespace or base["metadata.namespace"].text in ("", namespace):
+                merged[number] = _patched(base, later)
+                break
+        else:
+            alike.append(len(merged))
+            merged.append(later)
+    return merged
+
+
+def _patched(base: Cursor, patch: Cursor) -> Cursor:
+    if base.tree == patch.tree:
+        patch.mark_inactive()
+        patch.loader.is_merged = True
+        return base
+    has_pods = base["spec.template.spec"] and patch["spec.template.spec"]
+    is_server = has_pods and any(s.nodes for one in (base, patch) for s in _pods(one, {}))
+    if is_server or "$patch" in as_text(patch.tree):
+        problem = f"it patches the {_word(patch['kind'])} of the same name by Kustomize's rules"
+        raise patch.loader.refusal(problem, _KUSTOMIZE)
+    base.loader.is_merged = True
+    # The lists of an application's pod are merged by name, so its replaced values may still apply.
+    replaced = [] if has_pods else patch.loader.inactive
+    return replace(patch, tree=merge_trees(base.tree, patch.tree or "", replaced))
+
+
 def read_resources(resources: list[Cursor]) -> list[tuple[Cursor, list[Section]]]:
     """Return each resource with its sections. The resources of all files are read together,
     because a pod may use a ConfigMap from another file.
     """
-    maps = {r["metadata.name"].text: r for r in resources if r["kind"].text == "ConfigMap"}
-    return [(one, _sections(replace(one, resource=_word(one["kind"])), maps)) for one in resources]
+    named = [
+        replace(r, resource=_word(r["kind"]), name=_word(r["metadata.name"])) for r in resources
+    ]
+    maps = {one["metadata.name"].text: one for one in named if one.resource == "ConfigMap"}
+    return [(one, _sections(one, maps)) for one in named]
 
 
 def _word(value: Cursor) -> str:
@@ -65,6 +115,9 @@ def _sections(resource: Cursor, maps: dict[str, Cursor]) -> list[Section]:
                 return [replace(section, product=policy) for section in read(resource)]
     if kind in _RELEASES:
         return release_sections(resource)
+    if kind == "Secret":  # Only connection strings and statements are found, and no keys.
+        values = "\n".join(value.text for value in resource["stringData"].children())
+        return code_sections(values, resource.loader.name)
     if _BUILT_IN_GROUP.fullmatch(group):
         return _config_map_sections(resource) if kind == "ConfigMap" else _pods(resource, maps)
     if re.search(any_format("companions"), label.lower()):
@@ -87,7 +140,10 @@ def _pods(workload: Cursor, maps: dict[str, Cursor]) -> list[Section]:
         known = [maps[source.text]["data"] for source in sources if source.text in maps]
         inherited = [entry for data in known for entry in data.mapping()]
         count = 0 if is_brief else workload["spec.replicas"]
-        own = container_sections(container["name"].text, container, count, inherited)
+        own = container_sections(
+            container["name"].text, _with_values(container, maps), count, inherited
+        )
+        own[0].pod = str(id(workload.tree))
         sections += own
         if own[0].nodes:
             # An init container often copies and edits the server's configuration.
@@ -107,6 +163,25 @@ def _pods(workload: Cursor, maps: dict[str, Cursor]) -> list[Section]:
             if workload.resource == "DaemonSet":
                 own[0].nodes = 0  # The cluster's size is that of the Kubernetes cluster.
     return sections
+
+
+def _with_values(container: Cursor, maps: dict[str, Cursor]) -> Cursor:
+    """Return a container whose variables have the values that they take from given ConfigMaps."""
+    variables: list[Tree] = []
+    for variable in container["env"].children():
+        reference = variable["valueFrom.configMapKeyRef"]
+        source = maps.get(reference["name"].text)
+        if source and (value := source["data"].child(reference["key"].text)):
+            reference.mark_inactive()
+            value.mark_inactive()
+            variables.append({"name": variable["name"].text, "value": value.text})
+        else:
+            variables.append(variable.tree or "")
+    is_list = isinstance(container["env"].tree, list)
+    return replace(
+        container,
+        tree=as_mapping(container.tree) | {"env": variables} if is_list else container.tree,
+    )
 
 
 def _is_persistent(volume: Cursor | None) -> bool:

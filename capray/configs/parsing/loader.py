@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
@@ -20,25 +21,40 @@ class Loader:
 
     The limits apply to all of these files together, so that includes and YAML aliases cannot
     multiply the work. `notes` collects sentences about content that could not be read, and
-    `unread` the directives whose files could not be included.
+    `unread` the directives whose files could not be included. `texts` has the name and the text of
+    each file that was read, and `inactive` the parts of them that are known to have no effect.
+    `is_output` says that the file is the output of a running server, which is parsed in full.
+    `is_merged` says that a later file has taken over one of this file's resources.
+
+    The texts in `overlay` are read in place of the files with those paths.
     """
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, overlay: Mapping[Path, str] | None = None) -> None:
         self.path = path
+        self.overlay = overlay or {}
+        self.texts: dict[Path, tuple[str, str]] = {}
+        self.inactive: list[str] = []
+        self.is_output = self.is_merged = False
         self.name = printable(path.name)
         self.notes: list[str] = []
         self.unread: list[str] = []
         self._bytes = self._files = self._items = 0
 
-    def refusal(self, problem: str) -> InputError:
+    def refusal(self, problem: str, next_step: str = "") -> InputError:
         """Return the one-line error for this file. `problem` must not quote the file's content."""
-        return InputError(f"config: {str(self.path)!r} is not accepted, because {problem}")
+        message = f"config: {str(self.path)!r} is not accepted, because {problem}"
+        return InputError(f"{message}. {next_step}" if next_step else message)
 
     def read(self, path: Path) -> str:
         """Return the text of a file or a pipe. Raises InputError if it is unreadable or too big."""
         self._files += 1
         if self._files > MAX_FILES:
             raise self.refusal(f"it includes more than {MAX_FILES} files, or includes itself")
+        text = self.overlay[path] if path in self.overlay else self._read_from_disk(path)
+        self.texts[path] = printable(path.name), text
+        return text
+
+    def _read_from_disk(self, path: Path) -> str:
         try:
             with path.open("rb") as stream:
                 data = stream.read(MAX_BYTES + 1)

@@ -7,11 +7,11 @@ override or refer to others of their kind.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from capray.configs.entries import Place, Section
 from capray.configs.parsing import compose, helm
-from capray.configs.parsing.kubernetes import read_resources, unwrap_lists
+from capray.configs.parsing.kubernetes import merge_resources, read_resources, unwrap_lists
 from capray.configs.parsing.loader import MAX_FILES, Loader
 from capray.configs.parsing.texts import (
     client_sections,
@@ -20,7 +20,8 @@ from capray.configs.parsing.texts import (
     text_sections,
     yaml_section,
 )
-from capray.configs.parsing.yaml_cursor import Cursor
+from capray.configs.parsing.variables import apply_template_variables
+from capray.configs.parsing.yaml_cursor import RENDER, Cursor
 from capray.configs.parsing.yaml_files import (
     InvalidYaml,
     as_mapping,
@@ -32,6 +33,11 @@ from capray.configs.parsing.yaml_files import (
 
 _YAML_NAME = re.compile(r"(?i)\.ya?ml\b")
 _CONDITION = re.compile(r"(?m)^[^#\n]*?(?:\{%|\{\{|<%)-? *if\b")
+_PROVISIONING = {
+    "Terraform": re.compile(r'(?m)^(?:resource +"[\w-]+"|module|variable) +"[\w-]+" *\{'),
+    "CloudFormation": re.compile(r"""\bType"?: *["']?AWS::"""),
+    "Bicep": re.compile(r"(?m)^resource +\w+ +'Microsoft\."),
+}
 
 
 def parse_file(loader: Loader) -> list[Section]:
@@ -45,7 +51,7 @@ def parse_files(loaders: Sequence[Loader], policy: str = "") -> dict[Loader, lis
     The sections of merged files belong to one of them, and the others are left out of the
     result. `policy` is the product whose syntax applies to a file that does not reveal its product.
     """
-    texts = {loader: loader.read(loader.path) for loader in loaders}
+    texts, definers = apply_template_variables({one: one.read(one.path) for one in loaders})
     found: dict[Loader, list[Section]] = {loader: [] for loader in loaders}
     projects, resources, values = [], [], []
     for loader, text in texts.items():
@@ -62,24 +68,39 @@ def parse_files(loaders: Sequence[Loader], policy: str = "") -> dict[Loader, lis
                 values.append(document)
             else:
                 found[loader] += _plain_yaml_sections(document)
-    for resource, sections in read_resources(resources):
+    for resource, sections in read_resources(merge_resources(resources)):
         found[resource.loader] += sections
+    for loader in {resource.loader for resource in resources if not found[resource.loader]}:
+        if loader.is_merged:
+            del found[loader]
     for document in _merge_values(values, found):
         found.setdefault(document.loader, []).extend(helm.values_sections(document))
     if projects:
-        env_files = [loader for loader in loaders if compose.is_env_file(loader.path)]
-        variables = [compose.parse_env_file(texts[loader], loader) for loader in env_files]
-        main = projects[0][1]
-        found[main] += compose.project_sections(projects, variables)
-        for loader in {loader for _, loader in projects} - {main}:
-            del found[loader]
-        for loader in env_files:  # Compose does not pass these variables to the containers.
-            code = [section for section in found.pop(loader) if section.kind == "code"]
-            found[main] += code
+        _add_project(projects, texts, found)
     for loader, sections in found.items():
-        for section in sections if _CONDITION.search(texts[loader]) else ():
-            section.deciding.append(f"all branches of the template {loader.name} apply")
+        sections += [Section(kind="definitions")] * (loader in definers)
+        is_conditional = _CONDITION.search(texts[loader])
+        for section in sections:
+            section.path = loader.path
+            if is_conditional:
+                section.deciding.append(f"all branches of the template {loader.name} apply")
     return found
+
+
+def _add_project(
+    projects: Sequence[tuple[compose.Mapped, Loader]],
+    texts: Mapping[Loader, str],
+    found: dict[Loader, list[Section]],
+) -> None:
+    """Give the sections of all Compose files and their environment files to the first file."""
+    env_files = [loader for loader in texts if compose.is_env_file(loader.path)]
+    variables = [compose.parse_env_file(texts[loader], loader) for loader in env_files]
+    main = projects[0][1]
+    found[main] += compose.project_sections(projects, variables)
+    for loader in {loader for _, loader in projects} - {main}:
+        del found[loader]
+    for loader in env_files:  # Compose does not pass these variables to the containers.
+        found[main] += [section for section in found.pop(loader) if section.kind == "code"]
 
 
 def _sections_or_documents(
@@ -88,9 +109,15 @@ def _sections_or_documents(
     """Return the sections of a file that is not YAML, or else the file's YAML documents."""
     if not text.strip():
         raise loader.refusal("it is empty")
+    if tool := next((name for name, sign in _PROVISIONING.items() if sign.search(text)), ""):
+        raise loader.refusal(
+            f"capray reads no {tool} and models no managed service",
+            "If you run the servers yourself, pass their own configuration files",
+        )
     place = Place(loader.name, "lines")
     if not _YAML_NAME.search(loader.name):
         if sections := output_sections(text, loader.name):
+            loader.is_output = True
             return sections, []
         is_json = text.lstrip().startswith("{") and "{{" not in text and "{%" not in text
         is_code = not re.search(r'apiVersion"?:|^services:', text, re.MULTILINE) and code_sections(
@@ -107,7 +134,8 @@ def _sections_or_documents(
             if any(x.lstrip(" ")[:1] == "\t" for x in lines)
             else ""
         )
-        raise loader.refusal(f"line {error} is not valid YAML{tab}") from None
+        step = RENDER if "{{" in text else ""
+        raise loader.refusal(f"line {error} is not valid YAML{tab}", step) from None
     for tree in map(as_mapping, trees):
         if tree.get("services") == "" and "image" in tree:
             raise loader.refusal("`services` is empty. Check the indentation of the file")
@@ -130,11 +158,16 @@ def _merge_values(documents: list[Cursor], found: dict[Loader, list[Section]]) -
     merged: list[Cursor] = []
     for document in documents:
         pair = [*merged[-1:], document]
-        products = {s.product for one in pair for s in helm.values_sections(one)} - {""}
-        if not merged or len(products) > 1 or merged[-1].loader is document.loader:
+        is_layer = merged and merged[-1].loader is not document.loader
+        if not is_layer or len({s.product for one in pair for s in _probe(one)} - {""}) > 1:
             merged.append(document)
         else:
             found.pop(merged[-1].loader, None)
-            tree = merge_trees(merged[-1].tree, document.tree or "")
+            tree = merge_trees(merged[-1].tree, document.tree or "", document.loader.inactive)
             merged[-1] = Cursor(tree, document.loader)
     return merged
+
+
+def _probe(values: Cursor) -> list[Section]:
+    """Return the sections of unmerged values, without recording any of their keys as inactive."""
+    return helm.values_sections(Cursor(values.tree, Loader(values.loader.path)))

@@ -7,8 +7,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from capray.configs.entries import Entry, Place, Section, placed
+from capray.configs.parsing.comments import without_comments
 from capray.configs.parsing.line_files import parse_lines, without_templates
 from capray.configs.parsing.loader import Loader
+from capray.configs.parsing.variables import apply_shell_constants
 from capray.configs.products import client_entries, formats, product_of_file
 from capray.configs.values import keys_by_name
 from capray.errors import InputError
@@ -37,7 +39,7 @@ def output_sections(text: str, file: str) -> list[Section]:
 
 def code_sections(text: str, file: str) -> list[Section]:
     """Return the sections for the connection strings and the statements in a script."""
-    text = re.sub(r"(?m)^[ \t]*#.*", "", without_templates(text))
+    text = without_comments(without_templates(text), file)
     sections = []
     for policy, one in formats().items():
         found = one.find_in_code(text) if one.find_in_code else []
@@ -49,11 +51,6 @@ def code_sections(text: str, file: str) -> list[Section]:
             section.entries = placed(section.entries, Place(file, "lines"))
             sections.append(section)
     return sections
-
-
-def parse_client_code(text: str) -> list[Entry]:
-    """Return the entries of all sections that `code_sections` finds."""
-    return [entry for one in code_sections(text, "") for entry in one.entries]
 
 
 def client_sections(entries: Sequence[Entry]) -> list[Section]:
@@ -68,10 +65,13 @@ def text_sections(
 
     `policy` is the product whose syntax applies if the file does not reveal its product.
     """
+    if _SCRIPT_NAME.search(name) or text.startswith("#!"):
+        text = apply_shell_constants(text, loader)
     code = code_sections(text, loader.name)
     if code and (_CODE_NAME.search(name) or any(s.role == "members" for s in code)):
         return code
-    entries = parse_lines(text, loader)
+    is_code = _CODE_NAME.search(name) or name.lower().endswith(".sql")
+    entries = parse_lines(without_comments(text, name) if is_code else text, loader)
     if clients := client_sections(placed(entries, place)):
         return [*clients, *code]
     product = product_of_file(name, entries)
@@ -86,7 +86,7 @@ def text_sections(
         flags = set(re.findall(r"--([\w.-]+)", text))
         entries = [_place_in_script(entry, flags, place.file) for entry in entries]
     entries = placed([*entries, *_match_whole_lines(text, syntax)], place)
-    homes = _file_homes(syntax, name, entries, place)
+    homes = {} if _SCRIPT_NAME.search(name) else _file_homes(syntax, name, entries, place)
     return [Section(entries, product, kind="file", homes=homes), *code]
 
 

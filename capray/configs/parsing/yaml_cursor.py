@@ -17,17 +17,21 @@ from capray.configs.entries import (
     is_secret_key,
     placed,
 )
+from capray.configs.parsing.comments import without_comments
 from capray.configs.parsing.embedded import holds_flags, parse_flags
 from capray.configs.parsing.loader import Loader
 from capray.configs.parsing.yaml_files import (
     InvalidYaml,
     Tree,
     as_mapping,
+    as_text,
     load_documents,
     scalars,
 )
 from capray.configs.values import parse_boolean
 from capray.scenario.scenario import MAX_NODES
+
+RENDER = "Pass the rendered file instead, such as the output of `helm template`"
 
 
 @dataclass(frozen=True)
@@ -39,12 +43,14 @@ class Cursor:
         loader: The loader of the file.
         path: The keys from the root of the document, with list indexes as digits.
         resource: The kind of the Kubernetes resource that the document is, if any.
+        name: The name of that resource.
     """
 
     tree: Tree | None
     loader: Loader
     path: tuple[str, ...] = ()
     resource: str = ""
+    name: str = ""
 
     def __getitem__(self, dotted: str) -> Cursor:
         cursor = self
@@ -90,20 +96,27 @@ class Cursor:
             return default
         if not re.fullmatch("[0-9]{1,9}", self.text):
             raise self.loader.refusal(
-                f"the value of {self.key} is a placeholder or is not a whole number"
+                f"the value of {self.key} is a placeholder or is not a whole number", RENDER
             )
         if int(self.text) > MAX_NODES:
             raise self.loader.refusal(f"it starts more than {MAX_NODES} servers")
         return int(self.text)
 
+    def mark_inactive(self) -> None:
+        """Record that the keys in and below this value are known to have no effect."""
+        if self.tree is not None:
+            self.loader.inactive.append(as_text({self.key: self.tree}))
+
     def place(self, form: str, key: str = "") -> Place:
         """Return the place of keys that this value holds in the given form."""
-        return Place(self.loader.name, form, self.path, key, self.resource)
+        return Place(self.loader.name, form, self.path, key, self.resource, name=self.name)
 
     def own_place(self, values: Mapping[str, str] | None = None) -> Place:
         """Return the place of this value itself. `values` is as in `Place.values`."""
         parent, spelled = self.path[:-1], dict(values or {})
-        return Place(self.loader.name, "mapping", parent, self.key, self.resource, spelled)
+        return Place(
+            self.loader.name, "mapping", parent, self.key, self.resource, spelled, self.name
+        )
 
     def entry(self, key: str, value: str = "") -> list[Entry]:
         """Return this value, or `value` in its stead, as the entry of the product's key `key`.
@@ -123,7 +136,7 @@ class Cursor:
 
     def _place_below(self, entry: Entry) -> Place:
         path = (*self.path, *entry.parents)
-        return Place(self.loader.name, "mapping", path, entry.key, self.resource)
+        return Place(self.loader.name, "mapping", path, entry.key, self.resource, name=self.name)
 
     def lines(self, parse: Callable[[str, Loader, Path | None], list[Entry]]) -> list[Entry]:
         """Return the entries of a file that this value holds as a string or as a list of lines."""
@@ -143,13 +156,21 @@ class Cursor:
 
     def flags(self) -> list[Entry]:
         """Return the options of a command that this value holds as a string or as a list."""
-        command = apply_placeholder_defaults(" ".join(scalars(self.tree))).replace("\\\n", " ")
+        command = apply_placeholder_defaults(
+            " ".join(map(_without_script_comments, scalars(self.tree)))
+        )
+        command = command.replace("\\\n", " ")
         return placed(parse_flags(command), self.place("flags"))
 
     def variables(self) -> list[Entry]:
         """Return the environment variables that this value holds as a mapping or as a list."""
         entries = flatten(self.tree or "", self.loader, ("environment",))
         return placed(entries, self.place("env"))
+
+
+def _without_script_comments(argument: str) -> str:
+    """Return a script without its comments. A single word may be a password with `#`."""
+    return without_comments(argument) if " " in argument.strip() else argument
 
 
 def flatten(tree: Tree, loader: Loader, path: tuple[str, ...] = ()) -> Iterator[Entry]:

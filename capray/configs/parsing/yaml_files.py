@@ -72,6 +72,7 @@ def _expand(node: Any, loader: Loader, depth: int) -> Tree:
                 own[REPLACES + key] = ""
             if value_node.tag == "!reset":
                 del own[key]
+    loader.inactive += [as_text({key: merged[key]}) for key in merged if key in own]
     return merged | own
 
 
@@ -88,9 +89,23 @@ def scalars(tree: Tree | None) -> list[str]:
     return [text for child in children for text in scalars(child)]
 
 
-def merge_trees(base: Tree | None, later: Tree) -> Tree:
-    """Return `base` overridden by `later`. Mappings are merged, and other values are replaced."""
+def as_text(tree: Tree | None) -> str:
+    """Return the keys and values of a tree as lines, for a search by `Loader.inactive`."""
+    if isinstance(tree, dict):
+        return "\n".join(f"{key}: {as_text(value)}" for key, value in tree.items())
+    return tree if isinstance(tree, str) else "".join(f"\n- {as_text(x)}" for x in tree or [])
+
+
+def merge_trees(base: Tree | None, later: Tree, replaced: list[str]) -> Tree:
+    """Return `base` overridden by `later`, and add the text of the lost values to `replaced`.
+
+    Mappings are merged, and other values are replaced.
+    """
     if not (isinstance(base, dict) and isinstance(later, dict)):
         return later
     merged = {key: tree for key, tree in base.items() if REPLACES + key not in later}
-    return merged | {key: merge_trees(merged.get(key), tree) for key, tree in later.items()}
+    for key, tree in base.items():
+        is_merged = isinstance(tree, dict) and isinstance(later.get(key), dict)
+        if key not in merged or (key in later and not is_merged):
+            replaced.append(as_text({key: tree}))
+    return merged | {key: merge_trees(merged.get(key), x, replaced) for key, x in later.items()}

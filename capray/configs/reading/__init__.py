@@ -1,1 +1,3 @@
-"""The steps of `reader.py` that follow parsing: selecting a product, and converting its keys."""
+"""The steps of `reader.py` that follow parsing: selecting a product, comparing its servers,
+converting its keys, and accounting for the keys that no parser has read.
+"""

@@ -34,7 +34,7 @@ def convert_entries(policy: str, draft: Draft) -> list[Entry]:
         for entry in section.entries:
             keys = next((index[name] for name in entry.names if name in index), None)
             if keys is None or not (entry.value or any(k.fixed and not k.spelling for k in keys)):
-                if entry.value and (key := _unmodelled_key(policy, entry)):
+                if entry.value and (key := unmodelled_key(policy, entry)):
                     unmodelled[key, entry.parents] = entry.value
                 elif entry.value:
                     others.append(entry)
@@ -82,7 +82,7 @@ def _rank(section: Section) -> tuple[str, bool]:
     return section.kind, section.role == "override"
 
 
-def _unmodelled_key(policy: str, entry: Entry) -> str:
+def unmodelled_key(policy: str, entry: Entry) -> str:
     """Return the key of `not_modelled` that an entry has or stands below, or else ""."""
     product = formats()[policy]
     for name in (*entry.names, entry.parent + entry.names[0]):
@@ -111,6 +111,7 @@ def _apply_key(policy: str, keys: list[ConfigKey], found: Occurrences, draft: Dr
             draft.unreadable.append(name)
         return
     draft.apply(setting, value, entry, name)
+    draft.applied.append(entry)
     if type(value) is int and re.fullmatch(r"[0-9]+\.[0-9]*[1-9][0-9]*", text):
         draft.notes.append(f"{name} is rounded to {value}, because the model takes a whole number.")
     given = [(section, one) for section, one in found if one.place]
@@ -122,6 +123,8 @@ def _apply_key(policy: str, keys: list[ConfigKey], found: Occurrences, draft: Dr
     if all(is_same_value(other, entry.value) for other in last_values):
         draft.notes.append(note)
     else:  # The values may belong to different servers, which the model cannot tell apart.
-        draft.decide(f"the last value of {name} applies to every node", note)
+        draft.disputed_settings.add(setting)
+        draft.decide(f"the last value of {name} applies to every server", note)
         if not keys[0].unit and name not in product.harmless.split():
-            draft.report(name)  # The server with the other value may be the one that loses writes.
+            # The server with the other value may be the one that loses writes.
+            draft.report(name, reason=f"the servers do not all have the same {name}")

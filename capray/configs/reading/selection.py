@@ -44,10 +44,11 @@ def select_product(
             is_rival = not requested and servers[section.refused] > servers[policy]
             if section.product in related or is_rival or not (has_cluster and is_understood):
                 verb = "read" if section.kind == "unknown" else "model"
-                raise loader.refusal(f"capray does not {verb} {section.refused}")
+                step = _next_step(section)
+                raise loader.refusal(f"capray does not {verb} {section.refused}", step)
             notes.append(f"The files also hold {section.refused}, which is not simulated.")
         if policy and not is_understood:
-            raise loader.refusal("capray understood none of its keys")
+            raise loader.refusal("capray understood none of its keys", "Leave this file out")
     if not policy:
         files = ", ".join(repr(str(loader.path)) for loader in found) or "no file"
         raise InputError(
@@ -57,6 +58,14 @@ def select_product(
     if not has_cluster and not any(not s.product and _is_understood(s, policy) for s in sections):
         raise InputError(f"config: the files do not configure {policy}, which --policy names")
     return policy, notes
+
+
+def _next_step(section: Section) -> str:
+    """Return what the user can pass in place of a chart or a resource that capray cannot read."""
+    dump = formats()[section.product].dump if section.product else ""
+    commands = ["`helm template`"] * ("chart" in section.refused) + [dump] * bool(dump)
+    is_unknown = section.kind == "unknown" and commands
+    return f"Pass the output of {' or of '.join(commands)} instead" if is_unknown else ""
 
 
 def _detect(sections: list[Section], servers: Counter[str]) -> str:
@@ -92,6 +101,8 @@ def _is_understood(section: Section, policy: str) -> bool:
     everywhere.
     """
     product = section.product or policy
+    if section.kind == "definitions":  # A template in another file uses the file's variables.
+        return True
     if section.refused or not product:
         return False
     if section.product and section.kind not in ("file", "variables", "running"):

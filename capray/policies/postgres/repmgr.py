@@ -38,7 +38,6 @@ from capray.replica import RESPONSE, Message, messages_in
 if TYPE_CHECKING:
     from capray.policies.postgres.replica import Postgres
 
-PING_US = 2_000_000  # the connect_timeout that try_primary_reconnect uses if conninfo has none
 NOTIFICATION_US = 60_000_000  # primary_notification_timeout
 REGISTERED = "registered"  # the tag of the journal record that lists the registered nodes
 
@@ -134,7 +133,7 @@ class Manager:
     def ping(self, peer: int) -> Thread[Pong | None]:
         """Check `peer` and return its response, or None after a refusal or a timeout."""
         self.ask(peer)
-        return (yield Wait(("pong", self.asked), PING_US)) or None
+        return (yield Wait(("pong", self.asked), self.settings.conninfo_timeout_us)) or None
 
     def answered(self, message: Pong) -> None:
         """Pass a server's `Pong` to the repmgrd thread that waits for it."""

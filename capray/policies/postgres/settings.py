@@ -35,6 +35,8 @@ class PostgresSettings(ServerSettings, frozen=True):
         before an election. The default is 6, as in repmgr 5.
     reconnect_interval: The pause between repmgrd's attempts to reach the primary. The default is 10
         s, as in repmgr 5.
+    conninfo_timeout: How long each of repmgrd's checks waits for a server. It is connect_timeout in
+        repmgr's conninfo. The default is 2 s, which repmgr 5 uses if conninfo has none.
     priorities: The election priority of each node, which decides among standbys with the same
         amount of WAL. An election never promotes a node with priority 0. repmgr 5 calls it
         priority. The default is 100 for every node.
@@ -65,6 +67,7 @@ class PostgresSettings(ServerSettings, frozen=True):
     locations: tuple[str, ...] = ()
     failover_timeout_us: int = 0
     after_promotion: Literal["wait", "alone"] = "wait"
+    conninfo_timeout_us: Time = 2_000_000
 
     def priority(self, node: int) -> int:
         """Return the repmgr priority of `node`, which is 100 unless `priorities` is set."""

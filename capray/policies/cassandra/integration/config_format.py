@@ -7,13 +7,16 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from dataclasses import replace
 from typing import get_args
 
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section, defaults
 from capray.configs.format import Chart, ConfigFormat
 from capray.configs.parsing.bitnami import chart_section
+from capray.configs.parsing.comments import without_comments
 from capray.configs.parsing.yaml_cursor import Cursor
+from capray.configs.parsing.yaml_files import as_mapping
 from capray.configs.topology import count_listed, drop_entries
 from capray.policies.cassandra.settings import ReadLevel, WriteLevel
 
@@ -31,7 +34,7 @@ def parse_keyspaces(text: str) -> list[Entry]:
     With NetworkTopologyStrategy, the factor is the smallest of the data centers' factors. The
     gc_grace_seconds of tables are returned too.
     """
-    text = re.sub(r"(?m)^[ \t]*(?:--|//).*", "", text)
+    text = re.sub(r"(?m)^[ \t]*--.*", "", without_comments(text))
     periods = re.findall(r"(?i)\b(?:WITH|AND) gc_grace_seconds ?= ?([\w$]+)", text)
     keyspaces: dict[str, tuple[int, list[Entry]]] = {}  # A later ALTER replaces a CREATE.
     for name, body, rest in _KEYSPACE.findall(text):
@@ -60,7 +63,9 @@ def _find_statements(text: str) -> list[Section]:
     block = text.partition("datastax-java-driver {")[2].partition("profiles")[0]
     if level := re.search(r"(?<![\w-])consistency ?[=:] ?\"?(\w+)", block):
         entries.append(Entry(_DRIVER_LEVEL, level[1]))
-    return [Section(entries)] if entries else []
+    # Only the keyspace with the fewest replicas is simulated, but all of them have been compared.
+    keyspaces = [match[0] for match in _KEYSPACE.finditer(text)]
+    return [Section(entries, inactive=keyspaces)] if entries or keyspaces else []
 
 
 def _read_datacenter(spec: Cursor, name: str, cluster: str, shared: list[Entry]) -> Section:
@@ -89,8 +94,15 @@ def _read_k8ssandra(resource: Cursor) -> list[Section]:
 
 def _read_cass_operator(resource: Cursor) -> list[Section]:
     spec = resource["spec"]
+    has_secret = bool(spec["configSecret"])
+    if has_secret:  # The operator then ignores `config` (ConfigSecret in its API's types).
+        spec["config"].mark_inactive()
+        spec = replace(spec, tree=as_mapping(spec.tree) | {"config": ""})
     section = _read_datacenter(spec, resource["metadata.name"].text, spec["clusterName"].text, [])
-    section.homes["cassandra.yaml"] = spec["config"].child("cassandra-yaml").place("mapping")
+    if has_secret:
+        section.unread.append("configSecret")
+    else:
+        section.homes["cassandra.yaml"] = spec["config"].child("cassandra-yaml").place("mapping")
     section.unsafe += ["additionalSeeds"] * bool(spec["additionalSeeds"])
     return [section]
 
@@ -102,6 +114,7 @@ def _read_chart(values: Cursor) -> list[Section]:
     section.unread += [key for key in ("initDBConfigMap", "initDBSecret") if values[key]]
     statements = "\n".join(script.text for script in values["initDB"].children())
     section.entries += [e._replace(file=values.loader.name) for e in parse_keyspaces(statements)]
+    section.inactive += [match[0] for match in _KEYSPACE.finditer(statements)]
     return [section]
 
 
@@ -120,12 +133,19 @@ def complete_cassandra(draft: Draft) -> None:
     sizes = _datacenter_sizes(draft)
     named = draft.value("keyspace.datacenters")
     factor = draft.settings.get("replication_factor", 0)
-    centers = len(sizes) if sizes else int(named) if named.isdecimal() else 1
+    centers = int(named) if named.isdecimal() else 1
+    if draft.value("dc", "datacenter"):
+        centers = len(sizes) or centers
+    elif sizes and centers > 1:  # The servers get their data centers from files that were not read.
+        draft.decide(f"the servers form the keyspace's {centers} data centers, of equal sizes")
+        if sum(sizes) % centers:
+            draft.report("size", reason=f"the servers do not divide into {centers} data centers")
     at_least = max(count_listed(draft.value("seeds")), centers * max(factor, 3))
     if not sizes and not draft.nodes and at_least > 3:
         draft.decide(f"the cluster has {at_least} nodes")
     fits = draft.set_nodes(sum(sizes) or (at_least if at_least > 3 else 0))
-    if 1 < centers <= draft.nodes and "datacenters" not in draft.overridden:
+    centers = min(centers, draft.nodes)
+    if centers > 1 and "datacenters" not in draft.overridden:
         draft.settings["datacenters"] = centers
         if named != "none":
             draft.assume("Every data center holds replicas.", strategy="network_topology")
@@ -137,12 +157,15 @@ def complete_cassandra(draft: Draft) -> None:
             )
     if named.isdecimal() and int(named) != centers:
         draft.report("NetworkTopologyStrategy")
+    if named not in ("", "none") and centers == 1:
+        draft.assume("The keyspace has NetworkTopologyStrategy.", strategy="network_topology")
     if not draft.is_set("replication_factor"):
         assumed = min(3, draft.nodes // centers)
         draft.decide(
             f"keyspaces have {assumed} replicas" if assumed > 1 else "keyspaces have 1 replica",
             f"No keyspace is defined, so a replication factor of {assumed} is assumed. "
             "Pass your schema with --config, or use --set replication_factor=N.",
+            lacking=["replication_factor"],
         )
     _apply_driver_levels(draft)
 
@@ -215,6 +238,8 @@ FORMAT = ConfigFormat(
             ("dbUser", "cluster.seedCount", "cluster.endpointSnitch"),
         ),
     ),
+    server_files=("cassandra.yaml",),
+    identity=("listen_address",),
     prepare=prepare_cassandra,
     complete=complete_cassandra,
 )

@@ -63,8 +63,14 @@ FORMAT = ConfigFormat(
         auto-compaction-mode auto-compaction-retention max-snapshots max-wals cert-file key-file
         trusted-ca-file client-cert-auth peer-cert-file peer-key-file peer-trusted-ca-file
         peer-client-cert-auth log-level logger log-outputs enable-v2 enable-pprof""",
-    charts=(Chart("etcd", "Bitnami", _read_chart, ("auth.rbac", "disasterRecovery")),),
+    charts=(
+        Chart(
+            "etcd", "Bitnami", _read_chart, ("auth.rbac", "disasterRecovery", "autoCompactionMode")
+        ),
+    ),
     container_homes=(("", "etcd.conf.yml", "ETCD_"),),
+    server_files=("etcd.conf.yml",),
+    identity=("name",),
     prepare=_prepare,
     complete=complete_etcd,
 )

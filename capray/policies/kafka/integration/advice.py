@@ -21,7 +21,7 @@ class KafkaAdvice(Advice):
     detection = ("broker_session_timeout_us",)
     also_varied: ClassVar = {"default_replication_factor": ("1", "3")}
     flag = "--override {key}={value}"
-    at_least = ("default_replication_factor", "min_insync_replicas")
+    at_least = ("default_replication_factor",)
     at_most = ("replica_lag_time_max", "request_timeout")
     prices: ClassVar = {
         "acks": "Each produce request waits for all in-sync replicas.",
@@ -29,7 +29,7 @@ class KafkaAdvice(Advice):
             "A topic partition stays offline until one of its in-sync replicas returns."
         ),
         "default_replication_factor": "Three replicas need three times the disk space of one.",
-        "min_insync_replicas": "Writes are rejected while only one replica is in sync.",
+        "min_insync_replicas": "Writes are rejected while fewer replicas than that are in sync.",
         "replica_lag_time_max": "A follower that stalls for 10 s leaves the in-sync replicas.",
         "request_timeout": "Producers retry sooner, which adds load to a slow broker.",
     }
@@ -39,14 +39,19 @@ class KafkaAdvice(Advice):
             "kafka-reassign-partitions.sh or with Cruise Control."
         ),
         "min_insync_replicas": (
-            "Raise min.insync.replicas only after every topic has enough replicas."
+            "Check first that each topic has more replicas than the new min.insync.replicas."
         ),
     }
 
     def fixes(self, settings: Any) -> Sequence[Settings]:
-        replicated = {**SAFE, "default_replication_factor": "3", "min_insync_replicas": "2"}
+        in_sync = str(max(2, settings.min_insync_replicas))
+        replicated = {**SAFE, "default_replication_factor": "3", "min_insync_replicas": in_sync}
+        # If every replica must be in sync, the loss of any one of them stops all writes.
+        needs_all = settings.min_insync_replicas >= settings.default_replication_factor >= 3
+        tolerant = [{"min_insync_replicas": str(settings.default_replication_factor - 1)}]
         # A request that times out before a slow follower has left the ISR is retried in vain.
-        return SAFE, replicated, {"replica_lag_time_max": "10s", "request_timeout": "15s"}
+        faster = {"replica_lag_time_max": "10s", "request_timeout": "15s"}
+        return SAFE, replicated, *tolerant * needs_all, faster
 
     def describe_unsynced_default(self, settings: Any) -> str:
         return "Kafka by default acknowledges messages before they are on disk"

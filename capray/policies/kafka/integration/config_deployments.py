@@ -12,11 +12,16 @@ from __future__ import annotations
 import re
 
 from capray.configs.entries import Entry, Section
-from capray.configs.parsing.bitnami import chart_section
+from capray.configs.parsing.bitnami import chart_section, read_role_block
 from capray.configs.parsing.line_files import parse_properties
 from capray.configs.parsing.yaml_cursor import Cursor
 
 FACTOR = "default.replication.factor"
+TOPIC_KEYS = {  # The keys that a topic can override, with their settings.
+    FACTOR: "default_replication_factor",
+    "min.insync.replicas": "min_insync_replicas",
+    "unclean.leader.election.enable": "unclean_leader_election_enable",
+}
 _DESCRIBED = re.compile(r"(?m)^Topic: ?(\S+)\s.*ReplicationFactor: ?(\d+)(?:\s+Configs: ?(.*))?")
 _HEADING = re.compile(r"(?m)^(All|Dynamic|Default) configs for (topic|brokers?) (\S+).*")
 _CONFIG = re.compile(r"(?m)^ *([a-z][\w.]*)=(.*?) sensitive=(?:true|false) synonyms=")
@@ -109,41 +114,43 @@ def read_strimzi_topic(resource: Cursor) -> list[Section]:
     return [topic]
 
 
+def _chart_entries(block: Cursor) -> list[Entry]:
+    keys = ("config", "extraConfig", "extraConfigYaml", "overrideConfiguration")
+    return [
+        entry
+        for value in map(block.child, keys)
+        for entry in (value.lines(parse_properties) if value.text else value.mapping())
+    ]
+
+
 def read_bitnami_chart(values: Cursor) -> list[Section]:
     """Read the values of Bitnami's chart, whose controllers are brokers too by default."""
-    controller, broker, provisioning = (
-        values["controller"],
-        values["broker"],
-        values["provisioning"],
-    )
-    is_dedicated = controller["controllerOnly"].is_on()
-    entries = []
-    blocks = [values, *([] if is_dedicated else [controller]), broker]
-    for key in ("config", "extraConfig", "extraConfigYaml", "overrideConfiguration"):
-        for block in blocks:
-            value = block[key]
-            entries += value.lines(parse_properties) if value.text else value.mapping()
+    controller, provisioning = values["controller"], values["provisioning"]
+    entries = _chart_entries(values)
     if values["zookeeper.enabled"].is_on() or values["externalZookeeper.servers"]:
         entries.append(Entry("zookeeper.connect", "managed"))
-    brokers = chart_section(
-        values, "kafka 32.4", entries, broker["replicaCount"].count(0), *blocks[1:]
-    )
+    shared = chart_section(values, "kafka 32.4", entries, 0, tag="4.0.0")
     # The chart took `extraConfig` until version 31, and takes `overrideConfiguration` since.
     is_old = values["extraConfig"].tree is not None
-    home = (
+    shared.homes["server.properties"] = (
         values["extraConfig"].place("text")
         if is_old
         else values["overrideConfiguration"].place("mapping")
     )
-    brokers.homes["server.properties"] = home
-    role = "controller" if is_dedicated else "broker,controller"
-    sections = [
-        brokers,
-        Section(nodes=controller["replicaCount"].count(3), role=role, kind="chart"),
-    ]
+    sections = [shared]
+    role = "controller" if controller["controllerOnly"].is_on() else "broker,controller"
+    for block, own_role, usual in ((values["broker"], "broker", 0), (controller, role, 3)):
+        if count := block["replicaCount"].count(usual):
+            section = Section(_chart_entries(block), nodes=count, role=own_role, kind="chart")
+            sections.append(read_role_block(section, block))
+        else:
+            block.mark_inactive()
     for topic in provisioning["topics"].children() if provisioning["enabled"].is_on() else ():
         factor = topic["replicationFactor"] or provisioning["replicationFactor"]
         own = factor.entry(FACTOR) or [Entry(FACTOR, "1", file="default of the chart")]
         sections.append(_topic(own, topic["config"].mapping()))
-        sections[-1].homes["default_replication_factor"] = topic["replicationFactor"].own_place()
+        sections[-1].homes["default_replication_factor"] = factor.own_place()
+        for entry in sections[-1].entries[1:]:
+            if entry.key in TOPIC_KEYS:
+                sections[-1].homes[TOPIC_KEYS[entry.key]] = topic["config"].place("mapping")
     return sections

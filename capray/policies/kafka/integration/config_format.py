@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
+from itertools import compress
 
 from capray.configs.cluster import Draft
-from capray.configs.entries import Entry, Section
+from capray.configs.entries import Entry, Section, last_value
 from capray.configs.format import Chart, ConfigFormat
 from capray.configs.parsing.line_files import parse_properties
 from capray.configs.topology import (
@@ -18,12 +20,43 @@ from capray.configs.topology import (
 from capray.configs.values import parse_boolean
 from capray.errors import InputError
 from capray.policies.kafka.integration import config_deployments as deployments
-from capray.policies.kafka.integration.config_deployments import FACTOR
+from capray.policies.kafka.integration.config_deployments import FACTOR, TOPIC_KEYS
 
 _MIN_IN_SYNC, _UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
 _BROKER_KEYS = ("process.roles", "zookeeper.connect", "listeners", "advertised.listeners")
 _DERIVED_IMAGE = re.compile(r"kafka-(?!native|broker|server|kraft|\d)[\w.-]+(?::[^/]*)?$")
 _PRODUCER_SETTINGS = ("acks", "linger", "request_timeout", "retry_backoff", "metadata_max_age")
+# The controllers take these from their own files (ControllerServer.scala).
+_CONTROLLER_SETTINGS = (
+    *("broker_session_timeout", "unclean_leader_election_enable"),
+    *("controller_quorum_election_timeout", "controller_quorum_fetch_timeout"),
+    "leader_imbalance_check_interval",
+)
+
+
+def _controller_settings(draft: Draft) -> tuple[str, ...]:
+    """Return the settings that KRaft's controllers decide.
+
+    With eligible leader replicas, the active controller's min.insync.replicas becomes the
+    cluster's, which overrides the brokers' files (the manual's page on that feature).
+    """
+    return (*_CONTROLLER_SETTINGS, *["min_insync_replicas"] * (not _is_before_4_1(draft)))
+
+
+def _is_before_4_1(draft: Draft) -> bool:
+    """Return whether the image is older than Kafka 4.1, which Confluent numbers 8.1."""
+    version = image_version(draft)
+    return len(version) > 1 and version < ((8, 1) if draft.has_image("cp-") else (4, 1))
+
+
+def _uses(draft: Draft, sections: Sequence[Section], setting: str) -> bool:
+    """Return whether a server has the role, broker or controller, that acts on a setting."""
+    last = sections[-1]
+    roles = last_value([entry for one in sections for entry in one.entries], "process.roles")
+    roles = roles.lower() or (last.role if last.kind in ("pool", "chart") else "")
+    if not roles or "$" in roles or draft.value("zookeeper.connect"):
+        return True
+    return ("controller" if setting in _controller_settings(draft) else "broker") in roles
 
 
 def prepare_kafka(draft: Draft) -> None:
@@ -38,9 +71,10 @@ def prepare_kafka(draft: Draft) -> None:
             has_command = section.role.partition("|")[2].strip()
             if has_command and not draft.value(*_BROKER_KEYS, section=section):
                 section.nodes = 0
-    for section in containers:
+    for section in containers:  # A key that the brokers lack must not go to a controller.
         if draft.value("process.roles", section=section) == "controller":
-            section.homes = {}
+            home = section.homes.pop("server.properties", None)
+            section.homes = dict.fromkeys(_controller_settings(draft), home) if home else {}
     keep_largest_cluster(draft)
     for section in draft.sections:  # librdkafka has a second name for acks.
         section.entries = [
@@ -48,9 +82,12 @@ def prepare_kafka(draft: Draft) -> None:
             for entry in section.entries
         ]
     keep_weakest(draft, "acks", ("0", "1", "-1", "all"))
-    topics = [section for section in draft.sections if section.role == "topic"]
-    if not topics:
-        return
+    if topics := [section for section in draft.sections if section.role == "topic"]:
+        _keep_weakest_topic(draft, topics)
+
+
+def _keep_weakest_topic(draft: Draft, topics: Sequence[Section]) -> None:
+    """Let the weakest topic override the brokers, and note the topics that a fix must reach."""
     draft.sections = [section for section in draft.sections if section.role != "topic"]
 
     def strength(topic: Section) -> tuple[int, bool, int]:
@@ -68,7 +105,21 @@ def prepare_kafka(draft: Draft) -> None:
     weakest = topics[strengths.index(least)]
     for number, key in ((1, _UNCLEAN), (2, _MIN_IN_SYNC)):
         if least[0] > 1 and any(other[number] < least[number] for other in strengths):
-            draft.report(key)  # Another topic has more replicas, but is weaker in this respect.
+            reason = f"a topic with more replicas than the simulated one has a weaker {key}"
+            draft.report(key, reason=reason)
+    for setting, is_weak in {
+        "default_replication_factor": [one[0] < 3 or one[0] == least[0] for one in strengths],
+        "unclean_leader_election_enable": [one[1] == least[1] for one in strengths],
+        "min_insync_replicas": [one[2] == least[2] for one in strengths],
+    }.items():
+        homes = [topic.homes.get(setting) for topic in compress(topics, is_weak)]
+        if setting in weakest.homes or any(
+            setting == TOPIC_KEYS.get(e.key) for e in weakest.entries
+        ):
+            draft.peers[setting] = [
+                home for n, home in enumerate(homes) if home and home not in homes[:n]
+            ]
+            draft.placed_elsewhere.add(setting)
     own = {entry.names[0] for entry in weakest.entries}
     drop_entries(draft.sections, lambda entry: entry.names[1] in own)
     draft.sections.append(weakest)
@@ -109,6 +160,7 @@ def complete_kafka(draft: Draft) -> None:
             "topics have Kafka's default of 1 replica",
             "default.replication.factor is not set, so Kafka's default of 1 applies. If you create "
             "topics with their own factor, pass the output of `kafka-topics --describe`.",
+            lacking=["default_replication_factor"],
         )
     elif (
         not any(s.role == "topic" for s in draft.sections)
@@ -119,6 +171,7 @@ def complete_kafka(draft: Draft) -> None:
         draft.decide(
             "producers use acks=all",
             "capray found no producer that sets acks, so the default acks=all applies.",
+            lacking=["acks"],
         )
     for section in draft.sections:
         acks = draft.value("acks", section=section)
@@ -179,11 +232,10 @@ def _place_controllers(draft: Draft) -> None:
 
 
 def _apply_version(draft: Draft) -> None:
-    """Switch off eligible leader replicas before Kafka 4.1, which Confluent numbers 8.1."""
-    version = image_version(draft)
-    first = (8, 1) if draft.has_image("cp-") else (4, 1)
+    """Apply the defaults of older versions, and of clusters with ZooKeeper."""
+    version = draft.version
     has_zookeeper = bool(draft.value("zookeeper.connect"))
-    if has_zookeeper or (len(version) > 1 and version < first):
+    if has_zookeeper or _is_before_4_1(draft):
         note = "This version of Kafka has no eligible leader replicas by default."
         draft.assume(note, eligible_leader_replicas=False)
     if has_zookeeper:
@@ -272,8 +324,12 @@ FORMAT = ConfigFormat(
     ),
     container_homes=(
         ("bitnami", "server.properties", "KAFKA_CFG_"),
-        ("", "server.properties", "KAFKA_"),
+        ("apache|cp-|confluentinc|wurstmeister", "server.properties", "KAFKA_"),
     ),
+    dump="`kafka-configs --describe --all` and `kafka-topics --describe`",
+    server_files=("server.properties",),
+    identity=("node.id", "broker.id"),
+    uses=_uses,
     prepare=prepare_kafka,
     ignores=kafka_ignores,
     complete=complete_kafka,

@@ -181,8 +181,9 @@ class Kafka(LogDatabase):
             "socket.connection.setup.timeout.ms": 10_000,
             "reconnect.backoff.ms": 50,
             "reconnect.backoff.max.ms": 1000,
-            # The Java client uses request.timeout.ms for this purpose too.
-            "socket.timeout.ms": self.whole_units("request_timeout_us", 1000),
+            # The Java client uses request.timeout.ms for this purpose too. librdkafka's limit
+            # is 300 s.
+            "socket.timeout.ms": min(self.whole_units("request_timeout_us", 1000), 300_000),
             "log_level": 0,
         }
 

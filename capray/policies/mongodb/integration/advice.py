@@ -28,6 +28,12 @@ class MongoDbAdvice(Advice):
         catch_up = {"catch_up_timeout": "2s"}
         return {"w": "majority"}, catch_up, {"election_timeout": "5s", **catch_up}
 
+    def fails_over_without_writes(self, settings: Any) -> bool:
+        return bool(settings.arbiters)
+
+    def follower_role(self, settings: Any, node: int) -> object:
+        return settings.priorities[node] if settings.priorities else None
+
     def adapt(self, change: Change, config: ClusterConfig) -> Change:
         """Use rs.reconfig() unless an operator does, because rs.initiate() runs only once."""
         if change.file == "the connection string":

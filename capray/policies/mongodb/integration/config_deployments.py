@@ -12,6 +12,8 @@ from capray.configs.entries import Entry, Section, defaults
 from capray.configs.parsing.bitnami import chart_section
 from capray.configs.parsing.yaml_cursor import Cursor
 
+BITNAMI_FIRST_PRIORITY = "5"  # The image gives every other member 1 (libmongodb.sh).
+
 
 def _members(data: int, arbiters: int) -> list[Entry]:
     """Return the entries that `rs.conf()` has for these numbers of members."""
@@ -79,6 +81,8 @@ def read_bitnami_chart(values: Cursor) -> list[Section]:
     data = values["replicaCount"].count(2) if is_replicated else 1
     arbiters = int(is_replicated and values["arbiter.enabled"].is_on(True))
     entries = [*_members(data, arbiters), *values["configuration"].document()]
+    if data > 1:
+        entries.append(Entry("priority", BITNAMI_FIRST_PRIORITY, ("members", "0")))
     settings = values["replicaSetConfigurationSettings"]
     for entry in settings["configuration"].mapping() if settings["enabled"].is_on() else ():
         member = re.fullmatch(r"members\[(\d{1,2})\]\.(\w+)", entry.key)
@@ -88,5 +92,6 @@ def read_bitnami_chart(values: Cursor) -> list[Section]:
     section = chart_section(values, "mongodb 17.0", entries, data + arbiters)
     section.role = "members" if is_replicated else "standalone"
     section.unsafe += ["hidden"] * (is_replicated and values["hidden.enabled"].is_on())
+    values["enableJournal"].mark_inactive()  # This is not the clients' option `journal`.
     section.unsafe += ["enableJournal"] * (not values["enableJournal"].is_on(True))
     return [section]

@@ -10,7 +10,6 @@ from capray.configs.format import Chart, ConfigFormat
 from capray.configs.topology import (
     count_listed,
     drop_entries,
-    image_version,
     keep_largest_cluster,
     keep_weakest,
     separate_unlinked_servers,
@@ -71,16 +70,13 @@ def prepare_mongodb(draft: Draft) -> None:
 def complete_mongodb(draft: Draft) -> None:
     """Take the members, arbiters and priorities from the replica set's configuration."""
     listed = [member for section in draft.sections for member in _members(section)]
-    members = listed or [
-        {"arbiterOnly": str("arbiter" in f"{s.role} {draft.value('replica_set_mode', section=s)}")}
-        for s in draft.servers
-    ]
+    members = listed or [_container_member(draft, server) for server in draft.servers]
     draft.consulted.update(("host", "arbiterOnly", "priority", "_id"))
     if not listed and len(members) > 1:
         draft.decide(
             "each server is a voting member",
             "capray found no rs.initiate() or rs.conf(), so the members are assumed to have "
-            "equal priorities and the default timeouts.",
+            "the image's default priorities and timeouts.",
         )
     elif listed and len(draft.servers) > len(listed) and not draft.nearest:
         draft.decide("the servers that the replica set's configuration lacks are not members")
@@ -89,24 +85,48 @@ def complete_mongodb(draft: Draft) -> None:
         draft.decide("the connection string lists all members")
     if draft.set_nodes(len(members) or (seeds if seeds > 1 else 0)) and members:
         _apply_roles(draft, members)
-    if version := image_version(draft):
-        modelled = min(max(version[0], 4), 8)
-        draft.assume(f"The image's tag selects the model of MongoDB {modelled}.", version=modelled)
-    elif not draft.is_set("version"):
-        note = "The files do not give the version, so MongoDB 8 is assumed."
-        if draft.is_set("w") or draft.nodes == 1:
-            draft.notes.append(note)
-        else:  # The default write concern was w=1 before version 5.
-            draft.decide("the version is 5 or later", note)
+    _apply_version(draft)
     if not draft.is_set("w") or draft.used.get("w", "").startswith("default of"):
         draft.decide(
             "clients use the default write concern",
             "capray found no connection string that sets w, so the default write concern applies.",
+            lacking=["w"],
         )
     words = " ".join(f"{s.role} {s.hints}" for s in draft.sections) + draft.value("replSetName")
     is_set = re.search(f"{_REPLICATION}|members", words) or draft.value("replSetName")
     if len(draft.servers) == draft.nodes == 1 and not is_set:
         draft.assume("A standalone server has the default write concern w=1.", w=1)
+
+
+def _container_member(draft: Draft, server: Section) -> dict[str, str]:
+    """Return the fields of the member that a container becomes without a script of the user's."""
+    mode = draft.value("replica_set_mode", section=server)
+    member = {"arbiterOnly": str("arbiter" in f"{server.role} {mode}")}
+    is_first = mode == "primary" and "bitnami" in server.image and len(draft.servers) > 1
+    return member | ({"priority": deployments.BITNAMI_FIRST_PRIORITY} if is_first else {})
+
+
+def _apply_version(draft: Draft) -> None:
+    """Select the model's version, and the default write concern that Bitnami's image sets."""
+    keys = {entry.key for entry in draft.entries}
+    if draft.version:
+        modelled = min(max(draft.version[0], 4), 8)
+        draft.assume(f"The image's tag selects the model of MongoDB {modelled}.", version=modelled)
+    elif "slaveDelay" in keys:  # Version 5.0 renamed the field to secondaryDelaySecs.
+        draft.assume(
+            "Only versions before 5 have slaveDelay, so MongoDB 4 is simulated.", version=4
+        )
+    elif not draft.is_set("version"):
+        note = "The files do not give the version, so MongoDB 8 is assumed."
+        if draft.is_set("w") or draft.nodes == 1 or "secondaryDelaySecs" in keys:
+            draft.notes.append(note)
+        else:  # The default write concern was w=1 before version 5.
+            draft.decide("the version is 5 or later", note)
+    # The image's script calls setDefaultRWConcern whenever it adds a member (mongodb_set_dwc).
+    is_added = draft.has_image("bitnami") and draft.value("replica_set_mode")
+    is_bitnami = draft.nodes > 1 and (is_added or draft.has_kind("bitnami"))
+    if is_bitnami and draft.settings.get("version") != 4 and not draft.is_set("w"):
+        draft.settings["w"], draft.used["w"] = "majority", "default of Bitnami's image: w"
 
 
 def _apply_roles(draft: Draft, members: list[dict[str, str]]) -> None:
@@ -174,6 +194,7 @@ FORMAT = ConfigFormat(
             ("replicaSet",),
         ),
     ),
+    dump="`rs.conf()`",
     prepare=prepare_mongodb,
     ignores=mongodb_ignores,
     complete=complete_mongodb,

@@ -17,6 +17,8 @@ _ADDED_MEMBER = re.compile(r"\brs\.add(Arb)?\(([^()]{0,500})")
 _ASSIGNED_FIELD = re.compile(r"\bmembers\[(\d{1,2})\]\.(\w+)\s*=\s*([\w.]+)")
 _SET_OPTION = re.compile(r"(?:election|heartbeat|catchUp|chaining|writeConcernMajority)[A-Z]\w+")
 _DEFAULT_CONCERN = re.compile(r"\bdefault(Write|Read)Concern[\\\"']{0,2}\s*:\s*\{([^{}]{0,200})")
+# `rs.conf()` prints these values if nobody has set getLastErrorDefaults.
+_UNSET_DEFAULTS = re.compile(r"getLastErrorDefaults\W{1,30}w\W{1,5}1\W{1,30}wtimeout\W{1,5}0\b")
 
 
 def find_in_scripts(text: str) -> list[Section]:
@@ -32,6 +34,7 @@ def find_in_scripts(text: str) -> list[Section]:
             sections.append(
                 Section(entries, role="members", hints="configsvr" if is_config else "")
             )
+            sections[-1].inactive += _UNSET_DEFAULTS.findall(part)
     if _ASSIGNED_FIELD.search(text) and not _MEMBERS.search(text) and "rs.initiate" not in text:
         sections.append(Section(unsafe=["rs.reconfig"]))  # It changes another file's members.
     concerns = []

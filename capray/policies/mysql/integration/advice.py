@@ -13,6 +13,9 @@ from capray.configs.usual_faults import LONGEST_DETECTION_US
 SYNCED = {"sync_binlog": "1", "innodb_flush_log_at_trx_commit": "1"}
 SEMISYNC = {**SYNCED, "replication": "semisync", "rpl_semi_sync_source_timeout": "1h"}
 WORD_VALUE, QUOTED = re.compile(r"(?<== )([A-Za-z].*)"), r"'\1'"
+CHANGE_SOURCE = "CHANGE REPLICATION SOURCE TO"
+# The versions that replaced "master" and "slave" in statements, and in variables and plugins.
+NEW_STATEMENTS, NEW_VARIABLES = (8, 0, 23), (8, 0, 26)
 SYNC_PRICE = "Commits wait for the disk, which lowers the write throughput."
 
 
@@ -50,7 +53,7 @@ class MySqlAdvice(Advice):
             "source, because MySQL promotes no replica by itself. To simulate the tool, add "
             "--set promote_after=15s."
         ),
-        "source_connect_retry": "Run the statement on each replica after STOP REPLICA.",
+        "source_connect_retry": "Stop the replication on each replica, and run the statement there.",
     }
 
     def fixes(self, settings: Any) -> Sequence[Settings]:
@@ -76,18 +79,23 @@ class MySqlAdvice(Advice):
         )
 
     def adapt(self, change: Change, config: ClusterConfig) -> Change:
-        """Use the names of the semisync plugins that are loaded, and SET PERSIST for a server.
+        """Use the names that the version and the loaded plugins have, and SET for a server.
 
-        A server does not start with a variable of the other generation of these plugins.
+        A server does not start with a variable of the other generation of the semisync plugins.
         """
         # A shell would end the command at the semicolon between two plugins.
         lines = tuple("\n".join(change.lines).replace(";", "\nplugin_load_add = ").splitlines())
         keys = [place.key.lower().replace("-", "_") for place in config.places.values()]
-        if change.file == "my.cnf" and any("semi_sync_master" in key for key in keys):
+        version = (*config.version, 99)[:3]  # A tag of two numbers is the latest of its series.
+        has_old_names = version < NEW_VARIABLES or any("semi_sync_master" in key for key in keys)
+        if change.file == "my.cnf" and has_old_names:
             renamed = (line.replace("source", "master") for line in lines)
-            lines = tuple(re.sub("(?<=_)replica(?=[_.])", "slave", line) for line in renamed)
-        if not change.is_for_running_server or change.setting == "replication":
-            return change._replace(lines=lines)
+            lines = tuple(re.sub("(?<![a-z])replica(?=[_.])", "slave", line) for line in renamed)
+        if change.file == CHANGE_SOURCE and version < NEW_STATEMENTS:
+            lines = tuple(line.replace("SOURCE", "MASTER") for line in lines)
+            return change._replace(file="CHANGE MASTER TO", lines=lines, place=None)
+        if not change.is_for_running_server or change.setting == "replication" or version < (8,):
+            return change._replace(lines=lines)  # Version 5.7 has no SET PERSIST.
         statements = tuple(f"SET PERSIST {WORD_VALUE.sub(QUOTED, line)};" for line in lines)
         return change._replace(file="mysql, on every server", lines=statements)
 

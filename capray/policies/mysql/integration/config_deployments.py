@@ -9,8 +9,8 @@ The defaults come from these sources:
 
 from __future__ import annotations
 
-from capray.configs.entries import Section, defaults
-from capray.configs.parsing.bitnami import chart_section
+from capray.configs.entries import Entry, Section, defaults
+from capray.configs.parsing.bitnami import chart_section, read_role_block
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.policies.mysql.integration.config_syntax import parse_options
 
@@ -64,4 +64,12 @@ def read_bitnami_chart(values: Cursor) -> list[Section]:
     entries = primary["configuration"].lines(parse_options)
     section = chart_section(values, "mysql 14.0", entries, count, primary)
     section.homes["my.cnf"] = primary["extraFlags"].place("flags")
-    return [section]
+    secondary = values["secondary"]
+    if count == 1:
+        secondary.mark_inactive()
+        return [section]
+    entries = [Entry("replication_mode", "slave"), *secondary["configuration"].lines(parse_options)]
+    replicas = read_role_block(Section(entries, nodes=count - 1, kind="bitnami"), secondary)
+    replicas.homes["my.cnf"] = secondary["extraFlags"].place("flags")
+    section.nodes = 1
+    return [section, replicas]

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from capray.configs.cluster import Draft
-from capray.configs.entries import Section, last_value
+from capray.configs.entries import Entry, Section, last_value
 from capray.configs.format import Chart, ConfigFormat
 from capray.configs.topology import (
     count_listed,
     drop_entries,
-    image_version,
     separate_unlinked_servers,
 )
 from capray.configs.values import parse_boolean
@@ -38,6 +38,8 @@ def refusal(section: Section) -> str:
         _MARIADB_KEY.match(word) for entry in entries for word in (entry.key, *entry.parents)
     ):
         return "MariaDB"
+    if any(re.match("aurora_|rds_|cloudsql_", entry.key) for entry in entries):
+        return "a managed service such as RDS, Aurora or Cloud SQL"
     if parse_boolean(last_value(entries, "ndbcluster")) or last_value(entries, "ndb_connectstring"):
         return "NDB Cluster"
     if parse_boolean(last_value(entries, "group_replication_single_primary_mode")) is False:
@@ -68,7 +70,13 @@ def complete_mysql(draft: Draft) -> None:
     draft.set_nodes(max(len(draft.servers), seeds) or (len(ids) if len(ids) > 1 else 0))
     has_router = any(re.search("mysql.?router", section.hints) for section in draft.sections)
     if "replication" not in draft.overridden:
-        if name:
+        if name and draft.settings.get("replication") == "semisync":
+            draft.decide(
+                "the servers use semisynchronous replication, and the group is not started"
+            )
+            reason = "the files configure both a replication group and semisynchronous replication"
+            draft.report("group_replication_group_name", reason=reason)
+        elif name:
             draft.apply("replication", "group", name, "group_replication_group_name")
         elif draft.nodes > 1 and (has_router or _has_group_plugin(draft)):
             draft.settings["replication"] = "group"
@@ -87,11 +95,26 @@ def complete_mysql(draft: Draft) -> None:
             f"{ORCHESTRATOR_DELAY[:-1]} s, which is two of its polls, and never fences the source"
         )
     if draft.nodes > 1 and not is_group and not draft.is_set("promote_after"):
-        draft.decide(
-            "no tool promotes a replica",
-            "MySQL promotes no replica by itself. If you run a failover tool, add "
-            "--set promote_after=15s.",
-        )
+        _decide_no_failover(draft)
+
+
+def _decide_no_failover(draft: Draft) -> None:
+    """Assume that no replica is promoted, unless a container runs a tool that can do so."""
+    draft.decide(
+        "no tool promotes a replica",
+        "MySQL promotes no replica by itself. If you run a failover tool, add "
+        "--set promote_after=15s.",
+    )
+    if any("orchestrator" in section.hints for section in draft.sections):
+        reason = "a container runs Orchestrator, which may promote a replica"
+        draft.report("Orchestrator", reason=reason)
+    else:
+        draft.ignore_replicas()
+
+
+def _is_replica(entries: Sequence[Entry]) -> bool:
+    is_read_only = parse_boolean(last_value(entries, "read_only", "super_read_only"))
+    return bool(is_read_only) or last_value(entries, "replication_mode") == "slave"
 
 
 def _apply_version(draft: Draft, is_group: bool) -> None:
@@ -101,9 +124,10 @@ def _apply_version(draft: Draft, is_group: bool) -> None:
     Timeout").
     """
     reported = re.match(r"(\d)\.(\d)\.(\d{1,3})", draft.value("version"))
-    version = tuple(map(int, reported.groups())) if reported else image_version(draft)
+    version = tuple(map(int, reported.groups())) if reported else draft.version
     if len(version) < 2:  # The tag 8 stands for 8.4.
         version = (5, 7) if version == (5,) else ()
+    draft.version = version
     if not version:
         if is_group:
             draft.notes.append("The files do not give the version, so MySQL 8.4 is assumed.")
@@ -158,7 +182,7 @@ FORMAT = ConfigFormat(
         **dict.fromkeys(("replicate_do_table", "replicate_wild_do_table")),
     },
     harmless="group_replication_member_weight group_replication_start_on_boot gtid_mode "
-    "max_connections transaction_isolation",
+    "max_connections transaction_isolation wait_timeout innodb_lock_wait_timeout",
     known_keys="""server_id port socket datadir basedir tmpdir pid_file user bind_address log_bin
         log_error binlog_format binlog_checksum binlog_expire_logs_seconds expire_logs_days
         max_binlog_size relay_log log_replica_updates log_slave_updates enforce_gtid_consistency
@@ -202,6 +226,10 @@ FORMAT = ConfigFormat(
         ),
     ),
     container_homes=(("^(?!.*bitnami)", "my.cnf", ""),),
+    dump="`SHOW VARIABLES`",
+    server_files=("my.cnf",),
+    identity=("server_id",),
+    is_replica=_is_replica,
     prepare=prepare_mysql,
     spell=spell_number,
     complete=complete_mysql,

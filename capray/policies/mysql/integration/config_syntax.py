@@ -49,6 +49,8 @@ def parse_options(text: str, loader: Loader, path: Path | None) -> list[Entry]:
             key, equals, value = (content[0] if content else line).partition("=")
             value = unquote(value) if equals else "ON"
             entries.append(Entry(key.strip(), value, (group,) if group else (), file))
+        elif line[:1].isalpha():  # The option is for another program.
+            loader.inactive.append(line)
     return entries
 
 

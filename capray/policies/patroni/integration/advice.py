@@ -35,6 +35,10 @@ class PatroniAdvice(PostgresAdvice):
         strict = {**SYNCHRONOUS, "synchronous_mode_strict": "true"}
         return {"fsync": "true"}, SYNCED, SYNCHRONOUS, strict, {"failsafe_mode": "true"}, FAST
 
+    def follower_role(self, settings: Any, node: int) -> object:
+        # Patroni chooses its synchronous standby while it runs, so it can be any of them.
+        return node if settings.synchronous_mode else None
+
     def adapt(self, change: Change, config: ClusterConfig) -> Change:
         """Move a change to the dynamic configuration, unless a place overrides or manages that.
 

@@ -127,6 +127,7 @@ def complete_patroni(draft: Draft) -> None:
         draft.decide(
             "the dynamic configuration has the defaults",
             "The files lack the dynamic configuration. Pass the output of `patronictl show-config`.",
+            lacking=_CLUSTER_WIDE,
         )
     if draft.has_image("spilo"):
         note = "The Spilo image enables use_pg_rewind, and allows a lag of 32 MB, by default."
@@ -155,6 +156,9 @@ def complete_patroni(draft: Draft) -> None:
         )
         if is_synchronous:
             draft.nearest += " and waits for one chosen standby instead of any"
+        if draft.nodes - len(draft.external_nodes) > 1:
+            reason = "CloudNativePG can lose more writes and fail over later than Patroni"
+            draft.report("CloudNativePG", reason=reason)
 
 
 def _place_store(draft: Draft, servers: int, is_operated: bool) -> None:
@@ -242,6 +246,7 @@ FORMAT = ConfigFormat(
             ("cluster.instances",),
         ),
     ),
+    dump="`patronictl show-config`",
     prepare=prepare_patroni,
     ignores=patroni_ignores,
     spell=_spell,

@@ -58,6 +58,7 @@ def read_crunchy(resource: Cursor) -> list[Section]:
         "Percona's operator 3.0" if "Percona" in resource.resource else "Crunchy's operator 6.0"
     )
     section = _cluster(resource, "crunchy", source, entries, count)
+    section.inactive += [f"{e.key}: {e.value}" for e in dynamic.mapping() if e.key in overwritten]
     if dynamic["ttl"] or dynamic["loop_wait"]:
         section.notes.append("The operator overwrites ttl and loop_wait of dynamicConfiguration.")
     section.refused = "a standby cluster" if spec["standby.enabled"].is_on() else ""

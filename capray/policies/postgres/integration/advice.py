@@ -52,6 +52,18 @@ class PostgresAdvice(Advice):
             return "With synchronous_commit = off, commits do not wait for the disk."
         return ""
 
+    def follower_role(self, settings: Any, node: int) -> object:
+        listed = [*settings.names.nodes] if settings.names else []
+        # With `*`, the standby that connects first is the synchronous one.
+        rank = (
+            listed.index(node)
+            if node in listed
+            else node
+            if settings.names and not listed
+            else None
+        )
+        return rank, settings.priority(node), settings.location(node)
+
     def is_in_model_terms(self, setting: str, value: str) -> bool:
         return setting == "synchronous_standby_names" and bool(NUMBERED_STANDBYS.fullmatch(value))
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from capray.configs.cluster import Draft
-from capray.configs.entries import Section, defaults
+from capray.configs.entries import Entry, Section, defaults, last_value
 from capray.configs.format import Chart, ConfigFormat
 from capray.configs.parsing.bitnami import chart_section
 from capray.configs.parsing.yaml_cursor import Cursor
@@ -87,6 +88,7 @@ def complete_postgres(draft: Draft) -> None:
             "Bitnami's repmgr image fails over automatically, by default after 3 attempts of 5 s."
         )
         draft.assume(note, promotion="automatic", reconnect_attempts=3, reconnect_interval="5s")
+    _apply_connect_timeout(draft)
     if draft.has_kind("bitnami") and not draft.is_set("promotion"):  # The chart lacks repmgr.
         draft.fixed += ["promotion", "reconnect_attempts", "reconnect_interval", "monitor_interval"]
     if draft.settings.get("promotion") == "automatic":
@@ -96,7 +98,35 @@ def complete_postgres(draft: Draft) -> None:
             "no tool promotes a standby",
             "capray found no automatic failover in the files, so no standby is promoted. If you "
             "run repmgr or Patroni, pass its configuration too.",
+            lacking=["promotion"],
         )
+        draft.ignore_replicas()
+
+
+def _apply_connect_timeout(draft: Draft) -> None:
+    """Give repmgrd's checks the connect_timeout of conninfo, which Bitnami's image writes there."""
+    if draft.settings.get("promotion") != "automatic" and "promotion" not in draft.overridden:
+        return
+    conninfo, variable = draft.entry("conninfo"), draft.entry("REPMGR_CONNECT_TIMEOUT")
+    option = conninfo and re.search(r"\bconnect_timeout ?= ?([^\s&]*)", conninfo.value)
+    entry, seconds = (conninfo, option[1]) if option else (variable, variable and variable.value)
+    if entry and seconds and re.fullmatch("[1-9][0-9]{0,5}", seconds):
+        draft.apply("conninfo_timeout", f"{seconds}s", entry, "connect_timeout")
+    elif entry and not draft.is_set("conninfo_timeout"):
+        draft.unreadable.append("conninfo_timeout")
+    elif draft.has_image("postgresql-repmgr"):
+        draft.assume("Bitnami's image gives each check of the primary 5 s.", conninfo_timeout="5s")
+
+
+def _is_standby(entries: Sequence[Entry]) -> bool:
+    has_primary = bool(last_value(entries, "primary_conninfo"))
+    return has_primary or last_value(entries, "replication_mode") == "slave"
+
+
+def refusal(section: Section) -> str:
+    """Return the name of a managed service if a section has one of its parameters."""
+    is_managed = any(re.match(r"(?:rds|cloudsql|azure)\.", e.key) for e in section.entries)
+    return "a managed service such as RDS, Cloud SQL or Azure Database" if is_managed else ""
 
 
 def _read_chart(values: Cursor) -> list[Section]:
@@ -109,6 +139,10 @@ def _read_chart(values: Cursor) -> list[Section]:
     if standbys and replication["synchronousCommit"].text not in ("", "off"):
         entries += replication["synchronousCommit"].entry("synchronous_commit")
         entries += replication["numSynchronousReplicas"].entry("num_synchronous_replicas")
+    else:
+        replication.mark_inactive()
+    if not standbys:
+        values["readReplicas"].mark_inactive()
     section = chart_section(values, "postgresql 17.1", entries, 1 + standbys, primary)
     section.homes["postgresql.conf"] = extended.place("text")
     return [section]
@@ -119,7 +153,8 @@ def _read_ha_chart(values: Cursor) -> list[Section]:
     count = server["replicaCount"].count(3)
     chart = {"failover": "automatic", "reconnect_attempts": 2, "reconnect_interval": 3}
     entries = [
-        *defaults("the chart", chart),
+        *defaults("the chart", chart | {"REPMGR_CONNECT_TIMEOUT": 5}),
+        *server["repmgrConnectTimeout"].entry("REPMGR_CONNECT_TIMEOUT"),
         *server["repmgrReconnectAttempts"].entry("reconnect_attempts"),
         *server["repmgrReconnectInterval"].entry("reconnect_interval"),
         *server["syncReplicationMode"].entry("synchronous_replicas_mode"),
@@ -200,6 +235,10 @@ FORMAT = ConfigFormat(
         ),
     ),
     container_homes=(("^(?!.*bitnami)", "postgresql.conf", ""),),
+    refusal=refusal,
+    dump="`SHOW ALL`",
+    server_files=("postgresql.conf", "repmgr.conf"),
+    is_replica=_is_standby,
     prepare=prepare_servers,
     spell=spell_value,
     complete=complete_postgres,

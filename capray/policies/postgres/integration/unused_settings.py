@@ -36,7 +36,7 @@ RULES = (
         "there is no standby (see standby and standbys)",
     ),
     Rule(
-        "reconnect_attempts reconnect_interval failover_timeout priorities locations",
+        "reconnect_attempts reconnect_interval conninfo_timeout failover_timeout priorities locations",
         lambda settings, _: settings.promotion == "manual",
         "promotion is manual",
     ),

@@ -20,6 +20,7 @@ class RedisAdvice(Advice):
     follower = "replica"
     has_manual_promotion = True
     detection = ("down_after_us",)
+    example_names = ("mymaster",)
     flag = "--{key} {value}"
     at_least = ("min_replicas_to_write",)
     at_most = ("down_after",)

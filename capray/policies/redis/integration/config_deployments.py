@@ -98,7 +98,13 @@ def read_bitnami_chart(values: Cursor) -> list[Section]:
     entries += [*common.lines(parse_directives), *block["configuration"].lines(parse_directives)]
     servers = chart_section(values, "redis 23.1", entries, replicas + (not has_sentinel), block)
     servers.homes["redis.conf"] = block["configuration"].place("text")
+    servers.image = servers.image.replace("chart", "valkey" if is_valkey else "chart", 1)
+    if has_sentinel:
+        primary.mark_inactive()
+    elif not replicas:
+        replica.mark_inactive()
     if not has_sentinel:
+        sentinel.mark_inactive()
         return [servers]
     sentinels = _sentinels(sentinel, replicas, "the chart", {_DOWN_AFTER: 60_000})
     sentinels.entries += sentinel["configuration"].lines(parse_directives)
@@ -118,6 +124,8 @@ def read_ha_chart(values: Cursor) -> list[Section]:
         entries += block["config"].mapping()
         home = block["config"].place("mapping")
         if custom := block["customConfig"]:  # It replaces the whole file.
+            block["config"].mark_inactive()
+            block["quorum"].mark_inactive()
             entries, home = custom.lines(parse_directives), custom.place("text")
         homes = {f"{role}.conf": home}
         sections.append(Section(entries, nodes=count, role=role, kind="chart", homes=homes))

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from capray.configs.cluster import Draft
-from capray.configs.entries import Section, last_value
+from capray.configs.entries import Entry, Section, last_value
 from capray.configs.format import Chart, ConfigFormat
 from capray.configs.topology import drop_entries, separate_unlinked_servers
 from capray.configs.values import parse_boolean
 from capray.policies.redis.integration import config_deployments as deployments
+from capray.policies.redis.integration.config_keys import FILES
 from capray.policies.redis.integration.config_syntax import (
     find_directives,
     parse_directives,
@@ -33,6 +35,19 @@ def refusal(section: Section) -> str:
 def _is_sentinel(section: Section) -> bool:
     names, _, command = section.role.partition("|")
     return "sentinel" in names or bool(_SENTINEL_COMMAND.search(command))
+
+
+def _uses(draft: Draft, sections: Sequence[Section], setting: str) -> bool:
+    """Return whether a container or a file runs the program to which a setting belongs."""
+    last = sections[-1]
+    if setting in FILES["sentinel.conf"]:
+        return _is_sentinel(last) if last.nodes else "sentinel.conf" in last.homes
+    return not _is_sentinel(last) or bool(_BOTH_COMMAND.search(last.role))
+
+
+def _is_replica(entries: Sequence[Entry]) -> bool:
+    has_primary = bool(last_value(entries, "replicaof", "slaveof"))
+    return has_primary or last_value(entries, "replication_mode") in ("slave", "replica")
 
 
 def prepare_redis(draft: Draft) -> None:
@@ -60,11 +75,8 @@ def complete_redis(draft: Draft) -> None:
     if draft.has_image("bitnami", "-sentinel"):
         note = "Bitnami's image sets down-after-milliseconds to 60000 by default."
         draft.assume(note, down_after="60s")
-    containers = [s for s in draft.servers if s.kind == "container" and not _is_sentinel(s)]
-    for key in ("appendonly", "appendfsync"):
-        if len({bool(draft.value(key, section=section)) for section in containers}) > 1:
-            draft.decide(f"{key} applies to every server, although only some of them set it")
-            draft.report(key)
+    if draft.has_image("valkey"):  # See src/config.c of Valkey 8.
+        draft.assume("Valkey's backlog has 10 MB by default.", repl_backlog_size=10 * 2**20)
     if draft.nodes > 1:
         _decide_failover(draft, servers, sentinels)
 
@@ -106,7 +118,8 @@ def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
     if draft.servers and not is_monitored:
         draft.settings["down_after"] = NO_FAILOVER
         note = "capray found no Sentinel in the files, so no replica is promoted."
-        draft.decide("nothing promotes a replica", note)
+        draft.decide("nothing promotes a replica", note, lacking=["quorum", "down_after"])
+        draft.ignore_replicas()
         draft.fixed += ["down_after", "quorum", "failover_timeout"]
         if draft.has_kind("opstree"):
             draft.report("RedisReplication")  # The operator itself may choose another primary.
@@ -116,6 +129,7 @@ def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
         draft.settings["down_after"] = NO_FAILOVER
         draft.fixed += ["down_after", "failover_timeout"]
         draft.decide("the quorum exceeds the number of Sentinels, so no replica is promoted")
+        draft.ignore_replicas()
     else:
         if 0 < sentinels < servers:
             draft.nearest = (
@@ -127,7 +141,7 @@ def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
             draft.decide("every node runs a Sentinel")
         else:
             draft.notes.append("Every node is assumed to run one Sentinel.")
-        if not draft.is_set("down_after"):
+        if not draft.is_set("down_after") and "down_after" not in draft.unread_settings:
             note = "down-after-milliseconds is not set, so the default of 30 s applies."
             draft.notes.append(note)
 
@@ -204,6 +218,10 @@ FORMAT = ConfigFormat(
         ),
     ),
     container_homes=(("^(?!.*bitnami)", "redis.conf", ""),),
+    dump="`CONFIG GET *` and `SENTINEL MASTER`",
+    server_files=("redis.conf", "sentinel.conf"),
+    is_replica=_is_replica,
+    uses=_uses,
     prepare=prepare_redis,
     complete=complete_redis,
 )

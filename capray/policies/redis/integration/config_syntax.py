@@ -36,7 +36,9 @@ def parse_directives(text: str, loader: Loader, path: Path | None) -> list[Entry
             for included in loader.included_files("include", value, path):
                 entries += parse_directives(loader.read(included), loader, included)
         else:
-            own = parse_sentinel_directives(line) or [Entry(key.lower(), value)]
+            # A quoted word stays one word, so that a value with a space is refused.
+            words = re.sub(r"""(["'])(.*?)\1""", lambda one: one[2].replace(" ", "_") or '""', line)
+            own = parse_sentinel_directives(words) or [Entry(key.lower(), value)]
             entries += [entry._replace(file=printable(path.name) if path else "") for entry in own]
     return entries
 

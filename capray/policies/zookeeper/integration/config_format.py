@@ -19,6 +19,7 @@ from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.topology import count_servers
 
 _TIMES = {"tickTime": "tick_time", "initLimit": "init_limit", "syncLimit": "sync_limit"}
+_OFFICIAL_IMAGE = r"^(?:(?:[\w.]+/)*library/|docker\.io/)?zookeeper(?:[:@]|$)"
 
 
 def _parse(text: str, loader: Loader, path: Path | None) -> list[Entry]:
@@ -56,9 +57,19 @@ def complete_zookeeper(draft: Draft) -> None:
             draft.report(weighted[1])
             draft.nearest = "The hierarchical quorum is simulated as a plain majority"
     draft.set_nodes(voters or count_servers(draft, draft.value("servers")))
-    if any(re.match(r"(?:[\w.]+/library/)?zookeeper(?::|$)", node.image) for node in draft.servers):
+    if any(re.match(_OFFICIAL_IMAGE, node.image) for node in draft.servers):
         note = "The official image has the defaults initLimit=5 and syncLimit=2."
         draft.assume(note, init_limit=5, sync_limit=2)
+    # Confluent's images have version numbers of their own, and a tag of two numbers is the latest.
+    if draft.version[:1] == (3,) and (*draft.version, 99, 99)[:3] >= (3, 9, 3):
+        note = "This version of ZooKeeper has fixed the bug ZOOKEEPER-4394."
+        draft.assume(note, fails_on_early_commit=False)
+
+
+def _ignores(entry: Entry, section: Section, setting: str) -> str:
+    """Return why an image does not read a variable whose words are not separated, or else ""."""
+    is_joined = entry.prefix and entry.key.isupper() and "_" not in entry.key[entry.prefix :]
+    return "the images read a variable only with `_` between its words" if is_joined else ""
 
 
 def _read_pravega(resource: Cursor) -> list[Section]:
@@ -75,7 +86,8 @@ def _read_pravega(resource: Cursor) -> list[Section]:
 def _read_chart(values: Cursor) -> list[Section]:
     entries = [entry for key in _TIMES for entry in values[key].entry(key)]
     entries += [*values["configuration"].lines(parse_properties), *values["jvmFlags"].flags()]
-    section = chart_section(values, "zookeeper 13.8", entries, values["replicaCount"].count(1))
+    count = values["replicaCount"].count(1)
+    section = chart_section(values, "zookeeper 13.8", entries, count, tag="3.9.3")
     section.homes = {setting: values[key].own_place() for key, setting in _TIMES.items()}
     return [section]
 
@@ -106,7 +118,12 @@ FORMAT = ConfigFormat(
             ("fourlwCommandsWhitelist", "auth.client", "auth.quorum"),
         ),
     ),
-    container_homes=(("cp-zookeeper", "zoo.cfg", "ZOOKEEPER_"), ("", "zoo.cfg", "ZOO_")),
+    container_homes=(
+        ("cp-zookeeper", "zoo.cfg", "ZOOKEEPER_"),
+        (f"{_OFFICIAL_IMAGE}|bitnami", "zoo.cfg", "ZOO_"),
+    ),
+    server_files=("zoo.cfg",),
+    ignores=_ignores,
     prepare=_prepare,
     complete=complete_zookeeper,
 )

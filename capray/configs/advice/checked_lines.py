@@ -1,0 +1,91 @@
+"""Test the lines of a recommended change before they are printed.
+
+A rerun of the faults confirms the settings, but the user pastes lines. The lines therefore go into
+a copy of the user's files, and the reader must find the promised settings on every server of that
+copy. Otherwise the change is described in words. Commands, and lines for files that the user did
+not give, cannot be tried in this way, so the result says that they were not tested.
+"""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Literal, NamedTuple
+
+from capray.configs.advice import Change, Settings, advice_of
+from capray.configs.advice.paste import CannotPaste, EditedFiles
+from capray.configs.advice.placed_lines import (
+    format_change,
+    group_lines,
+    key_value_pairs,
+    place_changes,
+)
+from capray.configs.cluster import ClusterConfig
+from capray.configs.reader import read_edited
+from capray.configs.source import Source, source_of
+from capray.errors import InputError, InputWarning
+from capray.policies import load
+from capray.scenario.parse_settings import settings_of
+
+IN_WORDS = "on every server, wherever your deployment defines these settings"
+Check = Literal["passed", "untested", "failed"]
+
+
+class CheckedLines(NamedTuple):
+    """The lines of a change under their headings, and the result of their test.
+
+    If `check` is `failed`, the lines are sentences under the heading `IN_WORDS`.
+    """
+
+    lines: dict[str, list[str]]
+    check: Check
+
+
+def checked_lines(config: ClusterConfig, settings: Settings) -> CheckedLines:
+    """Return the lines that give a cluster these settings, or sentences if the lines do not."""
+    changes, source = place_changes(config, settings), source_of(config)
+    lines = [format_change(config.policy, change) for change in changes]
+    promised = {change.setting: change.value for change in changes if change.place}
+    if source is None or not promised:
+        return CheckedLines(group_lines(changes, lines), "untested")
+    files = EditedFiles(source.texts)
+    try:
+        lines = [
+            files.paste(change.place, own) if change.place else own
+            for change, own in zip(changes, lines)
+        ]
+    except CannotPaste:
+        return _in_words(config, changes)
+    if not _keeps_promise(config.policy, source, replace(source, texts=files.texts()), promised):
+        return _in_words(config, changes)
+    examples = [name for name in advice_of(config.policy).example_names if name in str(lines)]
+    is_literal = all(any(name in text for text in source.texts.values()) for name in examples)
+    is_tested = is_literal and all(change.place for change in changes)
+    return CheckedLines(group_lines(changes, lines), "passed" if is_tested else "untested")
+
+
+def _keeps_promise(policy: str, source: Source, edited: Source, promised: Settings) -> bool:
+    """Return whether the edited files give every server the promised settings, and no others."""
+    if not source.unread_settings.isdisjoint(promised):
+        return False  # The mention that was not read may override the pasted line.
+    overrides = {k: v for k, v in source.overrides.items() if k.removesuffix("_us") not in promised}
+    try:
+        with warnings.catch_warnings():  # The first reading has already printed its notes.
+            warnings.simplefilter("ignore", InputWarning)
+            before = read_edited(policy, replace(source, overrides=overrides | dict(promised)))
+            after = read_edited(policy, replace(edited, overrides=overrides))
+            wanted, found = (settings_of(load(policy), one.settings) for one in (before, after))
+    except InputError:
+        return False
+    disputed = (source_of(after) or edited).disputed_settings
+    return (before.nodes, wanted) == (after.nodes, found) and disputed.isdisjoint(promised)
+
+
+def _in_words(config: ClusterConfig, changes: Sequence[Change]) -> CheckedLines:
+    sentences = []
+    for change in changes:
+        pairs = key_value_pairs(config.policy, change) if change.place else []
+        for key, value in pairs or [(change.setting, change.value)]:
+            sentences.append(f"Set {key} to {value}.")
+    return CheckedLines({IN_WORDS: list(dict.fromkeys(sentences))}, "failed")

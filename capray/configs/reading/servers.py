@@ -1,0 +1,192 @@
+"""Apply each key only to the servers that set it and whose role uses it.
+
+All simulated nodes share one set of settings, whereas each real server has its own container and
+files. This module finds the sections of each server and compares them key by key. If the servers
+disagree, the primary's value applies as far as the files reveal the primary, and the answer is
+unconfirmed. The comparison also yields every place that a recommended change has to reach.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from capray.configs.cluster import Draft
+from capray.configs.entries import Entry, Place, Section, last_entry, normalize
+from capray.configs.products import formats
+from capray.configs.topology import drop_entries
+from capray.configs.values import UnmodelledValue, UnreadableValue, convert_value, keys_by_name
+from capray.errors import InputError
+from capray.policies import load
+from capray.policies.common.render_config_files import ConfigKey, config_files
+from capray.scenario.parse_settings import settings_of
+
+
+class Server(NamedTuple):
+    """The sections that configure one server, or several servers that are configured alike."""
+
+    sections: list[Section]
+    is_replica: bool
+
+
+def keep_one_server_per_pod(policy: str, draft: Draft) -> None:
+    """Count only one container of each role in a pod, because the others share its host."""
+    seen = set()
+    for section in sorted(draft.sections, key=lambda section: section.is_guessed):
+        if section.pod and section.nodes:
+            role = [_uses(policy, draft, [section], name) for name in _server_settings(policy)]
+            section.nodes *= (section.pod, *role) not in seen
+            seen.add((section.pod, *role))
+
+
+def compare_servers(policy: str, draft: Draft) -> None:
+    """Drop the entries that do not apply, report disagreements, and fill `draft.peers`."""
+    index, files = keys_by_name(policy), _server_settings(policy)
+    lines = {id(keys): keys for keys in index.values() if keys[0].setting in files}
+    for servers in filter(None, (_by_container(policy, draft), _by_file(policy, draft))):
+        for keys in lines.values():
+            names = [name for name in index if index[name] is keys]
+            users = [one for one in servers if _uses(policy, draft, one.sections, keys[0].setting)]
+            found = _entries_by_section(draft, names)
+            _note_places(draft, servers, users, found, keys[0].setting, files[keys[0].setting])
+            if found and draft.overridden.isdisjoint(key.setting for key in keys):
+                _compare_key(policy, draft, servers, users, found, keys)
+
+
+def _server_settings(policy: str) -> dict[str, str]:
+    """Return the settings that each server has for itself, with the name of their file."""
+    files = config_files(policy)
+    own = formats()[policy].server_files
+    return {label.partition("=")[0]: file for file in own for label in files[file]}
+
+
+def _uses(policy: str, draft: Draft, sections: Sequence[Section], setting: str) -> bool:
+    uses = formats()[policy].uses
+    return uses is None or uses(draft, sections, setting)
+
+
+def _server(policy: str, sections: list[Section]) -> Server:
+    entries = [entry for section in sections for entry in section.entries]
+    is_replica = formats()[policy].is_replica
+    return Server(sections, bool(is_replica and is_replica(entries)))
+
+
+def _by_container(policy: str, draft: Draft) -> list[Server]:
+    """Return each section that starts servers, together with the given files that it mounts."""
+    files = [section for section in draft.sections if section.kind == "file" and section.path]
+    paths = [file.path.resolve() if file.path else Path() for file in files]
+    servers = []
+    for section in filter(lambda section: section.nodes, draft.sections):
+        folder = section.path.parent if section.path else Path()
+        own: list[Section] = []
+        for mount in [(folder / source).resolve() for source in section.unread]:
+            exact = [file for file, path in zip(files, paths) if path.is_relative_to(mount)]
+            named = [file for file, path in zip(files, paths) if path.name == mount.name]
+            own += exact or (named if len(named) == 1 else [])
+        servers.append(_server(policy, [*own, section]))
+    return servers
+
+
+def _by_file(policy: str, draft: Draft) -> list[Server]:
+    """Return the files that differ in a server's identity or role, and so cannot be layers."""
+    product = formats()[policy]
+    main = product.server_files[:1]
+    files = [s for s in draft.sections if s.kind == "file" and any(f in s.homes for f in main)]
+    servers = [_server(policy, [file]) for file in files]
+    names = [last_entry(file.entries, *product.identity) for file in files]
+    if len({name.value for name in names if name}) > 1:
+        return [server for server, name in zip(servers, names) if name]
+    has_both_roles = len({server.is_replica for server in servers}) > 1
+    return servers if has_both_roles or (len(files) == 1 and not draft.servers) else []
+
+
+def _entries_by_section(draft: Draft, names: Sequence[str]) -> list[tuple[Section, Entry]]:
+    found = [(section, last_entry(section.entries, *names)) for section in draft.sections]
+    return [(section, entry) for section, entry in found if entry]
+
+
+def _effective(
+    server: Server, servers: Sequence[Server], found: Sequence[tuple[Section, Entry]]
+) -> Entry | None:
+    """Return the last of the entries in a server's own sections and in those that all share."""
+    foreign = {id(one) for other in servers for one in other.sections}
+    foreign -= set(map(id, server.sections))
+    return next((entry for section, entry in reversed(found) if id(section) not in foreign), None)
+
+
+def _note_places(
+    draft: Draft,
+    servers: Sequence[Server],
+    users: Sequence[Server],
+    found: Sequence[tuple[Section, Entry]],
+    setting: str,
+    file: str,
+) -> None:
+    """Record where each server that uses a setting has the key, or else would take it."""
+    if len(servers) < 2 or setting in draft.placed_elsewhere:
+        return
+    owned = {id(section) for server in servers for section in server.sections}
+    shared = [section for section in draft.sections if id(section) not in owned]
+    for server in users:
+        entry = _effective(server, servers, found)
+        # A file of the product's own is a better home than a container.
+        sections = sorted([*server.sections, *shared], key=lambda section: section.kind != "file")
+        homes = [s.homes.get(setting) or s.homes.get(file) for s in sections]
+        place: Place | None = (entry and entry.place) or next(filter(None, homes), None)
+        if place and place not in draft.peers.setdefault(setting, []):
+            draft.peers[setting].append(place)
+
+
+def _compare_key(
+    policy: str,
+    draft: Draft,
+    servers: Sequence[Server],
+    users: Sequence[Server],
+    found: Sequence[tuple[Section, Entry]],
+    keys: Sequence[ConfigKey],
+) -> None:
+    name = keys[0].name if keys[0].name not in ("", "monitor") else keys[0].setting
+    owned = {id(section) for server in servers for section in server.sections}
+    if not any(id(section) in owned and entry.place for section, entry in found):
+        return
+    if not users:
+        draft.disputed_settings.add(keys[0].setting)
+        draft.report(name, reason=f"{name} is set only on servers whose role does not use it")
+        return
+    entries = [_effective(server, servers, found) for server in users]
+    primaries = [server for server in users if not server.is_replica]
+    is_known = len(primaries) == 1 < len(users) and primaries[0].sections[-1].nodes <= 1
+    if not any(entries):
+        draft.notes.append(f"{name} is ignored, because only servers of another role set it.")
+    if len({_meaning(policy, keys, entry) for entry in entries}) > 1:
+        draft.disputed_settings.add(keys[0].setting)
+        whose = "the primary's value" if is_known else "the last value"
+        draft.decide(f"{whose} of {name} applies to every server")
+        if name not in formats()[policy].harmless.split():
+            draft.report(name, reason=f"the servers do not all have the same {name}")
+            draft.only_after_failover += [name] * is_known
+        users = primaries if is_known else users
+    unused = owned - {id(section) for server in users for section in server.sections}
+    index = keys_by_name(policy)
+    drop_entries(
+        [section for section, _ in found if id(section) in unused],
+        lambda entry: any(index.get(spelling) is keys for spelling in entry.names),
+    )
+
+
+def _meaning(policy: str, keys: Sequence[ConfigKey], entry: Entry | None) -> str:
+    """Return a text that is equal for equal values, and that is empty for the default."""
+    if entry is None:
+        return ""
+    spell = formats()[policy].spell
+    try:
+        text = spell(keys[0], entry.value) if spell else entry.value
+        setting, value = convert_value(policy, keys, text or "")
+        is_default = settings_of(load(policy), {setting: value}) == settings_of(load(policy), {})
+    except (UnreadableValue, UnmodelledValue, InputError):
+        return entry.value
+    # A key that refines a switch has the default that the switch alone selects.
+    switch = keys_by_name(policy).get(normalize(keys[0].line.needs), [])
+    is_default = is_default or any(value in key.line.words.values() for key in switch)
+    return "" if is_default else str(value)
