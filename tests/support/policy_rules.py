@@ -23,14 +23,14 @@ def _run_to_end(trial: Trial) -> Record:
 def replicas_agree(trial: Trial) -> None:
     """Assert that replicas converge, final reads agree and no acknowledged write is lost."""
     record = _run_to_end(trial)
-    # The claim `answers` checks that reads succeed. Single reads can still time out.
-    answers = {(op.key, str(op.result)) for op in record.history if op.final and op.type == "ok"}
+    # Single reads can time out, but each key needs a successful read that can be compared.
+    final_reads = [op for op in record.history if op.final]
+    answers = {(op.key, str(op.result)) for op in final_reads if op.type == "ok"}
+    unread = {op.key for op in final_reads} - {key for key, _ in answers}
+    assert answers and not unread, f"no final read succeeded for {unread or 'any key'}"
     assert len(answers) == len({key for key, *_ in answers}), f"last reads differ: {answers}"
     row = measure(record)
-    # A replica that restarts empty after a full disk reports no versions. The record then assumes
-    # that it still holds the write that it could not store.
-    restarted_empty = any(not one.key and one.kind == "late" for one in record.versions or ())
-    if row["divergence_final"] is not None and not restarted_empty:
+    if row["divergence_final"] is not None:
         assert row["divergence_final"] == 0, "replicas differ in the end"
     assert row["lost_writes"] == 0, "acknowledged writes are lost"
 
