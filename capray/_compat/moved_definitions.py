@@ -112,6 +112,7 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     "capray.report.pages.sections": ("capray.report.pages.theory_section",),
     "capray.report.pages.theory_section": ("capray._compat.legacy_figures",),
     "capray.report.plot_series": ("capray._compat.legacy_figures", "capray.theme"),
+    "capray.report.prose.spread": ("capray.report.outcomes",),
     "capray.report.prose.policy_explanations": (
         "capray.replica.partition_facts",
         "capray._compat.database_tables.profiles",

@@ -15,6 +15,7 @@ from rich.text import Text
 
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
 from capray.display_table import DisplayTable, TableCell
+from capray.report.outcomes import typical_value
 from capray.report.prose.headline import (
     describe_cluster_and_workload,
     describe_other_sizes,
@@ -23,12 +24,11 @@ from capray.report.prose.headline import (
 )
 from capray.report.prose.spread import describe_hidden_results, format_range, format_share_range
 from capray.report.summary_by_database import GROUPS, DatabaseSummary, PartitionSummary
-from capray.sweep.stats import mean_of
 from capray.theme import TERMINAL, format_count, format_duration, percent
 
-SIDE = 5  # The width of a percentage, with the space before it.
+GAP = 2  # The spaces before each column.
 MOST = 12  # The maximum number of rows below one heading.
-UNKNOWN, NO_LOSS = "n/a", "none"
+UNKNOWN = "n/a"
 
 
 class SweepColumn(NamedTuple):
@@ -65,8 +65,8 @@ def format_sweep_table(
     yield from paragraph(proof)
     yield Text()
     yield from paragraph(describe_cluster_and_workload(cut).replace(" Workload:", "\nWorkload:"))
-    hidden = "\n".join(describe_hidden_results(_listed(cut)))
-    if len(cut.stores) > 1:
+    hidden = "\n".join([*describe_hidden_results(_listed(cut)), *_describe_shortest_losses(cut)])
+    if len(cut.stores) > 1 or cut.stores[0].trials > 1:
         table = build_sweep_columns(cut, between)
         yield Text()
         yield from _format_rows(cut, table, width)
@@ -82,7 +82,7 @@ def format_sweep_table(
 
 
 def build_sweep_columns(cut: PartitionSummary, between: str = " |") -> list[SweepColumn]:
-    """Return the columns of the table, which the README shows too."""
+    """Return the columns of the table."""
     return [*_availability_columns(cut, between), *_consistency_columns(cut)]
 
 
@@ -95,7 +95,7 @@ def _listed(cut: PartitionSummary) -> list[DatabaseSummary]:
 def _availability_columns(cut: PartitionSummary, between: str) -> list[SweepColumn]:
     """Return a column for each side, or a single column if the configurations' sides differ."""
     shares = {
-        store.label: [_format_share(side.answered) for side in store.sides] for store in cut.stores
+        store.label: [_format_share(side.values) for side in store.sides] for store in cut.stores
     }
     ranges = {
         store.label: [format_share_range(side.values) for side in store.sides]
@@ -133,7 +133,10 @@ def _consistency_columns(cut: PartitionSummary) -> list[SweepColumn]:
         show: Callable[[float], str],
     ) -> SweepColumn:
         by_label = {store.label: values(store) for store in stores}
-        cells = {label: show(mean_of(own)) if own else UNKNOWN for label, own in by_label.items()}
+        cells = {
+            label: show(typical_value(own, show is percent)) if own else UNKNOWN
+            for label, own in by_label.items()
+        }
         ranges = {
             label: format_share_range(own) if show is percent else format_range(own, show)
             for label, own in by_label.items()
@@ -141,55 +144,43 @@ def _consistency_columns(cut: PartitionSummary) -> list[SweepColumn]:
         return SweepColumn("", below, cells, True, ranges)
 
     table = [column("reads", lambda store: store.stale_shares, percent)._replace(above="Stale")]
-    if any(store.lost_writes or store.first_loss_us for store in stores):
+    if any(store.lost_writes for store in stores):
         lost = [column("count", lambda store: store.lost_counts, format_mean_count)]
         if any(store.lost_time_us for store in stores):  # Earlier releases stored only the count.
-            lost.append(column("time", lambda store: store.lost_times_us, _format_lost_time))
-        if cut.has_other_durations:
-            firsts = {store.label: _format_first_loss(store) for store in stores}
-            lost.append(SweepColumn("", "from", firsts, is_anomaly=True))
+            lost.append(column("RPO", lambda store: store.lost_times_us, _format_lost_time))
         table += [*lost[:-1], lost[-1]._replace(above="Lost writes")]
     verdicts = {
-        store.label: f"{store.linearizable}/{store.checked}" if store.checked else UNKNOWN
+        store.label: f"{store.linearizable} of {store.checked}" if store.checked else UNKNOWN
         for store in stores
     }
-    return [*table, SweepColumn("Linear-", "izable", verdicts)]
+    return [*table, SweepColumn("Linearizable", "trials", verdicts)]
 
 
-def _format_share(share: float | None) -> str:
-    return UNKNOWN if share is None else percent(share)
+def _format_share(shares: Sequence[float]) -> str:
+    return percent(typical_value(shares, True)) if shares else UNKNOWN
 
 
 def _format_lost_time(time_us: float) -> str:
     return format_duration(time_us) if time_us else "0 s"
 
 
-def _format_first_loss(store: DatabaseSummary) -> str:
-    if store.first_loss_us:
-        return format_duration(store.first_loss_us)
-    return NO_LOSS if store.lost_counts else UNKNOWN
-
-
 def _column_widths(table: Sequence[SweepColumn]) -> list[int]:
-    """Return widths that fit the cells and the headings. The first column's heading may extend to
-    the left, because the names have no heading."""
+    """Return widths that fit the cells and the headings, including the gap before each column."""
     widths: list[int] = []
     spanned = 0  # The width of the preceding columns that share this column's upper heading.
     for column in table:
-        width = max(SIDE, 1 + max(map(len, [*column.cells.values(), *column.ranges.values()])))
-        if widths:
-            width = max(width, len(column.below) + 1, len(column.above) + 1 - spanned)
+        texts = [column.below, *column.cells.values(), *column.ranges.values()]
+        width = GAP + max(*map(len, texts), len(column.above) - spanned)
         spanned = 0 if column.above else spanned + width
         widths.append(width)
     return widths
 
 
 def _format_rows(cut: PartitionSummary, table: Sequence[SweepColumn], width: int) -> Iterator[Text]:
-    """Yield the table. A name that leaves no room for its numbers gets a line of its own."""
+    """Yield the table. A long name continues beside the ranges, or else gets a line of its own."""
     widths = _column_widths(table)
-    overhang = max(len(table[0].above), len(table[0].below)) - widths[0]
     longest = max(len(store.name) for store in cut.stores) + 2
-    named = max(2, overhang, min(longest, width - sum(widths)))
+    named = max(0, min(longest, width - sum(widths)))
     above = below = ""
     for index, column in enumerate(table):
         end = named + sum(widths[: index + 1])
@@ -201,17 +192,19 @@ def _format_rows(cut: PartitionSummary, table: Sequence[SweepColumn], width: int
         if stores:
             yield Text(heading_text, TERMINAL["answer"])
         for store in stores[:MOST]:
-            name = f"  {store.name}"
-            if len(name) > named:
-                yield from map(Text, wrap_line(name, width))
-                name = ""
-            cells = [TableCell(name)]
+            first, *rest = wrap_line(f"  {store.name}", named)
+            names = [first, *(f"  {line}" for line in rest), ""]
+            if len(rest) > 1 or max(map(len, names)) > named:
+                yield from map(Text, wrap_line(f"  {store.name}", width))
+                names = ["", ""]
+            cells = [TableCell(names[0])]
             for column in table:
                 cell = column.cells[store.label]
-                stands_out = column.is_anomaly and cell not in ("0", "0%", "0 s", UNKNOWN, NO_LOSS)
+                stands_out = column.is_anomaly and cell not in ("0", "0%", "0 s", UNKNOWN)
                 cells.append(TableCell(cell, TERMINAL["stale"] if stands_out else ""))
             ranges = [TableCell(it.ranges.get(store.label, ""), TERMINAL["faint"]) for it in table]
-            rows = [cells, [TableCell(), *ranges]] if any(it.text for it in ranges) else [cells]
+            second = [TableCell(names[1]), *ranges]
+            rows = [cells, second] if any(it.text for it in second) else [cells]
             # The widths include the gaps, because they must also fit the headings.
             yield from DisplayTable(
                 rows, align="<>", gaps=[0] * len(cells), min_widths=(named, *widths)
@@ -220,25 +213,30 @@ def _format_rows(cut: PartitionSummary, table: Sequence[SweepColumn], width: int
             yield Text(f"  and {len(stores) - MOST:,} more", TERMINAL["faint"])
 
 
+def _describe_shortest_losses(cut: PartitionSummary) -> Iterator[str]:
+    """Yield a sentence about the shortest partitions that lost writes, if the sweep has several."""
+    firsts = [
+        f"{format_duration(store.first_loss_us)} for {store.name}"
+        for store in _listed(cut)
+        if store.first_loss_us
+    ]
+    if firsts and cut.has_other_durations:
+        yield f"The shortest of this sweep's partitions that lost a write: {'; '.join(firsts)}."
+
+
 def _footnotes(cut: PartitionSummary, table: Sequence[SweepColumn]) -> Iterator[str]:
     fewest, most = (pick(store.trials for store in cut.stores) for pick in (min, max))
     trials = format_count(most, "trial") if fewest == most else f"{fewest} to {most} trials"
-    period = ", over the requests issued during the partition" if cut.length else ""
-    yield f"{'Means' if most > 1 else 'Results'} of {trials}{period}."
+    sentences = [f"{'Means' if most > 1 else 'Results'} of {trials}"]
     if any(text for column in table for text in column.ranges.values()):
-        yield "A second line gives the range of the single trials."
-    yield "Availability: requests that were neither rejected nor timed out."
-    if any(store.lost_writes for store in cut.stores):
-        has_time = any(store.lost_time_us for store in cut.stores)
-        time = ", and the time that they span (RPO)" if has_time else ""
-        yield (
-            f"Lost writes: acknowledged writes that are missing at the end of a trial{time}. "
-            "A write that a newer write replaced is not lost."
-        )
-    if any(column.below == "from" for column in table):
-        yield "From: the shortest of the sweep's partitions in which a trial lost a write."
-    unchecked = " (n/a: not checked)" if not all(store.checked for store in cut.stores) else ""
-    yield f"Linearizable: the number of trials that passed the check{unchecked}."
+        sentences[0] += " (medians if the outcomes are distinct), with their range below"
+    if cut.length:
+        sentences.append("Availability and stale reads are measured during the partition")
+    if any(store.lost_time_us for store in cut.stores):
+        sentences.append("The RPO is the time that the lost writes span")
+    if not all(store.checked for store in cut.stores):
+        sentences.append(f"A value of {UNKNOWN} was not measured or checked")
+    yield ". ".join(sentences) + "."
     for store in _listed(cut):
         if 0 < store.checked < store.trials:
             yield f"{store.name}: {store.trials - store.checked} of {store.trials} trials have no verdict."

@@ -7,8 +7,9 @@ words and the configurations to cite. The numbers come from capray.report.summar
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
+from capray.report.outcomes import has_distinct_outcomes, typical_value
 from capray.report.prose.sweep_faults import describe_partition
 from capray.report.summary_by_database import (
     ALL,
@@ -143,10 +144,10 @@ def _contrast_members(stores: Sequence[DatabaseSummary]) -> list[str]:
         )
     is_consistent = worst.group == ONE
     shared = f"{subject} {_verdict(stores) if is_consistent else _what_it_gave_up(worst)}"
-    worst, best = (pick(stores, key=lambda store: store.answered) for pick in (min, max))
-    if percent(worst.answered) == percent(best.answered):
-        return [shared, f"{percent(best.answered)} of their requests succeeded"]
-    lowest, highest = (f"{percent(each.answered)} for {each.name}" for each in (worst, best))
+    worst, best = (pick(stores, key=_availability) for pick in (min, max))
+    if percent(_availability(worst)) == percent(_availability(best)):
+        return [shared, f"{percent(_availability(best))} of their requests succeeded"]
+    lowest, highest = (f"{percent(_availability(each))} for {each.name}" for each in (worst, best))
     return [f"{shared}, but their availability ranged from {lowest} to {highest}"]
 
 
@@ -167,22 +168,48 @@ def _verdict(members: Sequence[DatabaseSummary]) -> str:
 def _what_it_gave_up(store: DatabaseSummary) -> str:
     """Return the worst result of one configuration with its number, as a predicate."""
     if store.lost_writes:
-        count = format_mean_count(store.lost_writes)
+        count = _describe_typical(store.lost_counts, format_mean_count)
+        if not count:
+            return f"lost acknowledged writes {_in_some_trials(store.lost_counts)}"
         return f"lost {count} acknowledged {'write' if count in ('1', '<1') else 'writes'}"
+    if store.stale:
+        stale = _describe_typical(store.stale_shares, percent)
+        rarely = f"served stale reads {_in_some_trials(store.stale_shares)}"
+        return f"served {stale} stale reads" if stale else rarely
     if store.truth is False:
-        return (
-            f"served {percent(store.stale)} stale reads"
-            if store.stale
-            else "violated linearizability"
-        )
+        return "violated linearizability"
     side = min(store.sides, key=lambda side: side.answered or 0.0)
     where = ""
     if len(store.sides) > 1:
         is_split = len(store.sides) == 2 and store.sides[0].machines < store.sides[1].machines
         name = "minority" if side is store.sides[0] else "majority"
         where = f" in the {name}" if is_split else " on one side"
-    share = f"only {percent(side.answered)} available" if side.answered else "unavailable"
+    typical = typical_value(side.values, True) if side.values else 0.0
+    share = f"only {percent(typical)} available" if typical else "unavailable"
+    if typical >= ALL:  # The median trial would hide why the configuration is in this group.
+        share = f"only {percent(min(side.values))} available"
+        where += " in its worst trial"
     return f"{_verdict([store])} but was {share}{where}"
+
+
+def _describe_typical(values: Sequence[float], show: Callable[[float], str]) -> str:
+    """Return the mean of an anomaly, or its median if the trials differ in kind, or "" for 0."""
+    is_fraction = show is percent
+    typical = typical_value(values, is_fraction)
+    median = (
+        "a median of " if len(values) > 2 and has_distinct_outcomes(values, is_fraction) else ""
+    )
+    return f"{median}{show(typical)}" if typical else ""
+
+
+def _in_some_trials(values: Sequence[float]) -> str:
+    return f"in {sum(map(bool, values))} of {len(values)} trials"
+
+
+def _availability(store: DatabaseSummary) -> float:
+    """Return the availability of the whole cluster in a typical trial."""
+    values = store.sides[0].values if len(store.sides) == 1 else ()
+    return typical_value(values, True) if values else store.answered
 
 
 def _headline_where_some_did_both(
@@ -217,7 +244,7 @@ def _headline_without_partition(when: str, stores: Sequence[DatabaseSummary]) ->
 
 def _describe_outcome(store: DatabaseSummary) -> str:
     """Return a clause such as `93% of requests succeeded, but 46% of reads were stale`."""
-    succeeded = f"{percent(store.answered)} of requests succeeded"
+    succeeded = f"{percent(_availability(store))} of requests succeeded"
     if store.truth is False:
         if store.lost_writes:  # Data loss comes first, because it is the worst outcome.
             return f"{', '.join(_list_anomalies(store))}, and {succeeded}"
@@ -233,12 +260,16 @@ def _list_anomalies(store: DatabaseSummary) -> list[str]:
     """Return a clause for each kind of anomaly, the worst first."""
     clauses = []
     if store.lost_writes:
-        count = format_mean_count(store.lost_writes)
+        count = _describe_typical(store.lost_counts, format_mean_count)
         writes = "write was" if count == "1" else "writes were"
-        time = f" ({format_duration(store.lost_time_us)} of writes)" if store.lost_time_us else ""
-        clauses.append(f"{count} acknowledged {writes} lost{time}")
+        time_us = typical_value(store.lost_times_us, False) if store.lost_times_us else 0
+        time = f" ({format_duration(time_us)} of writes)" if time_us else ""
+        rarely = f"acknowledged writes were lost {_in_some_trials(store.lost_counts)}"
+        clauses.append(f"{count} acknowledged {writes} lost{time}" if count else rarely)
     if store.stale:
-        clauses.append(f"{percent(store.stale)} of reads were stale")
+        stale = _describe_typical(store.stale_shares, percent)
+        rarely = f"reads were stale {_in_some_trials(store.stale_shares)}"
+        clauses.append(f"{stale} of reads were stale" if stale else rarely)
     return clauses or ["some trials were not linearizable"]
 
 
@@ -251,7 +282,9 @@ def _describe_unavailability(store: DatabaseSummary) -> str:
         for name, side in zip(("the minority", "the majority"), store.sides):
             if side.answered is not None and side.answered <= NONE:
                 return f"{'one side' if equal else name} was unavailable"
-    return f"only {percent(store.answered)} of requests succeeded"
+    if _availability(store) >= ALL > store.answered:
+        return f"only {percent(store.answered)} of the requests of all trials succeeded"
+    return f"only {percent(_availability(store))} of requests succeeded"
 
 
 def _spell_out_bounds(text: str) -> str:

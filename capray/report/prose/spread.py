@@ -1,4 +1,4 @@
-"""Say what the means of a sweep's summary hide: their range, distinct outcomes and missing trials.
+"""Say what the numbers of a sweep's summary hide: their range, distinct outcomes and missing trials.
 
 The terminal, the report and the README put these sentences below their tables.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 
-from capray.report.outcomes import split_outcomes
+from capray.report.outcomes import has_distinct_outcomes, split_outcomes
 from capray.report.summary_by_database import DatabaseSummary
 from capray.theme import format_count, percent
 
@@ -64,3 +64,7 @@ def _describe_outcomes(store: DatabaseSummary) -> Iterator[str]:
     lossy = sum(map(bool, store.lost_counts))
     if 0 < lossy < len(store.lost_counts):
         yield f"Writes were lost in {lossy} of {len(store.lost_counts)} trials."
+    elif has_distinct_outcomes(store.lost_counts, False):
+        yield f"Its trials lost {format_range(store.lost_counts, '{:,.0f}'.format, ' to ')} writes."
+    if split_outcomes(store.stale_shares):
+        yield f"Stale reads ranged from {format_share_range(store.stale_shares, ' to ')}."
