@@ -5,16 +5,19 @@ The descriptions of settings are parsed from the docstring of each policy's `Set
 
 from __future__ import annotations
 
+import ast
 import inspect
 import json
 import re
 import sys
 import typing
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Any
 
 import msgspec
 
+from capray.commands.terminal.wrap_and_progress import print_wrapped
 from capray.errors import show_us
 from capray.policies import POLICIES, entry_point_policies, load
 from capray.replica.messages import Settings
@@ -67,8 +70,8 @@ def show_policies(name: str | None, as_json: bool, every: bool = False) -> None:
     if not (name or every or as_json):
         width = max(map(len, names))
         for policy_name in sorted(names):
-            print(f"{policy_name:{width}}  {summarize_policy(load(policy_name))}")
-        print("\n`capray policies NAME` shows a policy's guarantees and settings.")
+            print_wrapped(f"{policy_name:{width}}  {summarize_policy(load(policy_name))}")
+        print_wrapped("\n`capray policies NAME` shows a policy's guarantees and settings.")
         return
     for policy_name in names:
         policy = load(policy_name)
@@ -82,7 +85,7 @@ def show_policies(name: str | None, as_json: bool, every: bool = False) -> None:
         else:
             show(policy_name, policy)
     if not as_json:
-        print(
+        print_wrapped(
             "Change a setting with --set NAME=VALUE, or in the [settings] table of a scenario. "
             "Give durations with a unit (200ms, 10s, 5min, 3h). A bare number means microseconds, "
             "unless --set gives it to a key that the database spells the same way."
@@ -91,16 +94,16 @@ def show_policies(name: str | None, as_json: bool, every: bool = False) -> None:
 
 def show(name: str, policy: type[Replica]) -> None:
     """Print a policy's guarantees, its source and its settings."""
-    print(
-        name, f"  Guarantees: {policy.claims}", f"  Model: {policy_source_note(policy)}", sep="\n"
-    )
+    print_wrapped(f"{name}\n  Guarantees: {policy.claims}\n  Model: {policy_source_note(policy)}")
     rows = settings_table(policy)
     if not rows:
         print("    (no settings)")
     for row in rows:
-        print(
-            f"    {row['setting']} = {format_default(row['default'])}   ({row['accepts']})  {meaning(row)}"
+        print_wrapped(
+            f"    {row['setting']} = {format_default(row['default'])}   ({row['accepts']})"
         )
+        if text := meaning(row):
+            print_wrapped(f"        {text}")
     print()
 
 
@@ -120,16 +123,27 @@ def format_default(default: Any) -> str:
 
 
 def summarize_policy(policy: type[Replica]) -> str:
-    """Return the system that a policy models, from the first sentence of its module docstring."""
-    sentence = re.split(r"\. (?=[A-Z])", policy_source_note(policy))[0].removesuffix(".")
-    return sentence.removeprefix("This policy models ")
+    """Return the first sentence of the docstring of a policy's package, or else of its module."""
+    package, _, module = policy.__module__.rpartition(".")
+    is_built_in = f"{policy.__module__}:{policy.__name__}" in POLICIES.values()
+    text = _first_sentences(package) if is_built_in else policy_source_note(policy)
+    sentence = re.split(r"\. (?=[A-Z`])", text or f"The class {policy.__name__} of {module}")[0]
+    return sentence.removesuffix(".").removeprefix("This policy models ")
 
 
 def policy_source_note(policy: type[Replica]) -> str:
-    """Return the opening of a policy's module docstring, which names the modelled system.
+    """Return the opening of a policy's module docstring, which names the modelled system."""
+    return _first_sentences(policy.__module__)
 
-    The text ends at the first full stop that ends a line.
-    """
-    first = (sys.modules[policy.__module__].__doc__ or "").strip().split("\n\n")[0]
+
+def _first_sentences(module_name: str) -> str:
+    """Return a module's docstring up to the first full stop that ends a line."""
+    module = sys.modules[module_name]
+    doc, file = module.__doc__, Path(getattr(module, "__file__", None) or "")
+    source = file.parent / f"{module_name.rpartition('.')[2]}.py"
+    # mypyc drops the docstring of a module that it compiles, but the source is installed too.
+    if not doc and source.is_file():
+        doc = ast.get_docstring(ast.parse(source.read_bytes()))
+    first = (doc or "").strip().split("\n\n")[0]
     whole = re.match(r"(?s).*?\.(?=\n|$)", first)
     return " ".join((whole[0] if whole else first).split())

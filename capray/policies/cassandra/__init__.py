@@ -1,4 +1,4 @@
-"""Apache Cassandra 5.0.
+"""Apache Cassandra 5.0, with tunable consistency levels.
 
 Start reading at `replica.py`, which dispatches requests and messages to these parts:
 

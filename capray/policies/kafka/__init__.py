@@ -1,4 +1,4 @@
-"""Apache Kafka 4.1 with KRaft: brokers, controllers and the Java client.
+"""Apache Kafka 4.1 with KRaft controllers and the Java client.
 
 Start reading at `replica.py`, which dispatches a node's events to the parts below. In the code,
 `Partition` always means a topic partition, and ISR stands for its in-sync replicas.

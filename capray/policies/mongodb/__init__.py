@@ -1,4 +1,4 @@
-"""The `mongodb` policy, a model of a MongoDB replica set and of its drivers.
+"""A MongoDB replica set, with read and write concerns.
 
 Start with replica.py, which describes the protocol and connects these parts:
 

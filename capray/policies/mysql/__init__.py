@@ -1,4 +1,4 @@
-"""MySQL 8.4 with InnoDB, as one server, as a source with replicas, or with Group Replication.
+"""MySQL 8.4 alone, with replicas or with Group Replication.
 
 Start with replica.py, which describes the protocol and routes a node's events.
 

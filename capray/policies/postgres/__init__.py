@@ -1,4 +1,4 @@
-"""PostgreSQL with streaming replication, and failover by an operator or repmgr.
+"""PostgreSQL with standbys, promoted by an operator or by repmgr.
 
 Start with replica.py, which holds the policy and routes events to the parts of a node. server.py is
 the database server, which the `patroni` policy uses too.

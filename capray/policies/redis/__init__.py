@@ -1,4 +1,4 @@
-"""The `redis` policy, a model of Redis replication with Sentinel.
+"""Redis 7.0 with asynchronous replicas and failover by Sentinel.
 
 Start with replica.py, which describes the protocol and connects these parts:
 

@@ -1,4 +1,4 @@
-"""ZooKeeper 3.8, with its replication protocol Zab and its client sessions.
+"""ZooKeeper 3.8, with its protocol Zab and its client sessions.
 
 Start reading at `replica.py`, which dispatches events to the parts below. As in ZooKeeper's source,
 a follower is also called a learner, and the code calls its own server `peer`.
