@@ -105,11 +105,10 @@ def warn_unitless_duration(field: str, value: int) -> None:
     """Warn that a duration without a unit is read as microseconds, unless the duration is 0."""
     if not value:
         return
-    bare, read = abs(value), show_us(abs(value))
+    read = show_us(abs(value))
     note = f"{field} {value} is read as {read}, since a duration without a unit is in microseconds"
-    if bare < 1_000_000:
-        meant = show_us(bare * 1000)
-        note += f"; {bare}ms is {'1,000 times as long' if meant == f'{bare}ms' else meant}"
+    if abs(value) < 1_000_000:
+        note += f". If you meant another unit, write {value}ms or {value}s"
     warn_input(note)
 
 
@@ -131,6 +130,15 @@ def invalid_value(field: str, value: object, accepts: str) -> InputError:
     if field.endswith("_us") and isinstance(value, int):
         field, value = field.removesuffix("_us"), show_us(value) if value else "0s"
     return InputError(f"{field}: {value!r} is not accepted; it takes {accepts}")
+
+
+def refused_because(field: str, value: object, reason: str) -> InputError:
+    """Build the InputError for a value whose fault is not that it has the wrong form.
+
+    >>> print(refused_because("seeds", 5, "real servers do not repeat a seed"))
+    seeds: 5 is not accepted, because real servers do not repeat a seed
+    """
+    return InputError(f"{field}: {value!r} is not accepted, because {reason}")
 
 
 def unknown_name(

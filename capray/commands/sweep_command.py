@@ -48,6 +48,7 @@ def sweep(
     policy: options.SweepPolicies = [],
     durations: options.SweepDurations = [],
     nodes: options.SweepNodes = [],
+    set_: options.Set = [],
 ) -> None:
     """Run a sweep, and write its results and an HTML report with plots.
 
@@ -60,8 +61,8 @@ def sweep(
         engine_config_from_options,
         resolve_name_and_directory,
     )
+    from capray.commands.support.sweep_settings import apply_set_options, parse_grid_options
     from capray.commands.sweep_progress_and_report import sweep_and_report
-    from capray.sweep.axes import parse_grid_axis_options
     from capray.sweep.grid import add_metrics_and_axes_to_sweep, apply_seed_stopping_options
 
     axes = parse_sweep_axes(policy, durations, nodes)
@@ -70,10 +71,10 @@ def sweep(
     where = engine_config_from_options(
         engine, address, in_flight, *of_actors, dashboard, database, server_path
     )
-    wanted = add_metrics_and_axes_to_sweep(wanted, measure, parse_grid_axis_options(grid))
-    plain = (
-        seeds is None and until_interval is None and not (measure or grid or config or any(axes))
-    )
+    wanted = add_metrics_and_axes_to_sweep(wanted, measure, parse_grid_options(wanted, grid))
+    wanted = apply_set_options(wanted, set_)
+    is_changed = measure or grid or set_ or config or any(axes)
+    plain = seeds is None and until_interval is None and not is_changed
     wanted, directory = resolve_name_and_directory(
         apply_seed_stopping_options(wanted, until_interval, max_seeds), plain, out
     )

@@ -1,7 +1,7 @@
-"""The examples at the end of `capray --help` and `capray run --help`.
+"""The examples of `capray --help`, and the layout of `capray run --help`.
 
-Typer reflows an epilog as prose, which would break the commands, so these classes print the text
-as it is. A test runs every line that begins with `capray run`.
+Typer reflows an epilog as prose, which would break the commands, and always puts it last. These
+classes therefore print the text themselves. A test runs every line that begins with `capray run`.
 """
 
 from __future__ import annotations
@@ -9,6 +9,8 @@ from __future__ import annotations
 from typing import Any
 
 from typer.core import TyperCommand, TyperGroup
+
+from capray.commands.terminal.wrap_and_progress import columns, wrap_line
 
 OVERVIEW = """
 Examples:
@@ -26,23 +28,7 @@ Examples:
 
 `capray run --help` lists the policies and the faults, with more examples.
 """
-RUN = """
-Policies (`capray policies NAME` lists the settings that --set takes):
-{policies}
-
-Faults for --fault, with their default durations:
-{faults}
-  Give another duration with --for, or as in pause=10s. The leader is also
-  called the primary. In a policy without a leader, node 0 takes its place.
-  Faults of regions need --link wan-3dc.
-
-Topologies for --partition:
-  leader-minority  a minority with the leader is partitioned from the majority
-  majority         a minority without the leader is partitioned from the rest
-  isolate-leader   the leader is isolated
-  isolate          one follower is isolated
-{shapes}
-
+RUN_EXAMPLES = """
 Examples:
   What happens to MySQL Group Replication if the primary is isolated?
     capray run mysql --set replication=group --fault isolate-leader --for 30s
@@ -56,29 +42,68 @@ Examples:
     capray run cassandra --link wan-3dc --set replication_factor=3 \\
       --set write_consistency=QUORUM --set read_consistency=QUORUM \\
       --fault isolate-region
-  How many writes does MongoDB with w:1 lose in a 30 s partition?
-    capray run mongodb --set w=1 --partition leader-minority --for 30s
+  How many writes does MongoDB with w:1 lose at worst in a 30 s partition?
+    capray run mongodb --set w=1 --partition leader-minority --for 30s \\
+      --seeds 10
   How does my own cluster cope with the usual faults (RTO and RPO)?
     capray run --config patroni.yml
 """
+RUN = """
+Policies (`capray policies NAME` lists the settings that --set takes):
+{policies}
+
+Faults for --fault, with their default durations:
+{faults}
+  Give another duration with --for, or as in pause=10s. The leader is also \
+called the primary. In a policy without a leader, node 0 takes its place. \
+Faults of regions need --link wan-3dc.
+
+Topologies for --partition:
+  leader-minority  a minority with the leader is partitioned from the majority
+  majority         a minority without the leader is partitioned from the rest
+  isolate-leader   the leader is isolated
+  isolate          one follower is isolated
+{shapes}
+"""
 COMMON_SHAPES = ("leader-minority", "majority", "isolate-leader", "isolate")
+EVERYDAY = (
+    *("--fault", "--partition", "--for", "--nodes", "--set", "--config"),
+    *("--seeds", "--require", "--figure", "--json"),
+)
+VALUE_NAMES = {
+    **dict.fromkeys(("--for", "--at"), "DURATION"),
+    **dict.fromkeys(("--nodes", "--seed", "--rate"), "N"),
+    **dict.fromkeys(("--figure", "--history", "--shiviz"), "FILE"),
+    "--set": "KEY=VALUE",
+    "--out": "DIR",
+    "--trace": "FROM,TO",
+    "--address": "ADDRESS",
+}
+SCENARIO = (
+    "SCENARIO is the name of a policy or of a built-in incident, or a TOML file with a scenario or "
+    "a story. Options override the file."
+)
+CLIENTS = (
+    "Each client runs on one node and sends its requests only to that node, unless a scenario "
+    "file adds remote clients in [[clients]]."
+)
+WIDEST = 100  # Longer lines of prose are hard to read.
 
 
 def run_examples() -> str:
-    """Return the end of `capray run --help`, which lists the policies, faults and topologies."""
-    from textwrap import fill
+    """Return the examples of `capray run --help`, and its policies, faults and topologies."""
+    return RUN_EXAMPLES + _list_names()
 
+
+def _list_names() -> str:
     from capray.choose.named_fault_templates import KINDS, parse_fault_profile
     from capray.policies import POLICIES
     from capray.scenario.partition_shapes import SHAPES
 
-    def wrap(text: str) -> str:
-        return fill(text, 79, initial_indent="  ", subsequent_indent="  ", break_on_hyphens=False)
-
     return RUN.format(
-        policies=wrap(", ".join(sorted(POLICIES))),
-        faults="\n".join(f"  {name:17}{parse_fault_profile(name).said(True)}" for name in KINDS),
-        shapes=wrap("Others: " + ", ".join(name for name in SHAPES if name not in COMMON_SHAPES)),
+        policies="  " + ", ".join(sorted(POLICIES)),
+        faults="\n".join(f"  {name:15}  {parse_fault_profile(name).said(True)}" for name in KINDS),
+        shapes="  Others: " + ", ".join(name for name in SHAPES if name not in COMMON_SHAPES),
     )
 
 
@@ -91,8 +116,33 @@ class GroupWithExamples(TyperGroup):
 
 
 class RunWithExamples(TyperCommand):
-    """The command `run`, whose help ends with `run_examples`."""
+    """The command `run`, whose help begins with its examples and its everyday options."""
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
-        super().format_help(ctx, formatter)
-        formatter.write(run_examples())
+        options = {
+            param.opts[0]: param
+            for param in self.get_params(ctx)
+            if param.param_type_name == "option" and not getattr(param, "hidden", False)
+        }
+        everyday = [options.pop(name) for name in EVERYDAY]
+        about = [self.help or "", SCENARIO, CLIENTS]
+        lines = ["Usage: capray run [OPTIONS] [SCENARIO]", "", " ".join(about)]
+        lines += RUN_EXAMPLES.splitlines()
+        lines += ["", "Everyday options:", *map(_describe_option, everyday)]
+        lines += _list_names().splitlines()
+        lines += ["", "Other options:", *map(_describe_option, options.values())]
+        for line in "\n".join(lines).split("\n"):
+            # A line that is continued with a backslash is already laid out.
+            parts = [line] if line.endswith("\\") else wrap_line(line, min(columns(), WIDEST))
+            formatter.write("\n".join(parts) + "\n")
+
+
+def _describe_option(option: Any) -> str:
+    """Return an option and its description as one row of a table."""
+    name = option.opts[0]
+    value = "" if option.is_flag else f" {option.metavar or VALUE_NAMES.get(name, 'NAME')}"
+    shown = option.show_default if isinstance(option.show_default, str) else option.default
+    default = f" The default is {shown}." if shown and isinstance(shown, str) else ""
+    typed = name + value
+    start = f"  {typed:19}  " if len(typed) <= 19 else f"  {typed}\n{'':23}"
+    return f"{start}{option.help}{default}"

@@ -65,7 +65,7 @@ Over = Annotated[
     Option(
         "--grid",
         help="Also sweep over these values of a setting, or of a field of the scenario, its "
-        "workload or its links. Repeatable.",
+        "workload or its links. A setting is spelled as in --set. Repeatable.",
         metavar="NAME=VALUE,...",
     ),
 ]
@@ -111,6 +111,15 @@ Policy = Annotated[
 ]
 Nodes = Annotated[int | None, Option(help="The number of nodes in the simulated cluster.")]
 Seed = Annotated[int | None, Option(help="The random seed. The default is the story's seed, or 0.")]
+RunSeeds = Annotated[
+    int | None,
+    Option(
+        "--seeds",
+        help="Run this many trials with consecutive seeds, and print each metric's median, range "
+        "and worst seed. --require must hold in every trial.",
+        metavar="N",
+    ),
+]
 Partition = Annotated[
     str | None,
     Option(
@@ -121,7 +130,7 @@ Partition = Annotated[
 At = Annotated[
     str | None,
     Option(
-        help="When the partition or the fault begins. The trial continues for 20 s after it ends.",
+        help="When the partition or the fault begins.",
         show_default=AT,
     ),
 ]
@@ -132,6 +141,14 @@ For = Annotated[
         help="How long the partition or the fault lasts: a duration such as 30s, or the name of a "
         "distribution from published production measurements.",
         show_default=f"{FOR} for --partition",
+    ),
+]
+After = Annotated[
+    str | None,
+    Option(
+        help="How long clients continue after the last fault has ended.",
+        metavar="DURATION",
+        show_default="20s",
     ),
 ]
 On = Annotated[
@@ -179,8 +196,9 @@ AcceptUnmodelled = Annotated[
     list[str],
     Option(
         help="A key in the files of --config that can cause lost writes but is not modelled. "
-        "--require passes only if you accept each such key. manual-promotion accepts the loss of "
-        "a promotion by hand. Repeatable.",
+        "--require passes only if you accept each such key. The names manual-promotion, "
+        "power-failure and unexpired-timeout accept losses that the usual faults do not cause. "
+        "Repeatable.",
         metavar="KEY",
     ),
 ]

@@ -1,0 +1,141 @@
+"""The options `--set` and `--grid` of `capray sweep`.
+
+Both accept the spellings of `capray run --set`, which include each product's own names and units.
+A sweep can have several policies, so a setting applies to the configurations whose policy has it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from capray.commands.support.trial_options import parse_settings
+from capray.configs.set_options import translate_set_options
+from capray.errors import refused_because, warn_input
+from capray.policies import load
+from capray.scenario.parse_settings import field_name, fields_of, unknown_setting
+from capray.sweep.axes import SETTINGS, find_field_varied_by_axis, parse_grid_axis_options
+from capray.sweep.grid import Sweep, Variant
+from capray.theme import join_names
+
+
+def parse_grid_options(sweep: Sweep, texts: Sequence[str]) -> dict[str, tuple[Any, ...]]:
+    """Parse `--grid` options into axes with capray's names and units, or raise InputError."""
+    axes: dict[str, tuple[Any, ...]] = {}
+    for text, axis in zip(texts, parse_grid_axis_options(list(texts)).items(), strict=True):
+        readings = [
+            reading
+            for policy in dict.fromkeys(variant.policy for variant in sweep.variants)
+            if (reading := _translate_axis(policy, text))
+        ]
+        if any(reading != readings[0] for reading in readings):
+            reason = "it means different things to the policies of this sweep. Select one with "
+            raise refused_because("grid", text, f"{reason}--policy, or give each value a unit")
+        name, values = readings[0] if readings else axis
+        if name in axes:
+            raise refused_because("grid", text, f"another --grid already varies {name}")
+        axes[name] = values
+    return axes
+
+
+def _translate_axis(policy: str, text: str) -> tuple[str, tuple[Any, ...]] | None:
+    """Return the setting and the values that `--grid` means to a policy, or None if it has none."""
+    typed, _, listed = (part.strip() for part in text.partition("="))
+    target = find_field_varied_by_axis(typed.replace("-", "_"), policy)
+    if target is not None and target.part != SETTINGS:
+        return None
+    prefix = f"{SETTINGS}." if typed.startswith(f"{SETTINGS}.") else ""
+    pairs = [f"{typed.removeprefix(prefix)}={value.strip()}" for value in listed.split(",")]
+    translated = [translate_set_options(policy, [pair])[0].partition("=") for pair in pairs]
+    names = {name.replace("-", "_") for name, _, _ in translated}
+    if len(names) > 1:
+        reason = f"its values change different settings of {policy}: {join_names(sorted(names))}"
+        raise refused_because("grid", text, reason)
+    name = prefix + names.pop()
+    if (target := find_field_varied_by_axis(name, policy)) is None:
+        return None
+    values = [
+        value if "," in value else parse_grid_axis_options([f"name={value}"])["name"][0]
+        for _, _, value in translated
+    ]
+    return name if target.part == SETTINGS else f"{SETTINGS}.{name}", tuple(values)
+
+
+def apply_set_options(sweep: Sweep, pairs: Sequence[str]) -> Sweep:
+    """Return the sweep with the settings of `--set` in each configuration whose policy has them.
+
+    Configurations that become identical run only once. Raises InputError for a setting that no
+    policy has, or that an axis of the sweep varies.
+    """
+    if not pairs:
+        return sweep
+    policies = list(dict.fromkeys(variant.policy for variant in sweep.variants))
+    for pair in pairs:
+        _check_setting(sweep, policies, pair)
+    given = {policy: _settings_for(policy, pairs) for policy in policies}
+    kept: list[Variant] = []
+    labels = {}  # The label of the configuration that runs in place of each original.
+    for original in sweep.variants:
+        variant = _with_settings(original, given[original.policy], sweep.variants)
+        twins = [it for it in kept if given[it.policy] and _behaviour(it) == _behaviour(variant)]
+        labels[original.label] = (twins[0] if twins else variant).label
+        kept += [] if twins else [variant]
+    grids = tuple(
+        replace(grid, labels=tuple(dict.fromkeys(labels[label] for label in grid.labels)))
+        for grid in sweep.grids
+    )
+    return replace(sweep, variants=tuple(kept), grids=grids)
+
+
+def _settings_for(policy: str, pairs: Sequence[str]) -> dict[str, Any]:
+    """Return the settings among `KEY=VALUE` pairs that a policy has, in capray's terms."""
+    struct = load(policy).Settings
+    settings = parse_settings(translate_set_options(policy, pairs))
+    return {
+        name: value
+        for name, value in settings.items()
+        if field_name(struct, name) in fields_of(struct)
+    }
+
+
+def _check_setting(sweep: Sweep, policies: Sequence[str], pair: str) -> None:
+    """Raise InputError if `--set` would have no effect, and note the policies that it skips."""
+    typed = pair.partition("=")[0]
+    names = {policy: list(_settings_for(policy, [pair])) for policy in policies}
+    if not any(names.values()):
+        if typed.startswith("transactions."):
+            raise refused_because(
+                "--set", pair, "a sweep takes [transactions] from its file's base"
+            )
+        known = {name for policy in policies for name in fields_of(load(policy).Settings)}
+        owner = policies[0] if len(policies) == 1 else "the sweep"
+        raise unknown_setting("setting", typed, owner, sorted(known))
+    for policy, own in names.items():
+        varied = [find_field_varied_by_axis(it, policy) for grid in sweep.grids for it in grid.over]
+        if any(find_field_varied_by_axis(f"{SETTINGS}.{name}", policy) in varied for name in own):
+            raise refused_because("--set", pair, "an axis of the sweep varies that setting")
+    if others := [policy for policy in policies if not names[policy]]:
+        warn_input(f"{typed} is not a setting of {join_names(others)}, so it has no effect there")
+
+
+def _with_settings(variant: Variant, given: dict[str, Any], every: Sequence[Variant]) -> Variant:
+    """Return a configuration with changed settings, and with a name that is true of them."""
+    if not given:
+        return variant
+    struct = load(variant.policy).Settings
+    replaced = {field_name(struct, name) for name in given}
+    own = {k: v for k, v in variant.settings.items() if field_name(struct, k) not in replaced}
+    name, shown = variant.name or variant.label, given
+    if len(own) < len(variant.settings):  # A name such as "Kafka acks=1" may now be wrong.
+        siblings = [it.settings for it in every if it.policy == variant.policy]
+        distinct = {k: v for k, v in own.items() if any(it.get(k) != v for it in siblings)}
+        name, shown = variant.policy, distinct | given
+    listed = ", ".join(f"{key}={value}" for key, value in shown.items())
+    return replace(variant, settings=own | given, name=f"{name} ({listed})", note="")
+
+
+def _behaviour(variant: Variant) -> Variant:
+    """Return a configuration without the fields that only describe it."""
+    return replace(variant, label="", name="", note="")

@@ -1,0 +1,202 @@
+"""The summary of `capray run --seeds N`: each metric's median, range and worst seed.
+
+Every value is read through a `Constraint`, so the printed number is the one that `--require` tests.
+An outage that never ended is infinite there, and therefore ranks as the worst.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from statistics import median
+from typing import Any, NamedTuple
+
+import msgspec
+
+from capray.choose.constraints import Constraint, parse_constraint
+from capray.display_table import DisplayTable
+from capray.measures.conditions import NEVER
+from capray.measures.measure import definition_of
+from capray.scenario.scenario import Scenario
+from capray.theme import database_name, format_count, format_duration, percent
+from capray.vocabulary import metric_name
+
+# The metrics that are always shown, each as the condition that a perfect trial meets.
+HEADLINE = (
+    "availability>=1",
+    "availability_during>=1",
+    "write_outage<=0",
+    "lost_writes<=0",
+    "lost_write_time<=0",
+    "stale_read_fraction<=0",
+    "linearizable>=1",
+)
+MOST_LISTED = 5  # Further seeds and notes are only counted.
+
+
+class SeededTrial(NamedTuple):
+    """One trial's results. `unexpected` says how it failed its story's expectations, if it did."""
+
+    seed: int
+    digest: str
+    measurement: dict[str, Any]
+    custom_metrics: list[str]
+    setup: list[tuple[str, str]]
+    notes: list[str]
+    unexpected: str
+
+
+class MetricOverSeeds(NamedTuple):
+    """The values of one metric by seed, and the seeds whose trials have no value.
+
+    `worst_seed` is None if no trial has a value, or if nothing says which direction is worse.
+    """
+
+    name: str
+    column: str
+    values: dict[int, float]
+    unknown: list[int]
+    worst_seed: int | None
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the summary for `--json`, in which an infinite or unknown number is null."""
+        values = list(self.values.values())
+        numbers = {"median": median, "min": min, "max": max}
+        found = {name: pick(values) if values else None for name, pick in numbers.items()}  # type: ignore[operator]
+        return {
+            "column": self.column,
+            **{name: None if value == NEVER else value for name, value in found.items()},
+            "worst_seed": self.worst_seed,
+            "never_ended_seeds": [seed for seed, value in self.values.items() if value == NEVER],
+            "unknown_seeds": self.unknown,
+        }
+
+    def show(self, value: float) -> str:
+        """Format a value of this metric with its unit."""
+        definition = definition_of(self.column)
+        if value == NEVER:
+            return "never ended"
+        if self.column.endswith("_us"):
+            return format_duration(value) if value else "0 s"
+        if self.column == "linearizable":
+            return "yes" if value == 1 else "no"
+        if definition is not None and definition.how == "share":
+            return percent(value)
+        return f"{value:,.0f}" if value == int(value) or abs(value) >= 1000 else f"{value:.4g}"
+
+
+def summarize_metrics(
+    trials: Sequence[SeededTrial], required: Sequence[Constraint], custom: Sequence[str]
+) -> list[MetricOverSeeds]:
+    """Summarize the headline metrics that the trials have, and all required and custom metrics."""
+    headline = {it.measure: it for it in map(parse_constraint, HEADLINE)}
+    asked = {name: Constraint(name, name, "", 0) for name in custom}
+    asked |= {it.measure: it for it in required}
+    metrics = [_summarize(trials, it) for it in (headline | asked).values()]
+    return [metric for metric in metrics if metric.values or metric.column in asked]
+
+
+def _summarize(trials: Sequence[SeededTrial], constraint: Constraint) -> MetricOverSeeds:
+    found = {trial.seed: constraint.value_in(trial.measurement) for trial in trials}
+    values = {seed: value for seed, value in found.items() if isinstance(value, int | float)}
+
+    def badness(seed: int) -> float:
+        excess = values[seed] - constraint.limit
+        return {"<=": excess, ">=": -excess}.get(constraint.sign, abs(excess))
+
+    return MetricOverSeeds(
+        name=metric_name(constraint.measure).removesuffix("_us"),
+        column=constraint.measure,
+        values=values,
+        unknown=[seed for seed in found if seed not in values],
+        worst_seed=max(values, key=badness, default=None) if constraint.sign else None,
+    )
+
+
+def list_seeds(seeds: Sequence[int]) -> str:
+    """Name the first few seeds and count the others.
+
+    >>> list_seeds([3]), list_seeds(range(7))
+    ('seed 3', 'seeds 0, 1, 2, 3, 4 and 2 more')
+    """
+    more = f" and {len(seeds) - MOST_LISTED} more" if len(seeds) > MOST_LISTED else ""
+    return f"seed{'s' * (len(seeds) > 1)} {', '.join(map(str, seeds[:MOST_LISTED]))}{more}"
+
+
+def format_seeds_summary(
+    scenario: Scenario, trials: Sequence[SeededTrial], metrics: Sequence[MetricOverSeeds]
+) -> Iterator[str]:
+    """Yield the lines of the summary, which the caller wraps."""
+    settings = msgspec.structs.asdict(scenario.policy_settings)
+    name = database_name(scenario.policy.rpartition(":")[2], settings, scenario.nodes)
+    by_name = {metric.name: metric for metric in metrics}
+    yield f"{name}, {format_count(len(trials), 'trial')}: {' '.join(_headline(by_name))}"
+    yield ""
+    yield from DisplayTable(list(_list_setup(trials))).text_lines()
+    yield ""
+    head = [("Metric", "Median", "Range", "Worst seed")]
+    yield from DisplayTable([_row(metric) for metric in metrics], head, "<>").text_lines()
+    yield ""
+    yield from _remarks(trials, metrics)
+    yield "To see one of these trials, replace --seeds with --seed and the trial's seed."
+
+
+def _headline(metrics: dict[str, MetricOverSeeds]) -> Iterator[str]:
+    """Yield sentences about the lost writes and the write outage, or else the availability."""
+    lost, outage = metrics.get("lost_writes"), metrics.get("write_outage")
+    if lost is None:
+        yield "whether writes were lost is unknown."
+    elif lossy := sum(map(bool, lost.values.values())):
+        most = lost.show(max(lost.values.values()))
+        yield f"acknowledged writes were lost in {lossy} of them, {most} at worst."
+    elif lost.unknown:
+        yield f"{len(lost.values)} lost no acknowledged write, and the others are unknown."
+    else:
+        yield "no acknowledged write was lost."
+    if outage is None or "availability_during" not in metrics:  # There was no fault.
+        return
+    values = list(outage.values.values())
+    if never := values.count(NEVER):
+        yield f"The write outage never ended in {format_count(never, 'trial')}."
+    else:
+        typical, worst = outage.show(median(values)), outage.show(max(values))
+        yield f"The median write outage was {typical}, and the longest {worst}."
+
+
+def _list_setup(trials: Sequence[SeededTrial]) -> Iterator[tuple[str, str]]:
+    """Yield the first trial's setup, and mark the lines that differ in other trials."""
+    first, last = trials[0], trials[-1]
+    for label, text in first.setup:
+        if text.endswith(f"seed {first.seed}") and last is not first:
+            text = f"{text.rpartition('seed ')[0]}seeds {first.seed} to {last.seed}"
+        elif any((label, text) not in trial.setup for trial in trials):
+            text += f" (with seed {first.seed})"
+        yield label, text
+
+
+def _row(metric: MetricOverSeeds) -> tuple[str, ...]:
+    values = list(metric.values.values())
+    if not values:
+        return metric.name, "unknown"
+    low, high = metric.show(min(values)), metric.show(max(values))
+    if low == high:
+        return metric.name, low
+    worst = "" if metric.worst_seed is None else str(metric.worst_seed)
+    if metric.column == "linearizable":
+        return metric.name, "", f"yes in {sum(map(bool, values))} of {len(values)}", worst
+    return metric.name, metric.show(median(values)), f"{low} to {high}", worst
+
+
+def _remarks(trials: Sequence[SeededTrial], metrics: Sequence[MetricOverSeeds]) -> Iterator[str]:
+    """Yield the trials that a row omits, and the notes about faults that had no effect."""
+    for metric in metrics:
+        if metric.unknown and metric.values:
+            omitted = format_count(len(metric.unknown), "trial")
+            yield f"{metric.name} omits {omitted} without a value ({list_seeds(metric.unknown)})."
+    seeds_by_note: dict[str, list[int]] = {}
+    for trial in trials:
+        for note in trial.notes:
+            seeds_by_note.setdefault(note, []).append(trial.seed)
+    for note, seeds in list(seeds_by_note.items())[:MOST_LISTED]:
+        yield note if len(seeds) == len(trials) else f"With {list_seeds(seeds)}: {note}"
+    if len(seeds_by_note) > MOST_LISTED:
+        yield f"Single trials have {len(seeds_by_note) - MOST_LISTED} more notes."
