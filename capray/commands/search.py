@@ -87,7 +87,7 @@ def search_and_print(
         commands = ("run", "play", "why") if _has_explainable_failure(find) else ("run", "play")
         files = "\n".join(f"  capray {do} {shlex.quote(find.story)}" for do in commands)
         if find.figure:
-            files += f"\n  {find.figure} shows the messages around the violation."
+            files += f"\n  {find.figure} shows the requests and messages of the violation."
         late = (
             ""
             if find.small

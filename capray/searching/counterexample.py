@@ -2,20 +2,21 @@
 
 The failing schedule is shrunk, and its random workload is replaced with a few explicit requests if
 possible. The result is saved as a story that `capray run` replays, or as a plain scenario if story
-steps cannot reproduce the violation. A space-time diagram of the messages around the violation is
-saved too, unless the policy raised an exception or sent no messages.
+steps cannot reproduce the violation. A sequence diagram of the violation is saved too, unless the
+policy raised an exception.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import product
 from pathlib import Path
 
 import msgspec
 
-from capray.atomic_write import replace_file
+from capray.atomic_write import replace_file, write_file
 from capray.errors import InputError, show_us
 from capray.guarantees.trial_levels import LEVELS
 from capray.measures.story_expectations import ExpectationResult
@@ -34,7 +35,7 @@ from capray.searching.claims import (
 )
 from capray.searching.evaluate import REST_US, RUNS, ClaimChecker, run, run_and_check_claim
 from capray.searching.finished_trial import SETTLED_US, FinishedTrial, Undecided
-from capray.searching.generate import EVENT, MS, SECOND, Schedule
+from capray.searching.generate import EVENT, SECOND, Schedule
 from capray.searching.generate import parse_scenario_quietly as parse_scenario_quietly  # noqa: PLC0414 (others take it from here)
 from capray.searching.invariant_monitor import InvariantMonitor
 from capray.searching.shrink import shrink
@@ -49,8 +50,6 @@ from capray.simulation.trial import Trial
 from capray.sweep.trial_replay import format_toml
 from capray.vocabulary import claim_name
 
-ENOUGH = 8  # The diagram aims to show at least this many messages.
-WINDOWS_US = (20 * MS, 100 * MS, 500 * MS, 5_000 * MS)  # The time spans that the diagram may show.
 # The numbers of requests to keep from a race, and the seeds to try for each.
 FEW, SEEDS_TRIED = (6, 12), 60
 KEYS_TRIED = 3  # The number of single keys to try if the violation names no key.
@@ -67,7 +66,7 @@ class Counterexample(msgspec.Struct, frozen=True, kw_only=True):
         scenario: The minimized scenario, as a dict.
         seed: The seed with which the scenario shows the violation.
         story: The path of the saved story, or "" if it was not saved.
-        figure: The path of the diagram of the messages around the violation, or "".
+        figure: The path of the diagram of the violation, or "".
         small: False if the search ran out of time before the minimization finished.
     """
 
@@ -290,7 +289,7 @@ def write_counterexample(find: Counterexample, folder: Path, drawn: bool = True)
     """Save a counterexample as a story, and as a diagram if `drawn`, replacing earlier files.
 
     No diagram is written if the violation is an exception in the policy or if the trial has no
-    messages. Returns the counterexample with the paths filled in. Raises InputError if the story
+    requests or messages. Returns the counterexample with the paths filled in. Raises InputError if the story
     cannot be written.
     """
     title = name_nodes_by_letter(find.complaint.splitlines()[0])
@@ -390,20 +389,19 @@ def _decisive(claim: str, ended: FinishedTrial) -> int:
 
 
 def _draw(find: Counterexample, title: str, file: Path) -> bool:
-    """Write a space-time diagram around the violation. Returns False if there are no messages."""
-    from capray.report.figures.files import write_figure
-    from capray.report.figures.interactive.spacetime import spacetime
+    """Write a sequence diagram of the violation. Returns False if there is nothing to draw."""
+    from capray.report.figures.static.sequence_diagram import draw_sequence_diagram
+    from capray.report.figures.violation import render_figure_page
+    from capray.searching.diagram import excerpt_violation
 
     scenario = parse_scenario_quietly(find.scenario)
     ended = run(msgspec.structs.replace(scenario, trace_us=(0, scenario.end_us)), find.seed)
-    record, at_us = ended.record, _decisive(find.claim, ended)
     names = [*LETTERS[: scenario.nodes], *Story(setup=find.scenario).people()]
-    sent = [message.sent for message in record.trace]
-    if not sent:
+    is_invariant = claim_named(find.claim, scenario.policy_class)[1] is not None
+    at_us = _decisive(find.claim, ended) if is_invariant else None
+    excerpt = excerpt_violation(ended, find.claim, title[0].upper() + title[1:], names, at_us)
+    if not (excerpt.requests or excerpt.messages):
         return False
-    near_us = min(sent, key=lambda us: abs(us - at_us))
-    windows = [(max(0, near_us - us // 2), near_us + us // 2) for us in WINDOWS_US]
-    # Use the narrowest window with enough messages, or else the window with the most.
-    window = max(windows, key=lambda span: min(ENOUGH, sum(span[0] <= us < span[1] for us in sent)))
-    write_figure(spacetime(record, window, title[0].upper() + title[1:], names), file)
+    page = render_figure_page(excerpt.title, partial(draw_sequence_diagram, excerpt))
+    write_file("figure", file, page)
     return True

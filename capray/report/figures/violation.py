@@ -7,7 +7,8 @@ plots the checker's evidence (`capray.checkers.linearizability.evidence`) to sca
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from html import escape
 from pathlib import Path
 from typing import Any
@@ -68,9 +69,14 @@ def write_violation_figure(told: NarratedRequest, file: str, count: int, path: P
         return
     text = draw(told, file, count)
     if path.suffix.lower() != ".svg":
-        wide, narrow = (draw(told, file, count, is_wide, PAGE) for is_wide in (True, False))
-        text = _PAGE.format(title=escape(told.problem), css=css(), wide=wide, narrow=narrow)
+        text = render_figure_page(told.problem, partial(draw, told, file, count))
     write_file("figure", path, text)
+
+
+def render_figure_page(title: str, draw: Callable[[bool, Mapping[str, str]], str]) -> str:
+    """Return a page with the desktop and phone layouts of the SVG `draw(is_wide, colours)`."""
+    wide, narrow = (draw(is_wide, PAGE) for is_wide in (True, False))
+    return _PAGE.format(title=escape(title), css=css(), wide=wide, narrow=narrow)
 
 
 _PAGE = """<!doctype html>
